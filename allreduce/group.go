@@ -75,6 +75,9 @@ func (g *Group) Up(peer int) bool { return g.up[peer] }
 // Computing reports that no op is in progress, so the others wait for this member.
 func (g *Group) Computing() bool { return !g.inOp }
 
+// Waiting reports that an op is in progress to which this member has given all of its part, the header last.
+func (g *Group) Waiting() bool { return g.inOp && g.sum.arrived[g.cfg.Config.Rank] }
+
 // Awaited lists the peers that the op in progress is waiting for: those whose own header or summand is missing
 // or, if there are none, those that still have to forward something.
 func (g *Group) Awaited() (peers []int) {

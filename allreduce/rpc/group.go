@@ -62,6 +62,7 @@ type Group struct {
 	near       allreduce.LinkCost // slowest link measured within the zone
 	far        allreduce.LinkCost // slowest link measured to another zone
 	packers    [2]packer          // for partial sums, and for results
+	lookout    *lookout
 
 	inUse   atomic.Int64  // payloads that gRPC has not released
 	drained chan struct{} // holds a token if inUse has become 0
@@ -99,6 +100,7 @@ func StartGroup(s *Server, cfg GroupConfig) *Group {
 		ending:   make(chan struct{}), ended: make(chan struct{}),
 	}
 	g.delivered.L = &g.mu
+	g.lookout = newLookout(g)
 	g.machine = allreduce.NewGroup(cfg.Group, outlet{g})
 	for _, rank := range g.machine.Peers() {
 		g.links[rank] = newLink(g, rank)
@@ -156,7 +158,10 @@ func (g *Group) Wait() { <-g.ended }
 
 // move calls do, which may change the machine, then sends what the machine has emitted and delivers results.
 func (g *Group) move(do func()) {
-	g.locked(do)
+	g.locked(func() {
+		do()
+		g.lookout.update()
+	})
 	for _, l := range g.links {
 		if l != nil {
 			l.queue.flush(l)
@@ -224,6 +229,7 @@ func (g *Group) tearDown() {
 	g.tasks.Wait()
 	linger.Stop()
 	g.cancel()
+	g.locked(g.lookout.end)
 	for _, l := range g.links {
 		if l != nil {
 			l.queue.drop()
@@ -239,21 +245,23 @@ type outlet struct{ g *Group }
 
 // Send adds a frame to the queues of some peers: a small frame as a copy, a large one with its payload in place.
 func (o outlet) Send(to []int, f allreduce.Frame) {
-	if f.Encoding == allreduce.Short && len(f.Payload) <= smallFrame {
-		f = f.Lengthen(make([]byte, 2*len(f.Payload)))
-	}
-	if f.Kind == allreduce.Header || len(f.Payload) <= smallFrame {
-		for _, rank := range to {
-			o.g.links[rank].queue.addSmall(f)
-		}
-		return
-	}
-	packer := o.g.packerFor(f)
-	packer.frames++
+	small := f // as it is copied
+	var packer *packer
 	var packed mem.Buffer // one reference is this function's own, since a link may release its own before the next one has one
 	frame := allreduce.Frame{}
 	for _, rank := range to {
 		l := o.g.links[rank]
+		if l.copies(f) {
+			if small.Encoding == allreduce.Short {
+				small = f.Lengthen(make([]byte, f.RawSize()))
+			}
+			l.queue.addSmall(small)
+			continue
+		}
+		if packer == nil {
+			packer = o.g.packerFor(f)
+			packer.frames++
+		}
 		switch packs := o.g.shouldPack(l, packer); {
 		case !packs:
 			l.queue.addLarge(f, l.inPlace(f.Payload))
@@ -272,6 +280,9 @@ func (o outlet) Send(to []int, f allreduce.Frame) {
 
 // inPlace returns a buffer of memory that belongs to an op, and counts it as in use until gRPC has released it.
 func (l *link) inPlace(b []byte) mem.Buffer {
+	if mem.IsBelowBufferPoolingThreshold(len(b)) {
+		panic(fmt.Sprintf("rpc: gRPC would never release a payload of %d bytes", len(b)))
+	}
 	l.inUse.Add(1)
 	l.g.inUse.Add(1)
 	return mem.NewBuffer(&b, release{l})

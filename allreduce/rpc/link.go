@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -49,6 +50,12 @@ type link struct {
 	load           rateMeter
 	probesReceived int
 	nextDue        bool // the reader should start the next step of the measurement
+
+	streamSent uint64 // messages sent over the stream so far; belongs to the goroutine that sends
+
+	reading        sync.Mutex // guards what reads messages: pieces, the reader's part of memory, and the next two
+	streamReceived uint64     // messages of the stream that are processed
+	closed         bool       // a closing note has arrived
 }
 
 func newLink(g *Group, rank int) *link {
@@ -154,6 +161,7 @@ func (l *link) attach(s stream, info connInfo) {
 	l.transport, l.local, l.socket, l.trusted = info.transport(), isLocalConn(info.conn), info.conn, info.trusted
 	if info.memory != nil && info.memory.take() {
 		l.memory = info.memory
+		l.g.lookout.add(l)
 	}
 	l.g.server.cfg.Log.Debug("link is up", "peer", l.name(), "transport", l.transport, "no shared memory", info.noMemory)
 	l.queue.start(s)
@@ -173,29 +181,69 @@ func (l *link) readUntilEnd(s stream) {
 // read passes frames to the machine until the stream ends, and returns the stream's error. After the end of the group
 // it drops frames.
 func (l *link) read(s stream) error {
-	closed := false
 	for {
 		m := message{piecewise: true}
-		if err := s.RecvMsg(&m); closed || isClosed(l.g.ending) && err != nil {
+		err := s.RecvMsg(&m)
+		l.readMail() // what the peer has posted before
+		if l.hasClosed() || isClosed(l.g.ending) && err != nil {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		var err error
-		if m.pieces != nil {
-			err = l.receiveLarge(m.pieces)
-			m.pieces.Free()
-		} else {
-			err = l.receive(frames(m.buf.ReadOnlyData()), &closed)
-			m.buf.Free()
-		}
-		if l.nextDue {
-			l.nextDue = false
-			l.measure()
-		}
-		if err != nil {
-			l.update(func(m *allreduce.Group) { m.Protocol(l.rank, err) })
-		}
+		l.process(func() error {
+			if m.pieces != nil {
+				defer m.pieces.Free()
+				l.streamReceived++
+				return l.receiveLarge(m.pieces)
+			}
+			defer m.buf.Free()
+			b := frames(m.buf.ReadOnlyData())
+			if len(b) == 0 && l.memory != nil {
+				return nil // the peer only wants its mailbox to be read
+			}
+			l.streamReceived++
+			return l.receive(b)
+		})
+		l.readMail() // what it has posted after it
+	}
+}
+
+func (l *link) hasClosed() bool {
+	l.reading.Lock()
+	defer l.reading.Unlock()
+	return l.closed
+}
+
+// readMail processes the messages in the peer's mailbox, and reports whether there were any.
+func (l *link) readMail() (some bool) {
+	if l.memory == nil || !l.memory.hasMail() {
+		return false
+	}
+	for more := true; more; {
+		l.process(func() error {
+			message, err := l.memory.nextMail(l.streamReceived)
+			if more = message != nil; more {
+				some = true
+				err = l.receive(message)
+			}
+			return err
+		})
+	}
+	return some
+}
+
+// process calls do, which processes a message, and what follows from it.
+func (l *link) process(do func() error) {
+	l.reading.Lock()
+	err := do()
+	next := l.nextDue
+	l.nextDue = false
+	l.reading.Unlock()
+	if next {
+		l.measure()
+	}
+	if err != nil {
+		l.update(func(m *allreduce.Group) { m.Protocol(l.rank, err) })
 	}
 }
 
@@ -213,7 +261,7 @@ func (l *link) isProbe(f allreduce.Frame) bool {
 }
 
 // receive processes the frames of one message.
-func (l *link) receive(b []byte, closed *bool) (err error) {
+func (l *link) receive(b []byte) (err error) {
 	l.update(func(m *allreduce.Group) {
 		for first := true; err == nil && (first || len(b) > 0); first = false {
 			var f allreduce.Frame
@@ -229,7 +277,7 @@ func (l *link) receive(b []byte, closed *bool) (err error) {
 			if l.isProbe(f) {
 				l.receiveProbe(f)
 			} else {
-				if *closed = f.Kind == allreduce.Closing; !*closed {
+				if l.closed = f.Kind == allreduce.Closing; !l.closed {
 					n := len(f.Payload)
 					if f.Encoding == allreduce.Short {
 						n *= 2 // as the sender counts it

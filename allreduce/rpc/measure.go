@@ -34,24 +34,25 @@ type measurement struct {
 
 // measure starts the next step.
 func (l *link) measure() {
-	b := &l.measurement
-	b.started = l.g.activity.now()
-	f := allreduce.Frame{Fence: l.g.cfg.Group.Config.Fence, Kind: allreduce.Probe, Segment: uint32(b.step)}
-	switch {
-	case b.step < pingSteps:
-		l.queue.addSmall(f)
-	case b.step < pingSteps+burstSteps:
-		silent := f
-		silent.Chunk = 1
-		for range burstFrames - 1 {
-			l.queue.addSmall(silent)
+	l.g.move(func() {
+		b := &l.measurement
+		b.started = l.g.activity.now()
+		f := allreduce.Frame{Fence: l.g.cfg.Group.Config.Fence, Kind: allreduce.Probe, Segment: uint32(b.step)}
+		switch {
+		case b.step < pingSteps:
+			l.queue.addSmall(f)
+		case b.step < pingSteps+burstSteps:
+			silent := f
+			silent.Chunk = 1
+			for range burstFrames - 1 {
+				l.queue.addSmall(silent)
+			}
+			l.queue.addSmall(f)
+		default:
+			f.Payload = zeros
+			l.queue.addLarge(f, mem.SliceBuffer(zeros))
 		}
-		l.queue.addSmall(f)
-	default:
-		f.Payload = zeros
-		l.queue.addLarge(f, mem.SliceBuffer(zeros))
-	}
-	l.g.move(func() {}) // sends the frames
+	})
 }
 
 // receiveProbe answers a probe, or processes an answer.

@@ -93,6 +93,7 @@ func (l *linkActivity) sent(a *groupActivity, frames, n int) {
 func (g *Group) Progress() GroupProgress {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.lookout.check()
 	a := &g.activity
 	p := GroupProgress{
 		Op: a.op.Load(), Computing: g.machine.Computing() && g.result == nil, BytesIn: a.bytesIn.Load(), BytesOut: a.bytesOut.Load(),

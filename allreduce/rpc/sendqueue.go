@@ -12,6 +12,8 @@ import (
 const (
 	// smallFrame is the greatest payload, in bytes, that is copied. Several small frames share a message.
 	smallFrame = 8 << 10
+	// smallShared is that of a link with shared memory, so that messages fit its mailbox. It can't be less: see inPlace.
+	smallShared = 1 << 10
 	// smallMessage is the greatest size of such a message.
 	smallMessage = 32 << 10
 	// directLimit is the greatest number of bytes in use by gRPC at which a message is sent without the link's goroutine.
@@ -63,6 +65,15 @@ func newSmallMessage(n int) *[]byte {
 	*b = (*b)[:messagePad]
 	clear(*b)
 	return b
+}
+
+// copies reports whether a frame is small.
+func (l *link) copies(f allreduce.Frame) bool {
+	most := smallFrame
+	if l.memory != nil {
+		most = smallShared
+	}
+	return f.Kind == allreduce.Header || len(f.Payload) <= most
 }
 
 // addSmall copies a small frame into the last message, or into a new one.
@@ -205,6 +216,12 @@ func (c *outgoing) send(l *link, s stream) {
 	if c.payload != nil && c.large.Encoding == allreduce.Short {
 		c.lengthen()
 	}
+	if c.payload == nil && l.post(frames(*c.small), s) {
+		bulkPool.Put(c.small)
+		l.activity.sent(&l.g.activity, c.frames, c.bytes)
+		return
+	}
+	l.streamSent++
 	var m message
 	if c.payload == nil {
 		m.bufs = mem.BufferSlice{l.queue.buffer(c.small, len(*c.small), nil)}
@@ -216,6 +233,18 @@ func (c *outgoing) send(l *link, s stream) {
 	if s.SendMsg(&m) == nil {
 		l.activity.sent(&l.g.activity, c.frames, c.bytes)
 	}
+}
+
+// post puts a message into the mailbox of the link, if possible.
+func (l *link) post(message []byte, s stream) bool {
+	if l.memory == nil {
+		return false
+	}
+	posted, wake := l.memory.post(message, l.streamSent)
+	if wake {
+		_ = s.SendMsg(newMessage(make([]byte, messagePad))) // the reader notices a broken stream
+	}
+	return posted
 }
 
 // sentBuffer is the pool to which gRPC returns the last buffer of a message, after all others.

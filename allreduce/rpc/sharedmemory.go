@@ -9,8 +9,8 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 )
 
-// Processes of one machine exchange large payloads through memory that both have mapped. The heads of their frames still go
-// through gRPC, so order, errors and progress are the same as for every link.
+// Processes of one machine exchange large payloads through memory that both have mapped. The heads of their frames are small
+// messages, which go through a mailbox or the stream (mailbox.go), so order, errors and progress are the same as for every link.
 //
 // Each end has a region that it writes and the other end can only read. A region contains a ring buffer: payloads are
 // stored in the order of their frames, each in one piece, so both ends know where the next one is. Each end writes how far
@@ -53,6 +53,8 @@ type memory struct {
 	read      uint64 // bytes read of the other ring so far, with gaps
 	nextTaken uint64 // value of read after the current payload
 	wokenAt   uint64 // greatest wanted value for which the other end was woken
+
+	mail mailbox
 }
 
 // States of a memory: owned by its connection, by the link that uses the connection, or freed.

@@ -139,6 +139,9 @@ func (b waker) wake() {
 // interrupt ends the current wait and all later ones.
 func (b waker) interrupt() { _ = b.f.SetReadDeadline(time.Unix(1, 0)) }
 
+// yieldCPU lets another thread run that waits for this CPU.
+func yieldCPU() { _, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
+
 // unmap releases everything that a memory has.
 func (m *memory) unmap() {
 	for _, b := range [...][]byte{m.own, m.other} {

@@ -18,6 +18,8 @@ func (waker) interrupt() {}
 
 func (m *memory) unmap() {}
 
+func yieldCPU() {}
+
 // shareAsCaller shares nothing: there are no unix sockets between nodes here.
 func shareAsCaller(*net.UnixConn, bool) (m *memory, noMemory, err error) {
 	return nil, errNoMemory, nil

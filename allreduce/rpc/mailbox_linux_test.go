@@ -1,0 +1,164 @@
+package rpc
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/allreduce"
+)
+
+func TestMessagesStayInOrderThoughSomeGoOverTheStream(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	draw := rand.New(rand.NewPCG(seed, 0))
+	a, b := ends(t)
+	b.attend(soon)
+	messages := make([][]byte, 5000)
+	for i := range messages {
+		messages[i] = bytes.Repeat([]byte{byte(i), byte(i >> 8)}, 1+draw.IntN(1<<draw.IntN(12))) // some are too large
+	}
+	stream := make(chan []byte, len(messages))
+	go func() {
+		over := uint64(0)
+		for _, m := range messages {
+			if len(m)%7 > 0 {
+				if posted, _ := a.post(m, over); posted {
+					continue
+				}
+			}
+			over++
+			stream <- m
+		}
+	}()
+	for i, over := 0, uint64(0); i < len(messages); {
+		m, err := b.nextMail(over)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m == nil {
+			select {
+			case m = <-stream:
+				for early, err := b.nextMail(over); early != nil || err != nil; early, err = b.nextMail(over) { // posted since
+					if err != nil || !bytes.Equal(early, messages[i]) {
+						t.Fatalf("message %d is another one: %v", i, err)
+					}
+					i++
+				}
+				over++
+			default:
+				runtime.Gosched()
+				continue
+			}
+		}
+		if !bytes.Equal(m, messages[i]) {
+			t.Fatalf("message %d is another one", i)
+		}
+		i++
+	}
+}
+
+func TestAnEndIsWokenOnceUnlessItLooks(t *testing.T) {
+	a, b := ends(t)
+	post := func(wantPosted, wantWake bool) {
+		t.Helper()
+		if posted, wake := a.post([]byte("x"), 0); posted != wantPosted || wake != wantWake {
+			t.Fatalf("posted %v, wake %v", posted, wake)
+		}
+	}
+	read := func() {
+		t.Helper()
+		if m, err := b.nextMail(0); string(m) != "x" || err != nil {
+			t.Fatalf("%q, %v", m, err)
+		}
+	}
+	post(false, false) // b may be an older program
+	b.attend(called)
+	post(true, true)
+	post(true, false)
+	read()
+	post(true, true) // b may have read the mailbox before the second message
+	b.attend(soon)
+	post(true, false)
+	for range 3 {
+		read()
+	}
+	b.attend(called)
+	post(true, true)
+}
+
+func TestADamagedMailboxEndsTheGroup(t *testing.T) {
+	for name, damage := range map[string]func(m *memory){
+		"too many bytes": func(m *memory) { word(m.own, mailSentOffset).Store(1 << 20) },
+		"a torn message": func(m *memory) { word(m.own, mailSentOffset).Store(12) },
+		"a long message": func(m *memory) {
+			word(m.own, mailOffset).Store(1000)
+			word(m.own, mailSentOffset).Store(64)
+		},
+		"a message beyond the end": func(m *memory) {
+			word(m.own, mailOffset).Store(1 << 63)
+			word(m.own, mailSentOffset).Store(64)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := sharer(t)
+			s, m := openSharing(t, n)
+			damage(m)
+			if err := s.SendMsg(newMessage(pad())); err != nil {
+				t.Fatal(err)
+			}
+			if d := wait(t, "Down", n.down); d.Blame != "node-0" || !strings.Contains(d.Reason, "mailbox is damaged") {
+				t.Errorf("blames %q: %s", d.Blame, d.Reason)
+			}
+		})
+	}
+}
+
+func TestSmallMessagesNeedNoStream(t *testing.T) {
+	nodes := newSharingWorld(t, 3, SharedMemory, nil)
+	up(t, nodes)
+	for seq := range uint64(50) {
+		reduce(t, nodes, seq+1, int(seq)*1000)
+	}
+	nodes[0].group.Close(allreduce.Orderly, "", "the end")
+	for _, n := range nodes {
+		n.group.Wait()
+		for _, l := range n.group.links {
+			// Only messages before the other end was ready take the stream: those that measure the link.
+			if l != nil && l.streamSent > pingSteps+burstSteps+bulkSteps {
+				t.Errorf("%s sent %d messages to %s over the stream", n.id, l.streamSent, l.name())
+			}
+		}
+	}
+}
+
+// Summands in float32 are copied or sent in place by their own length, not by that of their float64. gRPC never releases small buffers, so
+// one that is sent in place would keep its op from ending.
+func TestShortSummandsOfEverySmallLengthArrive(t *testing.T) {
+	const world = 5
+	nodes := newSharingWorld(t, world, SharedMemory, nil)
+	up(t, nodes)
+	seq := uint64(0)
+	for chunk := smallShared/8 - 2; chunk <= smallShared/4+2; chunk += 3 {
+		for _, algorithm := range []allreduce.Algorithm{allreduce.Ring, allreduce.Direct} {
+			seq++
+			for _, n := range nodes {
+				op := n.op(seq, world*chunk)
+				op.Algorithm, op.Short = algorithm, func() bool { return true }
+				for i := range op.Vec {
+					op.Vec[i], op.Out[i] = -1, float32(i)
+				}
+				n.group.Start(op)
+			}
+			for _, n := range nodes {
+				for i, x := range wait(t, "result of "+n.id, n.done).out {
+					if x != float32(i*world) {
+						t.Fatalf("%s, chunks of %d elements: element %d is %v", n.id, chunk, i, x)
+					}
+				}
+			}
+		}
+	}
+}
