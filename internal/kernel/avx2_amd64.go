@@ -6,6 +6,7 @@ package kernel
 var avx2Functions = []implementation{
 	{"product", "avx2", productAVX2},
 	{"copyTiles", "avx2", copyTilesAVX2},
+	{"prefetch", "avx2", prefetchAVX2},
 	{"add", "avx2", addAVX2},
 	{"sumF64", "avx2", sumF64AVX2},
 	{"sumShort", "avx2", sumShortAVX2},
@@ -102,6 +103,9 @@ func productAVX2(w *panel)
 
 //go:noescape
 func copyTilesAVX2(dst, src *float32, tiles, steps, high, dstStride, srcStride int)
+
+//go:noescape
+func prefetchAVX2(at *byte, n int)
 
 //go:noescape
 func addAVX2(dst, src []float32)

@@ -152,9 +152,19 @@ one1row3:
 	VFMADD231PS  Y3, Y2, Y1
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          one1row0
-	JMP          one1ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           one1row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           one1row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+one1row4:
+	DECQ R10
+	JNZ  one1row0
+	JMP  one1ran
 
 one1columns:
 	MOVQ 80(AX), R11
@@ -199,8 +209,18 @@ one1column3:
 	VFMADD231PS  Y3, Y2, Y1
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          one1column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           one1column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           one1column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+one1column4:
+	DECQ R10
+	JNZ  one1column0
 
 one1ran:
 	MOVQ       128(AX), R10
@@ -337,9 +357,19 @@ one2row3:
 	VFMADD231PS  Y4, Y3, Y2
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          one2row0
-	JMP          one2ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           one2row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           one2row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+one2row4:
+	DECQ R10
+	JNZ  one2row0
+	JMP  one2ran
 
 one2columns:
 	MOVQ 80(AX), R11
@@ -392,8 +422,18 @@ one2column3:
 	VFMADD231PS  Y4, Y3, Y2
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          one2column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           one2column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           one2column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+one2column4:
+	DECQ R10
+	JNZ  one2column0
 
 one2ran:
 	MOVQ       128(AX), R10
@@ -549,9 +589,19 @@ one3row3:
 	VFMADD231PS  Y5, Y4, Y3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          one3row0
-	JMP          one3ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           one3row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           one3row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+one3row4:
+	DECQ R10
+	JNZ  one3row0
+	JMP  one3ran
 
 one3columns:
 	MOVQ 80(AX), R11
@@ -612,8 +662,18 @@ one3column3:
 	VFMADD231PS  Y5, Y4, Y3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          one3column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           one3column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           one3column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+one3column4:
+	DECQ R10
+	JNZ  one3column0
 
 one3ran:
 	MOVQ       128(AX), R10
@@ -791,9 +851,19 @@ one4row3:
 	VFMADD231PS  Y6, Y5, Y4
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          one4row0
-	JMP          one4ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           one4row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           one4row4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+one4row4:
+	DECQ R11
+	JNZ  one4row0
+	JMP  one4ran
 
 one4columns:
 	MOVQ 80(AX), R12
@@ -862,8 +932,18 @@ one4column3:
 	VFMADD231PS  Y6, Y5, Y4
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          one4column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           one4column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           one4column4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+one4column4:
+	DECQ R11
+	JNZ  one4column0
 
 one4ran:
 	MOVQ       128(AX), R11
@@ -1062,9 +1142,19 @@ one5row3:
 	VFMADD231PS  Y7, Y6, Y5
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          one5row0
-	JMP          one5ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           one5row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           one5row4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+one5row4:
+	DECQ R11
+	JNZ  one5row0
+	JMP  one5ran
 
 one5columns:
 	MOVQ 80(AX), R12
@@ -1141,8 +1231,18 @@ one5column3:
 	VFMADD231PS  Y7, Y6, Y5
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          one5column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           one5column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           one5column4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+one5column4:
+	DECQ R11
+	JNZ  one5column0
 
 one5ran:
 	MOVQ       128(AX), R11
@@ -1363,9 +1463,19 @@ one6row3:
 	VFMADD231PS  Y8, Y7, Y6
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	DECQ         R12
-	JNZ          one6row0
-	JMP          one6ran
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           one6row4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           one6row4
+	PREFETCHT1   (R15)
+	ADDQ         $0x08, 256(AX)
+
+one6row4:
+	DECQ R12
+	JNZ  one6row0
+	JMP  one6ran
 
 one6columns:
 	MOVQ 80(AX), R13
@@ -1450,8 +1560,18 @@ one6column3:
 	VFMADD231PS  Y8, Y7, Y6
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	DECQ         R12
-	JNZ          one6column0
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           one6column4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           one6column4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+one6column4:
+	DECQ R12
+	JNZ  one6column0
 
 one6ran:
 	MOVQ       128(AX), R12
@@ -1691,9 +1811,19 @@ one7row3:
 	VFMADD231PS  Y9, Y8, Y7
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	DECQ         R12
-	JNZ          one7row0
-	JMP          one7ran
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           one7row4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           one7row4
+	PREFETCHT1   (R15)
+	ADDQ         $0x08, 256(AX)
+
+one7row4:
+	DECQ R12
+	JNZ  one7row0
+	JMP  one7ran
 
 one7columns:
 	MOVQ 80(AX), R13
@@ -1786,8 +1916,18 @@ one7column3:
 	VFMADD231PS  Y9, Y8, Y7
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	DECQ         R12
-	JNZ          one7column0
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           one7column4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           one7column4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+one7column4:
+	DECQ R12
+	JNZ  one7column0
 
 one7ran:
 	MOVQ       128(AX), R12
@@ -2052,9 +2192,19 @@ one8row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	DECQ         R12
-	JNZ          one8row0
-	JMP          one8ran
+	MOVQ         256(AX), BP
+	TESTQ        BP, BP
+	JZ           one8row4
+	MOVQ         (BP), BP
+	TESTQ        BP, BP
+	JZ           one8row4
+	PREFETCHT1   (BP)
+	ADDQ         $0x08, 256(AX)
+
+one8row4:
+	DECQ R12
+	JNZ  one8row0
+	JMP  one8ran
 
 one8columns:
 	MOVQ 80(AX), R14
@@ -2155,8 +2305,18 @@ one8column3:
 	VFMADD231PS  Y10, Y9, Y8
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	DECQ         R12
-	JNZ          one8column0
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           one8column4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           one8column4
+	PREFETCHT1   (R15)
+	ADDQ         $0x08, 256(AX)
+
+one8column4:
+	DECQ R12
+	JNZ  one8column0
 
 one8ran:
 	MOVQ       128(AX), R12
@@ -2339,9 +2499,19 @@ both1row3:
 	VFMADD231PS  Y5, Y4, Y2
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          both1row0
-	JMP          both1ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both1row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both1row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+both1row4:
+	DECQ R10
+	JNZ  both1row0
+	JMP  both1ran
 
 both1columns:
 	MOVQ 80(AX), R11
@@ -2394,8 +2564,18 @@ both1column3:
 	VFMADD231PS  Y5, Y4, Y2
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          both1column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           both1column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           both1column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+both1column4:
+	DECQ R10
+	JNZ  both1column0
 
 both1ran:
 	MOVQ       128(AX), R10
@@ -2554,9 +2734,19 @@ both2row3:
 	VFMADD231PS  Y7, Y6, Y4
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          both2row0
-	JMP          both2ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both2row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both2row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+both2row4:
+	DECQ R10
+	JNZ  both2row0
+	JMP  both2ran
 
 both2columns:
 	MOVQ 80(AX), R11
@@ -2621,8 +2811,18 @@ both2column3:
 	VFMADD231PS  Y7, Y6, Y4
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          both2column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           both2column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           both2column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+both2column4:
+	DECQ R10
+	JNZ  both2column0
 
 both2ran:
 	MOVQ       128(AX), R10
@@ -2813,9 +3013,19 @@ both3row3:
 	VFMADD231PS  Y9, Y8, Y6
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          both3row0
-	JMP          both3ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both3row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both3row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+both3row4:
+	DECQ R10
+	JNZ  both3row0
+	JMP  both3ran
 
 both3columns:
 	MOVQ 80(AX), R11
@@ -2892,8 +3102,18 @@ both3column3:
 	VFMADD231PS  Y9, Y8, Y6
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          both3column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           both3column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           both3column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+both3column4:
+	DECQ R10
+	JNZ  both3column0
 
 both3ran:
 	MOVQ       128(AX), R10
@@ -3117,9 +3337,19 @@ both4row3:
 	VFMADD231PS  Y11, Y10, Y8
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          both4row0
-	JMP          both4ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both4row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both4row4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+both4row4:
+	DECQ R11
+	JNZ  both4row0
+	JMP  both4ran
 
 both4columns:
 	MOVQ 80(AX), R12
@@ -3208,8 +3438,18 @@ both4column3:
 	VFMADD231PS  Y11, Y10, Y8
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          both4column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both4column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both4column4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+both4column4:
+	DECQ R11
+	JNZ  both4column0
 
 both4ran:
 	MOVQ       128(AX), R11
@@ -3467,9 +3707,19 @@ both5row3:
 	VFMADD231PS  Y13, Y12, Y10
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          both5row0
-	JMP          both5ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both5row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both5row4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+both5row4:
+	DECQ R11
+	JNZ  both5row0
+	JMP  both5ran
 
 both5columns:
 	MOVQ 80(AX), R12
@@ -3570,8 +3820,18 @@ both5column3:
 	VFMADD231PS  Y13, Y12, Y10
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          both5column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both5column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both5column4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+both5column4:
+	DECQ R11
+	JNZ  both5column0
 
 both5ran:
 	MOVQ       128(AX), R11
@@ -3862,9 +4122,19 @@ both6row3:
 	VFMADD231PS  Y15, Y14, Y12
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	DECQ         R12
-	JNZ          both6row0
-	JMP          both6ran
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both6row4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both6row4
+	PREFETCHT1   (R15)
+	ADDQ         $0x08, 256(AX)
+
+both6row4:
+	DECQ R12
+	JNZ  both6row0
+	JMP  both6ran
 
 both6columns:
 	MOVQ 80(AX), R13
@@ -3977,8 +4247,18 @@ both6column3:
 	VFMADD231PS  Y15, Y14, Y12
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	DECQ         R12
-	JNZ          both6column0
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both6column4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both6column4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+both6column4:
+	DECQ R12
+	JNZ  both6column0
 
 both6ran:
 	MOVQ       128(AX), R12
@@ -4201,9 +4481,19 @@ four1row3:
 	VFMADD231PS  Y8, Y7, Y3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          four1row0
-	JMP          four1ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           four1row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           four1row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+four1row4:
+	DECQ R10
+	JNZ  four1row0
+	JMP  four1ran
 
 four1columns:
 	MOVQ 80(AX), R11
@@ -4272,8 +4562,18 @@ four1column3:
 	VFMADD231PS  Y8, Y7, Y3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          four1column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           four1column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           four1column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+four1column4:
+	DECQ R10
+	JNZ  four1column0
 
 four1ran:
 	MOVQ    128(AX), R10
@@ -4477,9 +4777,19 @@ four2row3:
 	VFMADD231PS  Y12, Y11, Y7
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          four2row0
-	JMP          four2ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           four2row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           four2row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+four2row4:
+	DECQ R10
+	JNZ  four2row0
+	JMP  four2ran
 
 four2columns:
 	MOVQ 80(AX), R11
@@ -4568,8 +4878,18 @@ four2column3:
 	VFMADD231PS  Y12, Y11, Y7
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          four2column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           four2column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           four2column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+four2column4:
+	DECQ R10
+	JNZ  four2column0
 
 four2ran:
 	MOVQ    128(AX), R10
@@ -4745,9 +5065,19 @@ full1row3:
 	VFMADD231PS  Y4, Y3, Y1
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          full1row0
-	JMP          full1ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           full1row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           full1row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+full1row4:
+	DECQ R10
+	JNZ  full1row0
+	JMP  full1ran
 
 full1columns:
 	MOVQ 80(AX), R11
@@ -4800,8 +5130,18 @@ full1column3:
 	VFMADD231PS  Y4, Y3, Y1
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          full1column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           full1column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           full1column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+full1column4:
+	DECQ R10
+	JNZ  full1column0
 
 full1ran:
 	MOVQ    128(AX), R10
@@ -4957,9 +5297,19 @@ full2row3:
 	VFMADD231PS  Y6, Y5, Y3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          full2row0
-	JMP          full2ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           full2row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           full2row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+full2row4:
+	DECQ R10
+	JNZ  full2row0
+	JMP  full2ran
 
 full2columns:
 	MOVQ 80(AX), R11
@@ -5024,8 +5374,18 @@ full2column3:
 	VFMADD231PS  Y6, Y5, Y3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          full2column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           full2column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           full2column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+full2column4:
+	DECQ R10
+	JNZ  full2column0
 
 full2ran:
 	MOVQ    128(AX), R10
@@ -5213,9 +5573,19 @@ full3row3:
 	VFMADD231PS  Y8, Y7, Y5
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          full3row0
-	JMP          full3ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           full3row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           full3row4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+full3row4:
+	DECQ R10
+	JNZ  full3row0
+	JMP  full3ran
 
 full3columns:
 	MOVQ 80(AX), R11
@@ -5292,8 +5662,18 @@ full3column3:
 	VFMADD231PS  Y8, Y7, Y5
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          full3column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           full3column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           full3column4
+	PREFETCHT1   (R12)
+	ADDQ         $0x08, 256(AX)
+
+full3column4:
+	DECQ R10
+	JNZ  full3column0
 
 full3ran:
 	MOVQ    128(AX), R10
@@ -5514,9 +5894,19 @@ full4row3:
 	VFMADD231PS  Y10, Y9, Y7
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          full4row0
-	JMP          full4ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           full4row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           full4row4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+full4row4:
+	DECQ R11
+	JNZ  full4row0
+	JMP  full4ran
 
 full4columns:
 	MOVQ 80(AX), R12
@@ -5605,8 +5995,18 @@ full4column3:
 	VFMADD231PS  Y10, Y9, Y7
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          full4column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           full4column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           full4column4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+full4column4:
+	DECQ R11
+	JNZ  full4column0
 
 full4ran:
 	MOVQ    128(AX), R11
@@ -5861,9 +6261,19 @@ full5row3:
 	VFMADD231PS  Y12, Y11, Y9
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          full5row0
-	JMP          full5ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           full5row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           full5row4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+full5row4:
+	DECQ R11
+	JNZ  full5row0
+	JMP  full5ran
 
 full5columns:
 	MOVQ 80(AX), R12
@@ -5964,8 +6374,18 @@ full5column3:
 	VFMADD231PS  Y12, Y11, Y9
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          full5column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           full5column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           full5column4
+	PREFETCHT1   (R13)
+	ADDQ         $0x08, 256(AX)
+
+full5column4:
+	DECQ R11
+	JNZ  full5column0
 
 full5ran:
 	MOVQ    128(AX), R11
@@ -6253,9 +6673,19 @@ full6row3:
 	VFMADD231PS  Y14, Y13, Y11
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	DECQ         R12
-	JNZ          full6row0
-	JMP          full6ran
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           full6row4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           full6row4
+	PREFETCHT1   (R15)
+	ADDQ         $0x08, 256(AX)
+
+full6row4:
+	DECQ R12
+	JNZ  full6row0
+	JMP  full6ran
 
 full6columns:
 	MOVQ 80(AX), R13
@@ -6368,8 +6798,18 @@ full6column3:
 	VFMADD231PS  Y14, Y13, Y11
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	DECQ         R12
-	JNZ          full6column0
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           full6column4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           full6column4
+	PREFETCHT1   (R14)
+	ADDQ         $0x08, 256(AX)
+
+full6column4:
+	DECQ R12
+	JNZ  full6column0
 
 full6ran:
 	MOVQ    128(AX), R12
@@ -9158,6 +9598,21 @@ step:
 	VZEROUPPER
 	RET
 
+// func prefetchAVX2(at *byte, n int)
+// Requires: MMX+
+TEXT ·prefetchAVX2(SB), $0-16
+	MOVQ at+0(FP), AX
+	MOVQ n+8(FP), CX
+	ADDQ AX, CX
+	ANDQ $-64, AX
+
+line:
+	PREFETCHT0 (AX)
+	ADDQ       $0x40, AX
+	CMPQ       AX, CX
+	JB         line
+	RET
+
 // func addAVX2(dst []float32, src []float32)
 // Requires: AVX
 TEXT ·addAVX2(SB), $0-48
@@ -9805,7 +10260,7 @@ done:
 	RET
 
 // func regridAVX2(dst []float32, g []float32, c regridConst) (high int32, middle int32, low int32, top uint32)
-// Requires: AVX, AVX2
+// Requires: AVX, AVX2, MMX+
 TEXT ·regridAVX2(SB), $0-80
 	MOVQ         dst_base+0(FP), AX
 	MOVQ         g_base+24(FP), CX
@@ -9830,30 +10285,31 @@ TEXT ·regridAVX2(SB), $0-80
 	MOVQ         g_len+32(FP), DX
 
 loop:
-	CMPQ    DX, $0x00000008
-	JL      underloop
-	VMOVUPS (CX), Y9
-	VANDPS  Y7, Y9, Y11
-	VPMAXUD Y11, Y8, Y8
-	VADDPS  Y2, Y9, Y11
-	VPADDD  Y11, Y3, Y3
-	VSUBPS  Y2, Y11, Y11
-	VSUBPS  Y11, Y9, Y10
-	VADDPS  Y4, Y10, Y11
-	VPADDD  Y11, Y5, Y5
-	VSUBPS  Y4, Y11, Y11
-	VSUBPS  Y11, Y10, Y10
-	VADDPS  Y6, Y10, Y11
-	VPADDD  Y11, Y1, Y1
-	VSUBPS  Y6, Y11, Y11
-	VSUBPS  Y10, Y9, Y9
-	VADDPS  Y11, Y9, Y9
-	VMULPS  Y0, Y9, Y9
-	VMOVUPS Y9, (AX)
-	ADDQ    $0x00000020, AX
-	ADDQ    $0x00000020, CX
-	SUBQ    $0x00000008, DX
-	JMP     loop
+	CMPQ       DX, $0x00000008
+	JL         underloop
+	PREFETCHT0 2048(AX)
+	VMOVUPS    (CX), Y9
+	VANDPS     Y7, Y9, Y11
+	VPMAXUD    Y11, Y8, Y8
+	VADDPS     Y2, Y9, Y11
+	VPADDD     Y11, Y3, Y3
+	VSUBPS     Y2, Y11, Y11
+	VSUBPS     Y11, Y9, Y10
+	VADDPS     Y4, Y10, Y11
+	VPADDD     Y11, Y5, Y5
+	VSUBPS     Y4, Y11, Y11
+	VSUBPS     Y11, Y10, Y10
+	VADDPS     Y6, Y10, Y11
+	VPADDD     Y11, Y1, Y1
+	VSUBPS     Y6, Y11, Y11
+	VSUBPS     Y10, Y9, Y9
+	VADDPS     Y11, Y9, Y9
+	VMULPS     Y0, Y9, Y9
+	VMOVUPS    Y9, (AX)
+	ADDQ       $0x00000020, AX
+	ADDQ       $0x00000020, CX
+	SUBQ       $0x00000008, DX
+	JMP        loop
 
 underloop:
 	TESTQ      DX, DX
@@ -9917,7 +10373,7 @@ done:
 	RET
 
 // func regridAddAVX2(dst []float32, g []float32, c regridConst) (high int32, middle int32, low int32, top uint32)
-// Requires: AVX, AVX2
+// Requires: AVX, AVX2, MMX+
 TEXT ·regridAddAVX2(SB), $0-80
 	MOVQ         dst_base+0(FP), AX
 	MOVQ         g_base+24(FP), CX
@@ -9942,32 +10398,33 @@ TEXT ·regridAddAVX2(SB), $0-80
 	MOVQ         g_len+32(FP), DX
 
 loop:
-	CMPQ    DX, $0x00000008
-	JL      underloop
-	VMOVUPS (CX), Y9
-	VANDPS  Y7, Y9, Y11
-	VPMAXUD Y11, Y8, Y8
-	VADDPS  Y2, Y9, Y11
-	VPADDD  Y11, Y3, Y3
-	VSUBPS  Y2, Y11, Y11
-	VSUBPS  Y11, Y9, Y10
-	VADDPS  Y4, Y10, Y11
-	VPADDD  Y11, Y5, Y5
-	VSUBPS  Y4, Y11, Y11
-	VSUBPS  Y11, Y10, Y10
-	VADDPS  Y6, Y10, Y11
-	VPADDD  Y11, Y1, Y1
-	VSUBPS  Y6, Y11, Y11
-	VSUBPS  Y10, Y9, Y9
-	VADDPS  Y11, Y9, Y9
-	VMOVUPS (AX), Y11
-	VADDPS  Y11, Y9, Y9
-	VMULPS  Y0, Y9, Y9
-	VMOVUPS Y9, (AX)
-	ADDQ    $0x00000020, AX
-	ADDQ    $0x00000020, CX
-	SUBQ    $0x00000008, DX
-	JMP     loop
+	CMPQ       DX, $0x00000008
+	JL         underloop
+	PREFETCHT0 2048(AX)
+	VMOVUPS    (CX), Y9
+	VANDPS     Y7, Y9, Y11
+	VPMAXUD    Y11, Y8, Y8
+	VADDPS     Y2, Y9, Y11
+	VPADDD     Y11, Y3, Y3
+	VSUBPS     Y2, Y11, Y11
+	VSUBPS     Y11, Y9, Y10
+	VADDPS     Y4, Y10, Y11
+	VPADDD     Y11, Y5, Y5
+	VSUBPS     Y4, Y11, Y11
+	VSUBPS     Y11, Y10, Y10
+	VADDPS     Y6, Y10, Y11
+	VPADDD     Y11, Y1, Y1
+	VSUBPS     Y6, Y11, Y11
+	VSUBPS     Y10, Y9, Y9
+	VADDPS     Y11, Y9, Y9
+	VMOVUPS    (AX), Y11
+	VADDPS     Y11, Y9, Y9
+	VMULPS     Y0, Y9, Y9
+	VMOVUPS    Y9, (AX)
+	ADDQ       $0x00000020, AX
+	ADDQ       $0x00000020, CX
+	SUBQ       $0x00000008, DX
+	JMP        loop
 
 underloop:
 	TESTQ      DX, DX
@@ -15169,7 +15626,7 @@ DATA c8000000080000000<>+0(SB)/8, $0x8000000080000000
 GLOBL c8000000080000000<>(SB), RODATA|NOPTR, $8
 
 // func adamAVX2(p []float32, g []float32, m []float32, v []float32, c adamConst)
-// Requires: AVX, AVX2
+// Requires: AVX, AVX2, MMX+
 TEXT ·adamAVX2(SB), $0-132
 	MOVQ p_base+0(FP), AX
 	MOVQ g_base+24(FP), CX
@@ -15790,9 +16247,13 @@ quick:
 
 plain:
 	VMOVUPS      (CX)(DI*1), Y11
+	PREFETCHT0   2048(CX)(DI*1)
 	VMOVUPS      (DX)(DI*1), Y12
+	PREFETCHT0   2048(DX)(DI*1)
 	VMOVUPS      (BX)(DI*1), Y13
+	PREFETCHT0   2048(BX)(DI*1)
 	VMOVUPS      (AX)(DI*1), Y14
+	PREFETCHT0   2048(AX)(DI*1)
 	VMULPS       Y11, Y11, Y15
 	VMULPS       Y0, Y12, Y12
 	VMULPS       Y1, Y11, Y11

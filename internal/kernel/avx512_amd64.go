@@ -6,6 +6,7 @@ package kernel
 var avx512Functions = []implementation{
 	{"product", "avx512", productAVX512},
 	{"copyTiles", "avx512", copyTilesAVX512},
+	{"prefetch", "avx512", prefetchAVX512},
 	{"add", "avx512", addAVX512},
 	{"sumF64", "avx512", sumF64AVX512},
 	{"sumShort", "avx512", sumShortAVX512},
@@ -101,6 +102,9 @@ func productAVX512(w *panel)
 
 //go:noescape
 func copyTilesAVX512(dst, src *float32, tiles, steps, high, dstStride, srcStride int)
+
+//go:noescape
+func prefetchAVX512(at *byte, n int)
 
 //go:noescape
 func addAVX512(dst, src []float32)

@@ -161,9 +161,20 @@ one1row3:
 	VFMADD231PS.BCST 12(R8), Z1, Z0
 	ADDQ             SI, R9
 	ADDQ             $0x10, R8
-	DECQ             R10
-	JNZ              one1row0
-	JMP              one1ran
+	MOVQ             256(AX), R13
+	TESTQ            R13, R13
+	JZ               one1row4
+	MOVQ             (R13), R13
+	TESTQ            R13, R13
+	JZ               one1row4
+	PREFETCHT1       (R13)
+	PREFETCHT1       64(R13)
+	ADDQ             $0x08, 256(AX)
+
+one1row4:
+	DECQ R10
+	JNZ  one1row0
+	JMP  one1ran
 
 one1columns:
 	MOVQ 80(AX), R11
@@ -204,8 +215,19 @@ one1column3:
 	VFMADD231PS.BCST (R8), Z1, Z0
 	ADDQ             SI, R9
 	ADDQ             R11, R8
-	DECQ             R10
-	JNZ              one1column0
+	MOVQ             256(AX), R12
+	TESTQ            R12, R12
+	JZ               one1column4
+	MOVQ             (R12), R12
+	TESTQ            R12, R12
+	JZ               one1column4
+	PREFETCHT1       (R12)
+	PREFETCHT1       64(R12)
+	ADDQ             $0x08, 256(AX)
+
+one1column4:
+	DECQ R10
+	JNZ  one1column0
 
 one1ran:
 	MOVQ      128(AX), R10
@@ -334,9 +356,20 @@ one2row3:
 	VFMADD231PS.BCST 12(R8)(BX*1), Z2, Z1
 	ADDQ             SI, R9
 	ADDQ             $0x10, R8
-	DECQ             R10
-	JNZ              one2row0
-	JMP              one2ran
+	MOVQ             256(AX), R13
+	TESTQ            R13, R13
+	JZ               one2row4
+	MOVQ             (R13), R13
+	TESTQ            R13, R13
+	JZ               one2row4
+	PREFETCHT1       (R13)
+	PREFETCHT1       64(R13)
+	ADDQ             $0x08, 256(AX)
+
+one2row4:
+	DECQ R10
+	JNZ  one2row0
+	JMP  one2ran
 
 one2columns:
 	MOVQ 80(AX), R11
@@ -381,8 +414,19 @@ one2column3:
 	VFMADD231PS.BCST 4(R8), Z2, Z1
 	ADDQ             SI, R9
 	ADDQ             R11, R8
-	DECQ             R10
-	JNZ              one2column0
+	MOVQ             256(AX), R12
+	TESTQ            R12, R12
+	JZ               one2column4
+	MOVQ             (R12), R12
+	TESTQ            R12, R12
+	JZ               one2column4
+	PREFETCHT1       (R12)
+	PREFETCHT1       64(R12)
+	ADDQ             $0x08, 256(AX)
+
+one2column4:
+	DECQ R10
+	JNZ  one2column0
 
 one2ran:
 	MOVQ      128(AX), R10
@@ -526,9 +570,20 @@ one3row3:
 	VFMADD231PS.BCST 12(R8)(BX*2), Z3, Z2
 	ADDQ             SI, R9
 	ADDQ             $0x10, R8
-	DECQ             R10
-	JNZ              one3row0
-	JMP              one3ran
+	MOVQ             256(AX), R13
+	TESTQ            R13, R13
+	JZ               one3row4
+	MOVQ             (R13), R13
+	TESTQ            R13, R13
+	JZ               one3row4
+	PREFETCHT1       (R13)
+	PREFETCHT1       64(R13)
+	ADDQ             $0x08, 256(AX)
+
+one3row4:
+	DECQ R10
+	JNZ  one3row0
+	JMP  one3ran
 
 one3columns:
 	MOVQ 80(AX), R11
@@ -577,8 +632,19 @@ one3column3:
 	VFMADD231PS.BCST 8(R8), Z3, Z2
 	ADDQ             SI, R9
 	ADDQ             R11, R8
-	DECQ             R10
-	JNZ              one3column0
+	MOVQ             256(AX), R12
+	TESTQ            R12, R12
+	JZ               one3column4
+	MOVQ             (R12), R12
+	TESTQ            R12, R12
+	JZ               one3column4
+	PREFETCHT1       (R12)
+	PREFETCHT1       64(R12)
+	ADDQ             $0x08, 256(AX)
+
+one3column4:
+	DECQ R10
+	JNZ  one3column0
 
 one3ran:
 	MOVQ      128(AX), R10
@@ -740,9 +806,20 @@ one4row3:
 	VFMADD231PS.BCST 12(R9)(R8*1), Z4, Z3
 	ADDQ             SI, R10
 	ADDQ             $0x10, R9
-	DECQ             R11
-	JNZ              one4row0
-	JMP              one4ran
+	MOVQ             256(AX), R14
+	TESTQ            R14, R14
+	JZ               one4row4
+	MOVQ             (R14), R14
+	TESTQ            R14, R14
+	JZ               one4row4
+	PREFETCHT1       (R14)
+	PREFETCHT1       64(R14)
+	ADDQ             $0x08, 256(AX)
+
+one4row4:
+	DECQ R11
+	JNZ  one4row0
+	JMP  one4ran
 
 one4columns:
 	MOVQ 80(AX), R12
@@ -795,8 +872,19 @@ one4column3:
 	VFMADD231PS.BCST 12(R9), Z4, Z3
 	ADDQ             SI, R10
 	ADDQ             R12, R9
-	DECQ             R11
-	JNZ              one4column0
+	MOVQ             256(AX), R13
+	TESTQ            R13, R13
+	JZ               one4column4
+	MOVQ             (R13), R13
+	TESTQ            R13, R13
+	JZ               one4column4
+	PREFETCHT1       (R13)
+	PREFETCHT1       64(R13)
+	ADDQ             $0x08, 256(AX)
+
+one4column4:
+	DECQ R11
+	JNZ  one4column0
 
 one4ran:
 	MOVQ      128(AX), R11
@@ -975,9 +1063,20 @@ one5row3:
 	VFMADD231PS.BCST 12(R9)(BX*4), Z5, Z4
 	ADDQ             SI, R10
 	ADDQ             $0x10, R9
-	DECQ             R11
-	JNZ              one5row0
-	JMP              one5ran
+	MOVQ             256(AX), R14
+	TESTQ            R14, R14
+	JZ               one5row4
+	MOVQ             (R14), R14
+	TESTQ            R14, R14
+	JZ               one5row4
+	PREFETCHT1       (R14)
+	PREFETCHT1       64(R14)
+	ADDQ             $0x08, 256(AX)
+
+one5row4:
+	DECQ R11
+	JNZ  one5row0
+	JMP  one5ran
 
 one5columns:
 	MOVQ 80(AX), R12
@@ -1034,8 +1133,19 @@ one5column3:
 	VFMADD231PS.BCST 16(R9), Z5, Z4
 	ADDQ             SI, R10
 	ADDQ             R12, R9
-	DECQ             R11
-	JNZ              one5column0
+	MOVQ             256(AX), R13
+	TESTQ            R13, R13
+	JZ               one5column4
+	MOVQ             (R13), R13
+	TESTQ            R13, R13
+	JZ               one5column4
+	PREFETCHT1       (R13)
+	PREFETCHT1       64(R13)
+	ADDQ             $0x08, 256(AX)
+
+one5column4:
+	DECQ R11
+	JNZ  one5column0
 
 one5ran:
 	MOVQ      128(AX), R11
@@ -1232,9 +1342,20 @@ one6row3:
 	VFMADD231PS.BCST 12(R10)(R9*1), Z6, Z5
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
-	DECQ             R12
-	JNZ              one6row0
-	JMP              one6ran
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one6row4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one6row4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one6row4:
+	DECQ R12
+	JNZ  one6row0
+	JMP  one6ran
 
 one6columns:
 	MOVQ 80(AX), R13
@@ -1295,8 +1416,19 @@ one6column3:
 	VFMADD231PS.BCST 20(R10), Z6, Z5
 	ADDQ             SI, R11
 	ADDQ             R13, R10
-	DECQ             R12
-	JNZ              one6column0
+	MOVQ             256(AX), R14
+	TESTQ            R14, R14
+	JZ               one6column4
+	MOVQ             (R14), R14
+	TESTQ            R14, R14
+	JZ               one6column4
+	PREFETCHT1       (R14)
+	PREFETCHT1       64(R14)
+	ADDQ             $0x08, 256(AX)
+
+one6column4:
+	DECQ R12
+	JNZ  one6column0
 
 one6ran:
 	MOVQ      128(AX), R12
@@ -1508,9 +1640,20 @@ one7row3:
 	VFMADD231PS.BCST 12(R10)(R8*2), Z7, Z6
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
-	DECQ             R12
-	JNZ              one7row0
-	JMP              one7ran
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one7row4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one7row4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one7row4:
+	DECQ R12
+	JNZ  one7row0
+	JMP  one7ran
 
 one7columns:
 	MOVQ 80(AX), R13
@@ -1575,8 +1718,19 @@ one7column3:
 	VFMADD231PS.BCST 24(R10), Z7, Z6
 	ADDQ             SI, R11
 	ADDQ             R13, R10
-	DECQ             R12
-	JNZ              one7column0
+	MOVQ             256(AX), R14
+	TESTQ            R14, R14
+	JZ               one7column4
+	MOVQ             (R14), R14
+	TESTQ            R14, R14
+	JZ               one7column4
+	PREFETCHT1       (R14)
+	PREFETCHT1       64(R14)
+	ADDQ             $0x08, 256(AX)
+
+one7column4:
+	DECQ R12
+	JNZ  one7column0
 
 one7ran:
 	MOVQ      128(AX), R12
@@ -1809,9 +1963,20 @@ one8row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one8row0
-	JMP              one8ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one8row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one8row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one8row4:
+	DECQ R12
+	JNZ  one8row0
+	JMP  one8ran
 
 one8columns:
 	MOVQ 80(AX), R14
@@ -1880,8 +2045,19 @@ one8column3:
 	VFMADD231PS.BCST 28(R10), Z8, Z7
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one8column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one8column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one8column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one8column4:
+	DECQ R12
+	JNZ  one8column0
 
 one8ran:
 	MOVQ      128(AX), R12
@@ -2134,9 +2310,20 @@ one9row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one9row0
-	JMP              one9ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one9row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one9row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one9row4:
+	DECQ R12
+	JNZ  one9row0
+	JMP  one9ran
 
 one9columns:
 	MOVQ 80(AX), R14
@@ -2209,8 +2396,19 @@ one9column3:
 	VFMADD231PS.BCST 32(R10), Z9, Z8
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one9column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one9column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one9column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one9column4:
+	DECQ R12
+	JNZ  one9column0
 
 one9ran:
 	MOVQ      128(AX), R12
@@ -2480,9 +2678,20 @@ one10row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one10row0
-	JMP              one10ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one10row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one10row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one10row4:
+	DECQ R12
+	JNZ  one10row0
+	JMP  one10ran
 
 one10columns:
 	MOVQ 80(AX), R14
@@ -2559,8 +2768,19 @@ one10column3:
 	VFMADD231PS.BCST 36(R10), Z10, Z9
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one10column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one10column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one10column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one10column4:
+	DECQ R12
+	JNZ  one10column0
 
 one10ran:
 	MOVQ      128(AX), R12
@@ -2845,9 +3065,20 @@ one11row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one11row0
-	JMP              one11ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one11row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one11row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one11row4:
+	DECQ R12
+	JNZ  one11row0
+	JMP  one11ran
 
 one11columns:
 	MOVQ 80(AX), R14
@@ -2928,8 +3159,19 @@ one11column3:
 	VFMADD231PS.BCST 40(R10), Z11, Z10
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one11column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one11column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one11column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one11column4:
+	DECQ R12
+	JNZ  one11column0
 
 one11ran:
 	MOVQ      128(AX), R12
@@ -3231,9 +3473,20 @@ one12row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one12row0
-	JMP              one12ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one12row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one12row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one12row4:
+	DECQ R12
+	JNZ  one12row0
+	JMP  one12ran
 
 one12columns:
 	MOVQ 80(AX), R14
@@ -3318,8 +3571,19 @@ one12column3:
 	VFMADD231PS.BCST 44(R10), Z12, Z11
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one12column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one12column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one12column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one12column4:
+	DECQ R12
+	JNZ  one12column0
 
 one12ran:
 	MOVQ      128(AX), R12
@@ -3636,9 +3900,20 @@ one13row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one13row0
-	JMP              one13ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one13row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one13row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one13row4:
+	DECQ R12
+	JNZ  one13row0
+	JMP  one13ran
 
 one13columns:
 	MOVQ 80(AX), R14
@@ -3727,8 +4002,19 @@ one13column3:
 	VFMADD231PS.BCST 48(R10), Z13, Z12
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one13column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one13column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one13column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one13column4:
+	DECQ R12
+	JNZ  one13column0
 
 one13ran:
 	MOVQ      128(AX), R12
@@ -4062,9 +4348,20 @@ one14row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	DECQ             R12
-	JNZ              one14row0
-	JMP              one14ran
+	MOVQ             256(AX), BP
+	TESTQ            BP, BP
+	JZ               one14row4
+	MOVQ             (BP), BP
+	TESTQ            BP, BP
+	JZ               one14row4
+	PREFETCHT1       (BP)
+	PREFETCHT1       64(BP)
+	ADDQ             $0x08, 256(AX)
+
+one14row4:
+	DECQ R12
+	JNZ  one14row0
+	JMP  one14ran
 
 one14columns:
 	MOVQ 80(AX), R14
@@ -4157,8 +4454,19 @@ one14column3:
 	VFMADD231PS.BCST 52(R10), Z14, Z13
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	DECQ             R12
-	JNZ              one14column0
+	MOVQ             256(AX), R15
+	TESTQ            R15, R15
+	JZ               one14column4
+	MOVQ             (R15), R15
+	TESTQ            R15, R15
+	JZ               one14column4
+	PREFETCHT1       (R15)
+	PREFETCHT1       64(R15)
+	ADDQ             $0x08, 256(AX)
+
+one14column4:
+	DECQ R12
+	JNZ  one14column0
 
 one14ran:
 	MOVQ      128(AX), R12
@@ -4384,9 +4692,20 @@ both1row3:
 	VFMADD231PS  Z4, Z3, Z1
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          both1row0
-	JMP          both1ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both1row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both1row4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+both1row4:
+	DECQ R10
+	JNZ  both1row0
+	JMP  both1ran
 
 both1columns:
 	MOVQ 80(AX), R11
@@ -4439,8 +4758,19 @@ both1column3:
 	VFMADD231PS  Z4, Z3, Z1
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          both1column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           both1column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           both1column4
+	PREFETCHT1   (R12)
+	PREFETCHT1   64(R12)
+	ADDQ         $0x08, 256(AX)
+
+both1column4:
+	DECQ R10
+	JNZ  both1column0
 
 both1ran:
 	MOVQ      128(AX), R10
@@ -4601,9 +4931,20 @@ both2row3:
 	VFMADD231PS  Z6, Z5, Z3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          both2row0
-	JMP          both2ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both2row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both2row4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+both2row4:
+	DECQ R10
+	JNZ  both2row0
+	JMP  both2ran
 
 both2columns:
 	MOVQ 80(AX), R11
@@ -4668,8 +5009,19 @@ both2column3:
 	VFMADD231PS  Z6, Z5, Z3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          both2column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           both2column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           both2column4
+	PREFETCHT1   (R12)
+	PREFETCHT1   64(R12)
+	ADDQ         $0x08, 256(AX)
+
+both2column4:
+	DECQ R10
+	JNZ  both2column0
 
 both2ran:
 	MOVQ      128(AX), R10
@@ -4863,9 +5215,20 @@ both3row3:
 	VFMADD231PS  Z8, Z7, Z5
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          both3row0
-	JMP          both3ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both3row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both3row4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+both3row4:
+	DECQ R10
+	JNZ  both3row0
+	JMP  both3ran
 
 both3columns:
 	MOVQ 80(AX), R11
@@ -4942,8 +5305,19 @@ both3column3:
 	VFMADD231PS  Z8, Z7, Z5
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          both3column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           both3column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           both3column4
+	PREFETCHT1   (R12)
+	PREFETCHT1   64(R12)
+	ADDQ         $0x08, 256(AX)
+
+both3column4:
+	DECQ R10
+	JNZ  both3column0
 
 both3ran:
 	MOVQ      128(AX), R10
@@ -5171,9 +5545,20 @@ both4row3:
 	VFMADD231PS  Z10, Z9, Z7
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          both4row0
-	JMP          both4ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both4row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both4row4
+	PREFETCHT1   (R14)
+	PREFETCHT1   64(R14)
+	ADDQ         $0x08, 256(AX)
+
+both4row4:
+	DECQ R11
+	JNZ  both4row0
+	JMP  both4ran
 
 both4columns:
 	MOVQ 80(AX), R12
@@ -5262,8 +5647,19 @@ both4column3:
 	VFMADD231PS  Z10, Z9, Z7
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          both4column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both4column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both4column4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+both4column4:
+	DECQ R11
+	JNZ  both4column0
 
 both4ran:
 	MOVQ      128(AX), R11
@@ -5526,9 +5922,20 @@ both5row3:
 	VFMADD231PS  Z12, Z11, Z9
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          both5row0
-	JMP          both5ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both5row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both5row4
+	PREFETCHT1   (R14)
+	PREFETCHT1   64(R14)
+	ADDQ         $0x08, 256(AX)
+
+both5row4:
+	DECQ R11
+	JNZ  both5row0
+	JMP  both5ran
 
 both5columns:
 	MOVQ 80(AX), R12
@@ -5629,8 +6036,19 @@ both5column3:
 	VFMADD231PS  Z12, Z11, Z9
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          both5column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           both5column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           both5column4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+both5column4:
+	DECQ R11
+	JNZ  both5column0
 
 both5ran:
 	MOVQ      128(AX), R11
@@ -5927,9 +6345,20 @@ both6row3:
 	VFMADD231PS  Z14, Z13, Z11
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	DECQ         R12
-	JNZ          both6row0
-	JMP          both6ran
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both6row4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both6row4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both6row4:
+	DECQ R12
+	JNZ  both6row0
+	JMP  both6ran
 
 both6columns:
 	MOVQ 80(AX), R13
@@ -6042,8 +6471,19 @@ both6column3:
 	VFMADD231PS  Z14, Z13, Z11
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	DECQ         R12
-	JNZ          both6column0
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both6column4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both6column4
+	PREFETCHT1   (R14)
+	PREFETCHT1   64(R14)
+	ADDQ         $0x08, 256(AX)
+
+both6column4:
+	DECQ R12
+	JNZ  both6column0
 
 both6ran:
 	MOVQ      128(AX), R12
@@ -6373,9 +6813,20 @@ both7row3:
 	VFMADD231PS  Z16, Z15, Z13
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	DECQ         R12
-	JNZ          both7row0
-	JMP          both7ran
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both7row4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both7row4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both7row4:
+	DECQ R12
+	JNZ  both7row0
+	JMP  both7ran
 
 both7columns:
 	MOVQ 80(AX), R13
@@ -6500,8 +6951,19 @@ both7column3:
 	VFMADD231PS  Z16, Z15, Z13
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	DECQ         R12
-	JNZ          both7column0
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           both7column4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           both7column4
+	PREFETCHT1   (R14)
+	PREFETCHT1   64(R14)
+	ADDQ         $0x08, 256(AX)
+
+both7column4:
+	DECQ R12
+	JNZ  both7column0
 
 both7ran:
 	MOVQ      128(AX), R12
@@ -6868,9 +7330,20 @@ both8row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	DECQ         R12
-	JNZ          both8row0
-	JMP          both8ran
+	MOVQ         256(AX), BP
+	TESTQ        BP, BP
+	JZ           both8row4
+	MOVQ         (BP), BP
+	TESTQ        BP, BP
+	JZ           both8row4
+	PREFETCHT1   (BP)
+	PREFETCHT1   64(BP)
+	ADDQ         $0x08, 256(AX)
+
+both8row4:
+	DECQ R12
+	JNZ  both8row0
+	JMP  both8ran
 
 both8columns:
 	MOVQ 80(AX), R14
@@ -7007,8 +7480,19 @@ both8column3:
 	VFMADD231PS  Z18, Z17, Z15
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	DECQ         R12
-	JNZ          both8column0
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both8column4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both8column4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both8column4:
+	DECQ R12
+	JNZ  both8column0
 
 both8ran:
 	MOVQ      128(AX), R12
@@ -7413,9 +7897,20 @@ both9row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	DECQ         R12
-	JNZ          both9row0
-	JMP          both9ran
+	MOVQ         256(AX), BP
+	TESTQ        BP, BP
+	JZ           both9row4
+	MOVQ         (BP), BP
+	TESTQ        BP, BP
+	JZ           both9row4
+	PREFETCHT1   (BP)
+	PREFETCHT1   64(BP)
+	ADDQ         $0x08, 256(AX)
+
+both9row4:
+	DECQ R12
+	JNZ  both9row0
+	JMP  both9ran
 
 both9columns:
 	MOVQ 80(AX), R14
@@ -7564,8 +8059,19 @@ both9column3:
 	VFMADD231PS  Z20, Z19, Z17
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	DECQ         R12
-	JNZ          both9column0
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both9column4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both9column4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both9column4:
+	DECQ R12
+	JNZ  both9column0
 
 both9ran:
 	MOVQ      128(AX), R12
@@ -8003,9 +8509,20 @@ both10row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	DECQ         R12
-	JNZ          both10row0
-	JMP          both10ran
+	MOVQ         256(AX), BP
+	TESTQ        BP, BP
+	JZ           both10row4
+	MOVQ         (BP), BP
+	TESTQ        BP, BP
+	JZ           both10row4
+	PREFETCHT1   (BP)
+	PREFETCHT1   64(BP)
+	ADDQ         $0x08, 256(AX)
+
+both10row4:
+	DECQ R12
+	JNZ  both10row0
+	JMP  both10ran
 
 both10columns:
 	MOVQ 80(AX), R14
@@ -8166,8 +8683,19 @@ both10column3:
 	VFMADD231PS  Z22, Z21, Z19
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	DECQ         R12
-	JNZ          both10column0
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both10column4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both10column4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both10column4:
+	DECQ R12
+	JNZ  both10column0
 
 both10ran:
 	MOVQ      128(AX), R12
@@ -8638,9 +9166,20 @@ both11row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	DECQ         R12
-	JNZ          both11row0
-	JMP          both11ran
+	MOVQ         256(AX), BP
+	TESTQ        BP, BP
+	JZ           both11row4
+	MOVQ         (BP), BP
+	TESTQ        BP, BP
+	JZ           both11row4
+	PREFETCHT1   (BP)
+	PREFETCHT1   64(BP)
+	ADDQ         $0x08, 256(AX)
+
+both11row4:
+	DECQ R12
+	JNZ  both11row0
+	JMP  both11ran
 
 both11columns:
 	MOVQ 80(AX), R14
@@ -8813,8 +9352,19 @@ both11column3:
 	VFMADD231PS  Z24, Z23, Z21
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	DECQ         R12
-	JNZ          both11column0
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both11column4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both11column4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both11column4:
+	DECQ R12
+	JNZ  both11column0
 
 both11ran:
 	MOVQ      128(AX), R12
@@ -9318,9 +9868,20 @@ both12row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	DECQ         R12
-	JNZ          both12row0
-	JMP          both12ran
+	MOVQ         256(AX), BP
+	TESTQ        BP, BP
+	JZ           both12row4
+	MOVQ         (BP), BP
+	TESTQ        BP, BP
+	JZ           both12row4
+	PREFETCHT1   (BP)
+	PREFETCHT1   64(BP)
+	ADDQ         $0x08, 256(AX)
+
+both12row4:
+	DECQ R12
+	JNZ  both12row0
+	JMP  both12ran
 
 both12columns:
 	MOVQ 80(AX), R14
@@ -9505,8 +10066,19 @@ both12column3:
 	VFMADD231PS  Z26, Z25, Z23
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	DECQ         R12
-	JNZ          both12column0
+	MOVQ         256(AX), R15
+	TESTQ        R15, R15
+	JZ           both12column4
+	MOVQ         (R15), R15
+	TESTQ        R15, R15
+	JZ           both12column4
+	PREFETCHT1   (R15)
+	PREFETCHT1   64(R15)
+	ADDQ         $0x08, 256(AX)
+
+both12column4:
+	DECQ R12
+	JNZ  both12column0
 
 both12ran:
 	MOVQ      128(AX), R12
@@ -9810,9 +10382,20 @@ four1row3:
 	VFMADD231PS  Z8, Z7, Z3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          four1row0
-	JMP          four1ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           four1row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           four1row4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+four1row4:
+	DECQ R10
+	JNZ  four1row0
+	JMP  four1ran
 
 four1columns:
 	MOVQ 80(AX), R11
@@ -9881,8 +10464,19 @@ four1column3:
 	VFMADD231PS  Z8, Z7, Z3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          four1column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           four1column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           four1column4
+	PREFETCHT1   (R12)
+	PREFETCHT1   64(R12)
+	ADDQ         $0x08, 256(AX)
+
+four1column4:
+	DECQ R10
+	JNZ  four1column0
 
 four1ran:
 	MOVQ    128(AX), R10
@@ -10090,9 +10684,20 @@ four2row3:
 	VFMADD231PS  Z12, Z11, Z7
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          four2row0
-	JMP          four2ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           four2row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           four2row4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+four2row4:
+	DECQ R10
+	JNZ  four2row0
+	JMP  four2ran
 
 four2columns:
 	MOVQ 80(AX), R11
@@ -10181,8 +10786,19 @@ four2column3:
 	VFMADD231PS  Z12, Z11, Z7
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          four2column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           four2column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           four2column4
+	PREFETCHT1   (R12)
+	PREFETCHT1   64(R12)
+	ADDQ         $0x08, 256(AX)
+
+four2column4:
+	DECQ R10
+	JNZ  four2column0
 
 four2ran:
 	MOVQ    128(AX), R10
@@ -10449,9 +11065,20 @@ four3row3:
 	VFMADD231PS  Z16, Z15, Z11
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	DECQ         R10
-	JNZ          four3row0
-	JMP          four3ran
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           four3row4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           four3row4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+four3row4:
+	DECQ R10
+	JNZ  four3row0
+	JMP  four3ran
 
 four3columns:
 	MOVQ 80(AX), R11
@@ -10560,8 +11187,19 @@ four3column3:
 	VFMADD231PS  Z16, Z15, Z11
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	DECQ         R10
-	JNZ          four3column0
+	MOVQ         256(AX), R12
+	TESTQ        R12, R12
+	JZ           four3column4
+	MOVQ         (R12), R12
+	TESTQ        R12, R12
+	JZ           four3column4
+	PREFETCHT1   (R12)
+	PREFETCHT1   64(R12)
+	ADDQ         $0x08, 256(AX)
+
+four3column4:
+	DECQ R10
+	JNZ  four3column0
 
 four3ran:
 	MOVQ    128(AX), R10
@@ -10888,9 +11526,20 @@ four4row3:
 	VFMADD231PS  Z20, Z19, Z15
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	DECQ         R11
-	JNZ          four4row0
-	JMP          four4ran
+	MOVQ         256(AX), R14
+	TESTQ        R14, R14
+	JZ           four4row4
+	MOVQ         (R14), R14
+	TESTQ        R14, R14
+	JZ           four4row4
+	PREFETCHT1   (R14)
+	PREFETCHT1   64(R14)
+	ADDQ         $0x08, 256(AX)
+
+four4row4:
+	DECQ R11
+	JNZ  four4row0
+	JMP  four4ran
 
 four4columns:
 	MOVQ 80(AX), R12
@@ -11019,8 +11668,19 @@ four4column3:
 	VFMADD231PS  Z20, Z19, Z15
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	DECQ         R11
-	JNZ          four4column0
+	MOVQ         256(AX), R13
+	TESTQ        R13, R13
+	JZ           four4column4
+	MOVQ         (R13), R13
+	TESTQ        R13, R13
+	JZ           four4column4
+	PREFETCHT1   (R13)
+	PREFETCHT1   64(R13)
+	ADDQ         $0x08, 256(AX)
+
+four4column4:
+	DECQ R11
+	JNZ  four4column0
 
 four4ran:
 	MOVQ    128(AX), R11
@@ -15762,6 +16422,21 @@ step:
 	VZEROUPPER
 	RET
 
+// func prefetchAVX512(at *byte, n int)
+// Requires: MMX+
+TEXT ·prefetchAVX512(SB), $0-16
+	MOVQ at+0(FP), AX
+	MOVQ n+8(FP), CX
+	ADDQ AX, CX
+	ANDQ $-64, AX
+
+line:
+	PREFETCHT0 (AX)
+	ADDQ       $0x40, AX
+	CMPQ       AX, CX
+	JB         line
+	RET
+
 // func addAVX512(dst []float32, src []float32)
 // Requires: AVX, AVX512F, BMI2
 TEXT ·addAVX512(SB), $0-48
@@ -16313,7 +16988,7 @@ done:
 	RET
 
 // func regridAVX512(dst []float32, g []float32, c regridConst) (high int32, middle int32, low int32, top uint32)
-// Requires: AVX, AVX2, AVX512DQ, AVX512F, BMI2
+// Requires: AVX, AVX2, AVX512DQ, AVX512F, BMI2, MMX+
 TEXT ·regridAVX512(SB), $0-80
 	MOVQ         dst_base+0(FP), AX
 	MOVQ         g_base+24(FP), CX
@@ -16338,30 +17013,31 @@ TEXT ·regridAVX512(SB), $0-80
 	MOVQ         g_len+32(FP), DX
 
 loop:
-	CMPQ    DX, $0x00000010
-	JL      underloop
-	VMOVUPS (CX), Z9
-	VANDPS  Z7, Z9, Z11
-	VPMAXUD Z11, Z8, Z8
-	VADDPS  Z2, Z9, Z11
-	VPADDD  Z11, Z3, Z3
-	VSUBPS  Z2, Z11, Z11
-	VSUBPS  Z11, Z9, Z10
-	VADDPS  Z4, Z10, Z11
-	VPADDD  Z11, Z5, Z5
-	VSUBPS  Z4, Z11, Z11
-	VSUBPS  Z11, Z10, Z10
-	VADDPS  Z6, Z10, Z11
-	VPADDD  Z11, Z1, Z1
-	VSUBPS  Z6, Z11, Z11
-	VSUBPS  Z10, Z9, Z9
-	VADDPS  Z11, Z9, Z9
-	VMULPS  Z0, Z9, Z9
-	VMOVUPS Z9, (AX)
-	ADDQ    $0x00000040, AX
-	ADDQ    $0x00000040, CX
-	SUBQ    $0x00000010, DX
-	JMP     loop
+	CMPQ       DX, $0x00000010
+	JL         underloop
+	PREFETCHT0 2048(AX)
+	VMOVUPS    (CX), Z9
+	VANDPS     Z7, Z9, Z11
+	VPMAXUD    Z11, Z8, Z8
+	VADDPS     Z2, Z9, Z11
+	VPADDD     Z11, Z3, Z3
+	VSUBPS     Z2, Z11, Z11
+	VSUBPS     Z11, Z9, Z10
+	VADDPS     Z4, Z10, Z11
+	VPADDD     Z11, Z5, Z5
+	VSUBPS     Z4, Z11, Z11
+	VSUBPS     Z11, Z10, Z10
+	VADDPS     Z6, Z10, Z11
+	VPADDD     Z11, Z1, Z1
+	VSUBPS     Z6, Z11, Z11
+	VSUBPS     Z10, Z9, Z9
+	VADDPS     Z11, Z9, Z9
+	VMULPS     Z0, Z9, Z9
+	VMOVUPS    Z9, (AX)
+	ADDQ       $0x00000040, AX
+	ADDQ       $0x00000040, CX
+	SUBQ       $0x00000010, DX
+	JMP        loop
 
 underloop:
 	TESTQ     DX, DX
@@ -16433,7 +17109,7 @@ done:
 	RET
 
 // func regridAddAVX512(dst []float32, g []float32, c regridConst) (high int32, middle int32, low int32, top uint32)
-// Requires: AVX, AVX2, AVX512DQ, AVX512F, BMI2
+// Requires: AVX, AVX2, AVX512DQ, AVX512F, BMI2, MMX+
 TEXT ·regridAddAVX512(SB), $0-80
 	MOVQ         dst_base+0(FP), AX
 	MOVQ         g_base+24(FP), CX
@@ -16458,32 +17134,33 @@ TEXT ·regridAddAVX512(SB), $0-80
 	MOVQ         g_len+32(FP), DX
 
 loop:
-	CMPQ    DX, $0x00000010
-	JL      underloop
-	VMOVUPS (CX), Z9
-	VANDPS  Z7, Z9, Z11
-	VPMAXUD Z11, Z8, Z8
-	VADDPS  Z2, Z9, Z11
-	VPADDD  Z11, Z3, Z3
-	VSUBPS  Z2, Z11, Z11
-	VSUBPS  Z11, Z9, Z10
-	VADDPS  Z4, Z10, Z11
-	VPADDD  Z11, Z5, Z5
-	VSUBPS  Z4, Z11, Z11
-	VSUBPS  Z11, Z10, Z10
-	VADDPS  Z6, Z10, Z11
-	VPADDD  Z11, Z1, Z1
-	VSUBPS  Z6, Z11, Z11
-	VSUBPS  Z10, Z9, Z9
-	VADDPS  Z11, Z9, Z9
-	VMOVUPS (AX), Z11
-	VADDPS  Z11, Z9, Z9
-	VMULPS  Z0, Z9, Z9
-	VMOVUPS Z9, (AX)
-	ADDQ    $0x00000040, AX
-	ADDQ    $0x00000040, CX
-	SUBQ    $0x00000010, DX
-	JMP     loop
+	CMPQ       DX, $0x00000010
+	JL         underloop
+	PREFETCHT0 2048(AX)
+	VMOVUPS    (CX), Z9
+	VANDPS     Z7, Z9, Z11
+	VPMAXUD    Z11, Z8, Z8
+	VADDPS     Z2, Z9, Z11
+	VPADDD     Z11, Z3, Z3
+	VSUBPS     Z2, Z11, Z11
+	VSUBPS     Z11, Z9, Z10
+	VADDPS     Z4, Z10, Z11
+	VPADDD     Z11, Z5, Z5
+	VSUBPS     Z4, Z11, Z11
+	VSUBPS     Z11, Z10, Z10
+	VADDPS     Z6, Z10, Z11
+	VPADDD     Z11, Z1, Z1
+	VSUBPS     Z6, Z11, Z11
+	VSUBPS     Z10, Z9, Z9
+	VADDPS     Z11, Z9, Z9
+	VMOVUPS    (AX), Z11
+	VADDPS     Z11, Z9, Z9
+	VMULPS     Z0, Z9, Z9
+	VMOVUPS    Z9, (AX)
+	ADDQ       $0x00000040, AX
+	ADDQ       $0x00000040, CX
+	SUBQ       $0x00000010, DX
+	JMP        loop
 
 underloop:
 	TESTQ     DX, DX
@@ -23211,7 +23888,7 @@ DATA c8000000080000000<>+0(SB)/8, $0x8000000080000000
 GLOBL c8000000080000000<>(SB), RODATA|NOPTR, $8
 
 // func adamAVX512(p []float32, g []float32, m []float32, v []float32, c adamConst)
-// Requires: AVX, AVX512DQ, AVX512F, BMI2
+// Requires: AVX, AVX512DQ, AVX512F, BMI2, MMX+
 TEXT ·adamAVX512(SB), $0-132
 	MOVQ p_base+0(FP), AX
 	MOVQ g_base+24(FP), CX
@@ -23823,9 +24500,13 @@ quick:
 
 plain:
 	VMOVUPS      (CX)(DI*1), Z10
+	PREFETCHT0   2048(CX)(DI*1)
 	VMOVUPS      (DX)(DI*1), Z11
+	PREFETCHT0   2048(DX)(DI*1)
 	VMOVUPS      (BX)(DI*1), Z12
+	PREFETCHT0   2048(BX)(DI*1)
 	VMOVUPS      (AX)(DI*1), Z13
+	PREFETCHT0   2048(AX)(DI*1)
 	VMULPS       Z10, Z10, Z14
 	VMULPS       Z0, Z11, Z11
 	VMULPS       Z1, Z10, Z10
@@ -23848,9 +24529,13 @@ plain:
 	VCMPPS       $0x03, Z13, Z13, K2
 	KORW         K2, K3, K3
 	VMOVUPS      64(CX)(DI*1), Z10
+	PREFETCHT0   2112(CX)(DI*1)
 	VMOVUPS      64(DX)(DI*1), Z11
+	PREFETCHT0   2112(DX)(DI*1)
 	VMOVUPS      64(BX)(DI*1), Z12
+	PREFETCHT0   2112(BX)(DI*1)
 	VMOVUPS      64(AX)(DI*1), Z13
+	PREFETCHT0   2112(AX)(DI*1)
 	VMULPS       Z10, Z10, Z14
 	VMULPS       Z0, Z11, Z11
 	VMULPS       Z1, Z10, Z10

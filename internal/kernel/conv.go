@@ -188,9 +188,8 @@ func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue)
 	if 2*g.cols <= v.cols {
 		tall = v.rowsOne
 	}
-	s.keep, s.tiled, s.height = false, false, share(g.pixels, tall)
+	s.tiled, s.height = false, share(g.pixels, tall)
 	s.readers = s.height.tiles * g.rows
-	s.growB(v, g.cols)
 	p.crs = g.toPixel
 	for q := 0; q < r.n; q += some {
 		for i := 0; i < r.steps; i += part {
@@ -208,9 +207,12 @@ func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue)
 			for j := 0; j < g.cols; j += v.cols {
 				p.cols = min(v.cols, g.cols-j)
 				at.set(p, j)
+				if len(w.x) >= farFrom {
+					p.wish = s.wishes.nextColumn(v, b, 0, p.runs*p.k, j, g.cols)
+				}
 				for y := range g.rows {
 					s.a = matrix{g.from[y*g.row+q*r.next+i:], g.pixel, 1}
-					s.column(v, b, 0, j, y > 0, s.packed, g.to[y*g.toRow+j:])
+					s.column(v, b, 0, j, y > 0, g.to[y*g.toRow+j:])
 				}
 			}
 		}
@@ -248,9 +250,8 @@ func (g Conv) weightGrad(s *Scratch, x []float32, width int, dy, dw []float32, a
 	}
 	window := taps * c
 	some, part := runsOf(g.OH, g.OW, kBlock)
-	s.keep, s.tiled, s.height = false, false, share(window, tall)
+	s.tiled, s.height = false, share(window, tall)
 	s.readers = s.height.tiles * rows
-	s.growB(v, f)
 	p.crs = g.F
 	for q := 0; q < g.OH; q += some {
 		for i := 0; i < g.OW; i += part {
@@ -266,7 +267,7 @@ func (g Conv) weightGrad(s *Scratch, x []float32, width int, dy, dw []float32, a
 				for r := range rows {
 					ky, kx := r*taps/g.KW, r*taps%g.KW
 					s.a = matrix{x[((q*g.SH+ky*g.DH)*width+i*g.SW+kx*g.DW)*c:], 1, g.SW * c}
-					s.column(v, b, 0, j, r > 0, s.packed, dw[r*window*g.F+j:])
+					s.column(v, b, 0, j, r > 0, dw[r*window*g.F+j:])
 				}
 			}
 		}

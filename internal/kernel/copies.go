@@ -15,7 +15,7 @@ func (s *Scratch) chooseA(v *variant, a matrix, i, p, rows, n int) {
 	case !v.packs || k > kBlock:
 	case a.cs == 1 && a.rs >= rowsApart && n >= rowsFor && k >= 32:
 		s.turnTiles(rows, k)
-	case a.cs >= columnsApart && n >= columnsFor && k >= 64:
+	case a.cs >= columnsApart && k >= 64 && (n >= v.copiesFor || n >= columnsFor && a.cs%rowsApart == 0):
 		s.copyTiles(k)
 	}
 }

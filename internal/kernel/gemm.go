@@ -5,7 +5,7 @@ import "fmt"
 // Scratch holds the packing buffers of products. The zero value is ready to use. The buffers
 // grow to the size that the largest product needs. Only one goroutine may use it at a time.
 type Scratch struct {
-	packed  []float32 // columns of b as wide as a tile, kBlock rows each
+	packed  []float32 // a column of b as wide as a tile, kBlock rows high
 	packedA []float32 // a block of a
 	turn    *turnBuffers
 	image   []float32 // of a convolution, with its border
@@ -13,6 +13,7 @@ type Scratch struct {
 	phase   []float32 // of the strides, of several samples
 	columns []span    // of an image, by the taps that they meet
 	filters filters
+	wishes  wishes
 	panel   panel
 
 	// Of the block of a at hand: where it is, whether tile by tile in packedA, and
@@ -20,7 +21,6 @@ type Scratch struct {
 	a      matrix
 	tiled  bool
 	height heights
-	keep   bool // b is packed once for all blocks of rows
 
 	readers int // how many tiles read a column of b
 }
@@ -70,6 +70,7 @@ type panel struct {
 
 	bias []float32
 	pack []float32
+	wish *uintptr // the next address of a list of wishes, which assembly advances; nil if there is none
 
 	wide [][8]float64 // portable only: b in float64
 }
@@ -80,11 +81,7 @@ const kBlock = 256
 
 // mBlock cuts the rows: so many of a, kBlock wide, stay in the second-level cache
 // while the columns of tiles pass over them.
-const mBlock = 600
-
-// nBlock cuts the columns where there are several blocks of rows: so many of b,
-// kBlock high, are kept packed from one block of rows to the next.
-const nBlock = 2048
+const mBlock = 300
 
 // callSteps bounds tiles*k of one call, so that a call in assembly, which can't
 // be preempted, stays far below 100 µs.
@@ -184,9 +181,8 @@ type epilogue struct {
 
 func (e epilogue) none() bool { return e.bias == nil && !e.relu }
 
-// gemm cuts c into blocks of columns and rows and k into blocks, all about equal.
-// Within each, columns as wide as a tile are handed down as a few calls. The first
-// block of k starts the chains, the others go on from c.
+// gemm cuts the rows of c, and k, into blocks that are about equal. Within each, columns as wide as a tile are handed down
+// as a few calls. The first block of k starts the chains, the others go on from c.
 func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulate bool, end epilogue) {
 	if m == 0 || n == 0 {
 		return
@@ -209,20 +205,21 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 		tall = v.rowsOne
 	}
 	w.crs, w.runs = ldc, 1
-	mStep, nStep, kStep := even(m, mBlock, tall), n, even(k, kBlock, 8)
+	mStep, kStep := even(m, mBlock, tall), even(k, kBlock, 8)
 	if a.rs == 1 && a.cs > 1 && n < columnsFor {
 		kStep = even(k, kBlock/2, 8) // a tile's columns of a take half a line more each
 	}
 	if m <= tall && b.cs == 1 && v.packs {
 		kStep = even(k, streamSteps, 8) // nothing of b is read twice
 	}
-	s.keep = mStep < m
-	if s.keep {
-		nStep = even(n, nBlock, v.cols)
+	far := k*n >= farFrom
+	if !far {
+		w.wish = s.wishes.next
 	}
-	for j := 0; j < n; j += nStep {
-		cols := min(nStep, n-j)
-		s.growB(v, cols)
+	for i := 0; i < m; i += mStep {
+		rows := min(mStep, m-i)
+		s.height = share(rows, tall)
+		s.readers = s.height.tiles
 		for p := 0; p < k; p += kStep {
 			w.k = min(kStep, k-p)
 			w.load = 0
@@ -233,32 +230,30 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 			if p+w.k == k {
 				at = end
 			}
-			for i := 0; i < m; i += mStep {
-				rows := min(mStep, m-i)
-				s.height = share(rows, tall)
-				s.readers = s.height.tiles
-				s.chooseA(v, a, i, p, rows, n)
-				s.block(v, b, p, i, j, cols, c, at)
-			}
+			s.chooseA(v, a, i, p, rows, n)
+			s.block(v, b, p, n, c[i*ldc:], at, far)
 		}
+	}
+	if !far {
+		s.wishes.next = w.wish
 	}
 	s.panel, s.a = panel{wide: w.wide}, matrix{} // holds on to nothing of the caller's
 }
 
-// block computes a block of c, whose rows of a have been chosen.
-func (s *Scratch) block(v *variant, b matrix, p, i, j, cols int, c []float32, end epilogue) {
+// block computes n columns of the rows of c whose block of a has been chosen. If b is far, each column of tiles asks memory
+// for the next one's part of it.
+func (s *Scratch) block(v *variant, b matrix, p, n int, c []float32, end epilogue, far bool) {
 	w := &s.panel
-	for q := 0; q < cols; q += w.cols {
-		w.cols = min(v.cols, cols-q)
-		if s.height.tiles*s.height.low <= v.rowsFour && b.cs == 1 && cols-q >= 2*v.cols {
+	for j := 0; j < n; j += w.cols {
+		w.cols = min(v.cols, n-j)
+		if s.height.tiles*s.height.low <= v.rowsFour && b.cs == 1 && n-j >= 2*v.cols {
 			w.cols = 2 * v.cols
 		}
-		end.set(w, j+q)
-		to := s.packed
-		if s.keep {
-			to = to[q*kBlock:]
+		end.set(w, j)
+		if far {
+			w.wish = s.wishes.nextColumn(v, b, p, w.k, j, n)
 		}
-		s.column(v, b, p, j+q, i > 0, to, c[i*w.crs+j+q:])
+		s.column(v, b, p, j, false, c[j:])
 	}
 }
 
@@ -329,18 +324,6 @@ func even(n, most, unit int) int {
 	return size
 }
 
-// growB makes the buffer for packed b large enough: for one column of tiles, or with keep for
-// all of them.
-func (s *Scratch) growB(v *variant, cols int) {
-	need := kBlock * maxCols
-	if s.keep {
-		need = kBlock * ((cols + maxCols - 1) / maxCols * maxCols)
-	}
-	if len(s.packed) < need {
-		s.packed = make([]float32, need)
-	}
-}
-
 // maxCols is the widest tile of any variant.
 const maxCols = 32
 
@@ -353,25 +336,25 @@ const callBlocks = 128
 var transposeKernel = define[func(dst, src *float32, blocks, dstStride, srcStride int)]("transpose", nil)
 
 // packTransposed sets dst[k,cols] to the transpose of src[cols,k], whose rows lie stride
-// apart: blocks of 8 by 8 the fast way, if there is one, the edges one by one.
+// apart: in blocks of 8 by 8, if there is a fast way. Blocks at the edges overlap those before them.
 func packTransposed(dst, src []float32, k, cols, stride int) {
-	var kFast, colsFast int
-	if transposeKernel.run != nil {
-		kFast, colsFast = k&^7, cols&^7
-	}
-	for j := 0; j < colsFast; j += 8 {
-		for p := 0; p < kFast; p += 8 * callBlocks {
-			transposeKernel.run(&dst[p*cols+j], &src[j*stride+p], min(callBlocks, (kFast-p)/8), cols, stride)
+	if transposeKernel.run == nil || k < 8 || cols < 8 {
+		for j := range cols {
+			for p, x := range src[j*stride:][:k] {
+				dst[p*cols+j] = x
+			}
 		}
+		return
 	}
-	for j := range cols {
-		first := 0
-		if j < colsFast {
-			first = kFast
+	_, _ = dst[k*cols-1], src[(cols-1)*stride+k-1]
+	whole := k &^ 7
+	for j := 0; j < cols; j += 8 {
+		j := min(j, cols-8)
+		for p := 0; p < whole; p += 8 * callBlocks {
+			transposeKernel.run(&dst[p*cols+j], &src[j*stride+p], min(callBlocks, (whole-p)/8), cols, stride)
 		}
-		row := src[j*stride:][:k]
-		for p := first; p < k; p++ {
-			dst[p*cols+j] = row[p]
+		if p := k - 8; whole < k {
+			transposeKernel.run(&dst[p*cols+j], &src[j*stride+p], 1, cols, stride)
 		}
 	}
 }
@@ -393,13 +376,13 @@ func share(m, tall int) heights {
 	return heights{tiles, m / tiles, m % tiles}
 }
 
-// column computes one column of tiles. packed says that buffer already has its part of b.
-func (s *Scratch) column(v *variant, b matrix, p, j int, packed bool, buffer []float32, c []float32) {
-	w, first := &s.panel, 0
+// column computes one column of tiles. packed says that the call before had the same part of b.
+func (s *Scratch) column(v *variant, b matrix, p, j int, packed bool, c []float32) {
+	w, first, buffer := &s.panel, 0, grow(&s.packed, kBlock*maxCols)
 	switch {
 	case b.cs != 1:
 		w.b, w.brs = buffer, w.cols
-		if !packed || !s.keep {
+		if !packed {
 			packTransposed(buffer, b.from(p, j), w.k, w.cols, b.cs)
 		}
 	case !v.packs || s.readers <= 2 || w.k*w.runs*b.rs <= nearEnough:

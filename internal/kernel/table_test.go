@@ -58,6 +58,7 @@ var ownTests = map[string]func(t *testing.T){
 	"poolAverageGrad": TestPoolingMatchesItsLoops,
 	"poolMax":         TestPoolingMatchesItsLoops,
 	"poolMaxGrad":     TestPoolingMatchesItsLoops,
+	"prefetch":        TestPrefetchingChangesNoProduct,
 	"product":         TestProductsOfEveryShapeMatchTheirTwin,
 	"regrid":          TestRegridIsRoundNewAndNarrow,
 	"regridAdd":       TestRegridIsRoundNewAndNarrow,

@@ -157,7 +157,7 @@ func (s isa) adamQuick(p, g, m, v stream) {
 		VBROADCASTSS(address(Param("c").Field(field)), constants[field])
 	}
 	get := func(field string, _ VecVirtual) VecVirtual { return constants[field] }
-	bad := s.noted()
+	bad, turn := s.noted(), 0
 	s.inBlock("plain", func(at func(stream) Mem) {
 		gi, mi, vi, w := s.vec(), s.vec(), s.vec(), s.vec()
 		for _, x := range []struct {
@@ -165,7 +165,11 @@ func (s isa) adamQuick(p, g, m, v stream) {
 			at stream
 		}{{gi, g}, {mi, m}, {vi, v}, {w, p}} {
 			s.load(at(x.at), x.v, nil, 4)
+			if turn%(16/s.lanes(4)) == 0 {
+				PREFETCHT0(at(x.at).Offset(far))
+			}
 		}
+		turn++
 		adamTurn(plain(get), plain(get), gi, mi, vi, w, get)
 		s.store(mi, at(m), nil, 4)
 		s.store(vi, at(v), nil, 4)

@@ -44,6 +44,7 @@ func main() {
 func functions(s isa) {
 	product(s)
 	copyTiles(s)
+	prefetch(s)
 	add(s)
 	sum(s, "sumF64", 8, 8)
 	sum(s, "sumShort", 8, 4)

@@ -38,6 +38,7 @@ func regrid(s isa, name string, add bool) {
 	VXORPS(top, top, top)
 	walk("g", s.lanes(4), []stream{dst, g}, s.narrow, func(k []*mask) {
 		x, rest, t := s.vec(), s.vec(), s.vec()
+		ahead(k, dst)
 		s.load(g.mem(), x, pick(k, 0), 4)
 		VANDPS(abs, x, t)
 		VPMAXUD(t, top, top)

@@ -135,8 +135,25 @@ func (l loop) turns(kind string, skipped GPVirtual, step func(i int), end func()
 		step(i)
 	}
 	end()
+	l.wish(label(unroll))
 	DECQ(l.n)
 	JNZ(LabelRef(label(0)))
+}
+
+// wish asks memory for the next entry of the panel's wishes, unless the list is at its end. See kernel/wishes.go.
+func (l loop) wish(done string) {
+	next, at := address(l.w.Field("wish")), GP64()
+	MOVQ(next, at)
+	TESTQ(at, at)
+	JZ(LabelRef(done))
+	MOVQ(Mem{Base: at}, at)
+	TESTQ(at, at)
+	JZ(LabelRef(done))
+	for line := 0; line < 2*4*l.isa.lanes(4); line += 64 {
+		PREFETCHT1(Mem{Base: at, Disp: line})
+	}
+	ADDQ(U8(8), next)
+	Label(done)
 }
 
 // multiply adds the product of one broadcast element and a row of b to the sums

@@ -1,0 +1,82 @@
+package kernel
+
+import "unsafe"
+
+// A product keeps the multipliers busy and leaves memory idle, and then waits for memory where it reads something for the first
+// time. So the loops of tiles go through a list of addresses, one every few steps, and ask memory for a tile's width of bytes
+// at each. A 0 ends the list. Nothing is read there, so an address may be of memory that is gone.
+type wishes struct {
+	column [kBlock + maxCols + 1]uintptr // of the part of b that the next column of tiles reads
+	later  []uintptr                     // of Prefetch
+	next   *uintptr                      // in later; nil if it is empty
+}
+
+const (
+	// farFrom is the number of elements from which on b is unlikely to be in the second-level cache.
+	farFrom = 1 << 17
+	// mostPrefetched bounds the bytes of a Prefetch: more would leave the second-level cache before they are read.
+	mostPrefetched = 256 << 10
+	lineBytes      = 64
+)
+
+// Prefetch has the products that follow bring parts of memory into the caches while they multiply, instead of those of the call
+// before. It changes no result.
+func (s *Scratch) Prefetch(parts [][]byte) {
+	w, width := &s.wishes, uintptr(4*active.cols)
+	list := w.later[:0]
+	if w.next = nil; !active.packs {
+		return
+	}
+	for _, part := range parts {
+		at := uintptr(unsafe.Pointer(unsafe.SliceData(part)))
+		end := at + min(uintptr(len(part)), mostPrefetched-uintptr(len(list))*width)
+		for at &^= lineBytes - 1; at < end; at += width {
+			list = append(list, at)
+		}
+		if uintptr(len(list))*width >= mostPrefetched {
+			break
+		}
+	}
+	if w.later = list; len(list) > 0 {
+		w.later = append(list, 0)
+		w.next = &w.later[0]
+	}
+}
+
+// nextColumn returns the list for the column of tiles after the one of k rows of b from (p, j) on: that to its right if there
+// is one before column n, or else the first one of the next k rows.
+func (w *wishes) nextColumn(v *variant, b matrix, p, k, j, n int) *uintptr {
+	if k > kBlock || !v.packs {
+		return nil
+	}
+	if j += v.cols; j >= n {
+		p, j = p+k, 0
+	}
+	at, list := uintptr(unsafe.Pointer(&b.x[0]))+4*uintptr(p*b.rs+j*b.cs), w.column[:0]
+	if b.cs == 1 {
+		at += lineBytes - 4 // a line that begins before the column has come with the one before
+		for i := range w.column[:k] {
+			w.column[i] = at
+			at += 4 * uintptr(b.rs)
+		}
+		list = w.column[:k]
+	} else {
+		for c := range min(v.cols, n-j) {
+			for q := 0; q < k; q += v.cols {
+				list = append(list, at+4*uintptr(c*b.cs+q))
+			}
+		}
+	}
+	return &append(list, 0)[0]
+}
+
+var prefetchKernel = define[func(at *byte, n int)]("prefetch", nil)
+
+// PrefetchNow asks memory for the beginning of b, and returns without waiting for it. The processor foresees the rest of a
+// longer part by itself.
+func PrefetchNow(b []byte) {
+	const most = 4096
+	if prefetchKernel.run != nil && len(b) > 0 {
+		prefetchKernel.run(&b[0], min(len(b), most))
+	}
+}

@@ -1,0 +1,72 @@
+package kernel
+
+import (
+	"slices"
+	"testing"
+	"unsafe"
+)
+
+// Products go through the list of a Prefetch once, from one product to the next, and have the same results.
+func TestPrefetchingChangesNoProduct(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src := source(36)
+		var s Scratch
+		wanted := make([]byte, 2*mostPrefetched)
+		PrefetchNow(nil)
+		PrefetchNow(wanted[1:])
+		s.Prefetch([][]byte{nil, wanted[3:700], wanted})
+		if !active.packs {
+			if s.wishes.next != nil {
+				t.Error("there are wishes that no code reads")
+			}
+			return
+		}
+		last := len(s.wishes.later) - 1
+		if bytes := 4 * active.cols * last; bytes < mostPrefetched || bytes > mostPrefetched+4*active.cols {
+			t.Errorf("asks for %d bytes, want %d", bytes, mostPrefetched)
+		}
+		const m, n, k = 50, 70, 61
+		a, b, c := src.normal(m*k), src.normal(k*n), src.normal(m*n)
+		for i := 0; *s.wishes.next != 0; i++ {
+			before := s.wishes.next
+			if products[i%len(products)].check(t, &s, m, n, k, a, b, c, false); s.wishes.next == before {
+				t.Fatalf("product %d asks for nothing", i)
+			}
+		}
+		if products[0].check(t, &s, m, n, k, a, b, c, false); s.wishes.next != &s.wishes.later[last] {
+			t.Error("a product goes beyond the end of the list")
+		}
+	})
+}
+
+func TestAColumnWishesForAllOfTheNextOne(t *testing.T) {
+	each(t, func(t *testing.T) {
+		v := active
+		if !v.packs {
+			t.Skip("has no wishes")
+		}
+		const rows, k = 2 * kBlock, kBlock
+		n := 2 * v.cols
+		x := make([]float32, rows*n)
+		var w wishes
+		for _, b := range []matrix{{x, n, 1}, {x, 1, rows}} {
+			for _, c := range []struct{ j, nextRow, nextCol int }{{0, 0, v.cols}, {v.cols, k, 0}} {
+				w.nextColumn(v, b, 0, k, c.j, n)
+				lines := map[uintptr]bool{}
+				for _, at := range w.column[:slices.Index(w.column[:], 0)] {
+					for line := 0; line < 4*v.cols; line += lineBytes {
+						lines[(at+uintptr(line))/lineBytes] = true
+					}
+				}
+				for i := range k * v.cols {
+					if e := b.from(c.nextRow+i/v.cols, c.nextCol+i%v.cols); !lines[uintptr(unsafe.Pointer(&e[0]))/lineBytes] {
+						t.Fatalf("strides %d and %d, after column %d: element %d is not asked for", b.rs, b.cs, c.j, i)
+					}
+				}
+				if want := k * v.cols * 4 / lineBytes; len(lines) != want {
+					t.Errorf("asks for %d lines, want %d", len(lines), want)
+				}
+			}
+		}
+	})
+}
