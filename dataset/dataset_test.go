@@ -10,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/pages"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -342,5 +344,22 @@ func TestErrorsInWeightsNameTheRecord(t *testing.T) {
 		if _, err := weighed(t).Weigh(weights); err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
+	}
+}
+
+func TestPlacesAreTheMemoryOfSamples(t *testing.T) {
+	x := make([]float32, 18)
+	d, err := NewMemory(Info{Name: "m", Input: []int{2}, Target: 1, Classes: 2}, nil, x, make([]float32, 9))
+	if err != nil {
+		t.Fatal(err)
+	}
+	places := Places(nil, Slice(OneHot(Slice(d, 2, 9)), 1, 6), []int{4, 0})
+	for i, sample := range []int{7, 3} {
+		if want, _ := pages.LittleEndian(x[2*sample:][:2]); &places[i][0] != &want[0] || len(places[i]) != len(want) {
+			t.Errorf("place %d is not that of sample %d", i, sample)
+		}
+	}
+	if places := Places(nil, Slice(&prefetched{Dataset: d}, 1, 6), []int{1}); len(places) != 0 {
+		t.Errorf("a data set of unknown kind has %d places", len(places))
 	}
 }

@@ -14,7 +14,8 @@ import (
 type Memory struct {
 	info  Info
 	width int       // length of one sample's x
-	ids   []uint64  // [n]
+	n     int       // samples
+	ids   []uint64  // [n]; nil: their numbers
 	x     []float32 // [n, width]
 	y     []float32 // [n, info.Target]
 	w     []float32 // [n], weights in the loss; nil: 1 each
@@ -26,9 +27,9 @@ type Memory struct {
 // the samples from 0. The slices are not copied: don't change them afterwards. Wrong
 // lengths, values that are not finite and class ids outside [0, info.Classes) are errors.
 func NewMemory(info Info, ids []uint64, x, y []float32) (*Memory, error) {
-	m := &Memory{info: info, width: info.InputLen(), ids: ids, x: x, y: y}
-	if m.ids == nil && info.Target > 0 {
-		m.ids = numbered(0, len(y)/info.Target)
+	m := &Memory{info: info, width: info.InputLen(), n: len(ids), ids: ids, x: x, y: y}
+	if ids == nil && info.Target > 0 {
+		m.n = len(y) / info.Target
 	}
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("dataset %s: %w", info.Name, err)
@@ -54,20 +55,11 @@ func (m *Memory) Weigh(weights []float32) (*Memory, error) {
 	return &weighed, nil
 }
 
-// numbered returns n ids from first upwards.
-func numbered(first uint64, n int) []uint64 {
-	ids := make([]uint64, n)
-	for i := range ids {
-		ids[i] = first + uint64(i)
-	}
-	return ids
-}
-
 func (m *Memory) check() error {
 	if err := m.info.validate(); err != nil {
 		return err
 	}
-	n := len(m.ids)
+	n := m.n
 	if n == 0 {
 		return errors.New("zero samples")
 	}
@@ -93,7 +85,7 @@ func (m *Memory) checkIDs() error {
 }
 
 func (m *Memory) checkValues() error {
-	for i := range m.ids {
+	for i := range m.n {
 		x, y := m.sample(i)
 		if j := notFinite(x); j >= 0 {
 			return fmt.Errorf("record %d: input %d is %v, want a finite number", i, j, x[j])
@@ -135,13 +127,18 @@ func (m *Memory) sample(i int) (x, y []float32) {
 }
 
 // Len returns the number of samples.
-func (m *Memory) Len() int { return len(m.ids) }
+func (m *Memory) Len() int { return m.n }
 
 // Info describes every sample.
 func (m *Memory) Info() Info { return m.info }
 
 // ID returns the id of sample i.
-func (m *Memory) ID(i int) uint64 { return m.ids[i] }
+func (m *Memory) ID(i int) uint64 {
+	if m.ids == nil {
+		return uint64(i)
+	}
+	return m.ids[i]
+}
 
 // Weights reports whether the samples have weights.
 func (m *Memory) Weights() bool { return m.w != nil }
@@ -155,7 +152,7 @@ func (m *Memory) Read(i int, x, y []float32) (uint64, error) {
 	sx, sy := m.sample(i)
 	copy(x, sx)
 	copy(y, sy)
-	return m.ids[i], nil
+	return m.ID(i), nil
 }
 
 // readLabel is Read for the label alone.
@@ -173,9 +170,9 @@ func (m *Memory) fingerprint() [sha256.Size]byte {
 		encoding = "float32, weights"
 	}
 	f := newFingerprinter(encoding, m.info, m.Len())
-	for i, id := range m.ids {
+	for i := range m.n {
 		x, y := m.sample(i)
-		f.floats(id, x, y)
+		f.floats(m.ID(i), x, y)
 		if m.w != nil {
 			f.weight(m.w[i])
 		}

@@ -198,3 +198,12 @@ func (t *teacher) target(out []float64) float32 {
 	}
 	return float32(best)
 }
+
+// numbered returns n ids from first upwards.
+func numbered(first uint64, n int) []uint64 {
+	ids := make([]uint64, n)
+	for i := range ids {
+		ids[i] = first + uint64(i)
+	}
+	return ids
+}

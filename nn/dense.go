@@ -79,12 +79,14 @@ type affine struct {
 	frozen    bool
 	adapter   adapter
 
+	band int // elements of dW that are computed at a time, if the workspace takes bands; 0: all
 	x, y []float32
 }
 
 func (a affine) bind(mem *arena, maxBatch int) op {
 	a.y = mem.take(maxBatch * a.rows * a.units)
 	a.adapter.bind(mem, maxBatch*a.rows)
+	a.band = a.bandLen(maxBatch * a.rows)
 	return &a
 }
 
@@ -104,11 +106,15 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 		kernel.ReLUGrad(dy, dy, a.y[:len(dy)])
 	}
 	if !a.frozen {
-		kernel.GemmTN(&w.scratch, a.in, a.units, rows, a.x, dy, a.kernel.of(w.grads), false)
 		if a.bias.Len > 0 {
 			kernel.SumRows(a.bias.of(w.grads), dy, false)
 		}
-		w.final(a.kernel)
+		if w.ready.bands && a.band > 0 {
+			a.inBands(w, rows, dy)
+		} else {
+			kernel.GemmTN(&w.scratch, a.in, a.units, rows, a.x, dy, a.kernel.of(w.grads), false)
+			w.final(a.kernel)
+		}
 	}
 	var dx []float32
 	if a.inner {
@@ -120,4 +126,35 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 		w.final(a.adapter.a)
 	}
 	return dx
+}
+
+// bandLen returns the elements of a band of dW for so many rows of dy, or 0 if bands gain nothing: if dW fits the second-level
+// cache anyway, or if dy doesn't, which each band reads.
+func (a *affine) bandLen(rows int) int {
+	const (
+		leastRows = 48 // four tiles of a product
+		cached    = 1 << 17
+	)
+	if a.frozen || a.adapter.rank > 0 || a.kernel.Len <= cached || rows*a.units > cached {
+		return 0
+	}
+	return (max(6*BandUnit, leastRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
+}
+
+// inBands hands dW over band by band, from its end. A row that two bands share is computed twice.
+func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
+	if n := a.band + 2*a.units; len(w.band) < n {
+		w.band = make([]float32, n)
+	}
+	hi := a.kernel.Len
+	if end := a.kernel.Off + hi; end < w.low {
+		w.finalFrom(end)
+	}
+	for hi > 0 {
+		lo := (hi - 1) / a.band * a.band
+		first, end := lo/a.units, (hi+a.units-1)/a.units
+		kernel.Gemm(&w.scratch, true, false, end-first, a.units, rows, a.x[first:], a.in, dy, a.units, w.band, a.units, false)
+		w.handOver(a.kernel.Off+lo, w.band[lo-first*a.units:][:hi-lo])
+		hi = lo
+	}
 }

@@ -49,6 +49,7 @@ type Workspace struct {
 	bytes    int
 	scratch  kernel.Scratch
 	work     []float32   // scratch memory of an op during a call
+	band     []float32   // of the gradient of a dense layer; grows on first use
 	read     []float32   // what a convolution reads of a batch normalization
 	written  []bool      // which tables of embeddings have a gradient already: see reversal
 	masks    [][]float32 // [n, t] each: 0 for padding, 1 for other steps
@@ -62,7 +63,7 @@ type Workspace struct {
 	key           Key
 	ids           []uint64
 	params, grads []float32
-	ready         func(lo, hi int)
+	ready         taker
 	low           int // grads[low:] is final
 	out, y        []float32
 	weights       []float32 // of the samples; nil: none
@@ -190,8 +191,8 @@ func (w *Workspace) bind(mem *arena) {
 	w.work, w.read = mem.take(mem.shared), mem.take(mem.read)
 }
 
-// Bytes returns how much memory the workspace holds, in bytes, without the packing
-// buffers that the kernels allocate on first use.
+// Bytes returns how much memory the workspace holds, in bytes, without the buffers
+// for packing and for bands, which are allocated on first use.
 func (w *Workspace) Bytes() int { return w.bytes }
 
 // Forward computes the model's output for a batch, [N, OutputLen], as Keras' predict does:
@@ -359,6 +360,29 @@ func (w *Workspace) Marks(i int) []Mark {
 // once. The gradient of a frozen tensor is zero; for a statistic see [Statistic]. After a
 // cancelled call, parts for which ready was not called are undefined.
 func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
+	w.backward(params, grads, taker{window: ready})
+}
+
+// BandUnit divides the distance of each band from the beginning of its tensor: see [Workspace.BackwardInParts].
+const BandUnit = 8192
+
+// BackwardInParts is Backward for a caller that takes the gradient as it becomes final: ready gets its elements from lo on.
+//
+// With bands, large dense layers compute their gradient band by band in memory that stays in the cache, and don't write it to
+// grads. Such a part is valid until ready returns.
+func (w *Workspace) BackwardInParts(params, grads []float32, bands bool, ready func(lo int, part []float32)) {
+	// The gradient of a shared tensor is a sum, which finalFrom makes in grads.
+	w.backward(params, grads, taker{part: ready, bands: bands && len(w.m.shared) == 0})
+}
+
+// taker takes the gradient during a backward pass, by one of its functions or by none.
+type taker struct {
+	window func(lo, hi int)
+	part   func(lo int, part []float32)
+	bands  bool
+}
+
+func (w *Workspace) backward(params, grads []float32, ready taker) {
 	if w.aborted {
 		return
 	}
@@ -381,7 +405,7 @@ func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
 	clear(w.others)
 	clear(w.written)
 	w.propagate()
-	w.params, w.grads, w.ready = nil, nil, nil
+	w.params, w.grads, w.ready = nil, nil, taker{}
 }
 
 // propagate runs backward from the losses to the first op that learns.
@@ -420,11 +444,23 @@ func (w *Workspace) finalFrom(lo int) {
 			addTo(t.of(w.grads), t.others(w))
 		}
 	}
-	if w.ready != nil {
-		w.ready(lo, w.low)
+	w.handOver(lo, w.grads[lo:w.low])
+}
+
+// handOver reports that the gradient is final from element lo on; part has what is new.
+func (w *Workspace) handOver(lo int, part []float32) {
+	if w.ready.window != nil {
+		w.ready.window(lo, w.low)
+	}
+	if w.ready.part != nil {
+		w.ready.part(lo, part)
 	}
 	w.low = lo
 }
+
+// Prefetch has the next batch's products bring parts of memory into the processor's caches, such as the samples of the batch
+// after it. It changes no result.
+func (w *Workspace) Prefetch(parts [][]byte) { w.scratch.Prefetch(parts) }
 
 // otherGrad returns memory for the next gradient, for operations that were pushed with
 // ownGradient. It begins at a cache line, at the end of w.grad where the last gradient is not.

@@ -12,7 +12,10 @@ import (
 //
 // It returns false, and has done what Reset does, if only totals give these bits: the sum of two terms is rounded once in
 // float32 too, that of three isn't. denom is as in Finish, and has to be a power of two.
-func (s *Sum) ResetDirect(exps []int16, terms int, denom float64) bool {
+//
+// The mean of a single term is written to spare, which is as long as the vector and may be the gradient itself. That of two
+// is in the memory of the totals.
+func (s *Sum) ResetDirect(exps []int16, terms int, denom float64, spare []float32) bool {
 	s.Reset(exps)
 	if terms < 1 || terms > 2 {
 		return false
@@ -22,28 +25,22 @@ func (s *Sum) ResetDirect(exps []int16, terms int, denom float64) bool {
 			return false
 		}
 	}
-	s.direct, s.factor = terms, 1/denom
+	s.direct, s.factor, s.mean = terms, 1/denom, spare[:len(s.acc)]
+	if terms > 1 {
+		s.mean = unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(s.acc))), len(s.acc))
+	}
 	return true
 }
 
 // Direct reports whether the last ResetDirect has returned true, and there was no Reset since.
 func (s *Sum) Direct() bool { return s.direct > 0 }
 
-// Mean returns the result after ResetDirect. With a single term that is the gradient g, which AddBlock has overwritten; else it
-// is in the memory of the totals, and valid until the next Reset.
-func (s *Sum) Mean(g []float32) []float32 {
-	if s.direct == 1 || len(s.acc) == 0 {
-		return g
-	}
-	return unsafe.Slice((*float32)(unsafe.Pointer(&s.acc[0])), len(s.acc))
-}
+// Mean returns the result after ResetDirect, valid until the next reset.
+func (s *Sum) Mean() []float32 { return s.mean }
 
 // addDirect rounds a block of a gradient and adds it to the mean.
 func (s *Sum) addDirect(b *block, g []float32) (ints uint64, field uint8) {
-	unit, mean := 1/s.scale[b.tensor], g
-	if s.direct > 1 {
-		mean = s.Mean(nil)[b.Lo:b.Hi]
-	}
+	unit, mean := 1/s.scale[b.tensor], s.mean[b.Lo:b.Hi]
 	switch {
 	case s.direct == 1:
 		return kernel.Regrid(mean, g, unit, s.factor)

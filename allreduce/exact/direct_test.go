@@ -22,12 +22,11 @@ func TestDirectMeansAreThoseOfTotals(t *testing.T) {
 		direct, totals := NewSum(windows, most), NewSum(windows, most)
 		totals.Reset(exps)
 		power := math.Exp2(math.Floor(math.Log2(samples))) == samples
-		if got := direct.ResetDirect(exps, terms, samples); got != (terms < 3 && power) || got != direct.Direct() {
+		if got := direct.ResetDirect(exps, terms, samples, make([]float32, n)); got != (terms < 3 && power) || got != direct.Direct() {
 			t.Fatalf("the mean of %d terms over %v samples is direct: %v", terms, samples, got)
 		}
-		var g []float32
 		for range terms {
-			g = make([]float32, n)
+			g := make([]float32, n)
 			for i, w := range windows {
 				for j := w.Lo; j < w.Hi; j++ {
 					g[j] = float32(math.Ldexp(2*r.Float64()-1, int(exps[i])-r.IntN(70)*r.IntN(2)))
@@ -44,7 +43,7 @@ func TestDirectMeansAreThoseOfTotals(t *testing.T) {
 		if !direct.Direct() {
 			continue
 		}
-		for i, x := range direct.Mean(g) {
+		for i, x := range direct.Mean() {
 			if math.Float32bits(x) != math.Float32bits(want[i]) {
 				t.Fatalf("element %d of the mean of %d terms over %v samples is %g, want %g", i, terms, samples, x, want[i])
 			}
@@ -55,12 +54,12 @@ func TestDirectMeansAreThoseOfTotals(t *testing.T) {
 func TestGridsBeyondFloat32AreNotDirect(t *testing.T) {
 	s := NewSum([]Window{{0, 1}, {1, 2}}, 1)
 	for _, e := range []int16{MinExponent, -74, 121, 136} {
-		if s.ResetDirect([]int16{0, e}, 1, 1) {
+		if s.ResetDirect([]int16{0, e}, 1, 1, make([]float32, 2)) {
 			t.Errorf("a grid of 2^%d is direct", e)
 		}
 	}
 	for _, e := range []int16{-73, 120} {
-		if !s.ResetDirect([]int16{0, e}, 1, 1) {
+		if !s.ResetDirect([]int16{0, e}, 1, 1, make([]float32, 2)) {
 			t.Errorf("a grid of 2^%d is not direct", e)
 		}
 	}

@@ -26,8 +26,9 @@ type Sum struct {
 	blocks []block
 	seen   []int16 // result of Seen
 
-	direct int     // number of terms if AddBlock makes means; else 0
-	factor float64 // of the mean: 1/denom
+	direct int       // number of terms if AddBlock makes means; else 0
+	factor float64   // of the mean: 1/denom
+	mean   []float32 // where it is made
 
 	short []float32 // where AddBlock writes the only term, or nil; see ResetShort
 }

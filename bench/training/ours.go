@@ -86,7 +86,7 @@ func (n *net) task(t *turn, w *watch, x, y []float32) (*train.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Dataset = memory
+	w.Memory = memory
 	j := job.Default()
 	j.Model, j.Loss = n.layers(), n.loss
 	j.Batch = job.Batch{Global: t.Batch, Microbatch: t.Micro}
@@ -102,7 +102,7 @@ func (n *net) task(t *turn, w *watch, x, y []float32) (*train.Task, error) {
 // its share of the samples; the shares are equal, because the nodes are equally fast. Samples
 // that are read ahead shift all windows by the same time.
 type watch struct {
-	dataset.Dataset
+	*dataset.Memory
 	turn   *turn
 	report report
 	stop   func()
@@ -123,7 +123,7 @@ func (w *watch) Read(i int, x, y []float32) (uint64, error) {
 			return 0, err
 		}
 	}
-	return w.Dataset.Read(i, x, y)
+	return w.Memory.Read(i, x, y)
 }
 
 // done records that so many steps are complete. The goroutine that reads the first

@@ -168,7 +168,7 @@ func (e *Engine) totalReadTime() (sum time.Duration) {
 func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
 	if a.Kind == Update {
 		switch {
-		case a.Alone && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step))):
+		case a.Alone && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
 		case microbatches == 1 && ready != nil && e.mean != nil:
 			e.grad.ResetShort(a.GradExps, e.mean)
 		default:
@@ -190,10 +190,9 @@ func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
 
 // add adds a block of a microbatch's gradient to the sum. It returns how far the block exceeds
 // its grid, 0 if it fits.
-func (e *Engine) add(block int, grads []float32) (excess int) {
-	part := e.grad.Block(block)
+func (e *Engine) add(block int, g []float32) (excess int) {
 	e.locks[block].Lock()
-	added, excess := e.grad.AddBlock(block, grads[part.Lo:part.Hi])
+	added, excess := e.grad.AddBlock(block, g)
 	e.locks[block].Unlock()
 	if e.ready == nil || added < e.microbatches {
 		return excess
@@ -219,7 +218,7 @@ func (e *Engine) collect(a *Attempt) Contribution {
 	}
 	switch {
 	case a.Kind == Update && e.grad.Direct():
-		c.Mean = e.grad.Mean(first.grads)
+		c.Mean = e.grad.Mean()
 	case c.Mean == nil:
 		c.Mean = first.grads
 	}

@@ -22,6 +22,7 @@ type Pool struct {
 	wg       sync.WaitGroup
 	loop     parallelLoop
 	room     bool         // each worker can have a CPU
+	spare    bool         // and there is one more, on which samples in memory can be loaded meanwhile
 	looks    atomic.Bool  // workers may look for tasks before they sleep
 	looking  atomic.Int32 // workers that do
 	caller   lookout      // of computeAndWait
@@ -49,7 +50,8 @@ type computation struct {
 // NewPool starts the workers of an engine. The caller closes the pool.
 func NewPool(e *Engine) *Pool {
 	p := &Pool{engine: e, reserved: make([]atomic.Int64, len(e.workers)), loop: newParallelLoop()}
-	p.room = len(e.workers) <= min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+	p.room, p.spare = len(e.workers) <= cpus, len(e.workers) < cpus
 	for _, w := range e.workers {
 		tasks := make(chan *computation, 1)
 		p.tasks = append(p.tasks, tasks)
@@ -145,10 +147,11 @@ func (p *Pool) work(w *worker, c *computation) {
 	}
 	for mb := p.claim(w.index, c); mb != none && !c.failed.Load(); mb = p.claim(w.index, c) {
 		err := w.load(microbatch{c.attempt.Kind, c.attempt.Step, int(mb)})
-		if err == nil && w.prefetch.pays() {
-			w.prefetch.request(p.reserveNext(w.index, c))
-		}
 		if err == nil {
+			next := p.reserveNext(w.index, c)
+			if inMemory := w.foresee(next); w.prefetch.pays() && (p.spare || !inMemory) {
+				w.prefetch.request(next)
+			}
 			err = w.compute(c.attempt, c.params)
 		}
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
+	"github.com/dlnode/dlnode/internal/kernel"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -24,12 +25,15 @@ type microbatch struct {
 // of the job, the data and the microbatch's name.
 type samples struct {
 	task    *Task
-	loaded  microbatch // what it holds
-	batch   nn.Batch   // parts of x, y, weights and ids
-	idSum   uint64     // of shard.Mix(id), mod 2^64
-	indices []int      // in the data set
-	x, y    []float32  // of Plan.Micro samples
-	weights []float32  // likewise; used if the data set has weights
+	loaded  microbatch      // what it holds
+	batch   nn.Batch        // parts of x, y, weights and ids
+	idSum   uint64          // of shard.Mix(id), mod 2^64
+	planned microbatch      // whose samples indices has
+	data    dataset.Dataset // that they are taken from
+	indices []int           // in it
+	places  [][]byte        // of the samples in memory; empty if they aren't there
+	x, y    []float32       // of Plan.Micro samples
+	weights []float32       // likewise; used if the data set has weights
 	ids     []uint64
 	raw     []float32       // a sample before augmentation; nil without
 	front   *frontReader    // nil without a front
@@ -63,14 +67,26 @@ func (s *samples) computing() time.Duration {
 	return s.front.took
 }
 
+// plan finds the samples of a microbatch, unless that was the last one too.
+func (s *samples) plan(mb microbatch) {
+	if s.planned == mb {
+		return
+	}
+	s.planned = mb
+	s.data, s.indices = s.task.samplesOf(mb, s.indices)
+	if s.front == nil { // which reads few of them
+		s.places = dataset.Places(s.places[:0], s.data, s.indices)
+	}
+}
+
 // load reads the samples of a microbatch from the data set.
 func (s *samples) load(mb microbatch) error {
 	s.loaded = microbatch{}
 	if s.front != nil {
 		s.front.waiting, s.front.took = s.front.waiting[:0], 0 // of a load that has failed
 	}
-	var data dataset.Dataset
-	data, s.indices = s.task.samplesOf(mb, s.indices)
+	s.plan(mb)
+	data := s.data
 	dataset.Prefetch(data, s.task.front.missing(mb.kind, s.indices))
 	info, n := data.Info(), len(s.indices)
 	nx, ny := s.task.trained.InputLen(), info.Target
@@ -83,6 +99,9 @@ func (s *samples) load(mb microbatch) error {
 	for j, i := range s.indices {
 		if s.ctx.Err() != nil {
 			return context.Cause(s.ctx)
+		}
+		if ahead := j + 2; ahead < len(s.places) {
+			kernel.PrefetchNow(s.places[ahead])
 		}
 		if weights != nil {
 			s.batch.W[j] = weights.Weight(i)

@@ -39,7 +39,7 @@ func (w *worker) spotCheck(ctx context.Context, a *Attempt, mb int, params []flo
 		train := m.kind == Update
 		w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: m.step}, train)
 		if train {
-			w.ws.Backward(params, w.grads, w.injectFault)
+			w.ws.BackwardInParts(params, w.grads, false, w.injectFault)
 		}
 		if w.ws.Aborted() {
 			err = context.Cause(ctx)
@@ -141,8 +141,8 @@ type GradientFault func(a *Attempt, microbatch, lo int, grads []float32)
 // InjectFault makes the engine compute wrong gradients, for tests.
 func (e *Engine) InjectFault(f GradientFault) { e.fault = f }
 
-func (w *worker) injectFault(lo, hi int) {
+func (w *worker) injectFault(lo int, g []float32) {
 	if f := w.engine.fault; f != nil {
-		f(w.attempt, w.current.loaded.index, lo, w.grads[lo:hi])
+		f(w.attempt, w.current.loaded.index, lo, g)
 	}
 }

@@ -29,9 +29,9 @@ type worker struct {
 	ctx      context.Context         // of the computation; the model checks it between layers
 	attempt  *Attempt
 
-	gradReady func(lo, hi int)     // backward calls it with each part of grads that is final
-	now       func() time.Duration // nil: nothing is timed
-	loadTime  atomic.Int64         // waiting for samples, without the layers of a front
+	gradReady func(lo int, g []float32) // backward calls it with each part of the gradient that is final
+	now       func() time.Duration      // nil: nothing is timed
+	loadTime  atomic.Int64              // waiting for samples, without the layers of a front
 	roundTime atomic.Int64
 	work      atomic.Uint64 // operations computed and samples loaded, ever
 	loading   atomic.Bool   // it waits for samples
@@ -50,9 +50,9 @@ func newWorker(e *Engine, index int) *worker {
 		w.work.Add(1)
 		return w.ctx.Err() != nil
 	}
-	w.gradReady = func(lo, hi int) {
-		w.injectFault(lo, hi)
-		w.timed(&w.roundTime, func() { w.round(lo) })
+	w.gradReady = func(lo int, g []float32) {
+		w.injectFault(lo, g)
+		w.timed(&w.roundTime, func() { w.round(lo, g) })
 	}
 	return w
 }
@@ -87,6 +87,17 @@ func (w *worker) load(mb microbatch) (err error) {
 	return err
 }
 
+// foresee has the products of the current microbatch bring the samples of another one into the caches, if these are in memory.
+func (w *worker) foresee(mb microbatch) (inMemory bool) {
+	if mb == (microbatch{}) {
+		w.ws.Prefetch(nil)
+		return false
+	}
+	w.current.plan(mb)
+	w.ws.Prefetch(w.current.places)
+	return len(w.current.places) > 0
+}
+
 // computeMicrobatch loads microbatch mb of an attempt and adds it to the sums.
 func (w *worker) computeMicrobatch(ctx context.Context, a *Attempt, mb int, params []float32) error {
 	w.ctx = ctx
@@ -106,7 +117,8 @@ func (w *worker) compute(a *Attempt, params []float32) error {
 	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: a.Step}, train)
 	if train {
 		w.unsummed = w.engine.grad.Blocks()
-		w.ws.Backward(params, w.grads, w.gradReady)
+		// Only other ranks ask for a digest, which needs the whole gradient.
+		w.ws.BackwardInParts(params, w.grads, a.Alone && len(a.SpotChecks) == 0, w.gradReady)
 	}
 	if w.ws.Aborted() {
 		return context.Cause(w.ctx)
@@ -118,17 +130,19 @@ func (w *worker) compute(a *Attempt, params []float32) error {
 	return nil
 }
 
-// round rounds the gradient from element lo on to its grids and adds it to the engine's sum,
+// round rounds g, the gradient from element lo on, to its grids and adds it to the engine's sum,
 // while it is in the cache. Workers get to the same layers at the same time, so each begins
 // with another block.
-func (w *worker) round(lo int) {
+func (w *worker) round(lo int, g []float32) {
 	e, end := w.engine, w.unsummed
 	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= lo {
 		w.unsummed--
 	}
 	n := end - w.unsummed
 	for i := range n {
-		w.excess = max(w.excess, e.add(w.unsummed+(i+n*w.index/len(e.workers))%n, w.grads))
+		block := w.unsummed + (i+n*w.index/len(e.workers))%n
+		part := e.grad.Block(block)
+		w.excess = max(w.excess, e.add(block, g[part.Lo-lo:part.Hi-lo]))
 	}
 }
 
