@@ -24,6 +24,7 @@ import (
 	"gonum.org/v1/gonum/blas"
 
 	"github.com/dlnode/dlnode/gonumblas"
+	"github.com/dlnode/dlnode/internal/cputime"
 	"github.com/dlnode/dlnode/internal/kernel"
 )
 
@@ -85,6 +86,7 @@ func (h *bench) compare(s shape) (ours, theirs, ratio float64) {
 	a, b := fill(s.m*s.k, 1), fill(s.k*s.n, 2)
 	c, want := make([]float32, s.m*s.n), make([]float32, s.m*s.n)
 	s.blas(1, a, b, want)
+	h.rest()
 	start := time.Now()
 	h.kernel(s, 1, a, b, c)
 	times := max(1, int(h.turn/max(1, time.Since(start))))
@@ -105,11 +107,14 @@ func (h *bench) compare(s shape) (ours, theirs, ratio float64) {
 	return median(o), median(t), median(r)
 }
 
-// rest waits until OpenBLAS' threads sleep: for 2^26 cycles after each product they look for
-// work, on the CPU that our second thread needs.
+// rest waits until OpenBLAS' threads sleep: after each product they look for work, on the CPU that our second thread
+// needs. How long they do depends on the build, 30 to 120 ms.
 func (h *bench) rest() {
-	if h.threads > 1 {
-		time.Sleep(60 * time.Millisecond)
+	const look = 10 * time.Millisecond
+	for busy := h.threads > 1; busy; {
+		before := cputime.Used()
+		time.Sleep(look)
+		busy = cputime.Used()-before > look/10
 	}
 }
 
