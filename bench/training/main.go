@@ -5,7 +5,8 @@
 //	cd bench && go run ./training -processes 2 -python /usr/bin/python3 -rows mnistcnn
 //
 // A turn is a new process that trains one net for some seconds: this program, or a
-// Python that runs peer.py, peer_jax.py or peer_keras.py. The sides take turns. Each
+// Python that runs peer.py, peer_jax.py or peer_keras.py. The processes of a row are there at the
+// same time, and train one after the other, window by window. Each
 // process reports when its first step was complete, its speed in each window, and its
 // memory. dlnode also reports where its time went, for the table of spent.go and bound.go.
 package main
@@ -53,6 +54,7 @@ type turn struct {
 	WarmUp   int      `json:"warm_up"`            // steps before the first window
 	Seconds  float64  `json:"seconds"`            // of all windows
 	Windows  int      `json:"windows"`
+	Pauses   bool     `json:"pauses,omitempty"`  // the process stops before each window; see process
 	Profile  string   `json:"profile,omitempty"` // file for a CPU profile of the windows
 	party
 }

@@ -109,9 +109,9 @@ func named(name string) *net {
 
 // turn returns the work of one process that trains the net.
 func (n *net) turn(batch, threads, micro int) turn {
-	t := turn{Net: n.name, Batch: batch, Threads: threads, Micro: micro, Samples: max(n.cut(batch), batch), WarmUp: 5, Windows: 5}
+	t := turn{Net: n.name, Batch: batch, Threads: threads, Micro: micro, Samples: max(n.cut(batch), batch), WarmUp: 5, Windows: 10}
 	if n.slow {
-		t.WarmUp, t.Windows = 4, 2 // dlnode computes an early step twice, to find the grids of its sums
+		t.WarmUp, t.Windows = 4, 6 // dlnode computes an early step twice, to find the grids of its sums
 	}
 	return t
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/pages"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -60,7 +61,8 @@ func train1(t *turn) (*report, error) {
 var errFull = errors.New("the last window is complete")
 
 // random returns random samples. Their mean is 0: with a mean of 1/2 most units of a
-// ReLU layer would be dead after a hundred steps.
+// ReLU layer would be dead after a hundred steps. They are in huge pages, as those of the peers and
+// those that dlnode reads from files.
 func (n *net) random(samples int) (x, y []float32) {
 	seed := uint64(1)
 	draw := func(below int) float32 {
@@ -70,7 +72,7 @@ func (n *net) random(samples int) (x, y []float32) {
 		}
 		return float32((seed >> 32) * uint64(below) >> 32)
 	}
-	x, y = make([]float32, samples*n.info.InputLen()), make([]float32, samples*n.info.Target)
+	x, y = pages.Float32s(samples*n.info.InputLen()), make([]float32, samples*n.info.Target)
 	for i := range x {
 		x[i] = draw(n.below)
 	}
@@ -111,7 +113,7 @@ type watch struct {
 	begun time.Time     // of the window
 	step  uint64        // in which it began
 	until time.Time     // end of the window; zero during the first steps
-	first moment        // start of the first window
+	first moment        // start of the first window, and later by all pauses
 
 	profile bytes.Buffer // of the CPU time in all windows, if the process is alone
 }
@@ -135,11 +137,13 @@ func (w *watch) done(steps uint64) error {
 	case steps == 1:
 		w.report.First = float64(now.UnixNano()) / 1e9
 	case steps == uint64(w.turn.WarmUp):
-		w.begin(steps, now)
-		w.first = moment{now, cpuTime()}
 		if w.turn.alone() {
-			return pprof.StartCPUProfile(&w.profile)
+			if err := pprof.StartCPUProfile(&w.profile); err != nil {
+				return err
+			}
 		}
+		w.first = moment{time.Now(), cpuTime()}
+		return w.begin(steps)
 	case w.turn.Rank > 0: // rank 0 measures; the others train until it has finished
 	case steps > uint64(w.turn.WarmUp) && now.After(w.until):
 		w.report.Rates = append(w.report.Rates, float64((steps-w.step)*uint64(w.turn.Batch))/now.Sub(w.begun).Seconds())
@@ -147,15 +151,25 @@ func (w *watch) done(steps uint64) error {
 			w.report.Busy = (cpuTime() - w.first.cpu).Seconds() / now.Sub(w.first.wall).Seconds()
 			pprof.StopCPUProfile()
 			w.stop()
+			return nil
 		}
-		w.begin(steps, now)
+		return w.begin(steps)
 	}
 	return nil
 }
 
-func (w *watch) begin(steps uint64, now time.Time) {
-	w.begun, w.step = now, steps
-	w.until = now.Add(time.Duration(w.turn.Seconds / float64(w.turn.Windows) * 1e9))
+// begin begins a window.
+func (w *watch) begin(steps uint64) error {
+	if w.turn.Pauses {
+		paused, err := pause()
+		if err != nil {
+			return err
+		}
+		w.first.wall = w.first.wall.Add(paused)
+	}
+	w.begun, w.step = time.Now(), steps
+	w.until = w.begun.Add(time.Duration(w.turn.Seconds / float64(w.turn.Windows) * 1e9))
+	return nil
 }
 
 // account reports where the time of the windows went, and keeps the profile if that is wanted.

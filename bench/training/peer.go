@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 //go:embed peer.py
@@ -49,25 +47,11 @@ var errNoNet = errors.New("not in its script")
 
 // play runs a turn in a new process.
 func (s *side) play(t turn) (*report, error) {
-	cmd, err := s.command(&t)
+	p, err := s.start(t)
 	if err != nil {
 		return nil, err
 	}
-	var out, complaint bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaint
-	begun := time.Now()
-	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", s.name, err, reason(complaint.String()))
-	}
-	r := new(report)
-	if err := json.Unmarshal(out.Bytes(), r); err != nil {
-		return nil, fmt.Errorf("%s: its report: %w", s.name, err)
-	}
-	if len(r.Rates) != t.Windows {
-		return nil, fmt.Errorf("%s: %d windows, want %d", s.name, len(r.Rates), t.Windows)
-	}
-	r.First -= float64(begun.UnixNano()) / 1e9
-	return r, nil
+	return p.report()
 }
 
 // exception is the line of a Python traceback that says what went wrong; hints may follow it.

@@ -18,6 +18,7 @@ steps make PyTorch more than ten times slower on CPUs that handle subnormals in 
 The bias of the forget gate starts at 1, as in Keras.
 """
 import json
+import signal
 import sys
 import time
 
@@ -197,8 +198,18 @@ def step():
     optimizer.step()
 
 
+def pause():
+    """Stops this process before a window if the turn has pauses; see process.go. Pauses don't count as time."""
+    global wall
+    if turn.get("pauses"):
+        begun = time.perf_counter()
+        signal.raise_signal(signal.SIGSTOP)
+        wall += time.perf_counter() - begun
+
+
 def window():
     """Trains for a window's time and returns samples per second."""
+    pause()
     begun, n = time.perf_counter(), 0
     while True:
         step()

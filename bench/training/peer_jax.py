@@ -7,6 +7,7 @@ bound to as many CPUs as the turn has threads.
 import functools
 import json
 import os
+import signal
 import sys
 import time
 
@@ -145,8 +146,18 @@ def steps(count):
     jax.block_until_ready(params)
 
 
+def pause():
+    """Stops this process before a window if the turn has pauses; see process.go. Pauses don't count as time."""
+    global wall
+    if turn.get("pauses"):
+        begun = time.perf_counter()
+        signal.raise_signal(signal.SIGSTOP)
+        wall += time.perf_counter() - begun
+
+
 def window(count):
     """Trains for a window's time and returns samples per second."""
+    pause()
     begun, done = time.perf_counter(), 0
     while True:
         steps(count)

@@ -5,6 +5,7 @@ has threads.
 """
 import json
 import os
+import signal
 import sys
 import time
 
@@ -59,14 +60,23 @@ class Watch(keras.callbacks.Callback):
         if self.steps == 1:
             self.first = time.time()
         if self.steps == turn["warm_up"]:
-            self.begun = (now, time.process_time())
-            self.window = (now, self.steps)
-        if self.steps > turn["warm_up"] and now - self.window[0] >= turn["seconds"] / turn["windows"]:
-            self.rates.append((self.steps - self.window[1]) * turn["batch"] / (now - self.window[0]))
-            self.window = (now, self.steps)
-        if len(self.rates) == turn["windows"]:
-            self.busy = (time.process_time() - self.begun[1]) / (now - self.begun[0])
-            self.model.stop_training = True
+            self.wall, self.cpu = now, time.process_time()
+            self.begin()
+        elif self.steps > turn["warm_up"] and now - self.begun >= turn["seconds"] / turn["windows"]:
+            self.rates.append((self.steps - self.before) * turn["batch"] / (now - self.begun))
+            if len(self.rates) < turn["windows"]:
+                self.begin()
+            else:
+                self.busy = (time.process_time() - self.cpu) / (now - self.wall)
+                self.model.stop_training = True
+
+    def begin(self):
+        """Begins a window, after a pause if the turn has them; see process.go. Pauses don't count as time."""
+        paused = time.perf_counter()
+        if turn.get("pauses"):
+            signal.raise_signal(signal.SIGSTOP)
+        self.begun, self.before = time.perf_counter(), self.steps
+        self.wall += self.begun - paused
 
 
 def peak():

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -13,7 +14,7 @@ type row struct {
 	turn    turn
 	ours    *side
 	peers   []*side
-	ratios  [][]float64 // for each peer and turn: dlnode's rate divided by the peer's
+	ratios  [][]float64 // for each peer and window: dlnode's rate divided by the peer's
 	profile string
 	work    work
 	bound   float64        // the least seconds that a step needs, see work.bound
@@ -103,52 +104,77 @@ func (n *net) fitting(switches []string) (fit []string) {
 	return fit
 }
 
+// round runs a turn of each side. A compiled network has one turn only: its start takes longest.
 func (c *config) round(r *row, round int) error {
 	t := r.turn
-	t.Seconds = c.seconds
-	mine := t
-	if round == 0 {
-		mine.Profile = r.profile
+	t.Seconds, t.Pauses = c.seconds, true
+	var all []*process
+	defer func() {
+		for _, p := range all {
+			p.kill()
+		}
+	}()
+	for _, s := range append([]*side{r.ours}, r.peers...) {
+		if s.missing != nil || s.compile && round > 0 {
+			continue
+		}
+		own := t
+		if s == r.ours && round == 0 {
+			own.Profile = r.profile
+		}
+		p, err := s.start(own)
+		if err != nil {
+			return err
+		}
+		all = append(all, p)
 	}
-	got, err := r.ours.play(mine)
+	for range t.Windows {
+		for _, p := range all {
+			if err := p.window(); err != nil {
+				return err
+			}
+		}
+	}
+	return c.record(r, round, all)
+}
+
+// record adds the reports of a round to a row. The first process is dlnode's.
+func (c *config) record(r *row, round int, all []*process) error {
+	ours, err := all[0].report()
 	if err != nil {
 		return err
 	}
-	rate := r.ours.add(got)
-	for i, share := range got.Spent {
+	for i, share := range ours.Spent {
 		r.spent[i] += share / float64(c.rounds)
 	}
-	line := fmt.Sprintf("  round %d: dlnode %.4g (%.2f CPUs)", round+1, rate, got.Busy)
-	for i, p := range r.peers {
-		if p.missing != nil || p.compile && round > 0 { // a compiled network has one turn: its start takes longest
-			continue
-		}
-		got, err := p.play(t)
-		if err != nil && p.compile { // not every network can be compiled everywhere
-			p.missing = err
+	line := fmt.Sprintf("  round %d: dlnode %.4g (%.2f CPUs)", round+1, r.ours.add(ours), ours.Busy)
+	for _, p := range all[1:] {
+		got, err := p.report()
+		if err != nil && p.side.compile { // not every network can be compiled everywhere
+			p.side.missing = err
 			progress("  %v", err)
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		theirs := p.add(got)
-		r.ratios[i] = append(r.ratios[i], rate/theirs)
-		line += fmt.Sprintf(", %s %.4g (%.2f)", p.name, theirs, got.Busy)
+		ratios := &r.ratios[slices.Index(r.peers, p.side)]
+		for w, rate := range got.Rates {
+			*ratios = append(*ratios, ours.Rates[w]/rate)
+		}
+		rate := p.side.add(got)
+		line += fmt.Sprintf(", %s %.4g (%.2f)", p.side.name, rate, got.Busy)
 	}
 	progress("%s", line)
 	return nil
 }
 
-// peer returns the index of the fastest peer, -1 if there is none.
+// peer returns the index of the fastest peer, beside which dlnode has the least ratio; -1 if there is none.
 func (r *row) peer() int {
-	fastest, best := -1, 0.0
+	fastest := -1
 	for i, p := range r.peers {
-		if p.missing != nil {
-			continue
-		}
-		if rate := median(p.rates); rate > best {
-			fastest, best = i, rate
+		if p.missing == nil && (fastest < 0 || median(r.ratios[i]) < median(r.ratios[fastest])) {
+			fastest = i
 		}
 	}
 	return fastest

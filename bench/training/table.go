@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 )
 
@@ -42,7 +43,7 @@ func (s *side) of(cell func(*side) string) string {
 // printSpeed writes samples a second, and below the table why a peer is missing.
 func printSpeed(w io.Writer, rows []*row) {
 	head := append([]string{"net", "batch", "threads", "microbatch", "dlnode"}, names(rows)...)
-	printHead(w, append(head, "ratio", "turns' ratios", "CPUs used", "switches")...)
+	printHead(w, append(head, "ratio", "middle half", "CPUs used", "switches")...)
 	var notes []string
 	for _, r := range rows {
 		cells := append(r.title(), fmt.Sprint(r.turn.Micro), samples(median(r.ours.rates)))
@@ -87,17 +88,14 @@ func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }
 func milliseconds(s float64) string { return fmt.Sprintf("%.3g", 1000*s) }
 
 // ratio returns dlnode's speed divided by that of the fastest peer: the median of
-// the turns, then the range.
+// the windows, then the range of their middle half.
 func (r *row) ratio() []string {
 	i := r.peer()
 	if i < 0 {
 		return []string{"", ""}
 	}
-	least, greatest := r.ratios[i][0], r.ratios[i][0]
-	for _, x := range r.ratios[i] {
-		least, greatest = min(least, x), max(greatest, x)
-	}
-	return []string{fmt.Sprintf("**%.2f**", median(r.ratios[i])), fmt.Sprintf("%.2f–%.2f", least, greatest)}
+	x := slices.Sorted(slices.Values(r.ratios[i]))
+	return []string{fmt.Sprintf("**%.2f**", median(x)), fmt.Sprintf("%.2f–%.2f", x[len(x)/4], x[len(x)-1-len(x)/4])}
 }
 
 // busy returns how many CPUs dlnode and the fastest peer used. Fewer than threads
