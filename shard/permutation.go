@@ -53,6 +53,32 @@ func (p *Permutation) At(i int) int {
 	}
 }
 
+// fill sets dst to the samples at the positions from first on. It takes four at a time through the network, since the steps of
+// a single one wait for each other.
+func (p *Permutation) fill(dst []int, first int) {
+	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1
+	for ; len(dst) >= 4; dst, first = dst[4:], first+4 {
+		x := uint64(first)
+		l0, l1, l2, l3 := x&maskLo, (x+1)&maskLo, (x+2)&maskLo, (x+3)&maskLo
+		h0, h1, h2, h3 := x>>p.lo, (x+1)>>p.lo, (x+2)>>p.lo, (x+3)>>p.lo
+		for r := 0; r < rounds; r += 2 {
+			k := p.keys[r]
+			h0, h1, h2, h3 = h0^scramble(l0^k)&maskHi, h1^scramble(l1^k)&maskHi, h2^scramble(l2^k)&maskHi, h3^scramble(l3^k)&maskHi
+			k = p.keys[r+1]
+			l0, l1, l2, l3 = l0^scramble(h0^k)&maskLo, l1^scramble(h1^k)&maskLo, l2^scramble(h2^k)&maskLo, l3^scramble(h3^k)&maskLo
+		}
+		for i, x := range [...]uint64{h0<<p.lo | l0, h1<<p.lo | l1, h2<<p.lo | l2, h3<<p.lo | l3} {
+			for x >= p.n {
+				x = p.pass(x)
+			}
+			dst[i] = int(x)
+		}
+	}
+	for i := range dst {
+		dst[i] = p.At(first + i)
+	}
+}
+
 // pass is the network: a bijection of [0, 2^(lo+hi)), since each round would undo itself.
 func (p *Permutation) pass(x uint64) uint64 {
 	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1

@@ -17,7 +17,10 @@
 // records that were read, so that IDSum compares the plan with them and not with itself.
 package shard
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Plan is the order of training. Each epoch has every sample once, in an order that depends on the seed and the epoch.
 type Plan struct {
@@ -69,10 +72,8 @@ func (p Plan) Samples(step uint64, mb int, dst []int) []int {
 	lo, hi := p.StepRange(step)
 	a, b := slice(lo, hi, p.Micro, mb)
 	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
-	dst = dst[:0]
-	for i := a; i < b; i++ {
-		dst = append(dst, order.At(i))
-	}
+	dst = slices.Grow(dst[:0], b-a)[:b-a]
+	order.fill(dst, a)
 	return dst
 }
 
@@ -82,8 +83,13 @@ func (p Plan) IDSum(step uint64, id func(sample int) uint64) uint64 {
 	lo, hi := p.StepRange(step)
 	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
 	sum := uint64(0)
-	for i := lo; i < hi; i++ {
-		sum += Mix(id(order.At(i)))
+	var some [64]int
+	for ; lo < hi; lo += len(some) {
+		samples := some[:min(len(some), hi-lo)]
+		order.fill(samples, lo)
+		for _, i := range samples {
+			sum += Mix(id(i))
+		}
 	}
 	return sum
 }

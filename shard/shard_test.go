@@ -374,3 +374,18 @@ func TestInvalidArgumentsPanic(t *testing.T) {
 		})
 	}
 }
+
+func TestPositionsTakenTogetherHaveTheSameSamples(t *testing.T) {
+	for _, n := range []int{1, 3, 4, 5, 64, 67, 1025} {
+		order := NewPermutation(7, 2, n)
+		for first := range min(n, 5) {
+			samples := make([]int, n-first)
+			order.fill(samples, first)
+			for i, got := range samples {
+				if want := order.At(first + i); got != want {
+					t.Fatalf("position %d of %d has sample %d, want %d", first+i, n, got, want)
+				}
+			}
+		}
+	}
+}
