@@ -60,11 +60,13 @@ func (i Implementation) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32,
 		i.Implementation.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc) // little to do, or a panic
 		return
 	}
+	if m*n*k < 2*enough { // even to ask for the number of threads would take a noticeable part of its time
+		sgemm(transA, transB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
+		return
+	}
 	share(m, n, k, byColumns(m, n, transB), func(r, c0 span) {
-		w := scratches.Get().(*work)
-		w.sgemm(transA, transB, r.len(), c0.len(), k, alpha,
+		sgemm(transA, transB, r.len(), c0.len(), k, alpha,
 			a[r.start(transA, lda):], lda, b[c0.start(!transB, ldb):], ldb, beta, c[r.lo*ldc+c0.lo:], ldc)
-		scratches.Put(w)
 	})
 }
 
@@ -102,10 +104,12 @@ func byColumns(m, n int, transB bool) bool {
 	return n > m || transB && 4*n > m && n >= tileCols*runtime.GOMAXPROCS(0)
 }
 
+// enough is the least number of multiplications of a part: some 20 µs.
+const enough = 1 << 20
+
 // share calls f for parts that make up C [m, n], in as many goroutines as the size of the product
 // justifies.
 func share(m, n, k int, columns bool, f func(rows, cols span)) {
-	const enough = 1 << 20 // multiplications of a part: some 20 µs
 	length, tile := m, tileRows
 	if columns {
 		length, tile = n, tileCols
@@ -127,7 +131,10 @@ func share(m, n, k int, columns bool, f func(rows, cols span)) {
 	})
 }
 
-func (w *work) sgemm(transA, transB bool, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int) {
+// sgemm computes a product on the calling goroutine.
+func sgemm(transA, transB bool, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int) {
+	w := scratches.Get().(*work)
+	defer scratches.Put(w)
 	if alpha == 1 {
 		scale(m, n, beta, c, ldc)
 		kernel.Gemm(&w.Scratch, transA, transB, m, n, k, a, lda, b, ldb, c, ldc, beta != 0)
