@@ -166,9 +166,8 @@ func (s *softmax) forward(w *Workspace, x []float32) []float32 {
 		s.y = x
 	}
 	s.x = x
-	for i := range w.n * s.rows {
-		s.max[i], s.sum[i] = kernel.Softmax(row(s.y, i, s.width), row(x, i, s.width))
-	}
+	n := w.n * s.rows
+	kernel.Softmax(s.y[:n*s.width], x[:n*s.width], s.max[:n], s.sum[:n])
 	return s.y[:len(x)]
 }
 

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/pages"
 )
 
 // Embedding returns a vector of weights for each whole number of a sample. It has to be the
@@ -92,6 +94,7 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 	e.x = x
 	y, table := e.y[:len(x)*e.d], e.table.of(w.params)
 	for i, v := range x {
+		e.ahead(table, i)
 		if r, ok := e.index(v); ok {
 			copy(row(y, i, e.d), row(table, r, e.d))
 		} else {
@@ -110,6 +113,18 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 		}
 	}
 	return y
+}
+
+// ahead asks memory for the row of a table that a place some way after place i needs.
+func (e *embedding) ahead(table []float32, i int) {
+	const places = 8
+	if i+places >= len(e.x) {
+		return
+	}
+	if r, ok := e.index(e.x[i+places]); ok {
+		b, _ := pages.LittleEndian(row(table, r, e.d))
+		kernel.PrefetchNow(b)
+	}
 }
 
 // index returns the row that a value names.
@@ -131,6 +146,7 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 		clear(grads)
 	}
 	for i, v := range e.x {
+		e.ahead(grads, i)
 		if r, ok := e.index(v); ok {
 			addTo(row(grads, r, e.d), row(dy, i, e.d))
 		}

@@ -97,6 +97,9 @@ func (l *lstm) forward(w *Workspace, x []float32) []float32 {
 		if s%l.span == 0 {
 			l.inputs(w, x, l.bias.orNil(w.params), l.z, s, min(s+l.span, l.t))
 		}
+		if s+l.span < l.t {
+			w.prefetch(step(w, l.z, s+l.span, 4*l.u))
+		}
 		kernel.GemmNN(&w.scratch, w.n, 4*l.u, l.u, l.before(w, s), l.recur.of(w.params), step(w, l.z, s, 4*l.u), true)
 		for i := 0; i < w.n; {
 			end, real := l.run(w, s, i)
@@ -133,6 +136,9 @@ func (l *lstm) backward(w *Workspace, dy []float32) []float32 {
 			end, real := l.run(w, s, i)
 			l.cellsBack(w, s, i, end, real)
 			i = end
+		}
+		if s > 0 {
+			w.prefetch(step(w, l.c, s-1, l.u), step(w, l.tc, s-1, l.u), step(w, l.z, s-1, 4*l.u))
 		}
 		dz := step(w, l.z, s, 4*l.u)
 		l.inputBack(w, dz, dx, s)

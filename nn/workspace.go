@@ -462,6 +462,15 @@ func (w *Workspace) handOver(lo int, part []float32) {
 // after it. It changes no result.
 func (w *Workspace) Prefetch(parts [][]byte) { w.scratch.Prefetch(parts) }
 
+// prefetch has the products that follow bring up to four vectors into the caches.
+func (w *Workspace) prefetch(vectors ...[]float32) {
+	var parts [4][]byte
+	for i, v := range vectors {
+		parts[i], _ = pages.LittleEndian(v)
+	}
+	w.scratch.Prefetch(parts[:len(vectors)])
+}
+
 // otherGrad returns memory for the next gradient, for operations that were pushed with
 // ownGradient. It begins at a cache line, at the end of w.grad where the last gradient is not.
 func (w *Workspace) otherGrad(n int) []float32 {

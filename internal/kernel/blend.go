@@ -16,19 +16,33 @@ func Scale(dst, x []float32, factor float32) {
 	}
 }
 
-// Softmax sets y to e^(x[i]-max x) / Σ e^(x[j]-max x), where Σ is that of [Sum], and returns the maximum and the sum. y may be x.
-func Softmax(y, x []float32) (top, sum float32) {
-	same("Softmax", len(x), len(y))
-	top = Max(x)
-	for lo, hi := piece(0, len(x)); lo < hi; lo, hi = piece(hi, len(x)) {
-		lessKernel.run(y[lo:hi], x[lo:hi], top)
-		expKernel.run(y[lo:hi], y[lo:hi])
+// Softmax takes x for len(top) rows, and sets each row of y to e^(x[i]-max x) / Σ e^(x[j]-max x), where Σ is that of [Sum].
+// top and sum get the maximum and the sum of each row. y may be x.
+func Softmax(y, x, top, sum []float32) {
+	width := len(x) / max(1, len(top))
+	same("Softmax: x", len(x), len(top)*width)
+	same("Softmax: y", len(y), len(x))
+	same("Softmax: sum", len(sum), len(top))
+	// Short rows take their exponentials together, since the steps of a single one wait for each other.
+	const together = 2048
+	for first, some := 0, max(1, together/max(1, width)); first < len(top); first += some {
+		end := min(first+some, len(top))
+		for i := first; i < end; i++ {
+			from, to := x[i*width:][:width], y[i*width:][:width]
+			top[i] = Max(from)
+			for lo, hi := piece(0, width); lo < hi; lo, hi = piece(hi, width) {
+				lessKernel.run(to[lo:hi], from[lo:hi], top[i])
+			}
+		}
+		apply(expKernel, y[first*width:end*width], y[first*width:end*width])
+		for i := first; i < end; i++ {
+			row := y[i*width:][:width]
+			sum[i] = Sum(row)
+			for lo, hi := piece(0, width); lo < hi; lo, hi = piece(hi, width) {
+				divideKernel.run(row[lo:hi], row[lo:hi], sum[i])
+			}
+		}
 	}
-	sum = Sum(y)
-	for lo, hi := piece(0, len(y)); lo < hi; lo, hi = piece(hi, len(y)) {
-		divideKernel.run(y[lo:hi], y[lo:hi], sum)
-	}
-	return top, sum
 }
 
 // Blend sets dst[i] to x[i]*p + y[i]*q, with three roundings. dst may be x or y.
