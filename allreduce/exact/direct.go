@@ -11,21 +11,21 @@ import (
 // Then Mean has the result and there are no totals, so neither Acc nor Memory may be used.
 //
 // It returns false, and has done what Reset does, if only totals give these bits: the sum of two terms is rounded once in
-// float32 too, that of three isn't. denom is as in Finish, and has to be a power of two.
+// float32 too, that of three isn't. denom is as in Finish; for two terms it has to be a power of two.
 //
-// The mean of a single term is written to spare, which is as long as the vector and may be the gradient itself. That of two
-// is in the memory of the totals.
+// The mean of a single term is written to spare, which is as long as the vector and may be the gradient itself; its blocks
+// must be added one at a time. The mean of two terms is in the memory of the totals.
 func (s *Sum) ResetDirect(exps []int16, terms int, denom float64, spare []float32) bool {
 	s.Reset(exps)
 	if terms < 1 || terms > 2 {
 		return false
 	}
 	for _, scale := range s.scale {
-		if !kernel.CanRegrid(1/scale, 1/denom) {
+		if terms > 1 && !kernel.CanRegrid(1/scale, 1/denom) {
 			return false
 		}
 	}
-	s.direct, s.factor, s.mean = terms, 1/denom, spare[:len(s.acc)]
+	s.direct, s.denom, s.mean = terms, denom, spare[:len(s.acc)]
 	if terms > 1 {
 		s.mean = unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(s.acc))), len(s.acc))
 	}
@@ -42,11 +42,16 @@ func (s *Sum) Mean() []float32 { return s.mean }
 func (s *Sum) addDirect(b *block, g []float32) (ints uint64, field uint8) {
 	unit, mean := 1/s.scale[b.tensor], s.mean[b.Lo:b.Hi]
 	switch {
+	case s.direct == 1 && kernel.CanRegrid(unit, 1/s.denom):
+		return kernel.Regrid(mean, g, unit, 1/s.denom)
 	case s.direct == 1:
-		return kernel.Regrid(mean, g, unit, s.factor)
+		total := s.acc[:len(g)] // the same memory for all blocks, so that the system never has to provide the rest
+		ints, field = kernel.RoundNew(total, g, s.scale[b.tensor])
+		finish(mean, total, unit, s.denom)
+		return ints, field
 	case b.added == 1:
 		return kernel.Regrid(mean, g, unit, 1)
 	default:
-		return kernel.RegridAdd(mean, g, unit, s.factor)
+		return kernel.RegridAdd(mean, g, unit, 1/s.denom)
 	}
 }

@@ -13,7 +13,10 @@ func TestDirectMeansAreThoseOfTotals(t *testing.T) {
 	windows := []Window{{0, 20000}, {20000, 20000}, {20000, 20007}, {20007, 30000}}
 	exps := []int16{3, 0, -20, 60}
 	n := windows[len(windows)-1].Hi
-	for range 20 {
+	for round := range 40 {
+		if round == 20 {
+			exps[2] = -100 // a grid beyond float32
+		}
 		terms, samples := 1+r.IntN(3), float64(1+r.IntN(40))
 		if r.IntN(4) > 0 {
 			samples = float64(int(1) << r.IntN(12))
@@ -22,7 +25,7 @@ func TestDirectMeansAreThoseOfTotals(t *testing.T) {
 		direct, totals := NewSum(windows, most), NewSum(windows, most)
 		totals.Reset(exps)
 		power := math.Exp2(math.Floor(math.Log2(samples))) == samples
-		if got := direct.ResetDirect(exps, terms, samples, make([]float32, n)); got != (terms < 3 && power) || got != direct.Direct() {
+		if got := direct.ResetDirect(exps, terms, samples, make([]float32, n)); got != (terms == 1 || terms == 2 && power && round < 20) || got != direct.Direct() {
 			t.Fatalf("the mean of %d terms over %v samples is direct: %v", terms, samples, got)
 		}
 		for range terms {
@@ -51,15 +54,15 @@ func TestDirectMeansAreThoseOfTotals(t *testing.T) {
 	}
 }
 
-func TestGridsBeyondFloat32AreNotDirect(t *testing.T) {
-	s := NewSum([]Window{{0, 1}, {1, 2}}, 1)
-	for _, e := range []int16{MinExponent, -74, 121, 136} {
-		if s.ResetDirect([]int16{0, e}, 1, 1, make([]float32, 2)) {
+func TestTwoTermsOnGridsBeyondFloat32AreNotDirect(t *testing.T) {
+	s := NewSum([]Window{{0, 1}, {1, 2}}, 2)
+	for _, e := range []int16{MinExponent, -75, 120, 136} {
+		if s.ResetDirect([]int16{0, e}, 2, 1, make([]float32, 2)) {
 			t.Errorf("a grid of 2^%d is direct", e)
 		}
 	}
-	for _, e := range []int16{-73, 120} {
-		if !s.ResetDirect([]int16{0, e}, 1, 1, make([]float32, 2)) {
+	for _, e := range []int16{-74, 119} {
+		if !s.ResetDirect([]int16{0, e}, 2, 1, make([]float32, 2)) {
 			t.Errorf("a grid of 2^%d is not direct", e)
 		}
 	}

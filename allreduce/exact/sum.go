@@ -27,7 +27,7 @@ type Sum struct {
 	seen   []int16 // result of Seen
 
 	direct int       // number of terms if AddBlock makes means; else 0
-	factor float64   // of the mean: 1/denom
+	denom  float64   // of the mean
 	mean   []float32 // where it is made
 
 	short []float32 // where AddBlock writes the only term, or nil; see ResetShort
