@@ -359,7 +359,14 @@ func TestPlacesAreTheMemoryOfSamples(t *testing.T) {
 			t.Errorf("place %d is not that of sample %d", i, sample)
 		}
 	}
-	if places := Places(nil, Slice(&prefetched{Dataset: d}, 1, 6), []int{1}); len(places) != 0 {
+	if places := Places(nil, Slice(struct{ *Memory }{d}, 1, 6), []int{1}); len(places) != 0 {
 		t.Errorf("a data set of unknown kind has %d places", len(places))
 	}
+	if places := Places(nil, forwarding{d}, []int{1}); len(places) != 1 {
+		t.Errorf("a data set that names its source has %d places", len(places))
+	}
 }
+
+type forwarding struct{ Dataset }
+
+func (f forwarding) ReadsFrom() Dataset { return f.Dataset }

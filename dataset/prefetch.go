@@ -43,40 +43,40 @@ func (d *packed) Prefetch(i int) {
 	d.r.Prefetch(i)
 }
 
-// resident is a data set whose samples may be in memory.
-type resident interface {
-	// place returns the memory that the input of sample i is read from, nil if there is none.
-	place(i int) []byte
-}
-
 // Places appends the memory that samples of d are read from to dst, as far as that is known. It is for a caller that brings them
 // into the processor's caches in advance, and must not be changed.
+//
+// Nothing is known about a data set of another package, unless it has a method ReadsFrom() Dataset. With that it promises to
+// read each sample from that of the same number in the other data set, and to wait for nothing else.
 func Places(dst [][]byte, d Dataset, which []int) [][]byte {
-	if r, ok := d.(resident); ok {
-		for _, i := range which {
-			if b := r.place(i); b != nil {
-				dst = append(dst, b)
-			}
+	for _, i := range which {
+		b := place(d, i)
+		if b == nil {
+			break
 		}
+		dst = append(dst, b)
 	}
 	return dst
 }
 
-// placeIn is place for any data set.
-func placeIn(d Dataset, i int) []byte {
-	if r, ok := d.(resident); ok {
-		return r.place(i)
+// place returns the memory of the input of sample i, nil if that is not known. It is no method, since a type that embeds a
+// Memory would have it too, though its samples may be others.
+func place(d Dataset, i int) []byte {
+	switch d := d.(type) {
+	case *Memory:
+		x, _ := d.sample(i)
+		b, _ := pages.LittleEndian(x)
+		return b
+	case *images:
+		return d.pixels[i*d.width : (i+1)*d.width]
+	case *slice:
+		return place(d.base, d.lo+i)
+	case *oneHot:
+		return place(d.base, i)
+	case *relabelled:
+		return place(d.base, i)
+	case interface{ ReadsFrom() Dataset }:
+		return place(d.ReadsFrom(), i)
 	}
 	return nil
-}
-
-func (s *slice) place(i int) []byte      { return placeIn(s.base, s.lo+i) }
-func (o *oneHot) place(i int) []byte     { return placeIn(o.base, i) }
-func (r *relabelled) place(i int) []byte { return placeIn(r.base, i) }
-func (d *images) place(i int) []byte     { return d.pixels[i*d.width : (i+1)*d.width] }
-
-func (m *Memory) place(i int) []byte {
-	x, _ := m.sample(i)
-	b, _ := pages.LittleEndian(x)
-	return b
 }

@@ -88,7 +88,7 @@ func (n *net) task(t *turn, w *watch, x, y []float32) (*train.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Memory = memory
+	w.Dataset = memory
 	j := job.Default()
 	j.Model, j.Loss = n.layers(), n.loss
 	j.Batch = job.Batch{Global: t.Batch, Microbatch: t.Micro}
@@ -104,7 +104,7 @@ func (n *net) task(t *turn, w *watch, x, y []float32) (*train.Task, error) {
 // its share of the samples; the shares are equal, because the nodes are equally fast. Samples
 // that are read ahead shift all windows by the same time.
 type watch struct {
-	*dataset.Memory
+	dataset.Dataset
 	turn   *turn
 	report report
 	stop   func()
@@ -118,6 +118,9 @@ type watch struct {
 	profile bytes.Buffer // of the CPU time in all windows, if the process is alone
 }
 
+// ReadsFrom lets training treat the samples as it would without the watch: see dataset.Places.
+func (w *watch) ReadsFrom() dataset.Dataset { return w.Dataset }
+
 func (w *watch) Read(i int, x, y []float32) (uint64, error) {
 	share := uint64(w.turn.share())
 	if n := w.read.Add(1) - 1; n%share == 0 {
@@ -125,7 +128,7 @@ func (w *watch) Read(i int, x, y []float32) (uint64, error) {
 			return 0, err
 		}
 	}
-	return w.Memory.Read(i, x, y)
+	return w.Dataset.Read(i, x, y)
 }
 
 // done records that so many steps are complete. The goroutine that reads the first

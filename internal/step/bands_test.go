@@ -8,42 +8,57 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// A process that is alone sums large dense layers band by band: directly with one or two microbatches, and in integers with more.
-// A recomputer works as a rank among others does.
-func TestBandsDoNotChangeABit(t *testing.T) {
-	for _, micro := range []int{8, 4, 2} {
-		j, err := job.Parse("wide.yaml", fmt.Appendf(nil, `data: {synthetic: {samples: 20, test_samples: 4, features: 450, classes: 3}}
-model: [dense: {units: 300, activation: relu}, dense: {units: 3, activation: softmax}]
+func TestBandsOfManyModelsDoNotChangeABit(t *testing.T) {
+	const last = "dense: {units: 3, activation: softmax}"
+	for name, c := range map[string]struct {
+		features int
+		model    string
+	}{
+		"narrow":      {45001, last},
+		"one unit":    {140001, "dense: {units: 1}, " + last},
+		"eleven":      {13417, "dense: {units: 11, use_bias: false}, " + last},
+		"very wide":   {3, "dense: {units: 2}, dense: {units: 9}, dense: {units: 15001, activation: relu}, " + last},
+		"frozen":      {450, "dense: {units: 301}, dense: {units: 451, trainable: false}, dense: {units: 303, kernel_regularizer: {l2: 0.1}}, batch_normalization: {}, " + last},
+		"adapter":     {450, "dense: {units: 301}, dense: {units: 451, lora_rank: 2}, dense: {units: 303}, " + last},
+		"branches":    {450, "dense: {units: 401, name: a}, dense: {units: 401, name: b}, dense: {units: 401, name: c, inputs: [a]}, add: {inputs: [b, c]}, " + last},
+		"transformer": {512, "reshape: {target_shape: [2, 256]}, transformer_encoder: {intermediate_dim: 601, num_heads: 2}, flatten: {}, " + last},
+	} {
+		for _, micro := range []int{8, 4, 3} {
+			t.Run(fmt.Sprint(name, micro), func(t *testing.T) {
+				j, err := job.Parse("wide.yaml", fmt.Appendf(nil, `data: {synthetic: {samples: 21, test_samples: 4, features: %d, classes: 3}}
+model: [%s]
 loss: sparse_categorical_crossentropy
 batch: {global: 8, microbatch: %d}
-epochs: 1
-`, micro))
-		if err != nil {
-			t.Fatal(err)
-		}
-		data, _, err := OpenData(t.Context(), j, dataset.Env{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		task, err := NewTask(j, data, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		whole, err := NewRecomputer(task, nil, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer whole.Close()
-		want, err := whole.fit(t.Context(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := Fit(t.Context(), task, 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got.State != want.State {
-			t.Errorf("microbatches of %d: the state is %x, and %x without bands", micro, got.State, want.State)
+epochs: 2
+`, c.features, c.model, micro))
+				if err != nil {
+					t.Fatal(err)
+				}
+				data, _, err := OpenData(t.Context(), j, dataset.Env{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				task, err := NewTask(j, data, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				whole, err := NewRecomputer(task, nil, 1)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer whole.Close()
+				want, err := whole.fit(t.Context(), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				got, err := Fit(t.Context(), task, 3, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got.State != want.State {
+					t.Errorf("the state is %x, and %x without bands", got.State, want.State)
+				}
+			})
 		}
 	}
 }
