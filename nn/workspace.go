@@ -363,7 +363,8 @@ func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
 	w.backward(params, grads, taker{window: ready})
 }
 
-// BandUnit divides the distance of each band from the beginning of its tensor: see [Workspace.BackwardInParts].
+// BandUnit divides the distance of each band from the beginning of its tensor: see [Workspace.BackwardInParts]. Training relies on
+// it being a multiple of the blocks of package allreduce/exact.
 const BandUnit = 8192
 
 // BackwardInParts is Backward for a caller that takes the gradient as it becomes final: ready gets its elements from lo on.

@@ -65,6 +65,24 @@ func TestProgressOfAnEndedGroupReadsNoMailbox(t *testing.T) {
 	nodes[0].group.Close(allreduce.Orderly, "", "the end")
 	for _, n := range nodes {
 		n.group.Wait()
-		n.group.Progress()
+		if p := n.group.Progress(); p.Op != 0 {
+			t.Errorf("%s: %+v", n.id, p)
+		}
 	}
+}
+
+// A member that has promised to look at its mailboxes soon may take longer for its next step.
+func TestProgressHasMailReadThatWasLeftLying(t *testing.T) {
+	nodes := newSharingWorld(t, 2, SharedMemory, nil)
+	up(t, nodes)
+	g := nodes[1].group
+	eventually(t, "the link is measured", func() (measured bool) {
+		g.locked(func() { measured = g.links[0].measurement.cost.Alpha > 0 })
+		return measured
+	})
+	reduce(t, nodes, 1, 10)
+	before := g.Progress().FramesIn
+	g.locked(func() { g.links[0].memory.attend(soon) })
+	nodes[0].group.Start(nodes[0].op(2, 10))
+	eventually(t, "the frames are read", func() bool { return g.Progress().FramesIn > before })
 }

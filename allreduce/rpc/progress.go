@@ -10,7 +10,7 @@ type GroupProgress struct {
 	Op        uint64 // of the op last started, 0 before the first
 	Computing bool   // no op is in progress, and Done has been called for the last one: the others wait for this member
 
-	FramesIn, FramesOut uint64 // frames of ops received, and passed to gRPC
+	FramesIn, FramesOut uint64 // frames of ops received, and passed to gRPC or a mailbox
 	BytesIn, BytesOut   uint64 // payloads of these frames
 
 	Peers []LinkProgress // by rank; zero for those without a link

@@ -38,7 +38,7 @@ type outgoing struct {
 // The goroutine that sends at once may be the node's main loop or the reader of another link, so it must not be blocked
 // by a peer that has stopped reading. gRPC blocks a sender only if the stream's quota is used up: 64 KiB, less what has
 // not been written of earlier messages. That is never more than inUse, since a buffer is released after it has been
-// written. So with at most directLimit bytes in use and no other sender, SendMsg does not block.
+// written, but for the one empty message that wakes the reader of a mailbox. So with at most directLimit bytes in use and no other sender, SendMsg does not block.
 type sendQueue struct {
 	mu       sync.Mutex
 	idle     *sync.Cond // signalled when sending becomes false

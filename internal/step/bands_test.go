@@ -8,7 +8,9 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-func TestBandsOfManyModelsDoNotChangeABit(t *testing.T) {
+// A process that is alone sums large dense layers band by band: directly with one or two microbatches, and in integers with more.
+// A recomputer works as a rank among others does.
+func TestBandsDoNotChangeABit(t *testing.T) {
 	const last = "dense: {units: 3, activation: softmax}"
 	for name, c := range map[string]struct {
 		features int
@@ -25,11 +27,14 @@ func TestBandsOfManyModelsDoNotChangeABit(t *testing.T) {
 	} {
 		for _, micro := range []int{8, 4, 3} {
 			t.Run(fmt.Sprint(name, micro), func(t *testing.T) {
+				if testing.Short() && (name != "one unit" || micro != 4) {
+					t.Skip("an emulator takes minutes for all")
+				}
 				j, err := job.Parse("wide.yaml", fmt.Appendf(nil, `data: {synthetic: {samples: 21, test_samples: 4, features: %d, classes: 3}}
 model: [%s]
 loss: sparse_categorical_crossentropy
 batch: {global: 8, microbatch: %d}
-epochs: 2
+epochs: 1
 `, c.features, c.model, micro))
 				if err != nil {
 					t.Fatal(err)

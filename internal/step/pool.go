@@ -14,7 +14,8 @@ import (
 // computations the workers run parallel loops (ParallelFor).
 //
 // Each worker has a second goroutine that loads the samples of its next microbatch, if that
-// takes long enough: of this attempt or, after the last one, of the next step.
+// takes long enough: of this attempt or, after the last one, of the next step. For samples in memory
+// it does so only if there is a CPU for it.
 type Pool struct {
 	engine   *Engine
 	tasks    []chan *computation // of each worker; nil asks it to take part in a parallel loop

@@ -19,7 +19,7 @@ type worker struct {
 	current  *samples    // the microbatch that is computed
 	prefetch *prefetcher // of the next one; nil without a Pool
 	lookout  lookout     // for the next task
-	grads    []float32   // gradient of the current microbatch
+	grads    []float32   // gradient of the current microbatch, but for parts that come in bands
 	unsummed int         // blocks of grads below this one are not in the engine's sum yet
 	excess   int         // how far the current microbatch exceeds its grids, see exact.Beyond; 0 if it fits
 	hash     sampleHash
