@@ -23,86 +23,6 @@ import (
 	"strings"
 )
 
-// change replaces all occurrences of a text in a file of dlnode.
-type change struct{ file, from, to string }
-
-var changes = []change{
-	// Ranks add and send float32.
-	{"allreduce/reducer.go", "[]float64", "[]float32"},
-	{"allreduce/finish.go", "[]float64", "[]float32"},
-	{"allreduce/reducer.go", "r.cfg.SegmentBytes / 8}", "r.cfg.SegmentBytes / 4}"},
-	{"allreduce/finish.go", "r.cfg.SegmentBytes/8))", "r.cfg.SegmentBytes/4))"},
-	{"allreduce/receive.go", "r.find(f, chunk, 8)", "r.find(f, chunk, 4)"},
-	{"allreduce/finish.go", "packing.DecodeInts(acc, ", "packing.DecodeFloats(acc, "},
-	{"allreduce/finish.go", "packing.AddInts(acc, ", "addPacked(acc, "},
-	{"allreduce/receive.go", "\n// refuse ", `
-// addPacked adds packed elements to acc.
-func addPacked(acc []float32, src []byte) error {
-	v := make([]float32, len(acc))
-	err := packing.DecodeFloats(v, src)
-	for i := range acc {
-		acc[i] += v[i]
-	}
-	return err
-}
-
-// refuse `},
-	{"allreduce/finish.go", "len(wire)/8", "len(wire)/4"},
-	{"allreduce/finish.go", "len(wire) / 8", "len(wire) / 4"},
-	{"allreduce/finish.go", "wire[:8*n]", "wire[:4*n]"},
-	{"allreduce/finish.go", "wire[8*n:]", "wire[4*n:]"},
-	{"allreduce/frame.go", "packing.AppendInts(", "packing.AppendFloats("},
-	{"allreduce/frame.go", "var torn [8]byte", "var torn [4]byte"},
-	{"allreduce/frame.go", "len(p) / 8\n", "len(p) / 4\n"},
-	{"allreduce/frame.go", "p[:8*whole]", "p[:4*whole]"},
-	{"allreduce/frame.go", "p[8*whole:]", "p[4*whole:]"},
-	{"allreduce/wire.go", "float64", "float32"},
-	{"allreduce/wire.go", "src[8*i:]", "src[4*i:]"},
-	{"allreduce/wire.go", "math.Float64frombits(binary.LittleEndian.Uint64(b))", "math.Float32frombits(binary.LittleEndian.Uint32(b))"},
-	{"allreduce/wire.go", "kernel.AddF64(", "kernel.AddBias("},
-	{"allreduce/wire_little.go", "float64", "float32"},
-	{"allreduce/wire_little.go", "8*len(v)", "4*len(v)"},
-	{"allreduce/wire_little.go", "%8 != 0", "%4 != 0"},
-	{"allreduce/wire_little.go", "len(b)/8", "len(b)/4"},
-
-	// A sum holds float32 and does not round.
-	{"allreduce/exact/sum.go", "acc    []float64 //", "acc    []float32 //"},
-	{"allreduce/exact/sum.go", "pages.Float64s(", "pages.Float32s("},
-	{"allreduce/exact/sum.go", "func (s *Sum) Acc() []float64", "func (s *Sum) Acc() []float32"},
-	{"allreduce/exact/sum.go", "func (s *Sum) Memory() []float64", "func (s *Sum) Memory() []float32"},
-	{"allreduce/exact/sum.go", `	round := kernel.RoundAdd
-	if b.added == 1 {
-		round = kernel.RoundNew
-	}
-	ints, field := round(s.acc[b.Lo:b.Hi], g, s.scale[b.tensor])
-	b.ints += ints
-	seen := exponent(field)
-	b.seen = max(b.seen, seen)
-	return b.added, Beyond(seen, s.exps[b.tensor])
-`, `	if b.added == 1 {
-		copy(s.acc[b.Lo:b.Hi], g)
-	} else {
-		kernel.AddBias(s.acc[b.Lo:b.Hi], g)
-	}
-	return b.added, 0
-`},
-	{"allreduce/exact/sum.go", "total []float64, lo int,", "total []float32, lo int,"},
-	{"allreduce/exact/sum.go", "total []float64, unit, denom float64) (sum uint64) {", `total []float32, _, denom float64) (sum uint64) {
-	by := float32(1 / denom)
-	total = total[:len(dst)]
-	for i := range dst {
-		dst[i] = total[i] * by
-	}
-	return 0
-}
-
-// was is the original function, which nothing calls.
-func was(dst []float32, total []float64, unit, denom float64) (sum uint64) {`},
-
-	// The totals are float32.
-	{"internal/step/header.go", "func(lo, hi int, total []float64, _", "func(lo, hi int, total []float32, _"},
-}
-
 func main() {
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "exactness:", err)
@@ -152,8 +72,12 @@ func writeOverlay(dir string) (string, error) {
 			}
 			text[c.file] = string(b)
 		}
+		if c.from == whole {
+			text[c.file] = c.to
+			continue
+		}
 		if !strings.Contains(text[c.file], c.from) {
-			return "", fmt.Errorf("%s no longer contains %q: update the list of changes in bench/exactness/main.go", c.file, c.from)
+			return "", fmt.Errorf("%s no longer contains %q: update the list of changes in bench/exactness/changes.go", c.file, c.from)
 		}
 		text[c.file] = strings.ReplaceAll(text[c.file], c.from, c.to)
 	}

@@ -26,7 +26,7 @@ func TestPublishedNetworksHaveTheirPeersParameters(t *testing.T) {
 }
 
 func TestATurnReportsWhereItsTimeWent(t *testing.T) {
-	r, err := train1(&turn{Net: "mlp", Batch: 32, Threads: 1, Micro: 32, Samples: 64, WarmUp: 2, Seconds: 0.5, Windows: 2})
+	r, err := train1(&turn{Net: "mlp", Batch: 32, Threads: 1, Micro: 32, Samples: 64, WarmUp: 3, Seconds: 0.5, Windows: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
