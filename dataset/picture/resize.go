@@ -41,8 +41,8 @@ func resize(src rows, w, h int, name string) []byte {
 	if name == "nearest" {
 		return nearest(src, w, h)
 	}
-	f, line := filters[name], make([]byte, src.w*src.ch)
-	narrow := make([]byte, src.h*w*src.ch)
+	f, line := filters[name], make([]byte, src.w*src.ch, src.w*src.ch+pixel.Spare)
+	narrow := make([]byte, src.h*w*src.ch, src.h*w*src.ch+pixel.Spare)
 	across := taps(src.w, w, f)
 	for y := range src.h {
 		dst := narrow[y*w*src.ch:][:w*src.ch]
@@ -51,7 +51,7 @@ func resize(src rows, w, h int, name string) []byte {
 			src.row(y, dst)
 		case src.ch == 3:
 			src.row(y, line)
-			across.RGB(dst, line)
+			across.RGB(dst[:len(dst)+pixel.Spare], line[:len(line)+pixel.Spare]) // into the next row, which is written later
 		default:
 			src.row(y, line)
 			across.Gray(dst, line)

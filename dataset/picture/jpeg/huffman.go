@@ -7,12 +7,11 @@ const peek = 10
 
 // codes decodes one Huffman table. An entry of its lookup table is for the next bits of the file:
 //
-//	bits 0-6    how many of them it takes: the code and, if they are among them, the coefficient's bits
-//	bit 7       the coefficient's bits are not among them
+//	bits 0-7    how many of them the code and the coefficient's bits take, 31 at most
 //	bits 8-15   how many coefficients further the next one is
-//	bits 16-31  the coefficient, signed, or how many bits it has
+//	bits 16-31  as many ones as the coefficient has bits
 //
-// It is 0 if the code is longer.
+// It is 0 if the code is longer, or stands for nothing in a baseline file.
 type codes struct {
 	lookup [1 << peek]uint32
 	// Of the codes of each length: the first one after them, and what to add to a code for the index of its symbol. Codes
@@ -69,69 +68,54 @@ func (c *codes) define(counts, symbols []byte, ac bool) bool {
 
 // fill enters a code that is short enough for the lookup table.
 func (c *codes) fill(code, length int, symbol byte) {
-	size, rest := int(symbol), peek-length
-	run := 0
-	if c.ac {
-		size, run = int(symbol&15), int(symbol>>4)
-	}
-	for tail := range 1 << rest {
-		entry := &c.lookup[code<<rest|tail]
-		switch {
-		case c.ac && symbol == endOfBlock:
-			*entry = entryOf(length, 64, 0)
-		case c.ac && symbol == sixteenZeros:
-			*entry = entryOf(length, 16, 0)
-		case c.ac && size == 0: // only progressive files have them
-		case size <= rest:
-			*entry = entryOf(length+size, run+1, valueOf(uint64(tail)<<(64-rest), size))
-		case size <= mostBits:
-			*entry = entryOf(length|follows, run+1, size)
-		}
+	e, entries := c.entry(length, symbol), c.lookup[code<<(peek-length):(code+1)<<(peek-length)]
+	for i := range entries {
+		entries[i] = e
 	}
 }
 
-const (
-	follows  = 1 << 7
-	mostBits = 15 // of a coefficient
-)
+// mostBits is the greatest number of bits of a coefficient.
+const mostBits = 15
 
 // Symbols of AC coefficients that stand for no coefficient.
 const endOfBlock, sixteenZeros = 0x00, 0xf0
 
-func entryOf(length, forward, value int) uint32 { return uint32(value<<16 | forward<<8 | length) }
-
-// valueOf returns the coefficient that the first bits stand for. Those that begin with a 0 are negative.
-func valueOf(bits uint64, size int) int {
-	return int(bits>>(64-size)) + (1-1<<size)&^int(int64(bits)>>63)
-}
-
-// long returns the entry for a code that the lookup table has none for, or not the coefficient of, and how many bits it takes. It
-// returns 0 bits if there is no such code.
-func (c *codes) long(e uint32, bits uint64) (entry uint32, length int) {
-	if e&follows != 0 {
-		length = int(e & (follows - 1))
-		size := int(e >> 16)
-		return entryOf(0, int(e>>8&127), valueOf(bits<<length, size)), length + size
-	}
-	code := uint32(bits >> 48)
-	for length = 1; code >= c.after[length]; length++ {
-	}
-	if length > 16 {
-		return 0, 0
-	}
-	symbol := c.symbols[(int32(code>>(16-length))+c.offset[length])&255]
+// entry returns the entry for a code of some length.
+func (c *codes) entry(length int, symbol byte) uint32 {
 	forward, size := 1, int(symbol)
 	switch {
 	case !c.ac:
 	case symbol == endOfBlock:
 		forward = 64
+	case symbol&15 == 0 && symbol != sixteenZeros: // only progressive files have them
+		return 0
 	default:
 		forward, size = int(symbol>>4)+1, int(symbol&15)
 	}
-	if size > mostBits || c.ac && size == 0 && symbol != endOfBlock && symbol != sixteenZeros {
-		return 0, 0
+	if size > mostBits {
+		return 0
 	}
-	return entryOf(0, forward, valueOf(bits<<length, size)), length + size
+	return uint32((1<<size-1)<<16 | forward<<8 | (length + size))
+}
+
+// valueOf returns the coefficient that follows the code of an entry in the first bits. Those that begin with a 0 are negative.
+// It has no branch, which the processor could not foresee.
+func valueOf(e uint32, bits uint64) int32 {
+	ones := int32(e >> 16)
+	v := int32(bits>>(-e&63)) & ones
+	return v - ones&((2*v-ones-1)>>31)
+}
+
+// long returns the entry for a code that the lookup table has none for, or 0 if there is no such code.
+func (c *codes) long(bits uint64) uint32 {
+	code, length := uint32(bits>>48), peek
+	for code >= c.after[length] {
+		length++
+	}
+	if length == peek || length > 16 {
+		return 0
+	}
+	return c.entry(length, c.symbols[(int32(code>>(16-length))+c.offset[length])&255])
 }
 
 // reader reads the bits between two markers.

@@ -116,15 +116,14 @@ func (d *decoder) unit(r *reader, x, y int) bool {
 func (c *component) block(r *reader, plane []byte) bool {
 	bits, n := r.more(r.bits, r.n)
 	e := c.dc.lookup[bits>>(64-peek)]
-	length := int(e & (follows - 1))
-	if e == 0 || e&follows != 0 {
-		if e, length = c.dc.long(e, bits); length == 0 {
+	if e == 0 {
+		if e = c.dc.long(bits); e == 0 {
 			return false
 		}
 	}
-	bits <<= length & 63
-	n -= length
-	c.last += int32(e) >> 16
+	c.last += valueOf(e, bits)
+	bits <<= e & 63
+	n -= int(e & 63)
 
 	var b pixel.Block
 	b[0] = c.last * c.quant[0]
@@ -135,16 +134,15 @@ func (c *component) block(r *reader, plane []byte) bool {
 			bits, n = r.more(bits, n)
 		}
 		e := ac.lookup[bits>>(64-peek)]
-		length := int(e & (follows - 1))
-		if e == 0 || e&follows != 0 {
-			if e, length = ac.long(e, bits); length == 0 {
+		if e == 0 {
+			if e = ac.long(bits); e == 0 {
 				return false
 			}
 		}
-		bits <<= length & 63
-		n -= length
 		number += int(e >> 8 & 127)
-		b[zigzag[(number-1)&127]] = int32(e) >> 16 * quant[(number-1)&63]
+		b[zigzag[(number-1)&127]] = valueOf(e, bits) * quant[(number-1)&63]
+		bits <<= e & 63
+		n -= int(e & 63)
 	}
 	r.bits, r.n = bits, n
 	if b[pixel.Beyond] != 0 {

@@ -59,12 +59,15 @@ func (w *Weights) Gray(dst, src []byte) {
 	}
 }
 
-// RGB resizes a row of three bytes a pixel.
+// Spare is how many bytes after its rows RGB can make use of.
+const Spare = 4
+
+// RGB resizes a row of three bytes a pixel. It is faster if dst and src have Spare more bytes, of which those of dst may change.
 func (w *Weights) RGB(dst, src []byte) {
 	done := 0
 	if w.fours != nil {
 		// The assembly reads four pixels and 4 bytes more at a time, and writes four bytes for a pixel.
-		for done = w.Len() - 1; done > 0 && 3*(int(w.First[done-1])+w.Each)+4 > len(src); done-- {
+		for done = min(w.Len(), (len(dst)-1)/3); done > 0 && 3*(int(w.First[done-1])+w.Each)+4 > len(src); done-- {
 		}
 		if done > 0 {
 			resizeRGB(&dst[0], &src[0], &w.First[0], &w.fours[0], w.Each/4, done)
