@@ -14,7 +14,7 @@ import (
 var installedScript string
 
 // printPrograms writes the table of docs/comparison.md: a line for each program, with its speed in each row, and its
-// memory and its start in the last one. sizes has the installed bytes by the side's interpreter.
+// memory and its start in the last one. sizes has the installed bytes by the side's script.
 func printPrograms(w io.Writer, rows []*row, sizes map[string]int64, where string) {
 	if len(rows) == 0 {
 		return
@@ -34,7 +34,7 @@ func printPrograms(w io.Writer, rows []*row, sizes map[string]int64, where strin
 		s := last.side(i)
 		cells = append(cells, s.of(func(s *side) string { return megabytes(s.peak) + " MB" }))
 		cells = append(cells, s.of(func(s *side) string { return fmt.Sprintf("%.2g s", median(s.firsts)) }))
-		printCells(w, append(cells, megabytes(sizes[s.python])+" MB"))
+		printCells(w, append(cells, megabytes(sizes[s.script])+" MB"))
 	}
 }
 
@@ -46,7 +46,7 @@ func (r *row) side(i int) *side {
 	return r.peers[i-1]
 }
 
-// installed returns the bytes on the disk of dlnode, under "", and of each interpreter's packages with all that they
+// installed returns the bytes on the disk of dlnode, under "", and of each script's packages with all that they
 // need, but without Python.
 func (c *config) installed() (map[string]int64, error) {
 	size, err := sizeOfDlnode()
@@ -62,7 +62,7 @@ func (c *config) installed() (map[string]int64, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the packages of %s: %w", p.python, err)
 		}
-		sizes[p.python] = size
+		sizes[p.script] = size
 	}
 	return sizes, nil
 }

@@ -37,11 +37,11 @@ func TestAProgramHasALineWithAllRows(t *testing.T) {
 		return &row{
 			net: named("mlp"), turn: turn{Batch: 32, Threads: threads},
 			ours:  &side{name: "dlnode", rates: []float64{1000 * float64(threads)}, firsts: []float64{0.25}, peak: 2e8},
-			peers: []*side{{name: "jax 1", python: "python", rates: []float64{500}, firsts: []float64{2, 4}, peak: 5e8}},
+			peers: []*side{{name: "jax 1", script: jaxScript, rates: []float64{500}, firsts: []float64{2, 4}, peak: 5e8}},
 		}
 	}
 	var b strings.Builder
-	printPrograms(&b, []*row{one(1), one(2)}, map[string]int64{"": 4e7, "python": 6e8}, "today")
+	printPrograms(&b, []*row{one(1), one(2)}, map[string]int64{"": 4e7, jaxScript: 6e8}, "today")
 	for _, want := range []string{
 		"| dlnode | 1000 | 2000 | 200 MB | 0.25 s | 40 MB |\n",
 		"| jax 1 | 500 | 500 | 500 MB | 3 s | 600 MB |\n",
