@@ -14,6 +14,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -157,6 +158,9 @@ func runTurn(child string) error {
 }
 
 func (c *config) run() error {
+	if len(c.all()) == 0 {
+		return fmt.Errorf("-rows %q matches no row; rows have names such as %q", c.rows, c.row(&nets[0], nets[0].batches[0], 1).name())
+	}
 	if c.peak == 0 {
 		c.peak = measurePeak()
 	}
@@ -181,7 +185,11 @@ func (c *config) run() error {
 	for _, r := range c.all() {
 		err := c.measure(r)
 		if ctx.Err() != nil {
-			break // with the tables of the rows before
+			if len(done) == 0 {
+				return errors.New("interrupted before the first row was complete")
+			}
+			progress("interrupted: the tables have the rows before %s", r.name())
+			break
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", r.name(), err)
