@@ -94,7 +94,7 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 	e.x = x
 	y, table := e.y[:len(x)*e.d], e.table.of(w.params)
 	for i, v := range x {
-		e.ahead(table, i)
+		e.prefetch(table, i)
 		if r, ok := e.index(v); ok {
 			copy(row(y, i, e.d), row(table, r, e.d))
 		} else {
@@ -115,8 +115,8 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
-// ahead asks memory for the row of a table that a place some way after place i needs.
-func (e *embedding) ahead(table []float32, i int) {
+// prefetch prefetches the row of table [input_dim, output_dim] for the value that comes eight places after x[i].
+func (e *embedding) prefetch(table []float32, i int) {
 	const places = 8
 	if i+places >= len(e.x) {
 		return
@@ -146,7 +146,7 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 		clear(grads)
 	}
 	for i, v := range e.x {
-		e.ahead(grads, i)
+		e.prefetch(grads, i)
 		if r, ok := e.index(v); ok {
 			addTo(row(grads, r, e.d), row(dy, i, e.d))
 		}

@@ -208,7 +208,7 @@ func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue)
 				p.cols = min(v.cols, g.cols-j)
 				at.set(p, j)
 				if len(w.x) >= farFrom {
-					p.wish = s.wishes.nextColumn(v, b, 0, p.runs*p.k, j, g.cols)
+					p.prefetch = s.prefetchLists.nextColumn(v, b, 0, p.runs*p.k, j, g.cols)
 				}
 				for y := range g.rows {
 					s.a = matrix{g.from[y*g.row+q*r.next+i:], g.pixel, 1}

@@ -5,16 +5,16 @@ import "fmt"
 // Scratch holds the packing buffers of products. The zero value is ready to use. The buffers
 // grow to the size that the largest product needs. Only one goroutine may use it at a time.
 type Scratch struct {
-	packed  []float32 // a column of b as wide as a tile, kBlock rows high
-	packedA []float32 // a block of a
-	turn    *turnBuffers
-	image   []float32 // of a convolution, with its border
-	parts   []float32 // of the windows of several samples
-	phase   []float32 // of the strides, of several samples
-	columns []span    // of an image, by the taps that they meet
-	filters filters
-	wishes  wishes
-	panel   panel
+	packed        []float32 // a column of b as wide as a tile, kBlock rows high
+	packedA       []float32 // a block of a
+	turn          *turnBuffers
+	image         []float32 // of a convolution, with its border
+	parts         []float32 // of the windows of several samples
+	phase         []float32 // of the strides, of several samples
+	columns       []span    // of an image, by the taps that they meet
+	filters       filters
+	prefetchLists prefetchLists
+	panel         panel
 
 	// Of the block of a at hand: where it is, whether tile by tile in packedA, and
 	// how its rows are shared out.
@@ -68,9 +68,9 @@ type panel struct {
 	load        int // 1 to start from what c holds, 0 to start from +0
 	relu        int // 1 to end with relu
 
-	bias []float32
-	pack []float32
-	wish *uintptr // the next address of a list of wishes, which assembly advances; nil if there is none
+	bias     []float32
+	pack     []float32
+	prefetch *uintptr // the next address of a prefetch list, which assembly advances; nil if there is none
 
 	wide [][8]float64 // portable only: b in float64
 }
@@ -214,7 +214,7 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 	}
 	far := k*n >= farFrom
 	if !far {
-		w.wish = s.wishes.next
+		w.prefetch = s.prefetchLists.next
 	}
 	for i := 0; i < m; i += mStep {
 		rows := min(mStep, m-i)
@@ -235,7 +235,7 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 		}
 	}
 	if !far {
-		s.wishes.next = w.wish
+		s.prefetchLists.next = w.prefetch
 	}
 	s.panel, s.a = panel{wide: w.wide}, matrix{} // holds on to nothing of the caller's
 }
@@ -251,7 +251,7 @@ func (s *Scratch) block(v *variant, b matrix, p, n int, c []float32, end epilogu
 		}
 		end.set(w, j)
 		if far {
-			w.wish = s.wishes.nextColumn(v, b, p, w.k, j, n)
+			w.prefetch = s.prefetchLists.nextColumn(v, b, p, w.k, j, n)
 		}
 		s.column(v, b, p, j, false, c[j:])
 	}

@@ -54,7 +54,7 @@ type variant struct {
 	rowsOne    int  // height of the largest tile of half that width
 	rowsFour   int  // up to which height a tile may have twice that width
 	packs      bool // its product can write panel.pack
-	copiesFor  int  // columns of c from which on a with contiguous columns is copied, wherever these lie; see chooseA
+	copiesFor  int  // least number of columns of c for which a transposed a is copied at any stride; see chooseA
 }
 
 // variants lists the variants that this CPU can run, the fastest first. The portable one

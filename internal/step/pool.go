@@ -150,7 +150,7 @@ func (p *Pool) work(w *worker, c *computation) {
 		err := w.load(microbatch{c.attempt.Kind, c.attempt.Step, int(mb)})
 		if err == nil {
 			next := p.reserveNext(w.index, c)
-			if inMemory := w.foresee(next); w.prefetch.pays() && (p.spare || !inMemory) {
+			if inMemory := w.prefetchSamples(next); w.prefetch.pays() && (p.spare || !inMemory) {
 				w.prefetch.request(next)
 			}
 			err = w.compute(c.attempt, c.params)

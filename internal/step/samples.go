@@ -67,7 +67,7 @@ func (s *samples) computing() time.Duration {
 	return s.front.took
 }
 
-// plan finds the samples of a microbatch, unless that was the last one too.
+// plan sets data, indices and places for a microbatch, unless they are set for it already.
 func (s *samples) plan(mb microbatch) {
 	if s.planned == mb {
 		return

@@ -87,8 +87,9 @@ func (w *worker) load(mb microbatch) (err error) {
 	return err
 }
 
-// foresee has the products of the current microbatch bring the samples of another one into the caches, if these are in memory.
-func (w *worker) foresee(mb microbatch) (inMemory bool) {
+// prefetchSamples has the products of the current microbatch bring the samples of mb into the caches. It reports whether
+// these are in memory; if not, it prefetches nothing.
+func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 	if mb == (microbatch{}) {
 		w.ws.Prefetch(nil)
 		return false

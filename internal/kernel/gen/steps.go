@@ -135,14 +135,14 @@ func (l loop) turns(kind string, skipped GPVirtual, step func(i int), end func()
 		step(i)
 	}
 	end()
-	l.wish(label(unroll))
+	l.prefetch(label(unroll))
 	DECQ(l.n)
 	JNZ(LabelRef(label(0)))
 }
 
-// wish asks memory for the next entry of the panel's wishes, unless the list is at its end. See kernel/wishes.go.
-func (l loop) wish(done string) {
-	next, at := address(l.w.Field("wish")), GP64()
+// prefetch prefetches at the next address of the panel's list, unless that is at its end. See kernel/prefetch.go.
+func (l loop) prefetch(done string) {
+	next, at := address(l.w.Field("prefetch")), GP64()
 	MOVQ(next, at)
 	TESTQ(at, at)
 	JZ(LabelRef(done))

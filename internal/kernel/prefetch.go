@@ -5,7 +5,7 @@ import "unsafe"
 // A product keeps the multipliers busy and leaves memory idle, and then waits for memory where it reads something for the first
 // time. So the loops of tiles go through a list of addresses, one every few steps, and ask memory for a tile's width of bytes
 // at each. A 0 ends the list. Nothing is read there, so an address may be of memory that is gone.
-type wishes struct {
+type prefetchLists struct {
 	column [kBlock + maxCols + 1]uintptr // of the part of b that the next column of tiles reads
 	later  []uintptr                     // of Prefetch
 	next   *uintptr                      // in later; nil if it is empty
@@ -22,7 +22,7 @@ const (
 // Prefetch has the products that follow bring parts of memory into the caches while they multiply, instead of those of the call
 // before. It changes no result.
 func (s *Scratch) Prefetch(parts [][]byte) {
-	w, width := &s.wishes, uintptr(4*active.cols)
+	w, width := &s.prefetchLists, uintptr(4*active.cols)
 	list := w.later[:0]
 	if w.next = nil; !active.packs {
 		return
@@ -45,7 +45,7 @@ func (s *Scratch) Prefetch(parts [][]byte) {
 
 // nextColumn returns the list for the column of tiles after the one of k rows of b from (p, j) on: that to its right if there
 // is one before column n, or else the first one of the next k rows.
-func (w *wishes) nextColumn(v *variant, b matrix, p, k, j, n int) *uintptr {
+func (w *prefetchLists) nextColumn(v *variant, b matrix, p, k, j, n int) *uintptr {
 	if k > kBlock || !v.packs {
 		return nil
 	}

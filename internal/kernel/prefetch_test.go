@@ -16,39 +16,39 @@ func TestPrefetchingChangesNoProduct(t *testing.T) {
 		PrefetchNow(wanted[1:])
 		s.Prefetch([][]byte{nil, wanted[3:700], wanted})
 		if !active.packs {
-			if s.wishes.next != nil {
-				t.Error("there are wishes that no code reads")
+			if s.prefetchLists.next != nil {
+				t.Error("there is a list that no code reads")
 			}
 			return
 		}
-		last := len(s.wishes.later) - 1
+		last := len(s.prefetchLists.later) - 1
 		if bytes := 4 * active.cols * last; bytes < mostPrefetched || bytes > mostPrefetched+4*active.cols {
 			t.Errorf("asks for %d bytes, want %d", bytes, mostPrefetched)
 		}
 		const m, n, k = 50, 70, 61
 		a, b, c := src.normal(m*k), src.normal(k*n), src.normal(m*n)
-		for i := 0; *s.wishes.next != 0; i++ {
-			before := s.wishes.next
-			if products[i%len(products)].check(t, &s, m, n, k, a, b, c, false); s.wishes.next == before {
+		for i := 0; *s.prefetchLists.next != 0; i++ {
+			before := s.prefetchLists.next
+			if products[i%len(products)].check(t, &s, m, n, k, a, b, c, false); s.prefetchLists.next == before {
 				t.Fatalf("product %d asks for nothing", i)
 			}
 		}
-		if products[0].check(t, &s, m, n, k, a, b, c, false); s.wishes.next != &s.wishes.later[last] {
+		if products[0].check(t, &s, m, n, k, a, b, c, false); s.prefetchLists.next != &s.prefetchLists.later[last] {
 			t.Error("a product goes beyond the end of the list")
 		}
 	})
 }
 
-func TestAColumnWishesForAllOfTheNextOne(t *testing.T) {
+func TestAColumnPrefetchesAllOfTheNextOne(t *testing.T) {
 	each(t, func(t *testing.T) {
 		v := active
 		if !v.packs {
-			t.Skip("has no wishes")
+			t.Skip("prefetches nothing")
 		}
 		const rows, k = 2 * kBlock, kBlock
 		n := 2 * v.cols
 		x := make([]float32, rows*n)
-		var w wishes
+		var w prefetchLists
 		for _, b := range []matrix{{x, n, 1}, {x, 1, rows}} {
 			for _, c := range []struct{ j, nextRow, nextCol int }{{0, 0, v.cols}, {v.cols, k, 0}} {
 				w.nextColumn(v, b, 0, k, c.j, n)
