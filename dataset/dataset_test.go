@@ -355,7 +355,7 @@ func TestPlacesAreTheMemoryOfSamples(t *testing.T) {
 	}
 	places := Places(nil, Slice(OneHot(Slice(d, 2, 9)), 1, 6), []int{4, 0})
 	for i, sample := range []int{7, 3} {
-		if want, _ := pages.LittleEndian(x[2*sample:][:2]); &places[i][0] != &want[0] || len(places[i]) != len(want) {
+		if want := pages.BytesOf(x[2*sample:][:2]); &places[i][0] != &want[0] || len(places[i]) != len(want) {
 			t.Errorf("place %d is not that of sample %d", i, sample)
 		}
 	}

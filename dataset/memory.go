@@ -134,7 +134,7 @@ func (m *Memory) Info() Info { return m.info }
 
 // ID returns the id of sample i.
 func (m *Memory) ID(i int) uint64 {
-	if m.ids == nil {
+	if m.ids == nil && 0 <= i && i < m.n { // any other i panics below
 		return uint64(i)
 	}
 	return m.ids[i]

@@ -65,8 +65,7 @@ func place(d Dataset, i int) []byte {
 	switch d := d.(type) {
 	case *Memory:
 		x, _ := d.sample(i)
-		b, _ := pages.LittleEndian(x)
-		return b
+		return pages.BytesOf(x)
 	case *images:
 		return d.pixels[i*d.width : (i+1)*d.width]
 	case *slice:

@@ -122,8 +122,7 @@ func (e *embedding) prefetch(table []float32, i int) {
 		return
 	}
 	if r, ok := e.index(e.x[i+places]); ok {
-		b, _ := pages.LittleEndian(row(table, r, e.d))
-		kernel.PrefetchNow(b)
+		kernel.PrefetchNow(pages.BytesOf(row(table, r, e.d)))
 	}
 }
 

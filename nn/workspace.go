@@ -467,7 +467,7 @@ func (w *Workspace) Prefetch(parts [][]byte) { w.scratch.Prefetch(parts) }
 func (w *Workspace) prefetch(vectors ...[]float32) {
 	var parts [4][]byte
 	for i, v := range vectors {
-		parts[i], _ = pages.LittleEndian(v)
+		parts[i] = pages.BytesOf(v)
 	}
 	w.scratch.Prefetch(parts[:len(vectors)])
 }

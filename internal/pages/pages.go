@@ -35,7 +35,12 @@ var littleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 
 // LittleEndian returns the elements of x as files have them, in the memory of x. ok is false on a machine with another byte order.
 func LittleEndian(x []float32) (b []byte, ok bool) {
-	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x)), littleEndian
+	return BytesOf(x), littleEndian
+}
+
+// BytesOf returns the memory of x, 4 bytes for each element, in the byte order of the machine.
+func BytesOf(x []float32) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
 }
 
 // Overlap reports whether two vectors have memory in common.
