@@ -23,7 +23,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// train1 runs dlnode's turn: train.Fit with exact sums, digests and all checks,
+// train1 runs dlnode's turn: train.Fit with exact sums and their checks,
 // stopped after the last window.
 func train1(t *turn) (*report, error) {
 	n := named(t.Net)
