@@ -17,23 +17,23 @@ func TestAFinishedRunStaysFinished(t *testing.T) {
 	j := small()
 	want := j.oracle(t)
 	f := newFleet(t, j)
-	f.start("stays", options{expect: 3, more: []string{"--after-end", "stay", "--left-code", "75"}})
-	f.start("ends", options{expect: 3})
-	f.start("drained", options{expect: 3, more: []string{"--left-code", "75"}})
+	f.brake(want)
+	stays := f.start("stays", options{expect: 3, more: []string{"--after-end", "stay", "--left-code", "75"}})
+	ends := f.start("ends", options{expect: 3})
+	drained := f.start("drained", options{expect: 3, more: []string{"--left-code", "75"}})
 	f.reach(want.step / 10)
-	drained := f.node("drained")
 	drained.signal(syscall.SIGTERM)
 	if code := drained.exit(); code != 75 {
 		t.Errorf("the drained node exits with %d, want 75", code)
 	}
+	f.release()
 	check := func(p *process) {
 		t.Helper()
 		if r := p.finish(); !r.Finished || r.ModelSHA256 != want.model || r.StateSHA256 != want.state {
 			t.Errorf("%s: %+v, want %+v", p.ID, r, want)
 		}
 	}
-	check(f.node("ends"))
-	stays := f.node("stays")
+	check(ends)
 	if e := stays.event("finished"); !strings.Contains(e.Text, want.model) {
 		t.Errorf("it reports %q, want model %s", e.Text, want.model)
 	}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/brake"
 	"github.com/dlnode/dlnode/internal/proc"
 	"github.com/dlnode/dlnode/train"
 )
@@ -49,6 +50,8 @@ type process struct {
 	*proc.Process
 	f   *fleet
 	cpu string // its kernels; "": the best
+
+	awaited bool // the test has seen it end
 }
 
 func newFleet(t *testing.T, j job) *fleet {
@@ -69,6 +72,32 @@ func newFleet(t *testing.T, j job) *fleet {
 
 func (f *fleet) jobFile() string          { return cmp.Or(f.job.file, filepath.Join(f.dir, "job.yaml")) }
 func (f *fleet) nodeDir(id string) string { return filepath.Join(f.dir, id) }
+
+func (f *fleet) brakeFile() brake.File { return brake.File(filepath.Join(f.dir, "brake")) }
+
+// brake keeps the nodes that start afterwards from ending the run before finish or release is called. They go at full speed for
+// most of it. A test that does something to a run under way calls this first.
+func (f *fleet) brake(want outcome) {
+	f.t.Helper()
+	if err := f.brakeFile().Apply(f.dir, max(want.step*3/4, want.step-min(want.step, 100)), want.step); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// release lets the run end, once all running nodes have found it. A node that is given the addresses of nodes that have ended
+// would wait for them.
+func (f *fleet) release() {
+	f.t.Helper()
+	for _, p := range f.running() {
+		p.await("a view, or the final state", func(o proc.Output) bool {
+			_, inView := o.Event("view")
+			return inView || o.Progress.World > 0 || o.Result != nil
+		})
+	}
+	if err := f.brakeFile().Release(); err != nil {
+		f.t.Fatal(err)
+	}
+}
 
 // clean kills the remaining processes and deletes the directory, unless the test failed.
 func (f *fleet) clean() {
@@ -107,7 +136,7 @@ func (f *fleet) start(id string, o options) *process {
 	if command == nil {
 		command = []string{program}
 	}
-	env := append([]string{"DLNODE_DATA=" + cmp.Or(o.cache, dataDir())}, o.env...)
+	env := append([]string{"DLNODE_DATA=" + cmp.Or(o.cache, dataDir()), brake.Variable + "=" + string(f.brakeFile())}, o.env...)
 	if o.gomaxprocs > 0 {
 		env = append(env, "GOMAXPROCS="+strconv.Itoa(o.gomaxprocs))
 	}
@@ -120,7 +149,7 @@ func (f *fleet) start(id string, o options) *process {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	p := &process{started, f, o.cpu}
+	p := &process{Process: started, f: f, cpu: o.cpu}
 	f.procs = append(f.procs, p)
 	return p
 }
@@ -198,16 +227,18 @@ func (f *fleet) coordinator() *process {
 // reach waits until a running node has completed a step.
 func (f *fleet) reach(step uint64) {
 	f.t.Helper()
-	deadline := time.Now().Add(timeout)
-	for {
-		nodes := f.running()
-		if slices.ContainsFunc(nodes, func(p *process) bool { return p.progress().Step >= step }) {
-			return
+	f.until(fmt.Sprint("step ", step), func() bool {
+		return slices.ContainsFunc(f.running(), func(p *process) bool { return p.progress().Step >= step })
+	})
+}
+
+// until waits for a condition while nodes run.
+func (f *fleet) until(what string, holds func() bool) {
+	f.t.Helper()
+	for deadline := time.Now().Add(timeout); !holds(); time.Sleep(2 * time.Millisecond) {
+		if n := len(f.running()); n == 0 || time.Now().After(deadline) {
+			f.t.Fatalf("waiting for %s in vain; %d nodes run", what, n)
 		}
-		if len(nodes) == 0 || time.Now().After(deadline) {
-			f.t.Fatalf("no node completed step %d; %d nodes run", step, len(nodes))
-		}
-		time.Sleep(2 * time.Millisecond)
 	}
 }
 
@@ -259,6 +290,7 @@ func (p *process) exit() int {
 	case <-time.After(timeout):
 		p.f.t.Fatalf("%s does not end", p.ID)
 	}
+	p.awaited = true
 	return p.ExitCode()
 }
 
@@ -272,10 +304,11 @@ func (p *process) finish() train.Result {
 	return *result
 }
 
-// finish waits for all running nodes. Each must have the wanted outcome.
+// finish waits for all nodes that were not killed and not seen to end. Each must have the wanted outcome.
 func (f *fleet) finish(want outcome) {
 	f.t.Helper()
-	nodes := f.running()
+	f.release()
+	nodes := slices.DeleteFunc(slices.Clone(f.procs), func(p *process) bool { return p.awaited || !p.Killed().IsZero() })
 	for _, p := range nodes {
 		r := p.finish()
 		if got := (outcome{r.ModelSHA256, r.StateSHA256, r.Step, r.Transition}); got != want {

@@ -23,15 +23,17 @@ func TestAFrozenNodeIsLeftBehindAndJoinsAgain(t *testing.T) {
 	}
 	want := j.oracle(t)
 	f := newFleet(t, j)
+	f.brake(want)
 	f.launch(3, options{})
 	f.reach(want.step / 50)
 	frozen, other := f.node("node-2"), f.node("node-1")
 	at := time.Now()
 	frozen.signal(syscall.SIGSTOP)
-	other.event("lost")
+	lost := other.event("lost")
 	time.Sleep(time.Until(at.Add(freeze)))
 	woken := time.Now()
 	frozen.signal(syscall.SIGCONT)
+	frozen.await("a view with the others", func(o proc.Output) bool { return o.Progress.World == 3 && o.Progress.Generation > lost.Generation })
 	f.finish(want)
 	all := f.audit(want)
 

@@ -55,6 +55,7 @@ func readJob(t *testing.T, file string) job {
 // trainWithKills trains on nodes with different kernels. A worker and then the coordinator die and return.
 func (j job) trainWithKills(t *testing.T, n int, want outcome) {
 	f := newFleet(t, j)
+	f.brake(want)
 	variants := kernel.Variants()
 	for i := range n {
 		f.start(fmt.Sprintf("node-%d", i+1), options{expect: n, cpu: variants[i%len(variants)]})

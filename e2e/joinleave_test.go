@@ -19,6 +19,7 @@ func TestJoiningAndLeavingChangesNothing(t *testing.T) {
 	j := theJob(t)
 	want := j.oracle(t)
 	f := newFleet(t, j)
+	f.brake(want)
 	f.launch(2, options{})
 	f.reach(want.step / 10)
 	f.start("node-3", options{}).event("copied")

@@ -49,8 +49,9 @@ func TestAJoinPausesTheOthersForOneStepAtMost(t *testing.T) {
 	for i := range count {
 		started = append(started, time.Now())
 		p := f.start(fmt.Sprintf("late-%d", i+1), at(3))
-		p.await("a view with the others", func(o proc.Output) bool { return o.Progress.World == 4 })
-		f.reach(p.progress().Step + 2)
+		member := f.node("node-1") // the new node may still be behind when it is in the view
+		member.await("a view with the new node", func(o proc.Output) bool { return o.Progress.World == 4 })
+		f.reach(member.progress().Step + 2)
 		p.kill()
 		<-p.Done()
 		ended = append(ended, time.Now())

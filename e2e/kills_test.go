@@ -181,6 +181,7 @@ func TestNoKillChangesABit(t *testing.T) {
 // play runs the plan and checks the result and the journals.
 func (f *fleet) play(p killPlan, want outcome) (cuts []killed) {
 	f.t.Helper()
+	f.brake(want)
 	f.launch(p.nodes, options{})
 	for i, x := range p.faults {
 		cuts = append(cuts, f.inject(x, want.step, i))

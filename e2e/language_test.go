@@ -55,6 +55,7 @@ func TestALanguageModelIsTheSameEverywhere(t *testing.T) {
 	for _, n := range longtest.Or([]int{3}, []int{1, 2, 3, 5}) {
 		t.Run(fmt.Sprintf("nodes=%d", n), func(t *testing.T) {
 			f := newFleet(t, j)
+			f.brake(want)
 			for i := range n {
 				o := options{expect: n, threads: 1 + i%2, cpu: variants[(i+n)%len(variants)]}
 				if i > 0 && i == n-1 {

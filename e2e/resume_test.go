@@ -32,8 +32,12 @@ func TestARunResumesOnAnyNumberOfNodes(t *testing.T) {
 	j := theJob(t)
 	want := j.oracle(t)
 	f := newFleet(t, j)
+	f.brake(want)
 	f.launch(3, options{})
 	f.reach(want.step / 3)
+	f.until("a checkpoint of a node that returns", func() bool {
+		return len(checkpoints(t, f.nodeDir("node-1")))+len(checkpoints(t, f.nodeDir("node-2"))) > 0
+	})
 	f.killAll()
 	resumed := f.launch(2, options{})
 	from := resumed[0].event("view")
@@ -77,7 +81,7 @@ var damages = []struct {
 func TestADamagedCheckpointIsSkipped(t *testing.T) {
 	j := small()
 	want := j.oracle(t)
-	source := interrupted(t, j, want.step*3/4)
+	source := interrupted(t, j, want)
 	n := 0
 	for _, name := range checkpointFiles(t, newest(t, source)) {
 		for _, damage := range damages {
@@ -122,17 +126,16 @@ func (f *fleet) skipped(victim, file string) {
 	f.t.Logf("%s; then: %s", strings.ReplaceAll(damage, f.dir, "…"), resumed)
 }
 
-// interrupted trains with one process until a step, kills it, and returns the node's directory.
-func interrupted(t *testing.T, j job, step uint64) string {
+// interrupted trains with one process until it has two checkpoints, kills it, and returns the node's directory.
+func interrupted(t *testing.T, j job, want outcome) string {
 	t.Helper()
 	f := newFleet(t, j)
-	dir := f.nodeDir("alone")
-	for len(checkpoints(t, dir)) < 2 { // on a busy machine all steps may be done before the second is written
-		f.start("alone", options{threads: 1})
-		f.reach(step)
-		f.killAll()
-	}
-	return dir
+	f.brake(want)
+	p := f.start("alone", options{threads: 1})
+	f.reach(want.step * 3 / 4)
+	f.until("two checkpoints", func() bool { return len(checkpoints(t, f.nodeDir(p.ID))) >= 2 })
+	f.killAll()
+	return f.nodeDir(p.ID)
 }
 
 // checkpoints lists those below a node's directory.

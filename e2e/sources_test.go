@@ -139,6 +139,7 @@ func (s study) prepare(t *testing.T) *prepared {
 func (p *prepared) train(t *testing.T, from source, nodes int) {
 	began := time.Now()
 	f := newFleet(t, p.job)
+	f.brake(p.want)
 	bare := filepath.Join(f.dir, "bare.yaml")
 	if err := os.WriteFile(bare, []byte(p.bare), 0o644); err != nil {
 		t.Fatal(err)

@@ -26,8 +26,9 @@ func TestEarlyStoppingContinuesAfterARestart(t *testing.T) {
 	t.Run("killed and restarted", func(t *testing.T) { // as TestEarlyStoppingSurvivesRestarts of sim
 		longtest.Only(t)
 		f := newFleet(t, j)
+		f.brake(want)
 		f.launch(2, options{})
-		f.reach(want.step * 17 / 20)
+		f.reach(want.step * 3 / 4)
 		f.killAll()
 		if at := furthest(f.journals()); at >= want.step {
 			t.Fatalf("killed at step %d of %d: too late", at, want.step)

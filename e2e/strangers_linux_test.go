@@ -110,6 +110,7 @@ func TestStrangersInterruptNoStep(t *testing.T) {
 	j := small()
 	want := j.oracle(t)
 	f := newFleet(t, j)
+	f.brake(want)
 	nodes := f.launch(2, f.withSecret())
 	f.reach(1)
 	ready := nodes[0].Output().Ready
@@ -118,11 +119,8 @@ func TestStrangersInterruptNoStep(t *testing.T) {
 			defer strangers(t, addr, say, longtest.Or(300, 4000))()
 		}
 	}
-	for _, p := range nodes { // which may have ended already
-		r := p.finish()
-		if got := (outcome{r.ModelSHA256, r.StateSHA256, r.Step, r.Transition}); got != want {
-			t.Errorf("%s: %+v\none process alone: %+v", p.ID, got, want)
-		}
+	f.finish(want)
+	for _, p := range nodes {
 		if e, lost := p.Output().Event("lost"); lost {
 			t.Errorf("%s: %s", p.ID, e.Text)
 		}

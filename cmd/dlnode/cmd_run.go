@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/supervise"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/agent"
 	"github.com/dlnode/dlnode/internal/kernel"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
@@ -170,6 +171,9 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	defer m.reserveProcessor(&cfg)()
 	if err := m.configureFlips(&cfg); err != nil {
 		return usage("DLNODE_FLIP: %w", err)
+	}
+	if err := agent.Brake(&cfg, m.brake); err != nil {
+		return err
 	}
 	logKernels(log)
 	logNotes(log, notes)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
+	"github.com/dlnode/dlnode/internal/brake"
 	"github.com/dlnode/dlnode/internal/longtest"
 	"github.com/dlnode/dlnode/train"
 )
@@ -45,6 +46,9 @@ func TestLaunchScripts(t *testing.T) {
 			"forge":     forge,
 			"replace":   replace,
 			"until":     until,
+			"brake":     applyBrake,
+			"joined":    joined,
+			"release":   releaseBrake,
 			"interrupt": interruptTwice,
 			"sigkill":   sigkill,
 			"model":     model,
@@ -80,23 +84,56 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 && !saved {
 		ts.Fatalf("usage: until DIR STEP [saved]")
 	}
-	dir, step := fleet.Layout(ts.MkAbs(args[0])), uint64(number(ts, args[1]))
+	step := uint64(number(ts, args[1]))
+	awaitStatus(ts, args[0], "step "+args[1], func(s *train.Status) bool { return s.Progress.Step >= step && (!saved || s.Checkpoint != "") })
+}
+
+// joined DIR NODE waits until a node of the launch in a run directory trains with others, in a view after the first.
+func joined(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: joined DIR NODE")
+	}
+	awaitStatus(ts, args[0], args[1]+" to join", func(s *train.Status) bool {
+		return s.Node == args[1] && s.Progress.World > 1 && s.Progress.Generation > 1 && s.Counters.Steps > 0
+	})
+}
+
+// awaitStatus waits until a condition holds for a node of the launch in a run directory.
+func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.Status) bool) {
 	ask, err := NewMain().statusCaller(accessFlags{})
 	ts.Check(err)
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		r, err := fleet.ReadRoster(dir)
+		r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(dir)))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		ts.Check(err)
 		for _, n := range r.Nodes {
-			if s, err := ask(context.Background(), n.GRPC); err == nil && s.Progress.Step >= step && (!saved || s.Checkpoint != "") {
+			if s, err := ask(context.Background(), n.GRPC); err == nil && holds(s) {
 				return
 			}
 		}
 	}
-	ts.Fatalf("step %d was not reached in time", step)
+	ts.Fatalf("waiting for %s in vain", what)
 }
+
+// brake DIR STEP STEPS keeps the next run below a directory from ending before release: of its STEPS, those after STEP are slow.
+func applyBrake(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 3 {
+		ts.Fatalf("usage: brake DIR STEP STEPS")
+	}
+	ts.Check(brakeOf(ts).Apply(ts.MkAbs(args[0]), uint64(number(ts, args[1])), uint64(number(ts, args[2]))))
+}
+
+// release ends what brake has begun.
+func releaseBrake(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 0 {
+		ts.Fatalf("usage: release")
+	}
+	ts.Check(brakeOf(ts).Release())
+}
+
+func brakeOf(ts *testscript.TestScript) brake.File { return brake.File(ts.Getenv(brake.Variable)) }
 
 // interrupt DIR asks the launch in a run directory to stop, once but by two signals, as the command timeout does.
 func interruptTwice(ts *testscript.TestScript, neg bool, args []string) {

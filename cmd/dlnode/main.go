@@ -34,6 +34,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/brake"
 	"github.com/dlnode/dlnode/internal/kernel"
 	"github.com/dlnode/dlnode/internal/memlimit"
 	"github.com/dlnode/dlnode/job"
@@ -59,6 +60,8 @@ type Main struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Env            []string // "KEY=value", as os.Environ gives it
+
+	brake brake.File // of the node that this process runs; only tests have one
 }
 
 // NewMain returns the program with the streams and the environment of this process.

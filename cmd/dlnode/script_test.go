@@ -2,6 +2,7 @@ package main
 
 import (
 	"compress/gzip"
+	"context"
 	"encoding/binary"
 	"errors"
 	"flag"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/brake"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
 
@@ -26,7 +28,14 @@ import (
 var update = flag.Bool("update", false, "rewrite the expected output in testdata")
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"dlnode": main})
+	testscript.Main(m, map[string]func(){"dlnode": mainWithBrake})
+}
+
+// mainWithBrake is main with a brake that scripts can apply.
+func mainWithBrake() {
+	m := NewMain()
+	m.brake = brake.File(m.getenv(brake.Variable))
+	os.Exit(m.Run(context.Background(), os.Args[1:]))
 }
 
 // TestScripts runs sessions of users. They need no network: there is no go command to fetch modules,
@@ -68,6 +77,7 @@ func isolate(env *testscript.Env) error {
 	env.Setenv("PATH", bin)
 	env.Setenv("GORACE", "atexit_sleep_ms=0")
 	env.Setenv("DLNODE_DATA", filepath.Join(env.WorkDir, "cache"))
+	env.Setenv(brake.Variable, filepath.Join(env.WorkDir, "brake"))
 	return nil
 }
 

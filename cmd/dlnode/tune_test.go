@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
+	"github.com/dlnode/dlnode/internal/brake"
 	"github.com/dlnode/dlnode/internal/longtest"
 )
 
@@ -37,6 +38,10 @@ func TestTuneScripts(t *testing.T) {
 			"same":    same,
 			"port":    port,
 			"ended":   ended,
+			"until":   until,
+			"joined":  joined,
+			"brake":   applyBrake,
+			"release": releaseBrake,
 		},
 	})
 }
@@ -91,7 +96,8 @@ func same(ts *testscript.TestScript, neg bool, args []string) {
 
 // harass OUT RUN KILLS SEED ARGUMENT... searches with 'dlnode tune --dir RUN ARGUMENT...' and repeats the command until it
 // succeeds. On the way it kills so many processes, evenly over the trials: the one of a trial or, one time in four, that of the
-// command, and all others with it. The output of the last command is in OUT.
+// command, and all others with it. After the last kill it releases the brake, which the script applies to the last trial. The
+// output of the last command is in OUT.
 func harass(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 5 {
 		ts.Fatalf("usage: harass OUT RUN KILLS SEED ARGUMENT...")
@@ -104,7 +110,7 @@ func harass(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Check(err)
 		c := exec.Command(filepath.Join(filepath.SplitList(ts.Getenv("PATH"))[0], "dlnode"), append([]string{"tune", "--dir", args[1]}, args[4:]...)...)
 		c.Dir, c.Stdout, c.Stderr = ts.MkAbs("."), out, out
-		c.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", "DLNODE_DATA="+ts.Getenv("DLNODE_DATA"))
+		c.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", "DLNODE_DATA="+ts.Getenv("DLNODE_DATA"), brake.Variable+"="+string(brakeOf(ts)))
 		ts.Check(c.Start())
 		ended := make(chan error, 1)
 		go func() { ended <- c.Wait() }()
@@ -136,6 +142,9 @@ func harass(ts *testscript.TestScript, neg bool, args []string) {
 				} else {
 					ts.Check(c.Process.Kill())
 					running = <-ended == nil
+				}
+				if killed == kills {
+					ts.Check(brakeOf(ts).Release())
 				}
 			}
 		}

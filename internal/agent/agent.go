@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/brake"
 	"github.com/dlnode/dlnode/internal/journal"
 	"github.com/dlnode/dlnode/internal/replica"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -95,8 +96,15 @@ type Config struct {
 	Log  *slog.Logger // nil is no log
 	Line func(Line)   // gets each report, always from the same goroutine; it may block. nil is none
 
-	fs   checkpoint.FS // for tests; nil is the operating system's
-	fork *joinedFork   // that this node joins after it was started for another run; nil if it does not
+	fs    checkpoint.FS // for tests; nil is the operating system's
+	brake brake.Wait    // for tests; nil is none
+	fork  *joinedFork   // that this node joins after it was started for another run; nil if it does not
+}
+
+// Brake lets a test slow down the node of a Config. It is no method, since programs would get that with train.Config.
+func Brake(cfg *Config, f brake.File) (err error) {
+	cfg.brake, err = f.For(cfg.Dir)
+	return err
 }
 
 // ConfigError says what is wrong with a Config.

@@ -108,6 +108,9 @@ func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.G
 func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
 	a.pool.Compute(ctx, t, r, params, ready, func(c step.Contribution, err error) {
+		if a.cfg.brake != nil {
+			a.cfg.brake(ctx, t.Step)
+		}
 		cancel()
 		a.queue.post(func() { done(c, err) })
 	})

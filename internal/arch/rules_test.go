@@ -38,6 +38,9 @@ var imports = map[string]string{
 	"internal/longtest": "",
 	"internal/testlog":  "",
 
+	// Keeps a run from ending before a test is done with it.
+	"internal/brake": "",
+
 	// Job files that tests of several packages train.
 	"internal/testjobs": "internal/numerics dataset job nn optim",
 
@@ -109,14 +112,14 @@ var imports = map[string]string{
 	"internal/journal": "internal/step",
 	"internal/replica": leaves + " internal/step allreduce allreduce/rpc checkpoint cluster/view job shard",
 	"internal/pull":    "allreduce/rpc checkpoint",
-	"internal/agent":   leaves + " internal/cputime internal/mutualtls internal/pull internal/rundir internal/step internal/replica internal/journal allreduce allreduce/rpc checkpoint checkpoint/mirror cluster cluster/view dataset job shard",
+	"internal/agent":   leaves + " internal/brake internal/cputime internal/mutualtls internal/pull internal/rundir internal/step internal/replica internal/journal allreduce allreduce/rpc checkpoint checkpoint/mirror cluster cluster/view dataset job shard",
 	"train":            "internal/step internal/replica internal/journal internal/agent checkpoint dataset job",
 	"observe":          "internal/journal train",
 	"observe/web":      "internal/files internal/strangers nn observe train",
 	"observe/metrics":  "train",
 	"observe/samples":  "internal/files dataset dataset/column observe train",
 	"train/traintest":  "internal/kernel cluster dataset job train",
-	"cmd/dlnode": "internal/bucket internal/cputime internal/files internal/kernel internal/memlimit internal/mutualtls internal/pull internal/rundir internal/step allreduce/rpc checkpoint checkpoint/mirror cluster dataset dataset/charset dataset/augment dataset/tokenizer examples exchange/onnx exchange/transformers exchange/weights exchange/weights/fit job observe observe/metrics observe/samples observe/web observe/web/page train tune" +
+	"cmd/dlnode": "internal/agent internal/brake internal/bucket internal/cputime internal/files internal/kernel internal/memlimit internal/mutualtls internal/pull internal/rundir internal/step allreduce/rpc checkpoint checkpoint/mirror cluster dataset dataset/charset dataset/augment dataset/tokenizer examples exchange/onnx exchange/transformers exchange/weights exchange/weights/fit job observe observe/metrics observe/samples observe/web observe/web/page train tune" +
 		" cmd/dlnode/internal/bench cmd/dlnode/internal/chart cmd/dlnode/internal/draft cmd/dlnode/internal/fleet cmd/dlnode/internal/interrupt" +
 		" cmd/dlnode/internal/runlog cmd/dlnode/internal/supervise cmd/dlnode/internal/tuner cmd/dlnode/internal/ui observe/tensorboard",
 	"cmd/dlnode/internal/bench":     "internal/cputime internal/mutualtls internal/step allreduce allreduce/rpc cmd/dlnode/internal/fleet cmd/dlnode/internal/supervise train",

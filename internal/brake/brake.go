@@ -1,0 +1,111 @@
+// Package brake keeps a training run from ending before a test has done to it what it wants to.
+//
+// A test that kills a node and waits for its return races with the run: on a fast or a busy machine, the last step comes first.
+// So the test applies a brake before it starts the nodes, and releases it when it has seen what it waits for. From a given step
+// on, braked nodes go slowly. They do not stand still, since a node can only join between two steps. A test that is in time
+// never notices the brake.
+//
+// Only programs that are built for tests have a brake.
+package brake
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// Variable is the environment variable that names the File of a process.
+const Variable = "DLNODE_BRAKE"
+
+const (
+	grace    = 15 * time.Second // what the braked steps of a run take together
+	maxDelay = time.Second      // of one step; far less than other nodes wait for progress
+	poll     = 5 * time.Millisecond
+)
+
+// File is the path of a file that exists while the brake is applied.
+type File string
+
+// setting is the content of a File.
+type setting struct {
+	Dir   string // absolute
+	Step  uint64
+	Delay time.Duration
+}
+
+// Apply brakes the nodes that start afterwards with a run directory below dir, once they have completed a step. The run has
+// about so many steps in all.
+func (f File) Apply(dir string, step, steps uint64) error {
+	if step >= steps {
+		return fmt.Errorf("brake: a run of %d steps has none after step %d", steps, step)
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(setting{dir, step, min(maxDelay, grace/time.Duration(steps-step))})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(string(f), text, 0o644)
+}
+
+// Release lets all nodes go at full speed. The brake need not be applied.
+func (f File) Release() error {
+	if err := os.Remove(string(f)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Wait delays the step that follows the completed ones, at most until ctx ends.
+type Wait func(ctx context.Context, completed uint64)
+
+// For returns the Wait of the node with a run directory, or nil if that node is not braked.
+func (f File) For(dir string) (Wait, error) {
+	if f == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(string(f))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var s setting
+	if err := json.Unmarshal(text, &s); err != nil {
+		return nil, fmt.Errorf("%s: %w", f, err)
+	}
+	if below, err := isBelow(dir, s.Dir); !below {
+		return nil, err
+	}
+	return func(ctx context.Context, completed uint64) {
+		if completed < s.Step {
+			return
+		}
+		for end := time.Now().Add(s.Delay); f.applied() && ctx.Err() == nil && time.Now().Before(end); {
+			time.Sleep(poll)
+		}
+	}, nil
+}
+
+func (f File) applied() bool {
+	_, err := os.Stat(string(f))
+	return err == nil
+}
+
+// isBelow reports whether a path is in an absolute directory.
+func isBelow(path, dir string) (bool, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return false, err
+	}
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel), err
+}
