@@ -60,7 +60,7 @@ func (i Implementation) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32,
 		i.Implementation.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc) // little to do, or a panic
 		return
 	}
-	if m*n*k < 2*enough { // even to ask for the number of threads would take a noticeable part of its time
+	if cost(m, n, k) < 2*enough { // even to ask for the number of threads would take a noticeable part of its time
 		sgemm(transA, transB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
 		return
 	}
@@ -104,31 +104,50 @@ func byColumns(m, n int, transB bool) bool {
 	return n > m || transB && 4*n > m && n >= tileCols*runtime.GOMAXPROCS(0)
 }
 
-// enough is the least number of multiplications of a part: some 20 µs.
-const enough = 1 << 20
+// cost estimates the time of a product, in multiplications. Storing an element of C takes as long as 16.
+func cost(m, n, k int) int { return m * n * (k + 16) }
+
+// enough is the least cost of a part: 5 to 10 µs.
+const enough = 1 << 19
 
 // share calls f for parts that make up C [m, n], in as many goroutines as the size of the product
 // justifies.
+//
+// The kernels cut tall parts into blocks of rows, and copy B for each. So these blocks are parts of their own at no cost, and
+// a goroutine on a faster CPU takes more of them.
 func share(m, n, k int, columns bool, f func(rows, cols span)) {
-	length, tile := m, tileRows
+	rows, cols := cut{m, tileRows}, cut{n, tileCols}
+	along := rows
 	if columns {
-		length, tile = n, tileCols
+		along = cols
 	}
-	tiles := (length + tile - 1) / tile
-	most := min(m*n*k/enough, tiles)
+	most := min(cost(m, n, k)/enough, along.tiles())
 	threads := min(runtime.GOMAXPROCS(0), most)
 	if threads < 2 {
 		f(span{0, m}, span{0, n})
 		return
 	}
-	helpers.run(threads-1, threads, min(4*threads, most), func(p, parts int) {
-		s := span{p * tiles / parts * tile, min((p+1)*tiles/parts*tile, length)}
-		if columns {
-			f(span{0, m}, s)
-		} else {
-			f(s, span{0, n})
-		}
+	blocks := min((m+kernel.BlockRows-1)/kernel.BlockRows, most)
+	if !columns {
+		even := min((blocks+threads-1)/threads*threads, most)
+		helpers.run(threads-1, even, max(even, min(4*threads, most)), func(p, parts int) { f(rows.part(p, parts), span{0, n}) })
+		return
+	}
+	blocks = min(blocks, rows.tiles())
+	helpers.run(threads-1, blocks*threads, blocks*max(threads, min(4*threads/blocks, most)), func(p, parts int) {
+		across := parts / blocks
+		f(rows.part(p/across, blocks), cols.part(p%across, across))
 	})
+}
+
+// cut divides the rows or the columns of C into parts of whole tiles.
+type cut struct{ length, tile int }
+
+func (c cut) tiles() int { return (c.length + c.tile - 1) / c.tile }
+
+// part returns part p of so many, which are at most as many as there are tiles.
+func (c cut) part(p, parts int) span {
+	return span{p * c.tiles() / parts * c.tile, min((p+1)*c.tiles()/parts*c.tile, c.length)}
 }
 
 // sgemm computes a product on the calling goroutine.

@@ -109,7 +109,7 @@ func TestWrongArgumentsPanicAsGonumDoes(t *testing.T) {
 // Shapes that are cut by rows and by columns, of factors that lie either way.
 func TestThreadsDoNotChangeABit(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	for _, d := range [][3]int{{300, 300, 300}, {900, 30, 400}, {30, 900, 400}, {700, 200, 90}, {200, 700, 90}} {
+	for _, d := range [][3]int{{300, 300, 300}, {900, 30, 400}, {30, 900, 400}, {700, 200, 90}, {200, 700, 90}, {610, 700, 20}, {5000, 10, 10}} {
 		for trans := range 4 {
 			p := large(d[0], d[1], d[2], trans&1 != 0, trans&2 != 0)
 			runtime.GOMAXPROCS(1)

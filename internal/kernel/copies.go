@@ -22,7 +22,7 @@ func (s *Scratch) chooseA(v *variant, a matrix, i, p, rows, n int) {
 
 // bufferA returns the buffer for a block of a in tiles, and for eight rows.
 func (s *Scratch) bufferA() (tiles, rows []float32) {
-	const most = (mBlock + maxRows) * (kBlock + 16)
+	const most = (BlockRows + maxRows) * (kBlock + 16)
 	if len(s.packedA) == 0 {
 		s.packedA = make([]float32, most+8*kBlock)
 	}

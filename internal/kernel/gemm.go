@@ -79,9 +79,9 @@ type panel struct {
 // the first-level cache while the tiles of a column pass over them.
 const kBlock = 256
 
-// mBlock cuts the rows: so many of a, kBlock wide, stay in the second-level cache
+// BlockRows cuts the rows: so many of a, kBlock wide, stay in the second-level cache
 // while the columns of tiles pass over them.
-const mBlock = 300
+const BlockRows = 300
 
 // callSteps bounds tiles*k of one call, so that a call in assembly, which can't
 // be preempted, stays far below 100 µs.
@@ -205,7 +205,7 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 		tall = v.rowsOne
 	}
 	w.crs, w.runs = ldc, 1
-	mStep, kStep := even(m, mBlock, tall), even(k, kBlock, 8)
+	mStep, kStep := even(m, BlockRows, tall), even(k, kBlock, 8)
 	if a.rs == 1 && a.cs > 1 && n < columnsFor {
 		kStep = even(k, kBlock/2, 8) // a tile's columns of a take half a line more each
 	}
