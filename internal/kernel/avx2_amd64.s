@@ -6937,6 +6937,13 @@ packing:
 	JMP  packone1
 
 packtwo:
+	CMPQ DX, $0x00000020
+	JNE  packnotfour
+	CMPQ CX, $0x00000002
+	JE   packfour2
+	JMP  packfour1
+
+packnotfour:
 	SUBQ $0x00000008, DX
 	CMPQ DX, $0x00000008
 	JE   packwhole
@@ -8733,6 +8740,263 @@ packboth6number:
 	VMOVUPS    Y11, (DX)
 	VMASKMOVPS Y12, Y0, 32(DX)
 	ADDQ       DI, DX
+	VZEROUPPER
+	RET
+
+packfour1:
+	MOVQ    (AX), CX
+	MOVQ    48(AX), DX
+	MOVQ    72(AX), BX
+	SHLQ    $0x02, BX
+	MOVQ    96(AX), BX
+	SHLQ    $0x02, BX
+	MOVQ    104(AX), SI
+	SHLQ    $0x02, SI
+	CMPQ    192(AX), $0x00
+	JE      packfour1zero
+	MOVQ    DX, DI
+	VMOVUPS (DI), Y0
+	VMOVUPS 32(DI), Y1
+	VMOVUPS 64(DI), Y2
+	VMOVUPS 96(DI), Y3
+	JMP     packfour1go
+
+packfour1zero:
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+
+packfour1go:
+	MOVQ 24(AX), DI
+	MOVQ 232(AX), R9
+	MOVQ 120(AX), R8
+	MOVQ R8, 136(AX)
+
+packfour1run:
+	MOVQ 112(AX), R8
+	MOVQ 80(AX), R10
+	SHLQ $0x02, R10
+	LEAQ (BX)(BX*1), R11
+
+packfour1k:
+	VMOVUPS      (DI), Y4
+	PREFETCHT0   (DI)(R11*8)
+	VMOVUPS      Y4, (R9)
+	VMOVUPS      32(DI), Y5
+	PREFETCHT0   32(DI)(R11*8)
+	VMOVUPS      Y5, 32(R9)
+	VMOVUPS      64(DI), Y6
+	PREFETCHT0   64(DI)(R11*8)
+	VMOVUPS      Y6, 64(R9)
+	VMOVUPS      96(DI), Y7
+	PREFETCHT0   96(DI)(R11*8)
+	VMOVUPS      Y7, 96(R9)
+	VBROADCASTSS (CX), Y8
+	VFMADD231PS  Y8, Y4, Y0
+	VFMADD231PS  Y8, Y5, Y1
+	VFMADD231PS  Y8, Y6, Y2
+	VFMADD231PS  Y8, Y7, Y3
+	ADDQ         BX, DI
+	ADDQ         R10, CX
+	ADDQ         $0x00000080, R9
+	DECQ         R8
+	JNZ          packfour1k
+	MOVQ         128(AX), R8
+	LEAQ         (CX)(R8*4), CX
+	DECQ         136(AX)
+	JNZ          packfour1run
+	MOVQ         208(AX), CX
+	TESTQ        CX, CX
+	JZ           packfour1unbiased
+	VMOVUPS      (CX), Y4
+	VADDPS       Y4, Y0, Y0
+	VMOVUPS      32(CX), Y4
+	VADDPS       Y4, Y1, Y1
+	VMOVUPS      64(CX), Y4
+	VADDPS       Y4, Y2, Y2
+	VMOVUPS      96(CX), Y4
+	VADDPS       Y4, Y3, Y3
+
+packfour1unbiased:
+	CMPQ   200(AX), $0x00
+	JE     packfour1linear
+	VXORPS Y4, Y4, Y4
+	VMAXPS Y4, Y0, Y0
+	VMAXPS Y4, Y1, Y1
+	VMAXPS Y4, Y2, Y2
+	VMAXPS Y4, Y3, Y3
+
+packfour1linear:
+	VCMPPS       $0x03, Y0, Y1, Y5
+	VCMPPS       $0x03, Y2, Y3, Y4
+	VORPS        Y4, Y5, Y5
+	VPTEST       Y5, Y5
+	JE           packfour1number
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y5
+	VCMPPS       $0x03, Y0, Y0, Y4
+	VBLENDVPS    Y4, Y5, Y0, Y0
+	VCMPPS       $0x03, Y1, Y1, Y4
+	VBLENDVPS    Y4, Y5, Y1, Y1
+	VCMPPS       $0x03, Y2, Y2, Y4
+	VBLENDVPS    Y4, Y5, Y2, Y2
+	VCMPPS       $0x03, Y3, Y3, Y4
+	VBLENDVPS    Y4, Y5, Y3, Y3
+
+packfour1number:
+	VMOVUPS Y0, (DX)
+	VMOVUPS Y1, 32(DX)
+	VMOVUPS Y2, 64(DX)
+	VMOVUPS Y3, 96(DX)
+	ADDQ    SI, DX
+	VZEROUPPER
+	RET
+
+packfour2:
+	MOVQ    (AX), CX
+	MOVQ    48(AX), DX
+	MOVQ    72(AX), BX
+	SHLQ    $0x02, BX
+	MOVQ    96(AX), SI
+	SHLQ    $0x02, SI
+	MOVQ    104(AX), DI
+	SHLQ    $0x02, DI
+	CMPQ    192(AX), $0x00
+	JE      packfour2zero
+	MOVQ    DX, R8
+	VMOVUPS (R8), Y0
+	VMOVUPS 32(R8), Y1
+	VMOVUPS 64(R8), Y2
+	VMOVUPS 96(R8), Y3
+	ADDQ    DI, R8
+	VMOVUPS (R8), Y4
+	VMOVUPS 32(R8), Y5
+	VMOVUPS 64(R8), Y6
+	VMOVUPS 96(R8), Y7
+	JMP     packfour2go
+
+packfour2zero:
+	VXORPS Y0, Y0, Y0
+	VXORPS Y1, Y1, Y1
+	VXORPS Y2, Y2, Y2
+	VXORPS Y3, Y3, Y3
+	VXORPS Y4, Y4, Y4
+	VXORPS Y5, Y5, Y5
+	VXORPS Y6, Y6, Y6
+	VXORPS Y7, Y7, Y7
+
+packfour2go:
+	MOVQ 24(AX), R8
+	MOVQ 232(AX), R10
+	MOVQ 120(AX), R9
+	MOVQ R9, 136(AX)
+
+packfour2run:
+	MOVQ 112(AX), R9
+	MOVQ 80(AX), R11
+	SHLQ $0x02, R11
+	LEAQ (SI)(SI*1), R12
+
+packfour2k:
+	VMOVUPS      (R8), Y8
+	PREFETCHT0   (R8)(R12*8)
+	VMOVUPS      Y8, (R10)
+	VMOVUPS      32(R8), Y9
+	PREFETCHT0   32(R8)(R12*8)
+	VMOVUPS      Y9, 32(R10)
+	VMOVUPS      64(R8), Y10
+	PREFETCHT0   64(R8)(R12*8)
+	VMOVUPS      Y10, 64(R10)
+	VMOVUPS      96(R8), Y11
+	PREFETCHT0   96(R8)(R12*8)
+	VMOVUPS      Y11, 96(R10)
+	VBROADCASTSS (CX), Y12
+	VFMADD231PS  Y12, Y8, Y0
+	VFMADD231PS  Y12, Y9, Y1
+	VFMADD231PS  Y12, Y10, Y2
+	VFMADD231PS  Y12, Y11, Y3
+	VBROADCASTSS (CX)(BX*1), Y12
+	VFMADD231PS  Y12, Y8, Y4
+	VFMADD231PS  Y12, Y9, Y5
+	VFMADD231PS  Y12, Y10, Y6
+	VFMADD231PS  Y12, Y11, Y7
+	ADDQ         SI, R8
+	ADDQ         R11, CX
+	ADDQ         $0x00000080, R10
+	DECQ         R9
+	JNZ          packfour2k
+	MOVQ         128(AX), R9
+	LEAQ         (CX)(R9*4), CX
+	DECQ         136(AX)
+	JNZ          packfour2run
+	MOVQ         208(AX), CX
+	TESTQ        CX, CX
+	JZ           packfour2unbiased
+	VMOVUPS      (CX), Y8
+	VADDPS       Y8, Y0, Y0
+	VADDPS       Y8, Y4, Y4
+	VMOVUPS      32(CX), Y8
+	VADDPS       Y8, Y1, Y1
+	VADDPS       Y8, Y5, Y5
+	VMOVUPS      64(CX), Y8
+	VADDPS       Y8, Y2, Y2
+	VADDPS       Y8, Y6, Y6
+	VMOVUPS      96(CX), Y8
+	VADDPS       Y8, Y3, Y3
+	VADDPS       Y8, Y7, Y7
+
+packfour2unbiased:
+	CMPQ   200(AX), $0x00
+	JE     packfour2linear
+	VXORPS Y8, Y8, Y8
+	VMAXPS Y8, Y0, Y0
+	VMAXPS Y8, Y1, Y1
+	VMAXPS Y8, Y2, Y2
+	VMAXPS Y8, Y3, Y3
+	VMAXPS Y8, Y4, Y4
+	VMAXPS Y8, Y5, Y5
+	VMAXPS Y8, Y6, Y6
+	VMAXPS Y8, Y7, Y7
+
+packfour2linear:
+	VCMPPS       $0x03, Y0, Y1, Y9
+	VCMPPS       $0x03, Y2, Y3, Y8
+	VORPS        Y8, Y9, Y9
+	VCMPPS       $0x03, Y4, Y5, Y8
+	VORPS        Y8, Y9, Y9
+	VCMPPS       $0x03, Y6, Y7, Y8
+	VORPS        Y8, Y9, Y9
+	VPTEST       Y9, Y9
+	JE           packfour2number
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y9
+	VCMPPS       $0x03, Y0, Y0, Y8
+	VBLENDVPS    Y8, Y9, Y0, Y0
+	VCMPPS       $0x03, Y1, Y1, Y8
+	VBLENDVPS    Y8, Y9, Y1, Y1
+	VCMPPS       $0x03, Y2, Y2, Y8
+	VBLENDVPS    Y8, Y9, Y2, Y2
+	VCMPPS       $0x03, Y3, Y3, Y8
+	VBLENDVPS    Y8, Y9, Y3, Y3
+	VCMPPS       $0x03, Y4, Y4, Y8
+	VBLENDVPS    Y8, Y9, Y4, Y4
+	VCMPPS       $0x03, Y5, Y5, Y8
+	VBLENDVPS    Y8, Y9, Y5, Y5
+	VCMPPS       $0x03, Y6, Y6, Y8
+	VBLENDVPS    Y8, Y9, Y6, Y6
+	VCMPPS       $0x03, Y7, Y7, Y8
+	VBLENDVPS    Y8, Y9, Y7, Y7
+
+packfour2number:
+	VMOVUPS Y0, (DX)
+	VMOVUPS Y1, 32(DX)
+	VMOVUPS Y2, 64(DX)
+	VMOVUPS Y3, 96(DX)
+	ADDQ    DI, DX
+	VMOVUPS Y4, (DX)
+	VMOVUPS Y5, 32(DX)
+	VMOVUPS Y6, 64(DX)
+	VMOVUPS Y7, 96(DX)
+	ADDQ    DI, DX
 	VZEROUPPER
 	RET
 

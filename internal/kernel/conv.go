@@ -184,10 +184,7 @@ func runsOf(runs, steps, most int) (some, part int) {
 func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue) {
 	v, p := active, &s.panel
 	some, part := runsOf(r.n, r.steps, kBlock)
-	tall := v.rows
-	if 2*g.cols <= v.cols {
-		tall = v.rowsOne
-	}
+	tall := v.tallest(g.pixels, g.cols)
 	s.tiled, s.height = false, share(g.pixels, tall)
 	s.readers = s.height.tiles * g.rows
 	p.crs = g.toPixel
@@ -204,11 +201,11 @@ func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue)
 				at = end
 			}
 			b := matrix{w.from(q*r.steps+i, 0), w.rs, 1}
-			for j := 0; j < g.cols; j += v.cols {
-				p.cols = min(v.cols, g.cols-j)
+			for j := 0; j < g.cols; j += p.cols {
+				p.cols = v.width(s.height, g.cols-j)
 				at.set(p, j)
 				if len(w.x) >= farFrom {
-					p.prefetch = s.prefetchLists.nextColumn(v, b, 0, p.runs*p.k, j, g.cols)
+					p.prefetch = s.prefetchLists.nextColumn(v, b, 0, p.runs*p.k, j, p.cols, g.cols)
 				}
 				for y := range g.rows {
 					s.a = matrix{g.from[y*g.row+q*r.next+i:], g.pixel, 1}
@@ -240,17 +237,13 @@ func (g Conv) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
 func (g Conv) weightGrad(s *Scratch, x []float32, width int, dy, dw []float32, accumulate bool) {
 	c, f := g.part()
 	v, p := active, &s.panel
-	tall := v.rows
-	if 2*f <= v.cols {
-		tall = v.rowsOne
-	}
 	rows, taps := g.KH, g.KW // rows of windows, which are one run each if their taps are neighbours
 	if g.DW > 1 {
 		rows, taps = g.KH*g.KW, 1
 	}
 	window := taps * c
 	some, part := runsOf(g.OH, g.OW, kBlock)
-	s.tiled, s.height = false, share(window, tall)
+	s.tiled, s.height = false, share(window, v.tallest(window, f))
 	s.readers = s.height.tiles * rows
 	p.crs = g.F
 	for q := 0; q < g.OH; q += some {
@@ -262,8 +255,8 @@ func (g Conv) weightGrad(s *Scratch, x []float32, width int, dy, dw []float32, a
 				p.load = 0
 			}
 			b := matrix{dy[(q*g.OW+i)*g.F:], g.F, 1}
-			for j := 0; j < f; j += v.cols {
-				p.cols = min(v.cols, f-j)
+			for j := 0; j < f; j += p.cols {
+				p.cols = v.width(s.height, f-j)
 				for r := range rows {
 					ky, kx := r*taps/g.KW, r*taps%g.KW
 					s.a = matrix{x[((q*g.SH+ky*g.DH)*width+i*g.SW+kx*g.DW)*c:], 1, g.SW * c}

@@ -111,6 +111,8 @@ func convShapes(src *source) []Conv {
 		{H: 3, W: 300, C: 2, KH: 2, KW: 2, F: 3, SH: 1, SW: 1, OH: 2, OW: 299},
 		{H: 9, W: 14, C: 32, KH: 3, KW: 3, F: 40, SH: 1, SW: 1, DH: 2, DW: 3, Top: 2, Left: 3, OH: 9, OW: 14},
 		{H: 9, W: 9, C: 40, KH: 3, KW: 3, F: 80, SH: 2, SW: 2, Top: 1, Left: 1, OH: 5, OW: 5, Groups: 4},
+		{H: 5, W: 29, C: 16, KH: 3, KW: 3, F: 64, SH: 1, SW: 1, OH: 3, OW: 27}, // low and wide tiles
+		{H: 7, W: 4, C: 20, KH: 3, KW: 3, F: 100, SH: 1, SW: 1, OH: 5, OW: 2},
 	}
 	pick := func(n uint64) int { return int(src.next() % n) }
 	for range 60 {

@@ -37,9 +37,9 @@ type Scratch struct {
 //			s = s if s > 0, +0 otherwise
 //		c[(t*rows+i)*crs+j] = s, or the one NaN
 //
-// With pack, which is for one tile only, b[p*brs+j] is also copied to pack[p*variant.cols+j],
-// for the tiles below, and the rest of pack's row is overwritten. While the tile multiplies,
-// the copy takes no extra time.
+// With pack, which is for one tile only, b[p*brs+j] is also copied to pack[p*width+j], where
+// width is the greater of cols and variant.cols, for the tiles below. The rest of pack's row is
+// overwritten. While the tile multiplies, the copy takes no extra time.
 //
 // Strides count elements. Assembly reads the fields: after a change, run go generate.
 type panel struct {
@@ -76,7 +76,7 @@ type panel struct {
 }
 
 // kBlock cuts the chains of a product: so many rows of b, one tile wide, stay in
-// the first-level cache while the tiles of a column pass over them.
+// the first-level cache while the tiles of a column pass over them; for tiles of twice the width, in the second.
 const kBlock = 256
 
 // BlockRows cuts the rows: so many of a, kBlock wide, stay in the second-level cache
@@ -200,10 +200,7 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 		s.turned(v, m, n, k, a, b, c)
 		return
 	}
-	tall := v.rows
-	if 2*n <= v.cols {
-		tall = v.rowsOne
-	}
+	tall := v.tallest(m, n)
 	w.crs, w.runs = ldc, 1
 	mStep, kStep := even(m, BlockRows, tall), even(k, kBlock, 8)
 	if a.rs == 1 && a.cs > 1 && n < columnsFor {
@@ -245,13 +242,10 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 func (s *Scratch) block(v *variant, b matrix, p, n int, c []float32, end epilogue, far bool) {
 	w := &s.panel
 	for j := 0; j < n; j += w.cols {
-		w.cols = min(v.cols, n-j)
-		if s.height.tiles*s.height.low <= v.rowsFour && b.cs == 1 && n-j >= 2*v.cols {
-			w.cols = 2 * v.cols
-		}
+		w.cols = v.width(s.height, n-j)
 		end.set(w, j)
 		if far {
-			w.prefetch = s.prefetchLists.nextColumn(v, b, p, w.k, j, n)
+			w.prefetch = s.prefetchLists.nextColumn(v, b, p, w.k, j, w.cols, n)
 		}
 		s.column(v, b, p, j, false, c[j:])
 	}
@@ -324,7 +318,7 @@ func even(n, most, unit int) int {
 	return size
 }
 
-// maxCols is the widest tile of any variant.
+// maxCols is the greatest variant.cols.
 const maxCols = 32
 
 // callBlocks bounds a call of transpose, each row of whose blocks may lie in a page of
@@ -376,9 +370,31 @@ func share(m, tall int) heights {
 	return heights{tiles, m / tiles, m % tiles}
 }
 
+// tallest returns the height of the tiles for m rows and n columns of c.
+//
+// A tile of half the height and twice the width has as many multiplications, but fewer loads, and fewer rows that compete for
+// the same lines of the cache. It pays if few columns are left over, and if taller tiles would pack b, too.
+func (v *variant) tallest(m, n int) int {
+	switch {
+	case 2*n <= v.cols:
+		return v.rowsOne
+	case 2*v.rowsFour == v.rows && m > 2*v.rows && (n%(2*v.cols) == 0 || n >= 8*v.cols):
+		return v.rowsFour
+	}
+	return v.rows
+}
+
+// width returns the width of a column of tiles, if so many columns of c are left.
+func (v *variant) width(h heights, left int) int {
+	if h.of(0) <= v.rowsFour && left >= 2*v.cols {
+		return 2 * v.cols
+	}
+	return min(v.cols, left)
+}
+
 // column computes one column of tiles. packed says that the call before had the same part of b.
 func (s *Scratch) column(v *variant, b matrix, p, j int, packed bool, c []float32) {
-	w, first, buffer := &s.panel, 0, grow(&s.packed, kBlock*maxCols)
+	w, first, buffer := &s.panel, 0, grow(&s.packed, kBlock*2*maxCols)
 	switch {
 	case b.cs != 1:
 		w.b, w.brs = buffer, w.cols
@@ -394,7 +410,7 @@ func (s *Scratch) column(v *variant, b matrix, p, j int, packed bool, c []float3
 			w.pack = nil
 			first = 1
 		}
-		w.b, w.brs = buffer, v.cols
+		w.b, w.brs = buffer, max(v.cols, w.cols)
 	}
 	s.stacks(c, first)
 }

@@ -140,6 +140,9 @@ func TestProductsOfEveryShapeMatchTheirTwin(t *testing.T) {
 		src := source(1)
 		var s Scratch
 		shapes := [][3]int{{9, 40, 784}, {32, 10, 128}, {200, 10, 32}, {17, 33, 300}, {50, 70, 20}, {1, 1, 1000}, {4, 128, 784}, {1, 300, 600}, {8, 300, 600}, {5, 160, 513}, {81, 9, 70}, {330, 11, 9}, {610, 260, 40}, {610, 16, 270}, {257, 260, 264}, {130, 2100, 33}, {26, 470, 290}, {14, 1030, 66}, {64, 64, 66}, {67, 65, 64}, {71, 66, 273}, {13, 256, 259}}
+		for m := range 7 { // low and wide tiles of each height, alone and in a column that packs b
+			shapes = append(shapes, [3]int{m, 130, 19}, [3]int{25 + m, 128, 70}, [3]int{25 + m, 256 + 9*m, 35})
+		}
 		for range 150 {
 			shapes = append(shapes, [3]int{int(src.next() % 41), int(src.next() % 70), int(src.next() % 41)})
 		}

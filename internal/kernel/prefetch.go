@@ -6,7 +6,7 @@ import "unsafe"
 // time. So the loops of tiles go through a list of addresses, one every few steps, and ask memory for a tile's width of bytes
 // at each. A 0 ends the list. Nothing is read there, so an address may be of memory that is gone.
 type prefetchLists struct {
-	column [kBlock + maxCols + 1]uintptr // of the part of b that the next column of tiles reads
+	column [2*kBlock + 1]uintptr // of the part of b that the next column of tiles reads
 	later  []uintptr                     // of Prefetch
 	next   *uintptr                      // in later; nil if it is empty
 }
@@ -43,29 +43,28 @@ func (s *Scratch) Prefetch(parts [][]byte) {
 	}
 }
 
-// nextColumn returns the list for the column of tiles after the one of k rows of b from (p, j) on: that to its right if there
-// is one before column n, or else the first one of the next k rows.
-func (w *prefetchLists) nextColumn(v *variant, b matrix, p, k, j, n int) *uintptr {
+// nextColumn returns the list for the column of tiles after the one of k rows and width columns of b from (p, j) on: that to its
+// right if there is one before column n, or else the first one of the next k rows.
+func (w *prefetchLists) nextColumn(v *variant, b matrix, p, k, j, width, n int) *uintptr {
 	if k > kBlock || !v.packs {
 		return nil
 	}
-	if j += v.cols; j >= n {
+	if j += width; j >= n {
 		p, j = p+k, 0
 	}
+	width = min(width, n-j)
 	at, list := uintptr(unsafe.Pointer(&b.x[0]))+4*uintptr(p*b.rs+j*b.cs), w.column[:0]
+	lines, length, apart := k, width, b.rs
 	if b.cs == 1 {
 		at += lineBytes - 4 // a line that begins before the column has come with the one before
-		for i := range w.column[:k] {
-			w.column[i] = at
-			at += 4 * uintptr(b.rs)
-		}
-		list = w.column[:k]
 	} else {
-		for c := range min(v.cols, n-j) {
-			for q := 0; q < k; q += v.cols {
-				list = append(list, at+4*uintptr(c*b.cs+q))
-			}
+		lines, length, apart = width, k, b.cs
+	}
+	for range lines {
+		for q := 0; q < length; q += v.cols {
+			list = append(list, at+4*uintptr(q))
 		}
+		at += 4 * uintptr(apart)
 	}
 	return &append(list, 0)[0]
 }

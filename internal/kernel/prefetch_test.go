@@ -46,25 +46,27 @@ func TestAColumnPrefetchesAllOfTheNextOne(t *testing.T) {
 			t.Skip("prefetches nothing")
 		}
 		const rows, k = 2 * kBlock, kBlock
-		n := 2 * v.cols
-		x := make([]float32, rows*n)
-		var w prefetchLists
-		for _, b := range []matrix{{x, n, 1}, {x, 1, rows}} {
-			for _, c := range []struct{ j, nextRow, nextCol int }{{0, 0, v.cols}, {v.cols, k, 0}} {
-				w.nextColumn(v, b, 0, k, c.j, n)
-				lines := map[uintptr]bool{}
-				for _, at := range w.column[:slices.Index(w.column[:], 0)] {
-					for line := 0; line < 4*v.cols; line += lineBytes {
-						lines[(at+uintptr(line))/lineBytes] = true
+		for _, width := range []int{v.cols, 2 * v.cols} {
+			n := 2 * width
+			x := make([]float32, rows*n)
+			var w prefetchLists
+			for _, b := range []matrix{{x, n, 1}, {x, 1, rows}} {
+				for _, c := range []struct{ j, nextRow, nextCol int }{{0, 0, width}, {width, k, 0}} {
+					w.nextColumn(v, b, 0, k, c.j, width, n)
+					lines := map[uintptr]bool{}
+					for _, at := range w.column[:slices.Index(w.column[:], 0)] {
+						for line := 0; line < 4*v.cols; line += lineBytes {
+							lines[(at+uintptr(line))/lineBytes] = true
+						}
 					}
-				}
-				for i := range k * v.cols {
-					if e := b.from(c.nextRow+i/v.cols, c.nextCol+i%v.cols); !lines[uintptr(unsafe.Pointer(&e[0]))/lineBytes] {
-						t.Fatalf("strides %d and %d, after column %d: element %d is not asked for", b.rs, b.cs, c.j, i)
+					for i := range k * width {
+						if e := b.from(c.nextRow+i/width, c.nextCol+i%width); !lines[uintptr(unsafe.Pointer(&e[0]))/lineBytes] {
+							t.Fatalf("strides %d and %d, after %d columns from %d on: element %d is not asked for", b.rs, b.cs, width, c.j, i)
+						}
 					}
-				}
-				if want := k * v.cols * 4 / lineBytes; len(lines) != want {
-					t.Errorf("asks for %d lines, want %d", len(lines), want)
+					if want := k * width * 4 / lineBytes; len(lines) != want {
+						t.Errorf("asks for %d lines, want %d", len(lines), want)
+					}
 				}
 			}
 		}

@@ -21,7 +21,7 @@ type isa struct {
 
 var (
 	avx2   = isa{name: "AVX2", rows: 6, rowsOne: 8, rowsFour: 2}
-	avx512 = isa{name: "AVX512", wide: true, rows: 12, rowsOne: 14, rowsFour: 4}
+	avx512 = isa{name: "AVX512", wide: true, rows: 12, rowsOne: 14, rowsFour: 6}
 )
 
 // lanes returns how many elements of so many bytes a register holds.

@@ -48,12 +48,10 @@ func product(s isa) {
 		JG(LabelRef(prefix + "two"))
 		choose(prefix+"one", rows, s.rowsOne)
 		Label(prefix + "two")
-		if !packing {
-			CMPQ(cols, U32(uint32(4*lanes)))
-			JNE(LabelRef("notfour"))
-			choose("four", rows, s.rowsFour)
-			Label("notfour")
-		}
+		CMPQ(cols, U32(uint32(4*lanes)))
+		JNE(LabelRef(prefix + "notfour"))
+		choose(prefix+"four", rows, s.rowsFour)
+		Label(prefix + "notfour")
 		SUBQ(U32(uint32(lanes)), cols)
 		if !s.wide {
 			CMPQ(cols, U32(uint32(lanes)))
@@ -66,9 +64,6 @@ func product(s isa) {
 		}
 		for _, b := range bodies {
 			most := map[int]int{1: s.rowsOne, 2: s.rows, 4: s.rowsFour}[b.vecs]
-			if packing && b.vecs == 4 {
-				continue
-			}
 			b.kind, b.packing = prefix+b.kind, packing
 			for b.rows = 1; b.rows <= most; b.rows++ {
 				b.write(s, w, cols)

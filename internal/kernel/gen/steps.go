@@ -61,7 +61,7 @@ func (l loop) pack(to GPVirtual) {
 	for _, p := range l.pointers(l.pa) {
 		ADDQ(acs, p)
 	}
-	ADDQ(U32(uint32(2*width)), to)
+	ADDQ(U32(uint32(max(2, l.vecs)*width)), to)
 	DECQ(l.n)
 	JNZ(LabelRef(l.name() + "k"))
 }
