@@ -25,6 +25,7 @@ func TestJoiningAndLeavingChangesNothing(t *testing.T) {
 	f.start("node-3", options{}).event("copied")
 	f.reach(want.step / 3)
 	f.start("node-4", options{})
+	f.node("node-1").await("a view of all", func(o proc.Output) bool { return o.Progress.World == 4 })
 	f.reach(want.step / 2)
 	f.leave("node-2")
 	f.reach(want.step * 6 / 10)

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/longtest"
 	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/internal/step"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -260,4 +261,31 @@ func TestANodeMayJoinAtTheVeryEnd(t *testing.T) {
 			}
 		})
 	})
+}
+
+// The members end their view for a node that joins. One of them is asked to leave when it is too late to say so in the last step.
+func TestANodeThatLeavesDuringAJoinIsNotLost(t *testing.T) {
+	for i := range 8 {
+		rank, delay := i%2, time.Duration(i/2)*stepTime/3
+		t.Run(fmt.Sprintf("rank %d after %s", rank, delay), func(t *testing.T) {
+			t.Parallel()
+			o := quietOptions(uint64(i), shortWorkload(t), 2)
+			o.Compute, o.EndBound = stepTime, time.Minute
+			r := mustRun(t, o, func(c *Cluster) {
+				c.begin(2)
+				leaver := c.running()[rank]
+				c.observe(func(p *process, e any) {
+					if a, is := e.(*step.Attempt); is && a.Kind == step.Farewell && p == leaver && !p.leaving {
+						p.leaving = true
+						c.after(delay, func() { p.handle(p.host.Leave) })
+					}
+				})
+				late := c.startLate("late")
+				c.await(time.Minute, "a view of the other two", func() bool { return !leaver.alive && late.inView() && c.inOneView() })
+			})
+			if count(r.Trace, " lost at step ") > 0 || count(r.Trace, " left at step ") == 0 {
+				t.Errorf("the node is not reported to have left\n%s", tail(r.Trace, 200))
+			}
+		})
+	}
 }

@@ -262,6 +262,7 @@ func (m *Machine) Down(now time.Time, f Fact, left bool) {
 	if p == nil {
 		return
 	}
+	p.left = f.Leaving
 	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them.
 	if m.inGroup(n) || !left && (m.phase == idle || m.accepted != nil) {
 		m.suspect(n, Node{})

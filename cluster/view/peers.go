@@ -13,6 +13,7 @@ type peer struct {
 	fact  Fact
 	marks marks
 	gone  bool // left, or found dead; any later sign of life clears it
+	left  bool // gossip told of its announcement to leave only together with its exit
 
 	pinging     bool // suspected: the answer to a ping is awaited
 	reporter    Node // the node that reported a broken link to it, while pinging; zero if none did
@@ -206,6 +207,12 @@ func (m *Machine) Peers() []Fact {
 	}
 	slices.SortFunc(facts, func(a, b Fact) int { return a.Node().compare(b.Node()) })
 	return facts
+}
+
+// Leaves reports whether another node has announced its exit, even if it is gone by now.
+func (m *Machine) Leaves(n Node) bool {
+	p := m.peers[n]
+	return p != nil && (p.fact.Leaving || p.left)
 }
 
 // --- dead nodes ---

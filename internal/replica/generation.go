@@ -237,6 +237,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 	case vd.Retry != nil:
 		n.retry(now, vd)
 	case g.inClosingReduce():
+		g.noteLeaving(vd)
 		n.compareDone()
 		g.closing = true
 		n.emit(CloseGroup{View: g.name})
@@ -351,12 +352,17 @@ func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 func (n *Node) beginClosing(now time.Time, vd *step.Verdict) {
 	g := n.gen
 	g.ended = now
+	g.noteLeaving(vd)
+	n.begin(now, &step.Attempt{Transition: n.state.Transition, Kind: step.Farewell, Step: n.state.Step})
+}
+
+// noteLeaving keeps the other members whose headers announce their exit.
+func (g *generation) noteLeaving(vd *step.Verdict) {
 	for _, rank := range vd.Leave {
-		if rank != g.rank {
-			g.leaving = append(g.leaving, g.view.Members[rank].Node())
+		if member := g.view.Members[rank].Node(); rank != g.rank && !slices.Contains(g.leaving, member) {
+			g.leaving = append(g.leaving, member)
 		}
 	}
-	n.begin(now, &step.Attempt{Transition: n.state.Transition, Kind: step.Farewell, Step: n.state.Step})
 }
 
 func (g *generation) inClosingReduce() bool {

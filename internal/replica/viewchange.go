@@ -22,6 +22,13 @@ func (n *Node) reportView(now time.Time) {
 		n.report(now, "view", "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
 		return
 	}
+	if old.cause == (view.Cause{}) { // the members ended it together, and some may have been asked to leave since
+		for _, m := range old.view.Members {
+			if n.views.Leaves(m.Node()) {
+				old.leaving = append(old.leaving, m.Node())
+			}
+		}
+	}
 	n.changes.count(old, g.view)
 	kind, about, what := old.changeTo(g.view)
 	took := now.Sub(old.ended)
