@@ -4,8 +4,8 @@
 //
 //	blas32.Use(gonumblas.Implementation{})
 //
-// From then on blas32.Gemm, and all functions that call it, run on these kernels. The package
-// imports nothing else of dlnode.
+// From then on blas32.Gemm runs on these kernels. Package mat computes in float64 and gains
+// nothing. Of dlnode, a program gets only the kernels with this package.
 //
 // Everything but Sgemm is gonum's own code.
 package gonumblas
@@ -42,7 +42,8 @@ type work struct {
 // where op(X) is X or its transpose. Each element of a product is one chain of
 // fused multiply-adds, k ascending: from +0, or with alpha = 1 from beta*C. With
 // another alpha the product is multiplied by alpha and added to beta*C. beta = 0
-// means that C is not read.
+// means that C is not read. Unlike gonum, it does not skip factors that are 0: as in IEEE 754,
+// 0 times Inf or NaN is NaN.
 //
 // Large products run on GOMAXPROCS goroutines, which divide the rows or columns of C. For 100 µs
 // after a product they look out for the next one, since it takes long to wake them.
@@ -91,7 +92,7 @@ func (s span) start(columns bool, stride int) int {
 	return s.lo * stride
 }
 
-// Parts are whole tiles of the kernels, so that each is as fast as it can be.
+// Parts are multiples of the usual tile of the kernels, so that no registers are half empty.
 const (
 	tileRows = 12
 	tileCols = 32

@@ -34,9 +34,11 @@ func (m *Main) newBenchStepCommand() *cobra.Command {
 		Short: "Measure where the time of a job's steps goes, by number of processes",
 		Long: "Train a job for some seconds with different numbers of processes of this machine, and print where\n" +
 			"the time of a step goes. There is no validation, and nothing is saved. Columns:\n\n" +
-			"  compute, reduce, update  the parts of a step; reduce includes waiting for the slowest node\n" +
+			"  speedup                  over the first row; without --threads, all rows share the same CPUs\n" +
+			"  compute, reduce, update  the parts of a step in ms; reduce has the checks of the state, and\n" +
+			"                           the wait for the slowest node\n" +
 			"  data, round              parts of compute: waiting for samples, and rounding (sum over threads)\n" +
-			"  cpu, allocs              CPU time and heap objects of a node's process per step",
+			"  cpu, allocs, sent        CPU time in ms, heap objects and bytes sent of one node in one step",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error { return m.benchStep(c.Context(), args[0], f) },
 	}

@@ -17,6 +17,10 @@ func (m *Main) newRootCommand() *cobra.Command {
 		Short: "Train neural networks on machines that may fail",
 		Long: "dlnode trains a neural network on several machines. Machines may fail, join and leave\n" +
 			"at any time; the final model is byte for byte the one that a single machine makes.\n\n" +
+			"Environment:\n" +
+			"  DLNODE_DATA    directory of fetched data sets\n" +
+			"  DLNODE_SECRET  secret of the cluster, unless --secret-file names a file\n" +
+			"  DLNODE_CPU     kernels: avx512, avx2 or generic (default the fastest; all give the same bits)\n\n" +
 			"Exit codes:\n" +
 			"  0  done, or the node left when it was asked to\n" +
 			"  1  a failure that may pass: try again; or a check has found a difference\n" +

@@ -38,7 +38,7 @@ type StepRow struct {
 	Update  float64 `json:"update_ms"`  // the update and all else between two steps
 	CPU     float64 `json:"cpu_ms"`     // of the process; 0 if not known
 	Allocs  float64 `json:"allocs"`     // heap objects
-	Ahead   string  `json:"ahead"`      // of the first node: when updates are made, and why
+	Ahead   string  `json:"ahead"`      // always the same; kept for programs that read it
 	Sent    float64 `json:"sent_bytes"` // bytes of payload that a node sends in a step
 }
 
@@ -193,15 +193,5 @@ func (r *StepReport) WriteTable(out io.Writer) error {
 		fmt.Fprintf(t, "%d\t%d\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.0f\t%s\t\n", row.Nodes, row.Threads, row.Samples,
 			ratio(row.Samples, r.Rows[0].Samples), row.Step, row.Compute, row.Data, row.Round, row.Reduce, row.Update, row.CPU, row.Allocs, Size(int64(row.Sent)))
 	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	for _, row := range r.Rows {
-		if row.Nodes > 1 {
-			if _, err := fmt.Fprintf(out, "%d nodes: %s\n", row.Nodes, row.Ahead); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return t.Flush()
 }
