@@ -75,8 +75,8 @@ func (f *fleet) nodeDir(id string) string { return filepath.Join(f.dir, id) }
 
 func (f *fleet) brakeFile() brake.File { return brake.File(filepath.Join(f.dir, "brake")) }
 
-// brake keeps the nodes that start afterwards from ending the run before finish or release is called. They go at full speed for
-// most of it. A test that does something to a run under way calls this first.
+// brake gives the test up to 15 s more before the run ends: its last steps are slow until finish or release is called.
+// A test that does something to a run under way calls this before it starts the nodes.
 func (f *fleet) brake(want outcome) {
 	f.t.Helper()
 	if err := f.brakeFile().Apply(f.dir, max(want.step*3/4, want.step-min(want.step, 100)), want.step); err != nil {

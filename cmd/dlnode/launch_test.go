@@ -117,10 +117,10 @@ func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.
 	ts.Fatalf("waiting for %s in vain", what)
 }
 
-// brake DIR STEP STEPS keeps the next run below a directory from ending before release: of its STEPS, those after STEP are slow.
+// brake DIR FROM TO slows the next runs below a directory down until release: from step FROM on, so that they take 15 s to step TO.
 func applyBrake(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
-		ts.Fatalf("usage: brake DIR STEP STEPS")
+		ts.Fatalf("usage: brake DIR FROM TO")
 	}
 	ts.Check(brakeOf(ts).Apply(ts.MkAbs(args[0]), uint64(number(ts, args[1])), uint64(number(ts, args[2]))))
 }

@@ -1,4 +1,4 @@
-// Package brake keeps a training run from ending before a test has done to it what it wants to.
+// Package brake delays the end of a training run by up to 15 s, until a test has done to the run what it wants to.
 //
 // A test that kills a node and waits for its return races with the run: on a fast or a busy machine, the last step comes first.
 // So the test applies a brake before it starts the nodes, and releases it when it has seen what it waits for. From a given step
@@ -23,7 +23,7 @@ import (
 const Variable = "DLNODE_BRAKE"
 
 const (
-	grace    = 15 * time.Second // what the braked steps of a run take together
+	grace    = 15 * time.Second // see Apply
 	maxDelay = time.Second      // of one step; far less than other nodes wait for progress
 	poll     = 5 * time.Millisecond
 )
@@ -38,17 +38,17 @@ type setting struct {
 	Delay time.Duration
 }
 
-// Apply brakes the nodes that start afterwards with a run directory below dir, once they have completed a step. The run has
-// about so many steps in all.
-func (f File) Apply(dir string, step, steps uint64) error {
-	if step >= steps {
-		return fmt.Errorf("brake: a run of %d steps has none after step %d", steps, step)
+// Apply brakes the nodes that start afterwards with a run directory below dir, once they have completed step from. They
+// then take 15 s to reach step to, at most a second for each step, and keep that pace afterwards.
+func (f File) Apply(dir string, from, to uint64) error {
+	if from >= to {
+		return fmt.Errorf("brake: there is no step between %d and %d", from, to)
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(setting{dir, step, min(maxDelay, grace/time.Duration(steps-step))})
+	text, err := json.Marshal(setting{dir, from, min(maxDelay, grace/time.Duration(to-from))})
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ package kernel
 const (
 	rowsApart, rowsFor       = 256, 256 // the least stride, and the least number of columns of c
 	columnsApart, columnsFor = 64, 64   // the same where the columns of a are contiguous
-	lowFor                   = 256      // the least number of columns of c for such a copy if tiles are low and wide; their few rows need none
+	lowFor                   = 256      // the least number of columns of c if the columns of a are contiguous and tiles are low
 )
 
 // chooseA makes s.a the view of block (i, p) of a that tiles read.
@@ -14,7 +14,7 @@ func (s *Scratch) chooseA(v *variant, a matrix, i, p, rows, n int) {
 	s.a, s.tiled = matrix{a.from(i, p), a.rs, a.cs}, false
 	switch {
 	case !v.packs || k > kBlock:
-	case s.height.of(0) <= v.rowsFour && (a.cs == 1 || n < lowFor):
+	case s.height.of(0) <= v.rowsFour && (a.cs == 1 || n < lowFor): // so few rows fit into the cache at any stride
 	case a.cs == 1 && a.rs >= rowsApart && n >= rowsFor && k >= 32:
 		s.turnTiles(rows, k)
 	case a.cs >= columnsApart && k >= 64 && (n >= v.copiesFor || n >= columnsFor && a.cs%rowsApart == 0):

@@ -7,8 +7,8 @@ import "unsafe"
 // at each. A 0 ends the list. Nothing is read there, so an address may be of memory that is gone.
 type prefetchLists struct {
 	column [2*kBlock + 1]uintptr // of the part of b that the next column of tiles reads
-	later  []uintptr                     // of Prefetch
-	next   *uintptr                      // in later; nil if it is empty
+	later  []uintptr             // of Prefetch
+	next   *uintptr              // in later; nil if it is empty
 }
 
 const (
