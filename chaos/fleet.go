@@ -55,7 +55,8 @@ func newFleet(cfg Config, dir, job string, g network, l *limits, nodes int) *fle
 // start starts a node. With expect > 0 it waits for that many nodes before the first step.
 func (f *fleet) start(n *node, expect int) error {
 	argv := slices.Concat(f.limits.through(n.i, n.clock), f.network.through(n.i), []string{
-		f.cfg.Program, "run", "--name", n.id, "--dir", filepath.Join(f.dir, n.id), "--label", f.label, "--events", "--supervised", "--threads", strconv.Itoa(f.threads()),
+		f.cfg.Program, "run", "--name", n.id, "--dir", filepath.Join(f.dir, n.id), "--label", f.label, "--events", "--supervised", "--no-standby",
+		"--threads", strconv.Itoa(f.threads()),
 	}, f.network.flags(n.i))
 	if dir := f.limits.checkpoints(n.i); dir != "" {
 		argv = append(argv, "--checkpoints", dir)

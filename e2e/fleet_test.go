@@ -42,6 +42,7 @@ type options struct {
 	job         string   // the job file; "": the fleet's
 	cache       string   // of data sets; "": the tests' own
 	alone       bool     // joins no other node
+	standby     bool     // it may go on standby, as is the default outside tests
 	env         []string // further environment variables
 }
 
@@ -158,6 +159,9 @@ func (f *fleet) arguments(id string, o options) []string {
 	args := []string{
 		"run", "--name", id, "--dir", f.nodeDir(id), "--label", f.label, "--events", "--supervised",
 		"--threads", strconv.Itoa(max(1, o.threads)),
+	}
+	if !o.standby {
+		args = append(args, "--no-standby")
 	}
 	if o.expect > 0 {
 		args = append(args, "--expect", strconv.Itoa(o.expect), "--expect-for", "60s")

@@ -36,7 +36,7 @@ func TestTimeToTheFirstStep(t *testing.T) {
 func launchTime(f *fleet, n int) time.Duration {
 	f.t.Helper()
 	dir := filepath.Join(f.dir, "launch")
-	cmd := exec.Command(program, "launch", "-n", fmt.Sprint(n), "--dir", dir, f.jobFile())
+	cmd := exec.Command(program, "launch", "--no-standby", "-n", fmt.Sprint(n), "--dir", dir, f.jobFile())
 	cmd.Env = append(os.Environ(), "DLNODE_DATA="+dataDir())
 	began := time.Now()
 	if out, err := cmd.CombinedOutput(); err != nil {

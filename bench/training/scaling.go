@@ -262,6 +262,7 @@ func trainTogether(ctx context.Context, task *train.Task, t *turn) error {
 		Task:   task,
 		Gossip: cluster.Config{Name: name, Bind: t.Addrs[t.Rank], Join: join, Label: strings.ReplaceAll(t.Addrs[0], ":", "-"), Insecure: true},
 		Dir:    dir, Checkpoints: filepath.Join(dir, "checkpoints"), Threads: t.Threads, MinNodes: t.Processes, Expect: t.Processes, ExpectFor: time.Minute,
+		NoStandby: true,
 	})
 	return cmp.Or(err, context.Cause(ctx))
 }

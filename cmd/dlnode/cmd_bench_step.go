@@ -119,7 +119,7 @@ func endless(j *job.Job) {
 func (m *Main) stepTurn(ctx context.Context, j *job.Job, path string, n int, f benchStepFlags, dir string) (bench.StepRow, error) {
 	quiet := &tail{}
 	d := ui.Start(quiet, ui.Config{ASCII: true}, func() int { return 80 })
-	cfg, err := m.fleetConfig(j, path, launchFlags{nodes: n, threads: f.threads, pin: f.pin, minNodes: n, dir: dir, logLevel: "warn", leaveGrace: 30 * time.Second}, d)
+	cfg, err := m.fleetConfig(j, path, launchFlags{nodes: n, threads: f.threads, pin: f.pin, noStandby: true, minNodes: n, dir: dir, logLevel: "warn", leaveGrace: 30 * time.Second}, d)
 	if err != nil {
 		return bench.StepRow{}, errors.Join(err, d.Close())
 	}

@@ -123,7 +123,7 @@ func (m *Main) runDemo(ctx context.Context, j *job.Job, f demoFlags, dir string)
 		return err
 	}
 	faults := &demoFaults{nodes: f.nodes, off: f.noChaos}
-	flags := launchFlags{nodes: f.nodes, threads: f.threads, pin: true, dir: filepath.Join(dir, "several"), logLevel: "info", http: loopbackPage()}
+	flags := launchFlags{nodes: f.nodes, threads: f.threads, pin: true, noStandby: true, dir: filepath.Join(dir, "several"), logLevel: "info", http: loopbackPage()}
 	several, err := m.trainDemo(ctx, j, path, flags, faults)
 	if err != nil {
 		return err

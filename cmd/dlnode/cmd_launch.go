@@ -30,7 +30,7 @@ type launchFlags struct {
 	nodes, maxRestarts, threads, minNodes int
 	dir, fork, logLevel, http             string
 	leaveGrace                            time.Duration
-	pin, tensorboard                      bool
+	pin, tensorboard, noStandby           bool
 	data                                  dataFlags
 	checkpoints                           checkpointPlace
 	copies                                copies   // of the checkpoints, while the data are prepared
@@ -67,6 +67,7 @@ func (m *Main) newLaunchCommand() *cobra.Command {
 	fl.IntVar(&f.threads, "threads", 0, threadsUsage)
 	fl.BoolVar(&f.pin, "pin", true, pinUsage)
 	fl.IntVar(&f.minNodes, "min-nodes", 0, "`number` of nodes below which training pauses (default the job's min_nodes)")
+	fl.BoolVar(&f.noStandby, "no-standby", false, noStandbyUsage)
 	fl.StringVar(&f.fork, "fork", "", forkUsage)
 	f.data.add(c, "the first node, which reads them as the job says")
 	fl.Var(&f.checkpoints, "checkpoints", "`address` of a bucket, s3://BUCKET/PREFIX: checkpoints are copied there, and a launch with an empty --dir continues from there")
@@ -244,6 +245,9 @@ func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display
 	}
 	if f.fork != "" {
 		args = append(args, "--fork", f.fork)
+	}
+	if f.noStandby {
+		args = append(args, "--no-standby")
 	}
 	if f.tensorboard {
 		args = append(args, "--tensorboard")

@@ -29,7 +29,7 @@ type runFlags struct {
 	name, bind, grpc, advertise, advertiseGRPC, secretFile, label, zone string
 	join                                                                []string
 	joinsNobody                                                         bool // --join is there, and empty
-	insecure, events, supervised, tensorboard                           bool
+	insecure, events, supervised, tensorboard, noStandby                bool
 	named                                                               bool // --name is given
 	dir, fork, logFormat, logLevel                                      string
 	checkpoints                                                         checkpointPlace
@@ -86,6 +86,7 @@ func (m *Main) newRunCommand() *cobra.Command {
 	fl.IntVar(&f.minNodes, "min-nodes", 0, "`number` of nodes below which training pauses (default the job's min_nodes)")
 	fl.IntVar(&f.expect, "expect", 0, "`number` of nodes to wait for before the first step")
 	fl.DurationVar(&f.expectFor, "expect-for", expectFor, "how long to wait for them; if set, also how long the first step waits for an answer from --join")
+	fl.BoolVar(&f.noStandby, "no-standby", false, noStandbyUsage)
 	fl.StringVar(&f.fork, "fork", "", forkUsage)
 	f.data.add(c, "the other nodes")
 	f.end.add(c)
@@ -102,6 +103,8 @@ func (m *Main) newRunCommand() *cobra.Command {
 
 // expectFor is the default of --expect-for.
 const expectFor = 10 * time.Second
+
+const noStandbyUsage = "make all nodes train, even if fewer would be faster; without it, nodes that slow the others down go on standby"
 
 const forkUsage = "start a new run with the weights and the optimizer's state of a checkpoint, or of the newest one in a run `directory`"
 
@@ -376,7 +379,8 @@ func (m *Main) runConfig(j *job.Job, f runFlags, log *slog.Logger) (train.Config
 	return train.Config{
 		Gossip: gossip, TLS: protection,
 		GRPC: f.grpc, AdvertiseGRPC: f.advertiseGRPC, Zone: f.zone, Dir: dir, Checkpoints: checkpoints, Threads: f.threads,
-		MinNodes: f.minNodes, Expect: f.expect, ExpectFor: f.expectFor, Stay: f.end.stays(), Past: train.NewPast(), Log: log,
+		MinNodes: f.minNodes, Expect: f.expect, ExpectFor: f.expectFor, Stay: f.end.stays(), NoStandby: f.noStandby,
+		Past: train.NewPast(), Log: log,
 	}, nil
 }
 

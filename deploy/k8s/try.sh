@@ -62,13 +62,16 @@ step() { status | sed -n 's/^progress .*step \([0-9]*\).*/\1/p'; }
 beyond() { local s; s=$(step) && [ "${s:-0}" -gt "$1" ]; }
 coordinator() { status | sed -n 's/^view .*coordinator //p'; }
 
-# apply DIR: one of the kustomizations with the job of this try
+# apply DIR: one of the kustomizations with the job of this try, in which all pods train
 apply() {
 	cat >"$work/kustomization.yaml" <<-T
 	resources: [../$1]
 	nameSuffix: -try
 	configMapGenerator:
 	  - {name: dlnode, behavior: replace, files: [job.yaml]}
+	patches:
+	  - target: {kind: StatefulSet|Job}
+	    patch: '[{op: add, path: /spec/template/spec/containers/0/args/-, value: --no-standby}]'
 	T
 	k apply -k "$work" >/dev/null
 	say "applied $1 with $(grep epochs "$work/job.yaml")"

@@ -63,6 +63,10 @@ type Config struct {
 	// later, and answers calls for its Status. Otherwise Run returns when the run is finished.
 	Stay bool
 
+	// NoStandby makes all nodes train. Otherwise nodes that slow the others down go on standby: they leave the all-reduce, hold a
+	// recent state, and take over when they are needed. A node with NoStandby never goes on standby, and sends no other node there.
+	NoStandby bool
+
 	Flip *step.Flip // fault to inject, for tests; nil is none
 	Even bool       // all nodes compute equally many microbatches, for measurements; must be the same on all nodes
 

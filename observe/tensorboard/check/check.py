@@ -60,7 +60,7 @@ def last_step(run, node):
 
 
 def launch(dlnode, run, job, nodes):
-    command = [dlnode, "launch", "-n", str(nodes), "--threads", "1", "--max-restarts", "9", "--tensorboard", "--dir", run, job]
+    command = [dlnode, "launch", "-n", str(nodes), "--no-standby", "--threads", "1", "--max-restarts", "9", "--tensorboard", "--dir", run, job]
     return subprocess.Popen(command, stdout=subprocess.DEVNULL)
 
 

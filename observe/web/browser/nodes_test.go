@@ -67,7 +67,7 @@ func launch(t *testing.T, run, job string) string {
 	if err := os.WriteFile(file, []byte(job), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return address(t, program(t, "dlnode", "launch", "-n", "4", "--dir", run, file)) + "/"
+	return address(t, program(t, "dlnode", "launch", "--no-standby", "-n", "4", "--dir", run, file)) + "/"
 }
 
 // kill ends the process of a node at once.
