@@ -71,6 +71,7 @@ func (h *History) read() error {
 			return err
 		}
 	}
+	h.steps.order()
 	return h.runs.Check(h.dir)
 }
 

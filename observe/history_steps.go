@@ -97,6 +97,22 @@ func (p point) join(next point) point {
 	return next
 }
 
+// order makes the times of the points ascend: a point is complete no later than the next one. Journals can say otherwise if a
+// node resumed from an earlier checkpoint, or if the clocks of the nodes differ.
+func (c *curve) order() {
+	var next time.Time
+	for i := len(c.points) - 1; i >= 0; i-- {
+		p := &c.points[i]
+		if p.steps == 0 {
+			continue
+		}
+		if !next.IsZero() && p.at.After(next) {
+			p.at, p.changed = next, true
+		}
+		next = p.at
+	}
+}
+
 // columns returns the points that wanted accepts. A point is left out until its last step is there, or the run is at rest.
 func (c *curve) columns(clock clock, resting bool, wanted func(*point) bool) *Steps {
 	s := &Steps{}

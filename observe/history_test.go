@@ -166,6 +166,46 @@ func TestPausesAreNotCounted(t *testing.T) {
 	}
 }
 
+func TestTheTimesOfStepsAscend(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		a, b []string
+		want []float64
+	}{
+		"a node resumes from an earlier checkpoint": {
+			[]string{start(0, "01"), update(100, 3, 1), update(200, 4, 1)},
+			[]string{start(500, "01"), update(600, 1, 1), update(700, 2, 1), update(800, 3, 1), update(900, 5, 1)},
+			[]float64{0.1, 0.1, 0.1, 0.2, 0.9},
+		},
+		"the clock of a node that joins is behind": {
+			[]string{start(0, "01"), update(100, 1, 1), update(400, 2, 1)},
+			[]string{start(50, "01"), update(300, 3, 1), update(500, 4, 1)},
+			[]float64{0.1, 0.3, 0.3, 0.5},
+		},
+	} {
+		dir := t.TempDir()
+		writeJournal(t, dir, "a", c.a...)
+		h := open(t, dir)
+		polled := map[uint64]float64{}
+		first := h.Run().Steps
+		writeJournal(t, dir, "b", c.b...)
+		for _, s := range []*Steps{first, poll(t, h).Steps} {
+			for i, step := range s.Step {
+				polled[step] = s.At[i]
+			}
+		}
+		whole := open(t, dir).Run().Steps
+		if !slices.Equal(whole.At, c.want) {
+			t.Errorf("%s: steps are done at %v s, want %v", name, whole.At, c.want)
+		}
+		for i, step := range whole.Step {
+			if polled[step] != whole.At[i] {
+				t.Errorf("%s: Poll has step %d at %v s, want %v", name, step, polled[step], whole.At[i])
+			}
+		}
+	}
+}
+
 func TestStepsThatWereUndoneAreLeftOut(t *testing.T) {
 	t.Parallel()
 	rollback := `{"t":"event","kind":"recall",@350,"generation":1,"step":1,"text":"back to step 1"}`

@@ -65,7 +65,7 @@ type Epoch struct {
 // Steps are points of the curves within epochs, as columns of equal length. Of a long run there are only some steps, evenly spread.
 type Steps struct {
 	Step  []uint64       `json:"step"`
-	At    []float64      `json:"at"`
+	At    []float64      `json:"at"`                 // never decreases
 	Loss  []train.Number `json:"loss"`               // mean of the steps since the point before
 	Rate  []float64      `json:"samples_per_second"` // of these steps
 	World []int          `json:"world"`              // number of nodes in the step

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -134,16 +135,28 @@ func drawCurves(runs []*observe.Run, paths []string) error {
 	return err
 }
 
-// drawOwnCurves draws the curves of a finished run into its directory. It prints an error, since a
-// missing picture is no reason for the run to fail.
+// drawOwnCurves draws the curves of a finished run into its directory.
 func (m *Main) drawOwnCurves(dir string) {
-	h, err := observe.Open(dir)
-	if err == nil {
+	m.drawOptional("the learning curves", func() error {
+		h, err := observe.Open(dir)
+		if err != nil {
+			return err
+		}
 		paths, _ := picturePaths([]string{dir}, "") // can't fail without --out
 		r := h.Run()
-		err = drawCurves([]*observe.Run{&r}, paths)
-	}
-	if err != nil {
-		fmt.Fprintf(m.Stderr, "dlnode: the learning curves could not be drawn: %v\n", err)
+		return drawCurves([]*observe.Run{&r}, paths)
+	})
+}
+
+// drawOptional draws a chart that accompanies a result. It prints an error or a panic of draw and returns: a missing
+// chart must not cost the result.
+func (m *Main) drawOptional(what string, draw func() error) {
+	defer func() {
+		if p := recover(); p != nil {
+			fmt.Fprintf(m.Stderr, "dlnode: %s could not be drawn: internal error: %v\n%s", what, p, debug.Stack())
+		}
+	}()
+	if err := draw(); err != nil {
+		fmt.Fprintf(m.Stderr, "dlnode: %s could not be drawn: %v\n", what, err)
 	}
 }

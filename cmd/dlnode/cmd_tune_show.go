@@ -246,9 +246,10 @@ func findBest(dir string) (*checkpoints, error) {
 	return findCheckpoints(string(trial))
 }
 
-// drawSearch draws the pictures of a search into its directory. It prints an error, since a missing picture is no reason to fail.
+// drawSearch draws the pictures of a search into its directory.
 func (m *Main) drawSearch(s *tune.Search, results []tune.Result, dir string) {
-	if _, err := chart.SaveSearch(dir, s, results); err != nil {
-		fmt.Fprintf(m.Stderr, "dlnode: the pictures of the search could not be drawn: %v\n", err)
-	}
+	m.drawOptional("the pictures of the search", func() error {
+		_, err := chart.SaveSearch(dir, s, results)
+		return err
+	})
 }

@@ -301,3 +301,20 @@ func TestASheetShowsTheColoursOfItsImages(t *testing.T) {
 		}
 	}
 }
+
+func TestStepsAreDrawnWhateverTheirTimes(t *testing.T) {
+	for name, at := range map[string]func(i int) float64{
+		"descending": func(i int) float64 { return float64(100 - i) },
+		"equal":      func(int) float64 { return 3 },
+		"zero":       func(int) float64 { return 0 },
+		"a jump":     func(i int) float64 { return float64((i + 30) % 60) },
+	} {
+		r := run(name, 6, false)
+		for i := range r.Steps.At {
+			r.Steps.At[i] = at(i)
+		}
+		if got := curves(t, r); !strings.Contains(got, "samples per second") || strings.Contains(got, "NaN") {
+			t.Errorf("%s: no throughput, or a coordinate that is NaN", name)
+		}
+	}
+}

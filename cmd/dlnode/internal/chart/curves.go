@@ -205,7 +205,7 @@ func timePanels(runs []*observe.Run) []*panel {
 	longest := 0.0
 	for _, r := range runs {
 		if hasCurve(r) {
-			longest = max(longest, r.Steps.At[len(r.Steps.At)-1])
+			longest = max(longest, slices.Max(r.Steps.At))
 		}
 	}
 	unit, word := timeUnit(longest)
@@ -251,8 +251,8 @@ const (
 // doesn't count.
 func throughput(s *observe.Steps, unit float64) (points plotter.XYs) {
 	n := max(1, min(maxIntervals, len(s.At)/pointsPerInterval))
-	begin := s.At[0]
-	width := (s.At[len(s.At)-1] - begin) / float64(n)
+	begin := slices.Min(s.At)
+	width := (slices.Max(s.At) - begin) / float64(n)
 	counts, times := make([]float64, n), make([]float64, n) // of points, and the time that each sample took in them
 	for i, at := range s.At {
 		if j := min(n-1, int((at-begin)/max(width, 1e-9))); s.Rate[i] > 0 {
