@@ -71,6 +71,9 @@ type LeftError struct {
 }
 
 func (e *LeftError) Error() string {
+	if rejected(e.Err) {
+		return fmt.Sprintf("the last checkpoint, %s, is not in %s: %v", e.Path, e.To, e.Err)
+	}
 	return fmt.Sprintf("the last checkpoint is only in %s and not in %s; the next start with this directory copies it: %v", e.Path, e.To, e.Err)
 }
 
@@ -310,13 +313,15 @@ func (m *Mirror) deliver(o *offer) {
 	for n := 0; ; n++ {
 		last := m.hurried()
 		err := m.upload(m.ctx, o)
+		m.left = nil
+		if err != nil && !errors.Is(err, errSuperseded) {
+			m.left = &LeftError{Path: o.store.Path(o.run, o.version), To: m.objects.String(), Err: err}
+		}
 		if m.settled(o, err) {
-			m.left = nil
 			return
 		}
 		m.fails(err)
 		if last || m.ctx.Err() != nil {
-			m.left = &LeftError{Path: o.store.Path(o.run, o.version), To: m.objects.String(), Err: err}
 			return
 		}
 		select {
@@ -330,16 +335,18 @@ func (m *Mirror) deliver(o *offer) {
 	}
 }
 
+// rejected reports whether an upload failed because of the checkpoint itself, so that another try can't help.
+func rejected(err error) bool {
+	return errors.Is(err, checkpoint.ErrConflict) || errors.As(err, new(*checkpoint.Damage))
+}
+
 // settled reports whether a checkpoint needs no further try, and logs why if it was not copied.
 func (m *Mirror) settled(o *offer, err error) bool {
-	damage := (*checkpoint.Damage)(nil)
 	switch {
 	case errors.Is(err, errSuperseded):
 		m.log.Debug("an old checkpoint is not copied", "version", o.version, "reason", err)
-	case errors.Is(err, checkpoint.ErrConflict):
+	case rejected(err):
 		m.log.Error("a checkpoint is not copied", "to", m.objects, "error", err)
-	case errors.As(err, &damage):
-		m.log.Error("a damaged checkpoint is not copied", "to", m.objects, "error", err)
 	case err != nil:
 		return false
 	}

@@ -219,8 +219,8 @@ func TestAnotherStateOfTheSameVersionIsReportedAndChangesNothing(t *testing.T) {
 	}
 	m, log := open(t, s.client())
 	m.Offer(wrong, run, 4)
-	if err := m.Close(t.Context()); err != nil {
-		t.Fatal(err)
+	if err := m.Close(t.Context()); !errors.As(err, new(*mirror.LeftError)) || !errors.Is(err, checkpoint.ErrConflict) {
+		t.Errorf("%v, want a LeftError with the conflict", err)
 	}
 	if !strings.Contains(log.String(), checkpoint.ErrConflict.Error()) || fmt.Sprint(s.objects) != before {
 		t.Errorf("the log:\n%s", log)

@@ -2,9 +2,12 @@ package main
 
 import (
 	"io/fs"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -12,7 +15,7 @@ import (
 )
 
 // bucket NAME [DIR] starts an object storage with a bucket, which has the files of a directory, and sets the variables by which
-// programs find it.
+// programs find it. While the file "full" exists, the bucket refuses checkpoints.
 func startBucket(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 1 || len(args) > 2 {
 		ts.Fatalf("usage: bucket NAME [DIR]")
@@ -29,9 +32,39 @@ func startBucket(ts *testscript.TestScript, neg bool, args []string) {
 			return err
 		}))
 	}
+	refuseUploads(ts, service)
 	server := httptest.NewServer(service)
 	ts.Defer(server.Close)
 	ts.Setenv("AWS_ENDPOINT_URL", server.URL)
 	ts.Setenv("AWS_ACCESS_KEY_ID", fakes3.Key)
 	ts.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+}
+
+// refuseUploads makes a service refuse all uploads but probes while the file "full" exists. Then it creates the file "refused".
+func refuseUploads(ts *testscript.TestScript, service *fakes3.Server) {
+	full, refused := ts.MkAbs("full"), ts.MkAbs("refused")
+	service.Before = func(w http.ResponseWriter, r *http.Request) bool {
+		if _, err := os.Stat(full); err != nil || r.Method != http.MethodPut || strings.Contains(r.URL.Path, ".probe-") {
+			return false
+		}
+		if err := os.WriteFile(refused, nil, 0o644); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return true
+		}
+		http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+		return true
+	}
+}
+
+// await FILE waits until a file exists.
+func await(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: await FILE")
+	}
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if _, err := os.Stat(ts.MkAbs(args[0])); err == nil {
+			return
+		}
+	}
+	ts.Fatalf("%s does not appear", args[0])
 }

@@ -277,7 +277,7 @@ func printPage(d *ui.Display) func(train.Ready) {
 	}
 }
 
-// printOutcome prints the result of a launch, or how to resume it.
+// printOutcome prints the result of a launch, or how to resume it. A finished run that may be missing from its bucket is an error.
 func (m *Main) printOutcome(j *job.Job, o fleet.Outcome, f launchFlags, path string) error {
 	r := o.Result
 	if best := bestEpoch(j, r); best != "" {
@@ -294,7 +294,10 @@ func (m *Main) printOutcome(j *job.Job, o fleet.Outcome, f launchFlags, path str
 	if r.Checkpoint != "" { // empty if an earlier launch wrote it
 		fmt.Fprintf(m.Stdout, "checkpoint     %s\n", r.Checkpoint)
 	}
-	if at := f.checkpoints.bucket; at != "" {
+	var uncopied error
+	if at := f.checkpoints.bucket; at != "" && o.Unconfirmed != nil {
+		uncopied = fmt.Errorf("the run is finished, but its copy to %s is not: %w\nTo try again:\n  %s", at, o.Unconfirmed, f.resumeCommand(path))
+	} else if at != "" {
 		fmt.Fprintf(m.Stdout, "copied to      %s\n", at)
 	}
 	fmt.Fprintf(m.Stdout, "model SHA-256  %s\n", r.ModelSHA256)
@@ -307,7 +310,7 @@ func (m *Main) printOutcome(j *job.Job, o fleet.Outcome, f launchFlags, path str
 	if len(waited) > 0 {
 		fmt.Fprintf(m.Stdout, "data wait      %s of the step time\n", strings.Join(waited, ", "))
 	}
-	return writeConfusions(m.Stdout, r.History, r.ClassNames)
+	return errors.Join(writeConfusions(m.Stdout, r.History, r.ClassNames), uncopied)
 }
 
 // resumeCommand returns the command that goes on with a launch, for a shell. It has no --fork: the run has begun.

@@ -150,7 +150,8 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	}
 	defer live.close()
 	_, address := f.checkpoints.of(j, cfg.Dir)
-	copies, err := m.openCopies(ctx, address, cfg.Checkpoints, j.Checkpoint.Keep, log)
+	bucketLog := out.eventLog("bucket")
+	copies, err := m.openCopies(ctx, address, cfg.Checkpoints, j.Checkpoint.Keep, bucketLog)
 	if err != nil {
 		return err
 	}
@@ -229,7 +230,7 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	if events != nil {
 		events.Close(result.Finished)
 	}
-	left := copies.close(ctx, result.Finished, log)
+	left := copies.close(ctx, result.Finished, bucketLog)
 	if err = errors.Join(err, out.close()); err != nil {
 		return runError(err)
 	}

@@ -66,6 +66,7 @@ func runScripts(t *testing.T, dir string) {
 			"listen":   listen,
 			"hold":     hold,
 			"bucket":   startBucket,
+			"await":    await,
 		},
 	})
 }

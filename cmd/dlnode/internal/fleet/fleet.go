@@ -76,6 +76,9 @@ type Outcome struct {
 	Result   train.Result // of all finished nodes; without one, that of the node with the newest state
 	Took     time.Duration
 	Nodes    map[string]*train.Result // that the last process of each node reported, if it did
+	// Unconfirmed says how the finished nodes ended if none of them exited with status 0. A node reports its result before its
+	// last checkpoint is in a bucket; only its exit status confirms that.
+	Unconfirmed error
 }
 
 // Fleet is a running fleet, as Config.Watch sees it.
@@ -398,7 +401,7 @@ func (f *Fleet) outcome(reports []supervise.Report) (Outcome, error) {
 		return Outcome{}, err
 	}
 	if common != nil {
-		return Outcome{Finished: true, Result: *common, Nodes: results}, nil
+		return Outcome{Finished: true, Result: *common, Nodes: results, Unconfirmed: unconfirmed(reports, results)}, nil
 	}
 	return Outcome{Result: farthest, Nodes: results}, failure(reports, f.out.Result)
 }

@@ -47,6 +47,23 @@ func agree(results map[string]*train.Result) (*train.Result, error) {
 	return nil, &Failure{1, "the results of the nodes differ:" + nodesByText(nodes)}
 }
 
+// unconfirmed returns how the finished nodes ended, or nil if one of them exited with status 0.
+func unconfirmed(reports []supervise.Report, results map[string]*train.Result) error {
+	reasons := map[string][]string{}
+	for _, n := range reports {
+		r := results[n.ID]
+		if r == nil || !r.Finished {
+			continue
+		}
+		if n.Last.OK() {
+			return nil
+		}
+		text := endReason(n, r)
+		reasons[text] = append(reasons[text], n.ID)
+	}
+	return errors.New("no finished node exited in order:" + nodesByText(reasons))
+}
+
 // nodesByText writes a line for each text with the nodes that have it, most nodes first.
 func nodesByText(nodes map[string][]string) string {
 	order := slices.SortedFunc(maps.Keys(nodes), func(a, b string) int {

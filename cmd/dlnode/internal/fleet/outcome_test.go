@@ -26,6 +26,22 @@ func TestTheResultIsThatOfAllFinishedNodes(t *testing.T) {
 	}
 }
 
+func TestOnlyAFinishedNodeThatExitsInOrderConfirmsTheResult(t *testing.T) {
+	results := map[string]*train.Result{"failed": {Finished: true}, "killed": {Finished: true}, "left": {}, "good": {Finished: true}}
+	reports := []supervise.Report{
+		{ID: "failed", Last: supervise.Exit{Status: 1}, Log: filepath.Join(t.TempDir(), "none.log")},
+		{ID: "killed", Last: supervise.Exit{Signal: "killed"}},
+		{ID: "left"},
+		{ID: "silent"},
+	}
+	if err := unconfirmed(reports, results); err == nil || !strings.Contains(err.Error(), "\n  failed: ") || !strings.Contains(err.Error(), "\n  killed: ") {
+		t.Errorf("%v, want how both finished nodes ended", err)
+	}
+	if err := unconfirmed(append(reports, supervise.Report{ID: "good"}), results); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAResultThatNoNodeCouldSaveIsAFailure(t *testing.T) {
 	full := train.Result{Finished: true, Step: 9, ModelSHA256: "m", StateSHA256: "s", Error: "no space left on device"}
 	saved := full
