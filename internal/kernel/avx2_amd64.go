@@ -96,6 +96,8 @@ var avx2Functions = []implementation{
 	{"unpack32", "avx2", unpack32AVX2},
 	{"transpose", "avx2", transposeAVX2},
 	{"transpose", "avx512", transposeAVX2},
+	{"quantize", "avx2", quantizeAVX2},
+	{"quantize", "avx512", quantizeAVX2},
 }
 
 //go:noescape
@@ -370,3 +372,6 @@ func unpack32AVX2(dst []float32, src []byte) (done, read int)
 
 //go:noescape
 func transposeAVX2(dst, src *float32, blocks, dstStride, srcStride int)
+
+//go:noescape
+func quantizeAVX2(x []float32, k0, k1 uint32, first uint64)

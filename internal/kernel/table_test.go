@@ -60,6 +60,7 @@ var ownTests = map[string]func(t *testing.T){
 	"poolMaxGrad":     TestPoolingMatchesItsLoops,
 	"prefetch":        TestPrefetchingChangesNoProduct,
 	"product":         TestProductsOfEveryShapeMatchTheirTwin,
+	"quantize":        TestQuantizeIsItsLoop,
 	"regrid":          TestRegridIsRoundNewAndNarrow,
 	"regridAdd":       TestRegridIsRoundNewAndNarrow,
 	"roundAdd":        TestRoundAddAddsWholeNumbers,

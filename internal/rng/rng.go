@@ -29,7 +29,8 @@ const (
 	Tune    Purpose = 7 // values of a search: (trial, parameter, attempt)
 	Cut     Purpose = 8 // where a text is cut into samples: (pass)
 
-	Generate Purpose = 9 // tokens that a language model writes: (token)
+	Generate Purpose = 9  // tokens that a language model writes: (token)
+	Quantize Purpose = 10 // stochastic rounding: (step, virtual worker from 1, or 0 for their mean)
 )
 
 // Stream is an unbounded, randomly accessible sequence of 32-bit words.

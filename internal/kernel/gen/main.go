@@ -30,6 +30,7 @@ func main() {
 	case "avx2":
 		functions(avx2)
 		transpose()
+		quantize()
 	case "avx512":
 		functions(avx512)
 		foldCRC()
