@@ -114,7 +114,7 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 		return refuse(f, "it has arrived already")
 	}
 	r.received[s.children+child] = true
-	if s.sent && s.summands == 1 && r.plan.Chunks[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed {
+	if s.sent && s.summands == 1 && r.plan.Chunks[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed && r.op.Align <= 1 {
 		s.summands = 0
 		sum := r.addAndFinish(s, f)
 		r.freePartial(s)

@@ -37,6 +37,10 @@ type Op struct {
 	// arguments. May be nil if Vec is empty.
 	Finish func(lo, hi int, total []float64, headers [][]byte, out []float32) (sum uint64)
 
+	// Align, if above 1, makes each range that Finish gets begin at a multiple of it, for results that depend on blocks of elements.
+	// It divides 2048 and the number of elements of a full segment, and is the same on all ranks.
+	Align int
+
 	// Final, if not nil, is called with each range [lo, hi) of Out as soon as its result is there, in any
 	// order, before the op is complete. Out may still be read by senders, so Final must not change it. It is
 	// called from inside the Reducer's methods and must not call them.
@@ -174,6 +178,8 @@ func (r *Reducer) check(op Op) {
 		panic(fmt.Sprintf("allreduce: op %d: open, but with a header", op.Seq))
 	case op.Finish == nil && len(op.Vec) > 0:
 		panic(fmt.Sprintf("allreduce: op %d: Finish is missing", op.Seq))
+	case op.Align > 1 && (finishBlock%op.Align != 0 || r.cfg.SegmentBytes/8%op.Align != 0):
+		panic(fmt.Sprintf("allreduce: op %d: segments of %d bytes can't be aligned to %d elements", op.Seq, r.cfg.SegmentBytes, op.Align))
 	case op.Algorithm != Auto && op.Algorithm != Tree && !slices.Contains(r.allowed, op.Algorithm):
 		panic(fmt.Sprintf("allreduce: op %d: %v is not possible in a world of %d", op.Seq, op.Algorithm, r.cfg.World))
 	}
@@ -196,7 +202,8 @@ func (r *Reducer) reset(op Op) {
 
 // makeSegments cuts the vector of the op.
 func (r *Reducer) makeSegments() {
-	l := layout{n: len(r.op.Vec), world: len(r.plan.Chunks), segment: r.cfg.SegmentBytes / 8}
+	n, align := len(r.op.Vec), max(1, r.op.Align) // the layout counts blocks of align elements
+	l := layout{n: (n + align - 1) / align, world: len(r.plan.Chunks), segment: r.cfg.SegmentBytes / 8 / align}
 	l.spread = l.world > 1 && r.all(spreads)
 	r.segments, r.first, r.ordered = r.segments[:0], r.first[:0], r.ordered[:0]
 	entries := 0
@@ -205,6 +212,7 @@ func (r *Reducer) makeSegments() {
 		children := len(r.summands(c))
 		for s := range l.segments(c) {
 			lo, hi := l.slice(c, s)
+			lo, hi = lo*align, min(hi*align, n)
 			r.ordered = append(r.ordered, len(r.segments))
 			r.segments = append(r.segments, segment{chunk: c, lo: lo, hi: hi, notReady: hi - lo, summands: 1 + children, children: entries})
 			entries += children
