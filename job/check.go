@@ -80,6 +80,7 @@ func (c *checker) job(j *Job) {
 	c.section("optimizer", j.Optimizer, c.reg.Optimizers)
 	c.check("", field.Check(j.ClipNorm >= 0 && !math.IsInf(j.ClipNorm, 0), "clip_norm", j.ClipNorm, "a number above 0, or 0 for no limit"))
 	c.batch(j.Batch)
+	c.sync(j)
 	c.check("", field.AtLeast("epochs", j.Epochs, 1), field.AtLeast("steps_per_epoch", j.StepsPerEpoch, 0))
 	c.monitors(j)
 	c.check("", field.OneOf("on_nonfinite", j.OnNonfinite, "stop", "skip"))

@@ -158,6 +158,9 @@ type Maths struct {
 	ClipNorm float64 `yaml:"clip_norm"`
 	// How many samples make a step, and how they are divided among the nodes.
 	Batch Batch `yaml:"batch"`
+	// Training that sends fewer bytes, for clusters on ordinary networks. Without it, the gradients of all microbatches are summed
+	// at full precision in every step.
+	Sync *Sync `yaml:"sync,later,omitempty"`
 	// How many times training uses each sample, at least 1.
 	Epochs int `yaml:"epochs"`
 	// The number of steps after which an epoch ends, so that validation, schedules and early stopping don't depend on the
@@ -183,7 +186,7 @@ type Batch struct {
 	// The number of samples of a step (batch_size in Keras), 1 to 1048576.
 	Global int `yaml:"global"`
 	// The number of samples that a node computes at a time, 1 to Global; by default at
-	// most Global. Nodes divide a step by microbatches, so at most Global / Microbatch
+	// most Global, and with sync a divisor of a virtual worker's share. Nodes divide a step by microbatches, so at most Global / Microbatch
 	// nodes have work. The result depends on it.
 	Microbatch int `yaml:"microbatch"`
 }

@@ -101,14 +101,16 @@ func (m *manual) fields(section string) string {
 	r.setDefaults()
 	o := &Output{}
 	o.setDefaults()
+	y := &Sync{}
+	y.setDefaults()
 	fields := indirectAny(map[string]any{
 		"job": j, "batch": &j.Batch, "checkpoint": &j.Checkpoint, "augment": &a, "weights": &Weights{}, "lora": &nn.Lora{}, "validation": v, "early_stopping": e,
-		"reduce_on_plateau": r, "kernel_regularizer": &nn.Regularizer{}, "learning_rate": &s, "outputs": o,
+		"reduce_on_plateau": r, "kernel_regularizer": &nn.Regularizer{}, "learning_rate": &s, "outputs": o, "sync": y,
 	}[section])
 	if section == "job" {
 		return table(m.rows(fields, required("", j.Validate())))
 	}
-	return m.typeDoc(fields.Type(), section) + "\n\n" + table(m.rows(fields, map[string]bool{"initial": true, "from": true, "layer": true, "loss": true, "rank": true}))
+	return m.typeDoc(fields.Type(), section) + "\n\n" + table(m.rows(fields, map[string]bool{"initial": true, "from": true, "layer": true, "loss": true, "rank": true, "virtual_workers": true}))
 }
 
 func indirectAny(p any) reflect.Value { return reflect.ValueOf(p).Elem() }

@@ -123,7 +123,7 @@ func (r Registry) read(file string, root *yaml.Node, version int, exempt func(fi
 func (d *decoder) settle(j *Job, exempt func(field string) bool) {
 	broken := d.errs
 	if _, given := d.lines["batch.microbatch"]; !given && j.Batch.Global > 0 {
-		j.Batch.Microbatch = min(j.Batch.Microbatch, j.Batch.Global)
+		j.Batch.Microbatch = j.Sync.microbatch(j.Batch.Global, min(j.Batch.Microbatch, j.Batch.Global))
 	}
 	c := &checker{reg: d.reg, skip: func(path string) bool {
 		for _, e := range broken {

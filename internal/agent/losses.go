@@ -38,12 +38,12 @@ func newLosses(path string, j *journal.Writer) *losses {
 	return &losses{journal: j, known: journal.NewLosses(path), wake: make(chan struct{}, 1), copying: make(chan struct{}, 1)}
 }
 
-// committed takes note of a step. If it does not follow the last one, this node was away.
-func (l *losses) committed(step uint64) {
-	if step != l.through+1 {
-		l.miss(step - 1)
+// committed takes note of an update from one step to another. If it does not follow the last one, this node was away.
+func (l *losses) committed(from, to uint64) {
+	if from != l.through {
+		l.miss(from)
 	}
-	l.through = step
+	l.through = to
 }
 
 // miss reports that losses may be missing up to a step.

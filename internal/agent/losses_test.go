@@ -68,7 +68,7 @@ func TestAStepDoesNotWaitForThoseWhoReadLosses(t *testing.T) {
 	err = l.read(t.Context(), func(*journal.Losses) { // a long journal takes seconds
 		go func() {
 			defer close(done)
-			l.committed(5) // the first one after a resume
+			l.committed(4, 5) // the first one after a resume
 		}()
 		select {
 		case <-done:

@@ -71,6 +71,9 @@ func (r *reporter) committed(now time.Time, c replica.Committed) {
 		Millis: replica.Millis(c.Took), Watch: fmt.Sprintf("%016x", c.Digest),
 		Waited: replica.Millis(c.Input.Waited), Read: replica.Millis(c.Input.Read),
 	}
+	if c.Steps > 1 {
+		line.Round = c.Steps
+	}
 	if c.Applied {
 		line.Gradient, line.Own = fmt.Sprintf("%016x", c.Total), fmt.Sprintf("%016x", c.Own)
 	}

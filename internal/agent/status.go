@@ -219,8 +219,8 @@ func (s *speed) skip() { s.points = nil }
 // due reports whether the last call of ofNode was a second ago.
 func (s *speed) due() bool { return time.Since(s.measuredAt) >= time.Second }
 
-// ofNode returns the samples per second that this node has computed since the last call. Microbatches with fewer samples count
-// as full ones.
+// ofNode returns the samples per second that this node has computed since the last call. All units of work of an update
+// count alike.
 func (s *speed) ofNode() float64 {
 	now := time.Now()
 	rate := float64(s.computed-s.measured) / now.Sub(s.measuredAt).Seconds()

@@ -137,8 +137,8 @@ func (a *agent) Committed(c replica.Committed) {
 	a.trained = true
 	a.report.committed(now, c)
 	if c.Kind == step.Update {
-		a.losses.committed(c.Step)
-		a.speed.computed += uint64(c.Range.Len() * a.task.Plan.Micro)
+		a.losses.committed(c.Step-c.Steps, c.Step)
+		a.speed.computed += c.Samples * uint64(c.Range.Len()) / uint64(step.UpdateUnits(a.task, c.Step-c.Steps))
 		if f := a.cfg.Flip; f.ActiveIn(a.returns) && !f.InGradients() && c.Step >= f.Step && !a.faultInjected.Swap(true) {
 			f.Apply(a.host.Node().State())
 		}
@@ -146,16 +146,24 @@ func (a *agent) Committed(c replica.Committed) {
 		a.sendProgress(now)
 	}
 	if c.Epoch != nil && (c.Kind == step.Evaluate || a.task.Validation == nil) {
-		a.report.epoch(now, a.task, *c.Epoch)
-		values := epochValues(a.task, *c.Epoch)
-		_, steps := step.Progress(a.task, a.host.Node().State())
-		a.report.parent.send(Line{Epoch: &EpochEnd{
-			Node: a.self.ID, Epoch: c.Epoch.Epoch, Epochs: a.task.Job.Epochs, Step: c.Step, Steps: steps, Values: values,
-		}})
-		text := fmt.Sprintf("epoch %d:", c.Epoch.Epoch)
-		for _, v := range values {
-			text += fmt.Sprintf(" %s %.4f", v.Name, float64(v.Value))
+		for _, e := range step.EpochsWithin(a.host.Node().State().History) {
+			a.reportEpoch(now, c.Generation, e)
 		}
-		a.Record(replica.Event{Time: now, Kind: "epoch", Generation: c.Generation, Step: c.Step, Text: text})
+		a.reportEpoch(now, c.Generation, *c.Epoch)
 	}
+}
+
+// reportEpoch reports an epoch that is complete.
+func (a *agent) reportEpoch(now time.Time, generation uint64, e step.Epoch) {
+	a.report.epoch(now, a.task, e)
+	values := epochValues(a.task, e)
+	_, steps := step.Progress(a.task, a.host.Node().State())
+	a.report.parent.send(Line{Epoch: &EpochEnd{
+		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values,
+	}})
+	text := fmt.Sprintf("epoch %d:", e.Epoch)
+	for _, v := range values {
+		text += fmt.Sprintf(" %s %.4f", v.Name, float64(v.Value))
+	}
+	a.Record(replica.Event{Time: now, Kind: "epoch", Generation: generation, Step: e.Step, Text: text})
 }

@@ -45,7 +45,8 @@ type Record struct {
 	World       int           `json:"world,omitempty"`
 	Transition  uint64        `json:"transition"` // state version after the change
 	Step        uint64        `json:"step"`
-	Lo          int           `json:"lo"` // the node computed microbatches [Lo, Hi)
+	Round       uint64        `json:"round,omitempty"` // number of steps of a round of local steps, up to Step; 0 stands for 1
+	Lo          int           `json:"lo"`              // the node computed microbatches [Lo, Hi); in an update with sync, virtual workers
 	Hi          int           `json:"hi"`
 	Repeat      int           `json:"repeat,omitempty"`    // attempts before the successful one
 	Nonfinite   int           `json:"nonfinite,omitempty"` // of these: with a result that was not finite

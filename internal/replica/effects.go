@@ -64,9 +64,10 @@ type (
 		Transition uint64 // version of the state after it
 		Kind       step.Kind
 		Step       uint64 // after it
+		Steps      uint64 // of an update: 1, or those of a round; 0 for other kinds
 		Generation uint64
 		World      int
-		Range      shard.Range // microbatches that this rank computed
+		Range      shard.Range // units of work that this rank computed
 		Repeat     int         // retries before it
 		Nonfinite  int         // of these, see Attempt.NonfiniteRetries
 		Doubted    int         // of these, see Attempt.FaultRetries

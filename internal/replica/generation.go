@@ -199,7 +199,7 @@ func (n *Node) startReduce(head []byte, s step.Sums) {
 	g.seq++
 	op := allreduce.Op{Seq: g.seq, Header: head, Open: g.reducing, Each: n.parallel}
 	if g.attempt.Kind == step.Update {
-		step.PrepareAllReduce(n.task, &op, g.attempt, s, n.task.Plan.Count(g.attempt.Step))
+		step.PrepareAllReduce(n.task, &op, g.attempt, s)
 	}
 	served := g.attempt.Kind == step.Update && n.donor.serving != nil
 	if served {
@@ -324,7 +324,7 @@ func (n *Node) learnStepTime(now time.Time) {
 func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 	g, a, s := n.gen, n.gen.attempt, n.state
 	c := Committed{
-		Transition: s.Transition, Kind: a.Kind, Step: s.Step, Generation: g.view.Generation, World: g.view.World(),
+		Transition: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(),
 		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.begun), Input: g.input, Digest: n.proof.sent.Watch,
 		Nonfinite: a.NonfiniteRetries, Doubted: a.FaultRetries, Applied: a.Kind == step.Update && !vd.Skip, Total: vd.GradSum, Own: own,
 		Epoch: step.EpochEnded(s, a.Kind),

@@ -68,7 +68,7 @@ func (l *learner) expectEntry() bool {
 	if k := len(l.memory); k > 0 {
 		mean, l.memory = l.memory[k-1], l.memory[:k-1]
 	} else {
-		mean = pages.Float32s(len(n.state.Params()))
+		mean = pages.Float32s(step.SumLen(n.task))
 	}
 	l.transfers = append(l.transfers, entryTransfer(next, mean))
 	return true

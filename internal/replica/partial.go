@@ -88,6 +88,6 @@ func (n *Node) ownChunk() (lo, hi uint64) {
 	if n.gen == nil {
 		return 0, 0
 	}
-	l, h := allreduce.Chunk(len(n.state.Params()), n.gen.view.World(), n.gen.rank)
+	l, h := allreduce.Chunk(step.SumLen(n.task), n.gen.view.World(), n.gen.rank)
 	return uint64(l), uint64(h)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/step"
-	"github.com/dlnode/dlnode/shard"
 )
 
 // proof records which versions of the state were compared between the ranks, and whose gradients were checked.
@@ -81,15 +80,10 @@ func (g *generation) drawSpotChecks(t *step.Task, a *step.Attempt) []int {
 	if d := a.Dispute; d != nil {
 		return []int{d.Microbatch}
 	}
-	all := shard.Range{Hi: t.Plan.Microbatches(a.SpotCheckStep())}
-	shares := g.assign(a, all.Hi)
+	shares := g.assign(a, step.UpdateUnits(t, a.SpotCheckStep()))
 	var checks []int
 	for _, rank := range []int{g.rank, (g.rank + 1) % g.view.World()} {
-		r := shares[rank]
-		if r.Len() == 0 {
-			r = all
-		}
-		checks = append(checks, step.DrawMicrobatch(t, a, rank, r))
+		checks = append(checks, step.DrawMicrobatch(t, a, rank, shares[rank]))
 	}
 	return slices.Compact(checks)
 }
@@ -97,7 +91,11 @@ func (g *generation) drawSpotChecks(t *step.Task, a *step.Attempt) []int {
 // auditDue reports whether it is time for an audit.
 func (n *Node) auditDue() bool {
 	a := n.gen.attempt
-	return a.Kind == step.Update && n.gen.view.World() > 1 && a.Step+1 >= n.proof.auditStep+step.AuditInterval(n.health.stepTime, n.proof.auditTook)
+	if a.Kind != step.Update || n.gen.view.World() == 1 {
+		return false
+	}
+	steps := step.UpdateSteps(n.task, a.Step)
+	return a.Step+steps >= n.proof.auditStep+steps*step.AuditInterval(n.health.stepTime, n.proof.auditTook)
 }
 
 // timeAudit calls f and adds its time to the running audit.

@@ -23,8 +23,8 @@ func (k *snapshots) isDue(m checkpoint.Moment) bool { return k.policy.Due(m) != 
 
 // planSave decides after a state change whether a checkpoint is due. It is written once the state is sound.
 func (n *Node) planSave() {
-	s, final := n.state, n.state.Next == step.Done
-	due := n.snapshots.isDue(checkpoint.Moment{Step: s.Step, Update: n.gen.attempt.Kind == step.Update, Finished: final})
+	final := n.state.Next == step.Done
+	due := n.dueAfter(n.gen.attempt) || n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: final})
 	// If the last checkpoint is still being written, this one is skipped.
 	if due && (final || n.snapshots.policy.Writes(n.gen.rank) && !n.snapshots.writing) {
 		n.snapshots.due = true
@@ -33,9 +33,23 @@ func (n *Node) planSave() {
 
 // willSave reports whether the next state must be compared, because this node will write it or give it to learners.
 func (n *Node) willSave() bool {
-	a, k := n.gen.attempt, &n.snapshots
-	return k.due || n.donor.serving != nil && n.donor.serving.copyWanted ||
-		a.Kind == step.Update && k.policy.Writes(n.gen.rank) && k.isDue(checkpoint.Moment{Step: a.Step + 1, Update: true})
+	k := &n.snapshots
+	return k.due || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfter(n.gen.attempt)
+}
+
+// dueAfter reports whether an update is followed by a checkpoint: if one is due after any of its steps, or if it is the last
+// that a run with more epochs has, too.
+func (n *Node) dueAfter(a *step.Attempt) bool {
+	if a.Kind != step.Update {
+		return false
+	}
+	end := a.Step + step.UpdateSteps(n.task, a.Step)
+	for at := a.Step + 1; at <= end; at++ {
+		if n.snapshots.isDue(checkpoint.Moment{Step: at, Update: true}) {
+			return true
+		}
+	}
+	return step.LastCommonStep(n.task, end)
 }
 
 // trySave starts to write the state if that is due and the state is sound.

@@ -165,7 +165,7 @@ func (w variant) rank(ctx context.Context, task *Task, v *view.View, server *rpc
 		op := allreduce.Op{Seq: seq, Algorithm: w.algorithm, Open: w.open}
 		if a.Kind == Update {
 			e.grad.Reset(a.GradExps)
-			PrepareAllReduce(task, &op, a, e.Sums(), task.Plan.Count(a.Step))
+			PrepareAllReduce(task, &op, a, e.Sums())
 		}
 		var ranges []shard.Range
 		c := Contribution{}

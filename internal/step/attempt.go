@@ -25,6 +25,8 @@ type Attempt struct {
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the attempt before
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
 	Alone      bool      `json:"-"`                 // this rank is the only one, so its engine may make the mean gradient itself
+
+	round *roundStart // set if the attempt is a round of local steps; valid as long as the state is unchanged
 }
 
 // Overflow says why an attempt has larger exponents than the state: the attempt before
@@ -47,8 +49,12 @@ func (o *Overflow) sameAs(vd *Verdict) bool {
 type Dispute struct {
 	Kind       Kind // of the attempt: Update or Evaluate
 	Microbatch int
+	Virtual    bool `json:",omitempty"` // it is about all of a virtual worker, whose number Microbatch is
 	Claims     []claim
 }
+
+// aboutVirtualWorker reports whether ranks compute a whole virtual worker again. d may be nil.
+func (d *Dispute) aboutVirtualWorker() bool { return d != nil && d.Virtual }
 
 // claim is the digest of a microbatch that a rank has reported.
 type claim struct {
@@ -71,6 +77,9 @@ func NextAttempt(t *Task, s *State) *Attempt {
 	switch s.Next {
 	case Update:
 		a.GradExps, a.ScalarExps = append(a.GradExps, s.GradExps...), append(a.ScalarExps, s.TrainExps...)
+		if r, ok := t.scheme.(*rounds); ok {
+			a.round = r.start(t, s)
+		}
 	case Evaluate:
 		a.ScalarExps = append(a.ScalarExps, s.EvalExps...)
 	case Done:
@@ -108,11 +117,12 @@ func (a *Attempt) retryLarger(vd *Verdict) *Attempt {
 	return next
 }
 
-// Microbatches returns the number of microbatches of an attempt, over all ranks.
+// Microbatches returns the number of units of work of an attempt, over all ranks: microbatches, or virtual workers in the updates
+// of a job with sync.
 func Microbatches(t *Task, a *Attempt) int {
 	switch a.Kind {
 	case Update:
-		return t.Plan.Microbatches(a.Step)
+		return UpdateUnits(t, a.Step)
 	case Evaluate:
 		return t.EvalPlan.Microbatches()
 	}
@@ -120,7 +130,10 @@ func Microbatches(t *Task, a *Attempt) int {
 }
 
 // extraSpotChecks lists the spot checks of a rank that are not in its share r.
-func (a *Attempt) extraSpotChecks(r shard.Range) (mbs []int) {
+func (a *Attempt) extraSpotChecks(t *Task, r shard.Range) (mbs []int) {
+	if a.Kind == Update && !a.Dispute.aboutVirtualWorker() {
+		r = t.microbatchesOf(a.Step, r)
+	}
 	for _, mb := range a.SpotChecks {
 		if a.spotChecked(mb).kind != a.Kind || mb < r.Lo || mb >= r.Hi {
 			mbs = append(mbs, mb)
@@ -145,17 +158,17 @@ func (a *Attempt) spotChecked(mb int) microbatch {
 // SpotCheckStep returns the step whose microbatches are checked.
 func (a *Attempt) SpotCheckStep() uint64 { return a.spotChecked(0).step }
 
-// worstOverflow returns a dispute about the microbatch that exceeds its grids the most, of
+// worstOverflow returns a dispute about the unit that exceeds its grids the most, of
 // equals the first: only the rank that computed it has seen that. It returns nil if no rank
 // reports one, or if there is only one rank.
-func (a *Attempt) worstOverflow(hs []header) *Dispute {
+func (a *Attempt) worstOverflow(t *Task, hs []header) *Dispute {
 	var worst *Dispute
 	most := 0
 	for rank := range hs {
 		c, reported := hs[rank].overflowClaim(rank)
 		excess := a.excess(&hs[rank])
 		if reported && len(hs) > 1 && (worst == nil || excess > most || excess == most && c.Microbatch < worst.Microbatch) {
-			worst, most = &Dispute{a.Kind, c.Microbatch, []claim{c}}, excess
+			worst, most = &Dispute{a.Kind, c.Microbatch, t.hasVirtualWorkers(a), []claim{c}}, excess
 		}
 	}
 	return worst

@@ -29,15 +29,32 @@ type plateau struct {
 
 // decideNext sets the next state change after an epoch.
 func (t *Task) decideNext(s *State) {
-	epoch := s.History[len(s.History)-1]
 	if r := t.Job.ReduceOnPlateau; r != nil {
-		s.Plateau.observe(r, t.Monitored(epoch, r.Monitor), len(s.History))
+		t.observeLast(s.History, r.Monitor, func(value Number, epoch int) bool { return s.Plateau.observe(r, value, epoch) })
 	}
-	if es := t.Job.EarlyStopping; es != nil && s.Stopping.observe(es, t.Monitored(epoch, es.Monitor), len(s.History)) && es.RestoreBest {
+	if es := t.Job.EarlyStopping; es != nil && t.observeStopping(&s.Stopping, s.History) && es.RestoreBest {
 		s.best = append(s.best[:0], s.params...)
 		s.HasBest = true
 	}
 	t.endOrGoOn(s)
+}
+
+// observeLast gives observe the monitored figure of the last epoch of a history, and reports whether that is the best so far. If
+// it isn't, each epoch within the same round counts against the patience, too.
+func (t *Task) observeLast(history []Epoch, monitor string, observe func(value Number, epoch int) (best bool)) bool {
+	value := t.Monitored(history[len(history)-1], monitor)
+	for range 1 + len(EpochsWithin(history)) {
+		if observe(value, len(history)) {
+			return true
+		}
+	}
+	return false
+}
+
+// observeStopping is observeLast for early stopping, which the job must have.
+func (t *Task) observeStopping(p *stopping, history []Epoch) (best bool) {
+	es := t.Job.EarlyStopping
+	return t.observeLast(history, es.Monitor, func(value Number, epoch int) bool { return p.observe(es, value, epoch) })
 }
 
 // endOrGoOn decides whether the run ends with the last epoch.
@@ -72,8 +89,8 @@ func (p *stopping) exhausted(es *job.EarlyStopping) bool {
 	return es != nil && p.Wait >= max(1, es.Patience)
 }
 
-// observe takes an epoch's figure into account.
-func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) {
+// observe takes an epoch's figure into account, and reports whether the epoch is the best so far.
+func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) bool {
 	if p.Cooldown > 0 {
 		p.Cooldown--
 		p.Wait = 0
@@ -81,12 +98,14 @@ func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) {
 	switch {
 	case improves(value, p.Best, p.Epoch == 0, r.MinDelta, r.Maximizes()):
 		p.Best, p.Epoch, p.Wait = value, epoch, 0
+		return true
 	case p.Cooldown > 0:
 	case p.Wait+1 < r.Patience:
 		p.Wait++
 	default:
 		p.Count, p.Cooldown, p.Wait = p.Count+1, r.Cooldown, 0
 	}
+	return false
 }
 
 // improves reports whether value is better than best by more than minDelta. The first value

@@ -30,10 +30,13 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // WatchSum returns a checksum of all parameters, the small parts of the state, and one block of
 // the rest. It has all parameters because gradients are computed from them: a flipped bit is
 // found before such a gradient is applied. A flipped bit in a slot changes only the node's own
-// parameters, with the next update.
+// parameters, with the next update. That is not so for the second moment in rounds, so it has all of that, too.
 func WatchSum(s *State, parallel ParallelFor) uint64 {
 	block := int(s.Transition % watchBlocks)
 	vectors := [][]float32{s.params}
+	if s.inRounds {
+		vectors = append(vectors, s.slots[secondMoment])
+	}
 	for _, v := range append(s.slots[:len(s.slots):len(s.slots)], s.best) {
 		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])
 	}

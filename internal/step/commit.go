@@ -27,31 +27,34 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, grads []float32, paralle
 }
 
 func (t *Task) update(s *State, a *Attempt, vd *Verdict, grads []float32, parallel ParallelFor) {
+	steps := UpdateSteps(t, s.Step)
 	if vd.Skip {
-		s.Skipped++
+		s.Skipped += steps
 	} else {
 		t.addToEpoch(s, a, vd)
-		u := t.Optimizer.Begin(t.rate(s, s.Step), s.params, grads, s.slots, s.Inherited+s.Step)
-		parallel(u.Len(), u.Do)
+		t.scheme.apply(t, s, grads, parallel)
 		exact.Commit(s.GradExps, vd.grad)
 		exact.Commit(s.TrainExps, vd.scalar)
 	}
 	s.Samples += vd.Count
-	s.Step++
+	s.Step += steps
 	if s.Step%t.StepsPerEpoch() == 0 {
-		t.endEpoch(s)
+		t.endEpochs(s)
 	}
 }
 
-// endEpoch adds the epoch to the history.
-func (t *Task) endEpoch(s *State) {
-	e := Epoch{
-		Epoch: len(s.History) + 1, Step: s.Step, Samples: s.Samples,
-		LR: Number(t.rate(s, s.Step-1)), Train: EpochMeans(t, s),
+// endEpochs adds the epoch that has ended to the history, and any that ended within the same round.
+func (t *Task) endEpochs(s *State) {
+	means, steps := EpochMeans(t, s), t.StepsPerEpoch()
+	for end := uint64(len(s.History)+1) * steps; end <= s.Step; end += steps {
+		e := Epoch{Epoch: len(s.History) + 1, Step: end, Samples: s.Samples, LR: Number(t.rate(s, end-1)), Train: means, WithinRound: end < s.Step}
+		if e.WithinRound {
+			e.Samples = t.plannedCount(end-steps, steps)
+		}
+		s.Samples -= e.Samples
+		s.History = append(s.History, e)
 	}
 	clear(s.Running)
-	s.Samples = 0
-	s.History = append(s.History, e)
 	if t.Validation != nil {
 		s.Next = Evaluate
 		return
@@ -59,7 +62,7 @@ func (t *Task) endEpoch(s *State) {
 	t.decideNext(s)
 }
 
-// endEvaluation adds the validation figures to the last epoch.
+// endEvaluation adds the validation figures to the last epoch, and to those within its round.
 func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 	e := &s.History[len(s.History)-1]
 	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
@@ -68,6 +71,10 @@ func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 		e.Validation = append(e.Validation, Number(x))
 	}
 	e.Confusion = v.Confusion
+	within := EpochsWithin(s.History)
+	for i := range within {
+		within[i].Validation = e.Validation
+	}
 	if !vd.Skip {
 		exact.Commit(s.EvalExps, vd.scalar)
 	}

@@ -109,7 +109,7 @@ func (d *Drill) header() []byte {
 
 func (d *Drill) op(op allreduce.Op) allreduce.Op {
 	op.Each = d.pool.ParallelFor
-	PrepareAllReduce(d.task, &op, d.attempt, Sums{d.sum, d.grad}, d.world)
+	prepareMean(d.task, &op, d.attempt, Sums{d.sum, d.grad}, float64(d.world))
 	return op
 }
 

@@ -73,7 +73,10 @@ const (
 
 // NewEngine returns an engine of n workers.
 func NewEngine(t *Task, n int) *Engine {
-	e := &Engine{task: t, grad: exact.NewSum(t.windows, t.Plan.MaxMicrobatches())}
+	e := &Engine{task: t, grad: exact.NewSum(t.windows, UpdateUnits(t, 0))}
+	if t.Job.Sync != nil {
+		e.Sums()
+	}
 	e.locks = make([]sync.Mutex, e.grad.Blocks())
 	e.buckets = make([]bucket, (e.grad.Blocks()+e.bucketLen()-1)/e.bucketLen())
 	for i := range e.grad.Blocks() {
@@ -105,7 +108,7 @@ type Sums struct {
 // memory of its own, so that it can arrive before the workers have finished.
 func (e *Engine) Sums() Sums {
 	if e.mean == nil {
-		e.mean = pages.Float32s(e.task.trained.NumParams())
+		e.mean = pages.Float32s(SumLen(e.task))
 	}
 	return Sums{e.grad, e.mean}
 }
@@ -168,7 +171,7 @@ func (e *Engine) totalReadTime() (sum time.Duration) {
 func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
 	if a.Kind == Update {
 		switch {
-		case a.Alone && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
+		case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
 		case microbatches == 1 && ready != nil && e.mean != nil:
 			e.grad.ResetShort(a.GradExps, e.mean)
 		default:
@@ -244,12 +247,13 @@ func (e *Engine) input() Input {
 func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
 	e.begin(a, r.Len(), ready)
 	w := e.workers[0]
-	for mb := r.Lo; mb < r.Hi; mb++ {
-		if err := w.computeMicrobatch(ctx, a, mb, params); err != nil {
+	w.ctx = ctx
+	for unit := r.Lo; unit < r.Hi; unit++ {
+		if err := w.computeUnit(a, unit, params, microbatch{}); err != nil {
 			return Contribution{}, err
 		}
 	}
-	for _, mb := range a.extraSpotChecks(r) {
+	for _, mb := range a.extraSpotChecks(e.task, r) {
 		if err := w.spotCheck(ctx, a, mb, params); err != nil {
 			return Contribution{}, err
 		}

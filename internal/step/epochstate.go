@@ -46,7 +46,7 @@ type EpochTensor struct {
 	Data  []float32 // at the end of the epoch
 
 	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil for what does not learn
-	// by gradients, if that step was skipped, and if this process was not there yet.
+	// by gradients, if that step was skipped, in rounds of local steps, and if this process was not there yet.
 	Gradient []float32
 }
 
@@ -121,7 +121,7 @@ type EpochGradient struct {
 
 // Keep copies the mean gradient of a successful attempt if that is the last step of an epoch, before Commit uses up its memory.
 func (g *EpochGradient) Keep(t *Task, a *Attempt, skipped bool, mean []float32, parallel ParallelFor) {
-	if g == nil || g.Off || a.Kind != Update || (a.Step+1)%t.StepsPerEpoch() != 0 {
+	if _, inRounds := t.scheme.(*rounds); g == nil || g.Off || inRounds || a.Kind != Update || (a.Step+1)%t.StepsPerEpoch() != 0 {
 		return
 	}
 	g.step, g.mean = a.Step+1, nil

@@ -105,7 +105,7 @@ func (t *Task) undoEnd(s *State) error {
 	return nil
 }
 
-// checkBefore returns an error if the run ends before state s.
+// checkBefore returns an error if the run ends before state s, or passes over it in a round.
 func (t *Task) checkBefore(s *State) error {
 	done := len(s.History)
 	decided := s.History
@@ -115,8 +115,8 @@ func (t *Task) checkBefore(s *State) error {
 	var p stopping
 	for i, e := range decided {
 		epoch := i + 1
-		if es := t.Job.EarlyStopping; es != nil {
-			p.observe(es, t.Monitored(e, es.Monitor), epoch)
+		if t.Job.EarlyStopping != nil && !e.WithinRound {
+			t.observeStopping(&p, decided[:epoch])
 		}
 		early := epoch < t.Job.Epochs && p.exhausted(t.Job.EarlyStopping)
 		ends := early || epoch >= t.Job.Epochs
@@ -124,5 +124,5 @@ func (t *Task) checkBefore(s *State) error {
 			return &PastEndError{done, epoch, early}
 		}
 	}
-	return nil
+	return t.checkBetweenUpdates(s.Step)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/kernel"
 )
 
 // header is what each rank sends to all others with every all-reduce: what they must know before
@@ -58,7 +59,7 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	}
 	if o := c.overflow; o.excess > 0 && a.Dispute == nil { // in a dispute, the digest is that of the disputed microbatch
 		h.Flags |= flagOverflow
-		h.CheckedAt[0], h.CheckedDigest[0] = uint64(o.microbatch)+1, o.digest
+		h.CheckedAt[0], h.CheckedDigest[0] = uint64(o.unit)+1, o.digest
 	}
 	if a.Kind == Update || a.Kind == Evaluate {
 		h.ScalarSeen, h.Scalars = c.Scalars.Seen(), c.Scalars.Acc()
@@ -156,15 +157,30 @@ func (h *header) overflowClaim(rank int) (c claim, reported bool) {
 // WithSizes returns c with the sizes of the largest all-reduce of a task. Evaluations have the
 // longest headers.
 func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
-	c.MaxElements, c.MaxHeader = t.trained.NumParams(), t.headerLen(Evaluate)
+	c.MaxElements, c.MaxHeader = SumLen(t), t.headerLen(Evaluate)
 	return c
 }
 
 // PrepareAllReduce sets the vectors of op for an update: it adds up s.Grad over all ranks and
-// leaves the mean over so many samples in s.Mean. These are the samples of the plan, so that a
-// total can be divided before all headers are there: if ranks loaded others, Judge ends the run.
-// If the engine has made the mean already, which is in s.Mean then, the op has nothing to do.
-func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums, samples int) {
+// leaves the mean in s.Mean, quantized if the job has sync. The divisor follows from the plan, so that a
+// total can be divided before all headers are there: if ranks loaded other samples, Judge ends the run.
+func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
+	prepareMean(t, op, a, s, t.scheme.divisor(t, a.Step))
+	if !t.hasVirtualWorkers(a) {
+		return
+	}
+	mean, noise := op.Finish, t.noise(a.Step, ofMean)
+	op.Align = kernel.QuantizeBlock
+	op.Finish = func(lo, hi int, total []float64, headers [][]byte, out []float32) uint64 {
+		sum := mean(lo, hi, total, headers, out)
+		t.quantize(out, lo, noise)
+		return sum
+	}
+}
+
+// prepareMean makes op add up s.Grad and divide the total. If the engine has made the mean already, which is in s.Mean then, the op
+// has nothing to do.
+func prepareMean(t *Task, op *allreduce.Op, a *Attempt, s Sums, divisor float64) {
 	op.Eager = true
 	op.Vec, op.Out = s.Grad.Memory(), s.Mean
 	if a.Alone && s.Grad.Direct() { // an Open op starts before the engine has emptied the sum of the last attempt
@@ -183,6 +199,6 @@ func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums, samples int
 	op.Short = s.Grad.Short
 	bits := s.Grad.Bits()
 	op.Finish = func(lo, hi int, total []float64, _ [][]byte, out []float32) uint64 {
-		return exact.Finish(out, total, lo, t.windows, a.GradExps, bits, float64(samples))
+		return exact.Finish(out, total, lo, t.windows, a.GradExps, bits, divisor)
 	}
 }

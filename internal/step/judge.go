@@ -143,15 +143,19 @@ func (t *Task) plannedSamples(a *Attempt) (count, idSum uint64) {
 	if a.Kind == Evaluate {
 		return uint64(t.EvalPlan.N), t.EvalPlan.IDSum(t.Validation.ID)
 	}
-	return uint64(t.Plan.Count(a.Step)), t.Plan.IDSum(a.Step, t.Train.ID)
+	steps := UpdateSteps(t, a.Step)
+	for i := range steps {
+		idSum += t.Plan.IDSum(a.Step+i, t.Train.ID)
+	}
+	return t.plannedCount(a.Step, steps), idSum
 }
 
 func (t *Task) describeWrongSamples(a *Attempt, v *view.View, ranges []shard.Range, hs []header) string {
 	text := "each node loaded its share"
 	for rank, r := range ranges {
 		var count, sum uint64
-		for mb := r.Lo; mb < r.Hi; mb++ {
-			data, indices := t.samplesOf(microbatch{a.Kind, a.Step, mb}, nil)
+		for _, mb := range t.listMicrobatches(a, r) {
+			data, indices := t.samplesOf(mb, nil)
 			for _, i := range indices {
 				count++
 				sum += shard.Mix(data.ID(i))
@@ -164,13 +168,30 @@ func (t *Task) describeWrongSamples(a *Attempt, v *view.View, ranges []shard.Ran
 	return text
 }
 
+// listMicrobatches returns all microbatches of some units of an attempt.
+func (t *Task) listMicrobatches(a *Attempt, units shard.Range) (all []microbatch) {
+	add := func(step uint64, r shard.Range) {
+		for mb := r.Lo; mb < r.Hi; mb++ {
+			all = append(all, microbatch{a.Kind, step, mb})
+		}
+	}
+	if a.Kind != Update {
+		add(a.Step, units)
+		return all
+	}
+	for i := range UpdateSteps(t, a.Step) {
+		add(a.Step+i, t.microbatchesOf(a.Step+i, units))
+	}
+	return all
+}
+
 // compareSpotChecks compares the digests that several ranks report of the same microbatch.
 func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verdict) {
 	byMicrobatch := map[int][]claim{}
 	for rank := range hs {
 		claims := hs[rank].claims(rank)
-		if _, reported := hs[rank].overflowClaim(rank); reported && a.Kind != Update {
-			claims = claims[1:] // the others are of the step before
+		if _, reported := hs[rank].overflowClaim(rank); reported && (a.Kind != Update || t.hasVirtualWorkers(a)) {
+			claims = claims[1:] // the others are of the step before, or of single microbatches
 		}
 		for _, c := range claims {
 			byMicrobatch[c.Microbatch] = append(byMicrobatch[c.Microbatch], c)
@@ -184,7 +205,7 @@ func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verd
 		claims := byMicrobatch[mb]
 		if contradictory(claims) {
 			vd.Retry = a.again()
-			vd.Retry.Dispute = &Dispute{Update, mb, claims}
+			vd.Retry.Dispute = &Dispute{Kind: Update, Microbatch: mb, Claims: claims}
 			return
 		}
 		vd.SpotChecked = vd.SpotChecked || len(claims) > 1
@@ -198,6 +219,9 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 	what := fmt.Sprintf("the gradient of microbatch %d of step %d", a.Dispute.Microbatch, a.SpotCheckStep())
 	if a.Dispute.Kind == Evaluate {
 		what = fmt.Sprintf("microbatch %d of the evaluation after step %d", a.Dispute.Microbatch, a.Step)
+	}
+	if a.Dispute.Virtual {
+		what = fmt.Sprintf("virtual worker %d at step %d", a.Dispute.Microbatch, a.Step)
 	}
 	blame := func(c claim, format string, args ...any) {
 		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": its processor or its memory is at fault"
@@ -253,19 +277,19 @@ func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict
 	switch {
 	case a.Overflow != nil && !a.Overflow.sameAs(vd), vd.nonfiniteConfirmed && !badGrad && !badScalar:
 		t.retryForFault(a.retry(), v, vd, "the gradients of two attempts differ")
-	case (badGrad || badScalar) && !vd.nonfiniteConfirmed && (a.NonfiniteRetries == 0 || a.worstOverflow(hs) != nil):
+	case (badGrad || badScalar) && !vd.nonfiniteConfirmed && (a.NonfiniteRetries == 0 || a.worstOverflow(t, hs) != nil):
 		vd.Retry = a.retry() // let other ranks compute it before it is believed
 		vd.Retry.NonfiniteRetries++
-		vd.Retry.Dispute = a.worstOverflow(hs)
+		vd.Retry.Dispute = a.worstOverflow(t, hs)
 	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && t.Job.OnNonfinite == "skip":
 		vd.Skip = true
 	case badGrad:
-		vd.nonfinite = fail("gradient of " + t.trained.Tensors()[tensor].Name)
+		vd.nonfinite = fail(t.describeWindow(tensor))
 	case badScalar:
 		vd.nonfinite = fail(t.metrics[scalar].metric.Name)
 	case a.Kind == Update && exact.Overflow(a.GradExps, vd.grad), exact.Overflow(a.ScalarExps, vd.scalar):
 		vd.Retry = a.retryLarger(vd)
-		vd.Retry.Dispute = a.worstOverflow(hs)
+		vd.Retry.Dispute = a.worstOverflow(t, hs)
 	}
 }
 

@@ -62,8 +62,8 @@ func Replay(t *Task, s *State, e *LogEntry, mean []float32, parallel ParallelFor
 		return fmt.Errorf("the log entry of state version %d is of an attempt that failed", a.Transition)
 	case headerWatchSum(e.Headers[0]) != WatchSum(s, parallel):
 		return fmt.Errorf("the members had another state at version %d: they have rolled back since, or a bit has flipped in the memory of this node", s.Transition)
-	case a.Kind == Update && !vd.Skip && e.Elements != len(s.params):
-		return fmt.Errorf("the log entry of state version %d has a gradient of %d elements, want %d", a.Transition, e.Elements, len(s.params))
+	case a.Kind == Update && !vd.Skip && e.Elements != SumLen(t):
+		return fmt.Errorf("the log entry of state version %d has a gradient of %d elements, want %d", a.Transition, e.Elements, SumLen(t))
 	case checksum(parallel, [][]float32{mean[:e.Elements]}) != e.Sum:
 		return fmt.Errorf("the gradient of state version %d was damaged on its way here", a.Transition)
 	}

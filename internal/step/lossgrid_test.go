@@ -73,7 +73,7 @@ func TestSumsOfRawSquaredErrorsAreExact(t *testing.T) {
 	losses, grads := slices.Clone(e.collect(a).Scalars.Acc()), slices.Clone(e.collect(a).Grad.Acc())
 	e.begin(a, 1, nil)
 	for mb := last - 1; mb >= 0; mb-- {
-		if err := e.workers[0].computeMicrobatch(context.Background(), a, mb, s.params); err != nil {
+		if err := e.workers[0].computeUnit(a, mb, s.params, microbatch{}); err != nil {
 			t.Fatal(err)
 		}
 	}

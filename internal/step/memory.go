@@ -9,7 +9,8 @@ package step
 //	Copy    as State    for writing checkpoints, from the first one on
 //	Sum     8·P         integers of the gradient's sum
 //	Mean    4·P         mean gradient, which arrives while workers still compute
-//	Worker  4·P         for each thread: a gradient, the activations of a microbatch, and the samples of two
+//	Worker  4·P         for each thread: a gradient, the activations of a microbatch, and the samples of two. With sync
+//	                    8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
 //
 // While a node joins, the donor keeps one more Copy, and up to eight members keep log entries: at
 // most three times State or 64 MiB, whichever is more. Links between processes of one machine take
@@ -21,12 +22,12 @@ type Memory struct{ State, Start, Copy, Sum, Next, Mean, Worker int64 }
 // Memory returns the memory that training takes on a node.
 func (t *Task) Memory() Memory {
 	p := int64(t.trained.NumParams())
-	m := Memory{State: 4 * p * int64(1+len(t.Optimizer.Slots())), Start: 4*p + t.front.memory(t.Model.TargetLen()) + t.heldBytes(), Sum: 8 * p, Mean: 4 * p}
+	m := Memory{State: 4 * p * int64(1+len(t.scheme.slots(t))), Start: 4*p + t.front.memory(t.Model.TargetLen()) + t.heldBytes(), Sum: 8 * int64(SumLen(t)), Mean: 4 * int64(SumLen(t))}
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		m.State += 4 * p
 	}
 	m.Copy = m.State
-	m.Worker = 4*p + 2*newSamples(t).bytes() + int64(t.trained.NewWorkspace(t.Plan.Micro).Bytes())
+	m.Worker = 4*p + t.virtualBytes() + 2*newSamples(t).bytes() + int64(t.trained.NewWorkspace(t.Plan.Micro).Bytes())
 	return m
 }
 

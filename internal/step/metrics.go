@@ -152,7 +152,7 @@ func (t *Task) ClassNames() []string {
 // addToEpoch adds the loss and the metrics of a step to the sums of its epoch, and sets
 // vd.Metrics. A mean counts as often as the step has samples, so the loss's includes the penalty.
 func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
-	bits := exact.Bits(t.Plan.Global)
+	bits := exact.Bits(t.maxUpdateSamples())
 	for i, m := range t.metricsOf(Update) {
 		sums := m.sums(vd.scalars, a.ScalarExps[i], bits)
 		value := m.metric.Value(sums, vd.Count)

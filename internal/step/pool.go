@@ -23,7 +23,6 @@ type Pool struct {
 	wg       sync.WaitGroup
 	loop     parallelLoop
 	room     bool         // each worker can have a CPU
-	spare    bool         // and there is one more, on which samples in memory can be loaded meanwhile
 	looks    atomic.Bool  // workers may look for tasks before they sleep
 	looking  atomic.Int32 // workers that do
 	caller   lookout      // of computeAndWait
@@ -52,12 +51,12 @@ type computation struct {
 func NewPool(e *Engine) *Pool {
 	p := &Pool{engine: e, reserved: make([]atomic.Int64, len(e.workers)), loop: newParallelLoop()}
 	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	p.room, p.spare = len(e.workers) <= cpus, len(e.workers) < cpus
+	p.room = len(e.workers) <= cpus
 	for _, w := range e.workers {
 		tasks := make(chan *computation, 1)
 		p.tasks = append(p.tasks, tasks)
 		w.prefetch = newPrefetcher(e.task)
-		w.prefetch.buffer.work = &w.work
+		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, len(e.workers) < cpus
 		p.wg.Go(w.prefetch.run)
 		p.wg.Go(func() {
 			defer w.prefetch.close()
@@ -127,7 +126,7 @@ func (p *Pool) computeAndWait(ctx context.Context, a *Attempt, r shard.Range, pa
 // microbatch reserved: worker i takes number i, so that it can be loaded before the step begins.
 func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) (c *computation, workers int) {
 	p.engine.begin(a, r.Len(), ready)
-	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(r), done: done}
+	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r), done: done}
 	workers = max(1, min(len(p.tasks), r.Len()+len(c.checks)))
 	for i := range p.reserved {
 		p.reserved[i].Store(none)
@@ -147,15 +146,7 @@ func (p *Pool) work(w *worker, c *computation) {
 		yieldToSenders()
 	}
 	for mb := p.claim(w.index, c); mb != none && !c.failed.Load(); mb = p.claim(w.index, c) {
-		err := w.load(microbatch{c.attempt.Kind, c.attempt.Step, int(mb)})
-		if err == nil {
-			next := p.reserveNext(w.index, c)
-			if inMemory := w.prefetchSamples(next); w.prefetch.pays() && (p.spare || !inMemory) {
-				w.prefetch.request(next)
-			}
-			err = w.compute(c.attempt, c.params)
-		}
-		if err != nil {
+		if err := w.computeUnit(c.attempt, int(mb), c.params, p.reserveNext(w.index, c)); err != nil {
 			c.fail(err)
 			break
 		}
@@ -215,13 +206,12 @@ func (p *Pool) reserveNext(i int, c *computation) microbatch {
 	a, t := c.attempt, p.engine.task
 	if mb := c.takeFree(); mb != none {
 		p.reserved[i].Store(mb)
-		return microbatch{a.Kind, a.Step, int(mb)}
+		return t.firstMicrobatch(a.Kind, a.Step, int(mb))
 	}
-	first := int(c.lo) + i
-	if a.Kind != Update || a.Step+1 >= t.TotalSteps() || first >= t.Plan.Microbatches(a.Step+1) {
+	if a.Kind != Update {
 		return microbatch{}
 	}
-	return microbatch{Update, a.Step + 1, first}
+	return t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
 }
 
 func (c *computation) fail(err error) {

@@ -19,6 +19,7 @@ type prefetcher struct {
 	lastCost  time.Duration // time that the last microbatch took to load, in either goroutine
 	totalCost atomic.Int64  // of all, as a time.Duration
 	minCost   time.Duration // minPrefetchCost, but for tests
+	hasCPU    bool          // no worker needs the CPU that it runs on, so it pays for samples in memory, too
 }
 
 // minPrefetchCost is the loading time from which on another goroutine should do it. To wake it

@@ -22,7 +22,7 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 }
 
 func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {
-	for i, name := range t.Optimizer.Slots() {
+	for i, name := range t.scheme.slots(t) {
 		all = append(all, tensors(t.trained, "optimizer/"+name+"/", s.slots[i])...)
 	}
 	return all

@@ -89,6 +89,9 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 		r.gradient.Keep(r.task, r.attempt, r.verdict.Skip, r.part.Mean, r.parallel)
 		r.Commit()
 		if e := EpochComplete(r.task, r.state, r.attempt.Kind); e != nil && epoch != nil {
+			for _, within := range EpochsWithin(r.state.History) {
+				epoch(NewEpochState(r.task, within, nil, nil))
+			}
 			epoch(NewEpochState(r.task, *e, r.state, r.gradient.Of(r.state)))
 		}
 	}
@@ -152,7 +155,7 @@ type Recomputed struct {
 	Transition   uint64 // after it
 	Kind         Kind
 	Step         uint64 // after it
-	Microbatches int    // of all ranks
+	Microbatches int    // of all ranks; with sync, an update has so many virtual workers
 	Samples      uint64
 	Watch        string // checksum of the state before
 	Gradient     string // sum of the gradient's integers; "" if there was no update
@@ -172,7 +175,7 @@ func (r *Solo) Compute(ctx context.Context) (Recomputed, error) {
 		Samples: r.verdict.Count, Watch: r.Watch(),
 	}
 	if a.Kind == Update {
-		got.Step++
+		got.Step += UpdateSteps(r.task, s.Step)
 		if !r.verdict.Skip {
 			got.Gradient = fmt.Sprintf("%016x", r.verdict.GradSum)
 		}
@@ -204,7 +207,7 @@ func (r *Solo) try(ctx context.Context, a *Attempt) error {
 	r.seq++
 	op := allreduce.Op{Seq: r.seq, Header: EncodeHeader(r.task, a, c, Checksums{}, 0, 0, 0), Each: r.parallel}
 	if a.Kind == Update {
-		PrepareAllReduce(r.task, &op, a, Sums{c.Grad, c.Mean}, r.task.Plan.Count(a.Step))
+		PrepareAllReduce(r.task, &op, a, Sums{c.Grad, c.Mean})
 	}
 	send := func([]int, allreduce.Frame) { panic("step: an all-reduce of one rank sends a frame") }
 	if _, err := r.sum.Start(op, send); err != nil {

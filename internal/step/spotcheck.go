@@ -3,11 +3,11 @@ package step
 import (
 	"context"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -26,45 +26,54 @@ import (
 // An overflow or a result that is not finite is checked in the same way: the rank reports the
 // microbatch that exceeds its grids the most, and in the retry all ranks compute that one. So
 // one faulty rank can't enlarge exponents, have an update skipped or end the run.
+//
+// With sync, spot checks are still single microbatches: those of an attempt's first step, whose parameters every rank has. Only
+// an overflow or a result that is not finite makes all ranks compute a whole virtual worker.
 
-// spotCheck computes a microbatch for its digest alone.
+// spotCheck computes number mb of the attempt's spot checks for its digest alone.
 func (w *worker) spotCheck(ctx context.Context, a *Attempt, mb int, params []float32) (err error) {
-	w.ctx, w.attempt = ctx, a
-	m := a.spotChecked(mb)
+	w.ctx, w.attempt, w.checking = ctx, a, true
+	defer func() { w.checking = false }()
 	w.timed(&w.engine.spotCheckTime, func() {
-		w.current.ctx = ctx
-		if err = w.current.loadAnew(m); err != nil {
-			return
+		if a.Dispute.aboutVirtualWorker() {
+			err = w.computeUnit(a, mb, params, microbatch{})
+		} else {
+			err = w.pass(a.spotChecked(mb), microbatch{}, params, false, w.injectFault)
 		}
-		train := m.kind == Update
-		w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: m.step}, train)
-		if train {
-			w.ws.BackwardInParts(params, w.grads, false, w.injectFault)
-		}
-		if w.ws.Aborted() {
-			err = context.Cause(ctx)
-			return
-		}
-		w.noteSpotCheck(a)
 	})
-	w.work.Add(1)
 	return err
 }
 
 // noteSpotCheck keeps the digest of the current microbatch if the attempt asks for it.
 func (w *worker) noteSpotCheck(a *Attempt) {
 	for i, mb := range a.SpotChecks {
-		if w.current.loaded == a.spotChecked(mb) {
+		if w.current.loaded == a.spotChecked(mb) && !a.Dispute.aboutVirtualWorker() {
 			w.engine.spotDigests[i] = w.digest()
 		}
 	}
 }
 
+// unitDigest returns the digest of the unit just computed.
+func (w *worker) unitDigest() uint64 {
+	if w.task.hasVirtualWorkers(w.attempt) {
+		return w.virtual.hash.with(w.virtual.result)
+	}
+	return w.digest()
+}
+
 // digest returns a checksum of all results of the current microbatch: gradient, losses and
 // metrics. It is notFinite if one of them is NaN or infinite.
 func (w *worker) digest() uint64 {
-	h := &w.hash
-	*h = sampleHash{}
+	w.hash = sampleHash{}
+	w.hashSamples(&w.hash)
+	if w.current.loaded.kind != Update {
+		return w.hash.with(nil)
+	}
+	return w.hash.with(w.grads)
+}
+
+// hashSamples adds the losses and metrics of the current microbatch to h.
+func (w *worker) hashSamples(h *sampleHash) {
 	h.add(w.ws.Losses())
 	for _, m := range w.task.metricsOf(w.current.loaded.kind)[1:] {
 		h.add(w.ws.MetricValues(m.index))
@@ -73,21 +82,21 @@ func (w *worker) digest() uint64 {
 			h.add(h.mark[:])
 		}
 	}
-	switch {
-	case h.bad:
+}
+
+// with returns the digest of the samples' losses and metrics together with a vector.
+func (h *sampleHash) with(v []float32) uint64 {
+	if h.bad {
 		return notFinite
-	case w.current.loaded.kind != Update:
-		return uint64(h.sum)
 	}
-	gradient := uint32(0)
-	for lo := 0; lo < len(w.grads); lo += pieceLen {
-		piece := w.grads[lo:min(lo+pieceLen, len(w.grads))]
+	sum := uint32(0)
+	for piece := range slices.Chunk(v, pieceLen) {
 		if kernel.MaxExponent(piece) == 0xff {
 			return notFinite
 		}
-		gradient = kernel.CRC32C(gradient, bytesOf(piece))
+		sum = kernel.CRC32C(sum, bytesOf(piece))
 	}
-	return uint64(gradient) | uint64(h.sum)<<32
+	return uint64(sum) | uint64(h.sum)<<32
 }
 
 // notFinite is the digest of all results that contain NaN or an infinity: the bits of a NaN
@@ -106,9 +115,13 @@ func (h *sampleHash) add(values []float64) {
 	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
 }
 
-// DrawMicrobatch returns one of the microbatches in r, which must not be empty. All ranks draw
-// the same one for a rank and an attempt.
-func DrawMicrobatch(t *Task, a *Attempt, rank int, r shard.Range) int {
+// DrawMicrobatch returns one of the microbatches that some units have in the step that an attempt checks, or one of all if they
+// have none. All ranks draw the same one for a rank and an attempt.
+func DrawMicrobatch(t *Task, a *Attempt, rank int, units shard.Range) int {
+	r := t.microbatchesOf(a.SpotCheckStep(), units)
+	if r.Len() == 0 {
+		r = shard.Range{Hi: t.Plan.Microbatches(a.SpotCheckStep())}
+	}
 	x := shard.Mix(t.Job.Seed)
 	for _, y := range [...]uint64{a.Transition, uint64(a.Retries), uint64(rank)} {
 		x = shard.Mix(x ^ y)
@@ -124,8 +137,8 @@ const (
 	maxAuditSteps = 256
 )
 
-// AuditInterval returns the number of steps from one audit to the next. step is the time that a
-// step takes, audit that of an audit on the slowest rank.
+// AuditInterval returns the number of updates from one audit to the next. step is the time that an
+// update takes, audit that of an audit on the slowest rank.
 func AuditInterval(step, audit time.Duration) uint64 {
 	if step <= 0 {
 		return minAuditSteps

@@ -58,13 +58,13 @@ func TestReportedOverflowDoesNotDependOnTheOrder(t *testing.T) {
 			if backwards {
 				mb = n - 1 - i
 			}
-			if err := e.workers[0].computeMicrobatch(context.Background(), a, mb, s.Params()); err != nil {
+			if err := e.workers[0].computeUnit(a, mb, s.Params(), microbatch{}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		return e.collect(a).overflow
 	}
-	if got, back := report(false), report(true); got != back || got.microbatch != 1 || got.digest != notFinite {
+	if got, back := report(false), report(true); got != back || got.unit != 1 || got.digest != notFinite {
 		t.Errorf("of %d microbatches, %+v is reported, and %+v in reverse order", n, got, back)
 	}
 }

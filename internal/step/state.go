@@ -34,6 +34,8 @@ type State struct {
 	params []float32   // all tensors that training can change, one after the other as nn.Model.Tensors lists them
 	slots  [][]float32 // the optimizer's, each as long as params
 	best   []float32   // params of the best epoch, see Task.restore; nil if there is none yet, or the job needs none
+
+	inRounds bool // units of work are computed from the second moment, too
 }
 
 // Params returns the parameters, not a copy: all tensors that training can change.
@@ -69,6 +71,10 @@ type Epoch struct {
 	Train      []Number `json:"train"`                // loss and metrics, in the order of Task.Scalars
 	Validation []Number `json:"validation,omitempty"` // likewise, once the epoch is evaluated
 	LR         Number   `json:"learning_rate"`        // of its last step
+
+	// WithinRound is set if the epoch ended within a round of local steps, which went on to the end of a later epoch. All epochs
+	// of a round have the same figures: the means over the round, and the validation after it.
+	WithinRound bool `json:"within_round,omitempty"`
 
 	// Confusion is the matrix of the validation samples, as in Evaluation, if the job has the
 	// metric confusion_matrix. Only the last epoch and the best one keep it.
@@ -142,9 +148,10 @@ func (t *Task) ForkStart() *checkpoint.Snapshot {
 func NewState(t *Task) *State {
 	n := t.trained.NumParams()
 	s := &State{params: pages.Float32s(n)}
-	for range t.Optimizer.Slots() {
+	for range t.scheme.slots(t) {
 		s.slots = append(s.slots, pages.Float32s(n))
 	}
+	_, s.inRounds = t.scheme.(*rounds)
 	s.Meta = Meta{
 		Next:     Update,
 		GradExps: exact.StartExponents(len(t.windows)), TrainExps: t.startExponents(Update),
@@ -202,6 +209,16 @@ func EpochEnded(s *State, k Kind) *Epoch {
 		return &e
 	}
 	return nil
+}
+
+// EpochsWithin returns the epochs that ended within the same round as the last one of a history, before it.
+func EpochsWithin(history []Epoch) []Epoch {
+	last := max(len(history)-1, 0)
+	first := last
+	for first > 0 && history[first-1].WithinRound {
+		first--
+	}
+	return history[first:last]
 }
 
 // Progress returns the current epoch, from 1, and the number of steps of the whole job, which

@@ -42,7 +42,8 @@ type Task struct {
 	start           *State               // at version 0
 	startNotes      []dataset.Note       // what it has of a file with weights, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
-	windows         []exact.Window       // of the model's tensors; each has a grid of its own
+	scheme          scheme               // of updates
+	windows         []exact.Window       // of the vector that they sum, first the model's tensors; each has a grid of its own
 	augmenter       *augmenter
 	metrics         []summedMetric   // loss, scalar metrics, confusion matrices
 	scales          map[string]scale // by which metrics get the unit of a column, by their names
@@ -207,19 +208,18 @@ func (t *Task) buildModel() error {
 	if err := t.divide(spec); err != nil {
 		return fmt.Errorf("model: %w", err)
 	}
-	t.setTrained(o)
-	return t.Plan.Validate()
+	if err := t.Plan.Validate(); err != nil {
+		return err
+	}
+	return t.setTrained(o)
 }
 
 // setTrained sets what follows from the trained part of the model.
-func (t *Task) setTrained(o optim.Spec) {
+func (t *Task) setTrained(o optim.Spec) error {
 	t.Optimizer = optim.OfVersion(numerics.Of(t.Job.Numerics), o, optimizerWindows(t.trained), t.Job.ClipNorm).ForRun(t.TotalSteps(), t.StepsPerEpoch())
-	t.windows = nil
-	for _, w := range t.trained.Tensors() {
-		t.windows = append(t.windows, exact.Window{Lo: w.Off, Hi: w.Off + w.Len})
-	}
 	t.metrics, t.scalarNames = summedMetrics(t.trained)
 	t.scales = scalesOf(t.Job, t.Train.Info())
+	return t.setScheme(o)
 }
 
 // checkVocabulary returns an error if the texts have words that the model can't read. Training would end at the first of them,

@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// worker computes one microbatch at a time and adds it to the engine's sums.
+// worker computes one unit of work at a time and adds it to the engine's sums.
 type worker struct {
 	task     *Task
 	engine   *Engine
@@ -21,13 +21,16 @@ type worker struct {
 	lookout  lookout     // for the next task
 	grads    []float32   // gradient of the current microbatch, but for parts that come in bands
 	unsummed int         // blocks of grads below this one are not in the engine's sum yet
-	excess   int         // how far the current microbatch exceeds its grids, see exact.Beyond; 0 if it fits
+	excess   int         // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
 	hash     sampleHash
 	count    uint64                  // samples of the attempt so far
 	idSum    uint64                  // of their ids
 	scalars  map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
 	ctx      context.Context         // of the computation; the model checks it between layers
 	attempt  *Attempt
+	checking bool           // it computes for a digest alone, and adds nothing to the sums
+	virtual  *virtualMemory // nil without sync
+	parallel ParallelFor
 
 	gradReady func(lo int, g []float32) // backward calls it with each part of the gradient that is final
 	now       func() time.Duration      // nil: nothing is timed
@@ -42,8 +45,8 @@ func newWorker(e *Engine, index int) *worker {
 	w := &worker{
 		task: t, engine: e, index: index, ws: t.trained.NewWorkspace(t.Plan.Micro), current: newSamples(t),
 		grads:   pages.Float32s(t.trained.NumParams()),
-		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.Plan.Global), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
-		ctx:     context.Background(),
+		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.maxUpdateSamples()), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
+		ctx:     context.Background(), virtual: newVirtualMemory(t), parallel: Sequential,
 	}
 	w.current.work = &w.work
 	w.ws.Cancelled = func() bool {
@@ -99,34 +102,62 @@ func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 	return len(w.current.places) > 0
 }
 
-// computeMicrobatch loads microbatch mb of an attempt and adds it to the sums.
-func (w *worker) computeMicrobatch(ctx context.Context, a *Attempt, mb int, params []float32) error {
-	w.ctx = ctx
-	if err := w.load(microbatch{a.Kind, a.Step, mb}); err != nil {
+// fetch loads microbatch mb, and has the one after it loaded meanwhile if that pays.
+func (w *worker) fetch(mb, then microbatch) error {
+	if w.checking {
+		w.current.ctx = w.ctx
+		return w.current.loadAnew(mb)
+	}
+	if err := w.load(mb); err != nil || w.prefetch == nil {
 		return err
 	}
-	return w.compute(a, params)
+	if inMemory := w.prefetchSamples(then); w.prefetch.pays() && (w.prefetch.hasCPU || !inMemory) {
+		w.prefetch.request(then)
+	}
+	return nil
 }
 
-// compute adds the current microbatch to the sums of an attempt.
-func (w *worker) compute(a *Attempt, params []float32) error {
-	w.attempt = a
-	w.count += uint64(w.current.batch.N)
-	w.idSum += w.current.idSum
-	w.excess = 0
-	train := a.Kind == Update
-	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: a.Step}, train)
+// computeUnit adds a unit of work to the sums of an attempt. then is the microbatch that the worker will probably need afterwards.
+func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microbatch) (err error) {
+	w.attempt, w.excess, w.unsummed = a, 0, w.engine.grad.Blocks()
+	if w.virtual != nil {
+		w.virtual.hash = sampleHash{}
+	}
+	if a.Kind == Update {
+		err = w.task.scheme.compute(w, unit, params, then)
+	} else {
+		err = w.pass(microbatch{a.Kind, a.Step, unit}, then, params, false, nil)
+	}
+	if err != nil {
+		return err
+	}
+	if a.Dispute.aboutVirtualWorker() && unit == a.Dispute.Microbatch {
+		w.engine.spotDigests[0] = w.unitDigest()
+	}
+	w.noteOverflow(unit)
+	return nil
+}
+
+// pass computes a microbatch and adds its losses and metrics to the sums. If it is of an update, ready gets its gradient as in
+// nn.Workspace.BackwardInParts.
+func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready func(lo int, g []float32)) error {
+	if err := w.fetch(mb, then); err != nil {
+		return err
+	}
+	train := mb.kind == Update
+	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: mb.step}, train)
 	if train {
-		w.unsummed = w.engine.grad.Blocks()
-		// Only other ranks ask for a digest, which needs the whole gradient.
-		w.ws.BackwardInParts(params, w.grads, a.Alone && len(a.SpotChecks) == 0, w.gradReady)
+		w.ws.BackwardInParts(params, w.grads, bands, ready)
 	}
 	if w.ws.Aborted() {
 		return context.Cause(w.ctx)
 	}
-	w.addScalars(a)
-	w.noteSpotCheck(a)
-	w.noteOverflow()
+	if !w.checking {
+		w.count += uint64(w.current.batch.N)
+		w.idSum += w.current.idSum
+		w.addScalars(w.attempt)
+	}
+	w.noteSpotCheck(w.attempt)
 	w.work.Add(1)
 	return nil
 }
@@ -159,25 +190,25 @@ func (w *worker) addScalars(a *Attempt) {
 	}
 }
 
-// noteOverflow keeps the digest of the current microbatch if it exceeds its grids the most, for
+// noteOverflow keeps the digest of the unit just computed if it exceeds its grids the most, for
 // other ranks to compare.
-func (w *worker) noteOverflow() {
+func (w *worker) noteOverflow(unit int) {
 	if w.excess == 0 || w.attempt.Alone {
 		return
 	}
-	e, mb := w.engine, w.current.loaded.index
+	e := w.engine
 	e.overflowMu.Lock()
 	defer e.overflowMu.Unlock()
-	if o := &e.overflow; w.excess > o.excess || w.excess == o.excess && mb < o.microbatch {
-		*o = overflow{mb, w.excess, w.digest()}
+	if o := &e.overflow; w.excess > o.excess || w.excess == o.excess && unit < o.unit {
+		*o = overflow{unit, w.excess, w.unitDigest()}
 	}
 }
 
-// overflow names the microbatch of a rank that exceeds its grids the most; of equals the first.
+// overflow names the unit of a rank that exceeds its grids the most; of equals the first.
 type overflow struct {
-	microbatch int
-	excess     int    // see exact.Beyond; 0 if all microbatches fit
-	digest     uint64 // see worker.digest
+	unit   int
+	excess int    // see exact.Beyond; 0 if all units fit
+	digest uint64 // see worker.unitDigest
 }
 
 // timed adds the time that f takes to sum, if the worker has a clock.

@@ -1,0 +1,157 @@
+package step
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/optim"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// scheme is how an update is divided into units of work, what a unit contributes to the sum, and what the mean does to the state.
+// All else is the same for all schemes: the exact sum, the all-reduce, judging, log entries and checkpoints.
+//
+//	                 unit of work     it contributes                          steps of an update
+//	exactSteps       microbatch       its gradient                            1
+//	quantizedSteps   virtual worker   its gradient, quantized                 1
+//	rounds           virtual worker   its change of the weights, quantized    up to local_steps
+//
+// A unit's contribution is a function of the state and the unit's number, so any node can compute it, at any time. A scheme has no
+// state. Its methods take the task, since copies of a task share it.
+type scheme interface {
+	// steps returns the number of steps of the update that begins with a step.
+	steps(t *Task, first uint64) int
+	// units returns the number of units of that update. None has more than the first.
+	units(t *Task, first uint64) int
+	// share returns the microbatches of a step that belong to a unit.
+	share(t *Task, step uint64, unit int) shard.Range
+	// compute computes a unit and adds it to the sums of the worker's engine. then is the microbatch that the worker will
+	// probably need afterwards.
+	compute(w *worker, unit int, params []float32, then microbatch) error
+	// divisor returns the number that turns the sum of all units into their mean.
+	divisor(t *Task, first uint64) float64
+	// apply changes the parameters and the optimizer state by the mean, whose memory it uses up.
+	apply(t *Task, s *State, mean []float32, parallel ParallelFor)
+	// slots returns the names of the vectors of the optimizer state.
+	slots(t *Task) []string
+}
+
+// setScheme sets the scheme, and the windows of the vector that its units sum.
+func (t *Task) setScheme(o optim.Spec) error {
+	t.windows = nil
+	for _, w := range t.trained.Tensors() {
+		t.windows = append(t.windows, exact.Window{Lo: w.Off, Hi: w.Off + w.Len})
+	}
+	switch s := t.Job.Sync; {
+	case s == nil:
+		t.scheme = exactSteps{}
+	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
+		return t.Job.Blame("sync.virtual_workers", fmt.Errorf("%d is not allowed, since the %d training samples make steps of %d microbatches (want 1 to %[3]d, or a smaller batch.microbatch)",
+			s.VirtualWorkers, t.Plan.N, t.Plan.MaxMicrobatches()))
+	case s.LocalSteps <= 1:
+		t.scheme = quantizedSteps{}
+	default:
+		r, err := newRounds(t, o)
+		if err != nil {
+			return t.Job.Blame("sync.local_steps", err)
+		}
+		t.scheme, t.windows = r, append(t.windows, r.moments.windows()...)
+	}
+	return nil
+}
+
+// UpdateSteps returns the number of steps of the update that begins with a step: 1, or those of a round.
+func UpdateSteps(t *Task, first uint64) uint64 { return uint64(t.scheme.steps(t, first)) }
+
+// UpdateUnits returns the number of units of work of the update that begins with a step.
+func UpdateUnits(t *Task, first uint64) int { return t.scheme.units(t, first) }
+
+// SumLen returns the number of elements that an update sums over its units: one for each parameter, and in rounds a few more.
+func SumLen(t *Task) int {
+	if len(t.windows) == 0 {
+		return 0
+	}
+	return t.windows[len(t.windows)-1].Hi
+}
+
+// maxUpdateSamples returns the largest number of samples of an update.
+func (t *Task) maxUpdateSamples() int {
+	if s := t.Job.Sync; s != nil {
+		return t.Plan.Global * max(1, s.LocalSteps)
+	}
+	return t.Plan.Global
+}
+
+// plannedCount returns the number of samples of so many steps.
+func (t *Task) plannedCount(first, steps uint64) (n uint64) {
+	for step := first; step < first+steps; step++ {
+		n += uint64(t.Plan.Count(step))
+	}
+	return n
+}
+
+// firstMicrobatch returns the microbatch that a unit of an attempt begins with, or none if it has none in that step.
+func (t *Task) firstMicrobatch(k Kind, step uint64, unit int) microbatch {
+	if k != Update {
+		return microbatch{k, step, unit}
+	}
+	if step < t.TotalSteps() && unit < t.scheme.units(t, step) {
+		if share := t.scheme.share(t, step, unit); share.Len() > 0 {
+			return microbatch{Update, step, share.Lo}
+		}
+	}
+	return microbatch{}
+}
+
+// microbatchesOf returns the microbatches of a step that belong to some units.
+func (t *Task) microbatchesOf(step uint64, units shard.Range) shard.Range {
+	if units.Len() == 0 {
+		return shard.Range{}
+	}
+	return shard.Range{Lo: t.scheme.share(t, step, units.Lo).Lo, Hi: t.scheme.share(t, step, units.Hi-1).Hi}
+}
+
+// hasVirtualWorkers reports whether the units of an attempt are virtual workers, not microbatches.
+func (t *Task) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && t.Job.Sync != nil }
+
+// describeWindow says what a window of the sum holds.
+func (t *Task) describeWindow(i int) string {
+	tensors := t.trained.Tensors()
+	r, inRounds := t.scheme.(*rounds)
+	switch {
+	case !inRounds:
+		return "gradient of " + tensors[i].Name
+	case i < len(tensors):
+		return "change of " + tensors[i].Name
+	}
+	return "second moment of " + r.moments[i-len(tensors)].Name
+}
+
+// exactSteps is the scheme of jobs without sync: each step sums the gradients of its microbatches at full precision.
+type exactSteps struct{ everyStep }
+
+func (exactSteps) units(t *Task, step uint64) int { return t.Plan.Microbatches(step) }
+
+func (exactSteps) share(_ *Task, _ uint64, unit int) shard.Range {
+	return shard.Range{Lo: unit, Hi: unit + 1}
+}
+
+func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
+	a := w.attempt
+	// Only other ranks ask for a digest, which needs the whole gradient.
+	return w.pass(microbatch{Update, a.Step, unit}, then, params, a.Alone && len(a.SpotChecks) == 0, w.gradReady)
+}
+
+// everyStep has the methods of the schemes that give the mean gradient of each step to the job's optimizer.
+type everyStep struct{}
+
+func (everyStep) steps(*Task, uint64) int { return 1 }
+
+func (everyStep) divisor(t *Task, step uint64) float64 { return float64(t.Plan.Count(step)) }
+
+func (everyStep) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
+	u := t.Optimizer.Begin(t.rate(s, s.Step), s.params, mean, s.slots, s.Inherited+s.Step)
+	parallel(u.Len(), u.Do)
+}
+
+func (everyStep) slots(t *Task) []string { return t.Optimizer.Slots() }

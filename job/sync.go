@@ -1,0 +1,58 @@
+package job
+
+import (
+	"github.com/dlnode/dlnode/internal/field"
+)
+
+// Sync divides each batch among a fixed number of virtual workers, which quantize their results to four bits before these are
+// summed. Nodes compute whichever virtual workers are dealt to them, so the result depends on these fields, and not on the nodes.
+type Sync struct {
+	// The number of virtual workers, which must divide the number of microbatches of a step. At most so many nodes have work, and
+	// they work best if their number divides it.
+	VirtualWorkers int `yaml:"virtual_workers"`
+	// The largest number of steps that a virtual worker takes on its own before the changes of the weights are averaged, 1 to
+	// 1000. With 1, gradients are averaged in every step. More than 1 needs the optimizer adam or adamw, whose beta_1 is then
+	// replaced by the momentum of the outer step.
+	LocalSteps int `yaml:"local_steps"`
+}
+
+// maxLocalSteps is the largest Sync.LocalSteps. It bounds the number of samples whose losses are summed exactly.
+const maxLocalSteps = 1000
+
+func (s *Sync) setDefaults() { s.LocalSteps = 1 }
+
+// microbatch returns the default size of a microbatch: the largest up to most that divides a virtual worker's share of a global
+// batch. It is most if s is nil, or the shares are not equal.
+func (s *Sync) microbatch(global, most int) int {
+	if s == nil || s.VirtualWorkers < 1 || global%s.VirtualWorkers != 0 {
+		return most
+	}
+	for global/s.VirtualWorkers%most != 0 {
+		most--
+	}
+	return most
+}
+
+// sync checks the section against the batch and the optimizer.
+func (c *checker) sync(j *Job) {
+	s := j.Sync
+	if s == nil {
+		return
+	}
+	c.check("sync", field.Between("local_steps", s.LocalSteps, 1, maxLocalSteps))
+	if o := j.Optimizer; o != nil && s.LocalSteps > 1 {
+		c.check("sync", field.Check(o.Kind() == "adam" || o.Kind() == "adamw", "local_steps", s.LocalSteps,
+			"1 with the optimizer %s; more local steps need adam or adamw", o.Kind()))
+	}
+	switch b := j.Batch; {
+	case s.VirtualWorkers == 0:
+		c.check("sync", field.Missing("virtual_workers", "at least 1, usually the number of machines"))
+	case s.VirtualWorkers < 0:
+		c.check("sync", field.AtLeast("virtual_workers", s.VirtualWorkers, 1))
+	case b.Microbatch >= 1 && b.Microbatch <= b.Global && !c.skip("batch"):
+		share := (b.Global + s.VirtualWorkers - 1) / s.VirtualWorkers
+		c.check("sync", field.Check(b.Microbatches()%s.VirtualWorkers == 0, "virtual_workers", s.VirtualWorkers,
+			"a divisor of %d, the number of microbatches of a step; or batch: {global: %d, microbatch: %d}",
+			b.Microbatches(), share*s.VirtualWorkers, s.microbatch(share*s.VirtualWorkers, min(share, b.Microbatch))))
+	}
+}
