@@ -19,7 +19,7 @@ const rowsWithPictures = 16
 
 // steps returns how the pictures that a table names become numbers.
 func (c *CSV) steps() picture.Steps {
-	s := picture.Steps{Color: c.Color, Filter: c.Filter, Numerics: numerics.Newest}
+	s := picture.Steps{Color: c.Color, Filter: c.Filter, Numerics: numerics.NewestReading}
 	if len(c.Size) == 2 {
 		s.Height, s.Width = c.Size[0], c.Size[1]
 	}

@@ -115,7 +115,7 @@ type leaf struct {
 
 // tree finds the parts and classes of the files of a kind.
 func (f *Folder) tree(ctx context.Context, files *archive.Files, kind fileKind, version int) (*tree, error) {
-	if version = numerics.Of(version); version == numerics.Released {
+	if version = numerics.Reading(version); version == numerics.Released {
 		return f.releasedTree(files, kind.released)
 	}
 	samples, deep, others, err := kind.choose(ctx, files)

@@ -49,7 +49,7 @@ func newImages(info Info, pixels, labels []byte) *images {
 
 // predictBy sets the version of the rules by which a model that was trained on d reads picture files.
 func (d *images) predictBy(version int) {
-	if version = numerics.Of(version); d.info.Preprocess != nil && version > numerics.Released {
+	if version = numerics.Reading(version); d.info.Preprocess != nil && version > numerics.Released {
 		d.info.Preprocess.Image.Numerics = version
 	}
 }

@@ -53,7 +53,7 @@ func TestMNISTHasItsPublishedSizes(t *testing.T) {
 		ClassNames: []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "9"},
 		Preprocess: imageSteps([]int{28, 28}),
 	}
-	want.Preprocess.Image.Numerics = numerics.Newest
+	want.Preprocess.Image.Numerics = numerics.NewestReading
 	for _, c := range []struct {
 		d      Dataset
 		n      int

@@ -314,9 +314,9 @@ func lastWritten(dir string) (last time.Time, err error) {
 	return last, err
 }
 
-// decoderVersions has a number for each numerics version, which increases when a decoder changes its
+// decoderVersions has a number for each result of numerics.Reading, which increases when a decoder changes its
 // result for the same files.
-var decoderVersions = map[int]int{numerics.Released: 2, numerics.Newest: 5}
+var decoderVersions = map[int]int{numerics.Released: 2, 3: 5}
 
 // decodeOnce opens the packed form of a data set in the cache, whose name is derived from
 // the digest of the source files and the fields of the spec. If the cache lacks it, decode
@@ -336,7 +336,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	if err != nil {
 		return nil, nil, err
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s\n%x", decoderVersions[numerics.Of(env.Numerics)], spec.Kind(), fields, sources))
+	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s\n%x", decoderVersions[numerics.Reading(env.Numerics)], spec.Kind(), fields, sources))
 	dir := filepath.Join(cache, "decoded", spec.Kind()+"-"+hex.EncodeToString(key[:12]))
 	tr, te, _, err := openSet(dir)
 	if err == nil {
@@ -355,7 +355,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 		env.log().Warn("can't remove the temporary files of a killed process", "error", err)
 	}
 	err = writeSet(spec, dir, "decoding", env.Progress, func(w *setWriter) error {
-		w.numerics = numerics.Of(env.Numerics)
+		w.numerics = numerics.Reading(env.Numerics)
 		return decode(ctx, w)
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it meanwhile

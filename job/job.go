@@ -175,7 +175,7 @@ type Maths struct {
 	// What happens if a gradient has a NaN or an infinity: "stop" ends the run and
 	// names the step and the tensor, "skip" skips the update of that step.
 	OnNonfinite string `yaml:"on_nonfinite"`
-	// The version of the rules by which data are read and numbers are computed, 2 or 3.
+	// The version of the rules by which data are read and numbers are computed, 2 to 4.
 	// New runs have the newest, and a run that has begun keeps its own. An older one is only
 	// needed to compute an old result again.
 	Numerics int `yaml:"numerics"`

@@ -27,7 +27,7 @@ import (
 
 var record = flag.Bool("record", false, "record the final states of jobs that have no line for this numerics version")
 
-// bitsFile has a line for each test job: name, numerics version, SHA-256 of the final state.
+// bitsFile has lines for each test job: name, numerics version, SHA-256 of the final state.
 const bitsFile = "../../train/testdata/bits.txt"
 
 // testTask returns the task of a test job.
@@ -37,7 +37,7 @@ func testTask(t testing.TB, f testjobs.File) *Task {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j.Resume(numerics.Released) // later versions need a recorded job of their own only where they differ
+	j.Resume(numerics.Released) // unless the job names a later version
 	train, test, err := OpenData(context.Background(), j, dataset.Env{})
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestEveryTestJobEndsInTheRecordedBits(t *testing.T) {
 		t.Run(f.Name, func(t *testing.T) {
 			task := testTask(t, f)
 			got := everywhere(t, task, f.Name)
-			if want, ok := recorded[f.Name]; !ok && *record {
+			if want, ok := recorded[f.Name][task.Job.Numerics]; !ok && *record {
 				fmt.Fprintf(&added, "%s %d %s\n", f.Name, task.Job.Numerics, got)
 			} else if got != want {
 				t.Errorf("the final state is %s, recorded under numerics version %d is %q: to change the bits, raise the version; for a new job, run with -record", got, task.Job.Numerics, want)
@@ -74,6 +74,37 @@ func TestEveryTestJobEndsInTheRecordedBits(t *testing.T) {
 	text, err := os.ReadFile(bitsFile)
 	if err = errors.Join(err, os.WriteFile(bitsFile, append(text, added.String()...), 0o644)); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// A job that names no version ends in the recorded state under each later version that has a line for it. A version without a
+// line has changed nothing for the job: the model is that of the version before.
+func TestLaterNumericsVersionsKeepTheirBits(t *testing.T) {
+	t.Parallel()
+	recorded := readBits(t)
+	for _, f := range testJobs() {
+		first := testTask(t, f)
+		var before [32]byte
+		for version := first.Job.Numerics; version <= numerics.Newest; version++ {
+			task, err := first.WithNumerics(version)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if task.Job.Numerics != version {
+				break // the job names its version
+			}
+			fit, err := Fit(t.Context(), task, 1, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			want, ok := recorded[f.Name][version]
+			if got := fmt.Sprintf("%x", fit.State); ok && got != want {
+				t.Errorf("%s: the final state under numerics version %d is %s, recorded is %s", f.Name, version, got, want)
+			} else if !ok && fit.Model != before {
+				t.Errorf("%s: numerics version %d gives another model; if it is to, add to %s:\n%[1]s %[2]d %[4]s", f.Name, version, bitsFile, got)
+			}
+			before = fit.Model
+		}
 	}
 }
 
@@ -124,21 +155,24 @@ func fitOn(t *testing.T, task *Task, threads int) string {
 	return fmt.Sprintf("%x", fit.State)
 }
 
-// readBits returns the recorded digests by job.
-func readBits(t *testing.T) map[string]string {
+// readBits returns the recorded digests by job and numerics version.
+func readBits(t *testing.T) map[string]map[int]string {
 	t.Helper()
 	text, err := os.ReadFile(bitsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]string{}
+	all := map[string]map[int]string{}
 	for in := bufio.NewScanner(bytes.NewReader(text)); in.Scan(); {
 		var name, digest string
 		var version int
 		if _, err := fmt.Sscan(in.Text(), &name, &version, &digest); err != nil {
 			t.Fatalf("%s: %q: %v", bitsFile, in.Text(), err)
 		}
-		all[name] = digest
+		if all[name] == nil {
+			all[name] = map[int]string{}
+		}
+		all[name][version] = digest
 	}
 	return all
 }
