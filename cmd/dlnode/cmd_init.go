@@ -26,6 +26,7 @@ type initFlags struct {
 	list           bool
 	output, target string
 	encoding       encodingFlag
+	machines       int
 }
 
 func (m *Main) newInitCommand() *cobra.Command {
@@ -36,7 +37,9 @@ func (m *Main) newInitCommand() *cobra.Command {
 		Long: "Write a job file with comments for your data: a folder of pictures or texts with a folder for each\n" +
 			"class, a table (CSV, TSV), arrays of NumPy, a published data set such as mnist, or an example (see\n" +
 			"--list). Texts without classes, a file or a folder of them, get a language model, which continues\n" +
-			"them. Network, loss and split are usual ones for such data. Check what the comments say, then train it.",
+			"them. Network, loss and split are usual ones for such data. Check what the comments say, then train it.\n\n" +
+			"With --machines, the job gets a batch and a sync section for a cluster of that size on an ordinary\n" +
+			"network: a virtual worker for each machine, and local steps if the run is long enough for them.",
 		Args: func(c *cobra.Command, args []string) error {
 			if f.list {
 				return takes()(c, args)
@@ -54,6 +57,7 @@ func (m *Main) newInitCommand() *cobra.Command {
 	fl.BoolVar(&f.list, "list", false, "list the examples and the published data sets")
 	fl.StringVarP(&f.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
 	fl.StringVar(&f.target, "target", "", "`column` or array to predict (default the one that it probably is)")
+	fl.IntVar(&f.machines, "machines", 1, "`number` of machines that the job is to suit; it still runs on any number")
 	f.encoding.add(c)
 	return c
 }
@@ -72,6 +76,9 @@ func (m *Main) listExamples() error {
 }
 
 func (m *Main) init(ctx context.Context, data string, f initFlags) error {
+	if f.machines < 1 || f.machines > draft.MaxMachines {
+		return usage("--machines: %d is not allowed (want 1 to %d)", f.machines, draft.MaxMachines)
+	}
 	makeJob, err := m.findSource(data, f)
 	if err != nil {
 		return err
@@ -96,6 +103,9 @@ func (m *Main) init(ctx context.Context, data string, f initFlags) error {
 		return err
 	}
 	_, err = fmt.Fprintf(m.Stdout, "wrote %s: check its comments, then train it:\n  dlnode launch -n 1 --dir runs/%s %[1]s\n", f.output, runName(data))
+	if err == nil && f.machines > 1 {
+		_, err = fmt.Fprintf(m.Stdout, "or on the %d machines: see 'dlnode run --help' and 'dlnode service --help'\n", f.machines)
+	}
 	return err
 }
 
@@ -106,7 +116,7 @@ type jobSource func(context.Context) (string, error)
 func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
 	_, err := os.Stat(data)
 	if errors.Is(err, fs.ErrNotExist) {
-		return sourceNamed(data, jobFile(f.output))
+		return sourceNamed(data, f)
 	}
 	if err == nil && isJobFile(data) {
 		return nil, usage("init: %s is no data, but probably a job already; to train it: dlnode launch -n 1 %[1]s", data)
@@ -132,13 +142,36 @@ func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (string, 
 		if f.output != "-" {
 			m.printReading(train)
 		}
-		text, err = timedJob(ctx, draft.Data{
+		text, err = draftFor(ctx, draft.Data{
 			Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(), Held: dataset.HeldOut(train) > 0,
 			Notes: guess.Notes, Columns: guess.Columns,
-		})
+		}, f.machines)
 		return errors.Join(err, dataset.Close(train, test))
 	})
 	return text, err
+}
+
+// draftFor returns the text of a job for a number of machines. Only for one does it say how long training takes.
+func draftFor(ctx context.Context, d draft.Data, machines int) (string, error) {
+	if machines == 1 {
+		return timedJob(ctx, d)
+	}
+	return draft.ForMachines(draft.Job(d), d.Samples, machines)
+}
+
+// exampleFor returns the text of an example for a number of machines. Its data are not read.
+func exampleFor(text string, machines int) (string, error) {
+	j, err := job.Parse("the example", []byte(text))
+	if err != nil {
+		return "", err
+	}
+	samples := 0
+	if spec, ok := j.Data.(dataset.Spec); ok {
+		if blank, ok := dataset.Blank(spec); ok {
+			samples = blank.Len()
+		}
+	}
+	return draft.ForMachines(text, samples, machines)
 }
 
 // printReading prints how the files of a data set were understood.
@@ -152,11 +185,11 @@ func (m *Main) printReading(train dataset.Dataset) {
 }
 
 // sourceNamed finds an example or a published data set.
-func sourceNamed(name, file string) (jobSource, error) {
+func sourceNamed(name string, f initFlags) (jobSource, error) {
 	var known []string
 	for _, e := range examples.All() {
 		if e.Name == name {
-			return func(context.Context) (string, error) { return string(e.Text), nil }, nil
+			return func(context.Context) (string, error) { return exampleFor(string(e.Text), f.machines) }, nil
 		}
 		known = append(known, e.Name)
 	}
@@ -165,8 +198,8 @@ func sourceNamed(name, file string) (jobSource, error) {
 	}
 	if spec, ok := dataset.NewSpec(strings.ReplaceAll(name, "-", "_")); ok {
 		if blank, ok := dataset.Blank(spec); ok {
-			d := draft.Data{Name: name, File: file, Spec: spec, Info: blank.Info(), Samples: blank.Len()}
-			return func(ctx context.Context) (string, error) { return timedJob(ctx, d) }, nil
+			d := draft.Data{Name: name, File: jobFile(f.output), Spec: spec, Info: blank.Info(), Samples: blank.Len()}
+			return func(ctx context.Context) (string, error) { return draftFor(ctx, d, f.machines) }, nil
 		}
 	}
 	slices.Sort(known)

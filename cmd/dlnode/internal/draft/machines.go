@@ -1,0 +1,83 @@
+package draft
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+
+	"github.com/dlnode/dlnode/job"
+)
+
+// MaxMachines is the largest number of machines that ForMachines takes.
+const MaxMachines = 1024
+
+const (
+	leastStepsPerEpoch = 20  // that a batch leaves when it grows; otherwise the microbatch shrinks
+	localSteps         = 25  // of a run that is long enough
+	leastStepsInRounds = 200 // that a run with local steps takes at least
+)
+
+// plan returns the batch and the sync section of a job for several machines. samples is the size of its data set, 0 if that is
+// not known.
+func plan(j *job.Job, samples, machines int) (job.Batch, job.Sync) {
+	workers, largest := machines, math.MaxInt // largest bounds the global batch
+	if samples > 0 {
+		if j.Validation != nil {
+			samples = max(1, samples-int(math.Ceil(j.Validation.Split*float64(samples))))
+		}
+		workers = min(workers, samples)
+		largest = min(samples, max(j.Batch.Global, samples/leastStepsPerEpoch))
+	}
+	each := max(1, (j.Batch.Microbatches()+workers/2)/workers) // microbatches of a virtual worker
+	micro := max(1, min(j.Batch.Microbatch, largest/(workers*each)))
+	batch := job.Batch{Global: workers * each * micro, Microbatch: micro}
+
+	steps, epochs := j.StepsPerEpoch, j.Epochs
+	if steps == 0 {
+		steps = (samples + batch.Global - 1) / batch.Global
+	}
+	if stop := j.EarlyStopping; stop != nil {
+		epochs = min(epochs, stop.Patience+1)
+	}
+	sync := job.Sync{VirtualWorkers: workers, LocalSteps: 1}
+	if kind := j.Optimizer.Kind(); steps*epochs >= leastStepsInRounds && (kind == "adam" || kind == "adamw") {
+		sync.LocalSteps = localSteps
+	}
+	return batch, sync
+}
+
+// batchField and syncField match a field of a job's text, with its indented lines and the comments above it.
+var (
+	batchField = regexp.MustCompile(`(?m)(^#.*\n)*^batch:.*\n( .*\n)*`)
+	syncField  = regexp.MustCompile(`(?m)(^#.*\n)*^sync:.*\n( .*\n)*`)
+)
+
+// ForMachines returns the text of a job with a batch and a sync section that suit a number of machines, 1 to MaxMachines. For one
+// machine the text is unchanged. samples is the size of the job's data set, 0 if that is not known.
+func ForMachines(text string, samples, machines int) (string, error) {
+	if machines == 1 {
+		return text, nil
+	}
+	j, err := job.Parse("the new job", []byte(text))
+	if err != nil {
+		return "", err
+	}
+	batch, sync := plan(j, samples, machines)
+	b := &writer{}
+	b.line("# For %d machines: each computes one virtual worker. Any other number of nodes gives the same model.", machines)
+	if sync.VirtualWorkers < machines {
+		b.line("# The few samples give work to only %d of them.", sync.VirtualWorkers)
+	}
+	b.line("batch: {global: %d, microbatch: %d}", batch.Global, batch.Microbatch)
+	what := "gradients are quantized to 4 bits and averaged in every step"
+	if sync.LocalSteps > 1 {
+		what = "steps between two averages; fewer send more bytes, and may give a lower loss"
+	}
+	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", sync.VirtualWorkers, sync.LocalSteps, what)
+
+	text = syncField.ReplaceAllLiteralString(text, "")
+	if !batchField.MatchString(text) {
+		return "", fmt.Errorf("the job %s has no line that begins with \"batch:\"", j.Name)
+	}
+	return batchField.ReplaceAllLiteralString(text, b.String()), nil
+}

@@ -1,0 +1,68 @@
+package draft
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/job"
+)
+
+func forMachines(t *testing.T, text string, samples, machines int) *job.Job {
+	t.Helper()
+	text, err := ForMachines(text, samples, machines)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := job.Parse("job.yaml", []byte(text))
+	if err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	return j
+}
+
+func TestBatchAndSyncSuitTheMachinesAndTheData(t *testing.T) {
+	t.Parallel()
+	const base = "data: synthetic\nmodel: [{dense: {units: 4, activation: softmax}}]\nloss: sparse_categorical_crossentropy\n" +
+		"batch: {global: 128, microbatch: 32}\n"
+	const adam = "optimizer: adam\nepochs: 10\n"
+	for name, c := range map[string]struct {
+		more                 string
+		samples, machines    int
+		global, micro, local int
+	}{
+		"the batch is shared":           {adam, 60_000, 2, 128, 32, localSteps},
+		"the nearest equal shares":      {adam, 60_000, 3, 96, 32, localSteps},
+		"the batch grows":               {adam, 60_000, 8, 256, 32, localSteps},
+		"few samples keep their steps":  {adam, 1000, 8, 128, 16, 1},
+		"more machines than samples":    {adam, 5, 200, 5, 1, 1},
+		"an unknown number of samples":  {adam, 0, 8, 256, 32, 1},
+		"epochs of a fixed length":      {adam + "steps_per_epoch: 100\n", 0, 8, 256, 32, localSteps},
+		"a run that may stop early":     {adam + "validation: {split: 0.8}\nearly_stopping: {patience: 1}\n", 60_000, 8, 256, 32, 1},
+		"an optimizer without rounds":   {"optimizer: sgd\nepochs: 10\n", 60_000, 8, 256, 32, 1},
+		"a sync section to be replaced": {adam + "# for two\nsync:\n  virtual_workers: 2\n", 60_000, 8, 256, 32, localSteps},
+	} {
+		j := forMachines(t, base+c.more, c.samples, c.machines)
+		batch, sync := job.Batch{Global: c.global, Microbatch: c.micro}, job.Sync{VirtualWorkers: min(c.machines, c.global), LocalSteps: c.local}
+		if j.Batch != batch || *j.Sync != sync {
+			t.Errorf("%s: %+v and %+v, want %+v and %+v", name, j.Batch, *j.Sync, batch, sync)
+		}
+	}
+}
+
+func TestExamplesChangeInNothingButBatchAndSync(t *testing.T) {
+	t.Parallel()
+	for _, e := range examples.All() {
+		was := forMachines(t, string(e.Text), 0, 1)
+		for _, machines := range []int{2, 7, MaxMachines} {
+			j := forMachines(t, string(e.Text), 0, machines)
+			if j.Sync == nil || j.Sync.VirtualWorkers != machines {
+				t.Fatalf("%s for %d machines: sync is %+v", e.Name, machines, j.Sync)
+			}
+			j.Batch, j.Sync = was.Batch, was.Sync
+			if !bytes.Equal(j.Canonical(), was.Canonical()) {
+				t.Errorf("%s for %d machines: %v", e.Name, machines, job.Diff(was.Canonical(), j.Canonical()))
+			}
+		}
+	}
+}
