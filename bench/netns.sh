@@ -8,7 +8,7 @@
 #   NODES=4        namespaces, joined by a bridge
 #   PYTHON=python3 an interpreter that has torch; empty leaves gloo out
 #   UPLINK=100mbit two racks: the second half of the nodes has a bridge of its own, behind a shared link of this rate
-#   BURST=512kb    of the limit: at most so much is sent faster
+#   BURST=         of the limit: at most so much is sent faster (4 frames, or above 400 Mbit/s those of 125 µs)
 #   RUN=           a command that is run in bench/ instead of the comparison, with PLACES set
 #                  for its ranks, as in RUN='go run ./exactness' NODES=2 bench/netns.sh 1gbit -processes 2
 #
@@ -22,16 +22,18 @@ set -euo pipefail
 
 rate=${1:-1gbit}
 shift || true
-nodes=${NODES:-4} burst=${BURST:-512kb} python=${PYTHON-python3}
+nodes=${NODES:-4} python=${PYTHON-python3}
 here=$(cd "$(dirname "$0")" && pwd)
 prefix=dlb$$
 
 [ "$(id -u)" = 0 ] || { echo "netns.sh: namespaces take root" >&2; exit 1; }
 case $rate in
-*gbit) bits=${rate%gbit}G ;;
-*mbit) bits=${rate%mbit}M ;;
+*gbit) bits=${rate%gbit}G megabits=${rate%gbit}e3 ;;
+*mbit) bits=${rate%mbit}M megabits=${rate%mbit} ;;
 *) echo "netns.sh: $rate is no rate (want 100mbit, 1gbit, ...)" >&2; exit 2 ;;
 esac
+frames=$(awk "BEGIN { n = int($megabits * 125 / 8 / 1514); print (n > 4 ? n : 4) }")
+burst=${BURST:-$((frames * 1514))}
 
 cleanup() {
 	for ((i = 0; i < nodes; i++)); do ip netns del "$prefix-$i" 2>/dev/null || true; done
@@ -67,6 +69,8 @@ for ((i = 0; i < nodes; i++)); do
 	[ -z "${UPLINK:-}" ] || ((2 * i < nodes)) || bridge=$prefix.b
 	ip link set "$prefix.$i" master "$bridge" up
 	ip -n "$ns" addr add "10.77.0.$((i + 1))/24" dev eth0
+	# Packets that fit into the burst are not cut into frames, which saves much CPU time.
+	[ -n "${BURST:-}" ] || ip -n "$ns" link set eth0 gso_max_segs $((frames - 2))
 	ip -n "$ns" link set eth0 up
 	ip -n "$ns" link set lo up
 	limit "$ns" eth0 "$rate"
