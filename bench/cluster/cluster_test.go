@@ -1,0 +1,86 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/journal"
+	"github.com/dlnode/dlnode/internal/step"
+)
+
+const ms = time.Millisecond
+
+// journalOf returns the records of a run that has exactly a cost. Its nodes are those of world.
+func journalOf(c cost, s schedule, steps uint64, world func(step uint64) int) (records []journal.Record) {
+	now := time.Unix(1e9, 0)
+	add := func(kind step.Kind, at uint64, took time.Duration) {
+		now = now.Add(took)
+		records = append(records, journal.Record{
+			T: "step", Time: now, Kind: string(kind), Transition: uint64(len(records) + 1), Step: at, World: world(at), Millis: took.Seconds() * 1000,
+		})
+	}
+	for at := uint64(0); at < steps; {
+		n := s.updateSteps(at)
+		at += n
+		add(step.Update, at, c.overhead+time.Duration(n)*c.step)
+		if at%s.epochSteps == 0 {
+			add(step.Evaluate, at, c.evaluation)
+		}
+	}
+	return records
+}
+
+func timelineOf(records ...journal.Record) (t timeline) {
+	for i := range records {
+		t.add(&records[i])
+	}
+	return t
+}
+
+// roundsFrom has rounds of 4 steps, and of 20 from a step on.
+func roundsFrom(first uint64) schedule {
+	return schedule{epochSteps: 100, updateSteps: func(at uint64) uint64 {
+		if at < first {
+			return 4
+		}
+		return 20
+	}}
+}
+
+func TestAWindowGivesTheTimeOfTheWholeRun(t *testing.T) {
+	truth, two := cost{step: 2 * ms, overhead: 11 * ms, evaluation: 30 * ms}, func(uint64) int { return 2 }
+	part := timelineOf(journalOf(truth, roundsFrom(40), 100, two)...)
+	part.changes[0].own += time.Second // a slow first round
+	w := windowPlan{shortFrom: 8, shortTo: 40, fullFrom: 40}.cut(&part)
+	if len(w.short) != 8 || len(w.full) != 3 {
+		t.Fatalf("the window has %d short and %d full rounds, want 8 and 3", len(w.short), len(w.full))
+	}
+	training, evaluating := fit(append(w.short, w.full...), w.evaluations).run(roundsFrom(200), 500)
+
+	whole := timelineOf(journalOf(truth, roundsFrom(200), 700, two)...)
+	steps, wantTraining, wantEvaluating := until(whole.spans(), 500)
+	if steps != 500 || wantTraining != (1000+65*11)*ms || wantEvaluating != 150*ms {
+		t.Errorf("measured %d steps in %v and %v", steps, wantTraining, wantEvaluating)
+	}
+	if (training-wantTraining).Abs() > time.Microsecond || evaluating != wantEvaluating {
+		t.Errorf("computed %v and %v, want %v and %v", training, evaluating, wantTraining, wantEvaluating)
+	}
+}
+
+func TestTheDecisionIsTheFirstStepWithoutAllNodes(t *testing.T) {
+	single := schedule{func(uint64) uint64 { return 1 }, 1000}
+	run := timelineOf(journalOf(cost{step: 10 * ms}, single, 50, func(at uint64) int { return 2 - int(at/30) })...)
+	b := bench{patience: 200 * ms}
+	if after, updates := b.decision(2, run.spans()); after != 300*ms || len(updates) != 20 {
+		t.Errorf("decided after %v with %d steps left, want 300ms and 20", after, len(updates))
+	}
+	if after, updates := b.decision(2, run.spans()[:19]); after != 0 || len(updates) != 0 {
+		t.Errorf("decided after %v with %d steps before the patience ran out", after, len(updates))
+	}
+}
+
+func TestTheOverlayFitsTheSources(t *testing.T) {
+	if _, _, err := overlay(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}

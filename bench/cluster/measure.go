@@ -1,0 +1,193 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/step"
+)
+
+// bench holds what all measurements share.
+type bench struct {
+	program string // see build
+	dir     string // for the files of the runs
+
+	updates  int           // a window has at least so many updates of full length,
+	duration time.Duration // and they last so long on this computer
+	settle   int           // number of updates of full length before the window
+	patience time.Duration // of the nodes' clock, until it counts as decided that no node goes on standby
+}
+
+// The first updates are not measured: nodes measure their links, find the grids of their sums, and touch their memory. A cluster
+// makes its first spot check in the eighth; later ones are spaced to take less than 1 % of the time.
+const (
+	warmUpAlone   = 2
+	warmUpCluster = 8
+)
+
+const (
+	shortRound  = 4 // steps of the rounds with which a run begins
+	shortRounds = 5 // that are measured
+)
+
+// window is a measured part of a run.
+type window struct {
+	cost
+	short, full []span // updates: rounds as at the beginning of a run, and those that follow
+	evaluations []span
+}
+
+// windowPlan says which steps of a run are measured.
+type windowPlan struct {
+	shortFrom, shortTo, fullFrom uint64
+	evaluates                    bool
+}
+
+func (p windowPlan) cut(t *timeline) (w window) {
+	all := t.spans()
+	w.short = slices.DeleteFunc(spansOf(all, step.Update, p.shortFrom), func(s span) bool { return s.step > p.shortTo })
+	w.full, w.evaluations = spansOf(all, step.Update, p.fullFrom), spansOf(all, step.Evaluate, 0)
+	return w
+}
+
+// plan returns the plan for a job, and makes a trial end when its window is complete.
+func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
+	j, err := t.job.parse()
+	if err != nil {
+		return p, err
+	}
+	p = windowPlan{shortFrom: uint64(warmUp), shortTo: uint64(warmUp), evaluates: j.Validation != nil}
+	length := localSteps(j)
+	if length > 1 {
+		first := min(length, shortRound)
+		p.shortFrom, p.shortTo = uint64(warmUp*first), uint64((warmUp+short)*first)
+	}
+	p.fullFrom = p.shortTo
+	if !t.apart {
+		p.fullFrom += uint64(b.settle * length)
+	}
+	epochSteps := int(p.fullFrom) + b.updates*length
+	if !p.evaluates {
+		epochSteps += 1000 * length
+	}
+	t.job, t.fullRoundsFrom = t.job.endless(epochSteps), p.shortTo
+	t.enough = func(l *timeline) bool {
+		w := p.cut(l)
+		return b.filled(t.model, w.full) && (!p.evaluates || len(w.evaluations) > 0)
+	}
+	return p, nil
+}
+
+// filled reports whether some updates are enough for a window.
+func (b *bench) filled(m model, updates []span) bool {
+	_, took := total(updates)
+	return len(updates) >= b.updates && m.real(took) >= b.duration
+}
+
+// measure runs a trial and returns the windows of all its runs as one.
+func (b *bench) measure(ctx context.Context, t trial, warmUp, short int) (all window, err error) {
+	p, err := b.plan(&t, warmUp, short)
+	if err != nil {
+		return all, err
+	}
+	timelines, err := b.train(ctx, t)
+	if err != nil {
+		return all, err
+	}
+	for _, l := range timelines {
+		if !t.enough(&l) {
+			return all, fmt.Errorf("the run ended after %d state changes, before it was measured", len(l.changes))
+		}
+		w := p.cut(&l)
+		all.short, all.full = append(all.short, w.short...), append(all.full, w.full...)
+		all.evaluations = append(all.evaluations, w.evaluations...)
+	}
+	updates := slices.Concat(all.short, all.full)
+	if !t.apart {
+		if err := allTrained(t.model, updates); err != nil {
+			return all, err
+		}
+	}
+	all.cost = fit(updates, all.evaluations)
+	return all, nil
+}
+
+func allTrained(m model, spans []span) error {
+	for _, s := range spans {
+		if s.world != m.machines {
+			return fmt.Errorf("%d of %d nodes computed step %d; -keep keeps their logs", s.world, m.machines, s.step)
+		}
+	}
+	return nil
+}
+
+// alone measures one machine of speed 1 without sync. In a scale model all machines train apart at the same time, so that they
+// compete for this computer's caches and memory as they do in the cluster. Each validates only its share of the samples.
+func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
+	if m.latency = 0; m.slow != 1 {
+		m.machines, m.slow = max(1, m.machines-1), 1
+	}
+	if !m.scaled() {
+		m.machines = 1
+	}
+	f = f.without("sync")
+	j, err := f.parse()
+	if err != nil {
+		return window{}, err
+	}
+	if j.Validation != nil {
+		if err := f.Set(fmt.Sprintf("validation: {split: %f}", j.Validation.Split/float64(m.machines))); err != nil {
+			return window{}, err
+		}
+	}
+	w, err := b.measure(ctx, trial{model: m, job: f, apart: true}, warmUpAlone, 0)
+	w.evaluation *= time.Duration(m.machines)
+	return w, err
+}
+
+// choice is what a cluster did that was free to put nodes on standby.
+type choice struct {
+	world int           // nodes that train at the end
+	after time.Duration // from the beginning of the first step until the first step without all nodes had ended; 0 is never
+	step  time.Duration // mean since then
+}
+
+func (c choice) String() string {
+	if c.after == 0 {
+		return "all train"
+	}
+	return fmt.Sprintf("%d trains after %.1f s", c.world, c.after.Seconds())
+}
+
+// decision returns the time until the first update without all nodes, and the updates after that. If all nodes still train when
+// the patience has run out, it returns 0 and the updates after the warm-up.
+func (b *bench) decision(machines int, all []span) (after time.Duration, updates []span) {
+	for _, s := range all {
+		if after += s.took; s.kind == step.Update && s.world < machines {
+			return after, spansOf(all, step.Update, s.step)
+		}
+	}
+	if updates = spansOf(all, step.Update, 0); after < b.patience || len(updates) < warmUpCluster {
+		return 0, nil
+	}
+	return 0, updates[warmUpCluster:]
+}
+
+// standby measures a cluster that may put nodes on standby.
+func (b *bench) standby(ctx context.Context, m model, f jobFile) (choice, error) {
+	enough := func(l *timeline) bool {
+		_, updates := b.decision(m.machines, l.spans())
+		return b.filled(m, updates)
+	}
+	timelines, err := b.train(ctx, trial{model: m, job: f.endless(1000), standby: true, enough: enough})
+	if err != nil {
+		return choice{}, err
+	}
+	after, updates := b.decision(m.machines, timelines[0].spans())
+	if len(updates) == 0 {
+		return choice{}, fmt.Errorf("the run ended after %d state changes, before it was measured", len(timelines[0].changes))
+	}
+	return choice{updates[len(updates)-1].world, after, perStep(updates)}, nil
+}

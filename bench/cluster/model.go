@@ -1,0 +1,104 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// model describes machines on a switch, and the scale at which this computer stands for them.
+type model struct {
+	machines int
+	cores    int           // of each machine
+	slow     float64       // speed of the last machine; that of the others is 1
+	link     rate          // of each machine, in each direction
+	latency  time.Duration // from one machine to another, one way
+	share    float64       // of a CPU, for a node of speed 1; 0 is no scaling: a node is one thread without a quota
+}
+
+// defaultShare leaves a fifth of each CPU to the links and the kernel, however the nodes are spread over the CPUs.
+func defaultShare(machines, cpus int) float64 { return 0.8 / float64((machines+cpus-1)/cpus) }
+
+func (m model) validate() error {
+	switch {
+	case m.machines < 1 || m.machines > 250:
+		return errors.New("-machines must be 1 to 250")
+	case m.cores < 1 || m.latency < 0:
+		return errors.New("-cores must be at least 1, and -latency at least 0")
+	case m.slow <= 0 || m.slow > 1:
+		return errors.New("-slow must be above 0 and at most 1")
+	case m.share < 0 || m.share > 1 || m.share*m.speeds() > float64(runtime.NumCPU()):
+		return fmt.Errorf("-share must be at most 1, and the shares of all nodes must fit into %d CPUs", runtime.NumCPU())
+	case !m.scaled() && m.slow != 1:
+		return errors.New("-slow needs a quota, which -unscaled turns off")
+	case m.scaled() && runtime.GOARCH != "amd64":
+		return errors.New("the nodes' clock can be slowed on amd64 only; -unscaled works here")
+	}
+	return nil
+}
+
+func (m model) scaled() bool { return m.share > 0 }
+
+// stretch returns how many times slower than the machines the model is.
+func (m model) stretch() float64 {
+	if !m.scaled() {
+		return 1
+	}
+	return float64(m.cores) / m.share
+}
+
+// real returns how long a time of the machines lasts on this computer.
+func (m model) real(d time.Duration) time.Duration { return time.Duration(float64(d) * m.stretch()) }
+
+func (m model) speed(node int) float64 {
+	if node == m.machines-1 {
+		return m.slow
+	}
+	return 1
+}
+
+// speeds returns the sum of the machines' speeds.
+func (m model) speeds() float64 { return float64(m.machines-1) + m.slow }
+
+// period returns the shortest period of the quotas that Linux allows: the slowest node gets 1 ms of it.
+func (m model) period() time.Duration {
+	return time.Duration(math.Ceil(1000/(m.share*m.slow))) * time.Microsecond
+}
+
+func (m model) String() string {
+	link := fmt.Sprintf("%v with a latency of %v", m.link, m.latency)
+	if !m.scaled() {
+		return fmt.Sprintf("%d unscaled nodes of one thread on %s", m.machines, link)
+	}
+	if m.slow != 1 {
+		link += fmt.Sprintf(", one machine at %g of the speed", m.slow)
+	}
+	return fmt.Sprintf("Scale model of %d machines of %d cores on %s (%.3g CPUs a node, so %.3g times slower; the quota's period stands for %.2g ms)",
+		m.machines, m.cores, link, m.share, m.stretch(), m.period().Seconds()*1000/m.stretch())
+}
+
+// rate is the speed of a link in bits a second. It is a flag.Value.
+type rate float64
+
+func (r *rate) Set(text string) error {
+	for unit, bits := range map[string]float64{"mbit": 1e6, "gbit": 1e9} {
+		if number, ok := strings.CutSuffix(text, unit); ok {
+			if n, err := strconv.ParseFloat(number, 64); err == nil && n > 0 {
+				*r = rate(n * bits)
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("%q is no rate such as 100mbit or 1gbit", text)
+}
+
+func (r rate) String() string {
+	if r >= 1e9 {
+		return fmt.Sprintf("%g Gbit/s", float64(r)/1e9)
+	}
+	return fmt.Sprintf("%g Mbit/s", float64(r)/1e6)
+}

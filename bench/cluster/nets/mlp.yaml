@@ -1,0 +1,5 @@
+data: {synthetic: {samples: 12800, features: 784, classes: 10}}
+model:
+  - dense: {units: 128, activation: relu}
+  - dense: {units: 10, activation: softmax}
+loss: sparse_categorical_crossentropy

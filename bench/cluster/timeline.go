@@ -1,0 +1,129 @@
+package main
+
+import (
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/journal"
+	"github.com/dlnode/dlnode/internal/step"
+)
+
+// change is a change of the run's state, at the time of the first node that made it.
+type change struct {
+	kind  step.Kind
+	step  uint64 // after the change
+	world int
+	end   time.Time
+	own   time.Duration // of the last attempt, without the pause before it
+	again bool          // there were several attempts, as in the first update and the first evaluation of each run
+}
+
+// timeline is what the journals of all nodes say. Its times are those of the nodes' clock.
+type timeline struct {
+	changes  []change // by state version
+	epochs   []journal.Record
+	finished bool
+}
+
+func (t *timeline) add(r *journal.Record) {
+	switch {
+	case r.T == "epoch" && r.Epoch > len(t.epochs):
+		e := *r
+		e.Values = slices.Clone(r.Values)
+		t.epochs = append(t.epochs, e)
+	case r.T == "step" && r.Transition > 0:
+		for uint64(len(t.changes)) < r.Transition {
+			t.changes = append(t.changes, change{})
+		}
+		if c := &t.changes[r.Transition-1]; c.end.IsZero() || r.Time.Before(c.end) {
+			*c = change{step.Kind(r.Kind), r.Step, r.World, r.Time, time.Duration(r.Millis * float64(time.Millisecond)), r.Repeat > 0}
+		}
+		t.finished = t.finished || step.Kind(r.Kind) == step.Finish
+	}
+}
+
+// span is the time from one change to the next.
+type span struct {
+	change
+	steps uint64
+	took  time.Duration
+}
+
+// spans returns the spans from the beginning of the first step to the first change that no journal has yet.
+func (t *timeline) spans() (all []span) {
+	var before change
+	for i, c := range t.changes {
+		if c.end.IsZero() {
+			break
+		}
+		if i == 0 {
+			before.end = c.end.Add(-c.own)
+		}
+		all = append(all, span{c, c.step - before.step, c.end.Sub(before.end)})
+		before = c
+	}
+	return all
+}
+
+// spansOf returns the spans of one kind that end after a step.
+func spansOf(all []span, kind step.Kind, after uint64) []span {
+	return slices.DeleteFunc(slices.Clone(all), func(s span) bool { return s.kind != kind || s.step <= after })
+}
+
+func total(spans []span) (steps uint64, took time.Duration) {
+	for _, s := range spans {
+		steps, took = steps+s.steps, took+s.took
+	}
+	return steps, took
+}
+
+// perStep returns the mean time of a step.
+func perStep(updates []span) time.Duration {
+	steps, took := total(updates)
+	return took / time.Duration(steps)
+}
+
+// cost says how long the parts of a run take. An update of n steps takes overhead + n·step.
+type cost struct{ step, overhead, evaluation time.Duration }
+
+// fit returns the cost by least squares. If all updates have as many steps, the overhead is counted as a part of these.
+func fit(updates, evaluations []span) (c cost) {
+	for _, e := range evaluations {
+		if e.again {
+			e.took = e.own
+		}
+		c.evaluation += e.took / time.Duration(len(evaluations))
+	}
+	steps, took := total(updates)
+	meanSteps, meanTook := float64(steps)/float64(len(updates)), float64(took)/float64(len(updates))
+	var covariance, variance float64
+	for _, u := range updates {
+		d := float64(u.steps) - meanSteps
+		covariance, variance = covariance+d*(float64(u.took)-meanTook), variance+d*d
+	}
+	if variance == 0 {
+		c.step = perStep(updates)
+		return c
+	}
+	c.step, c.overhead = time.Duration(covariance/variance), time.Duration(meanTook-covariance/variance*meanSteps)
+	return c
+}
+
+// schedule is the order of a run's updates and evaluations.
+type schedule struct {
+	updateSteps func(first uint64) uint64 // of the update that begins with a step
+	epochSteps  uint64
+}
+
+// run returns how long a run takes until it has done so many steps, in updates and in evaluations.
+func (c cost) run(s schedule, steps uint64) (training, evaluating time.Duration) {
+	for at := uint64(0); at < steps; {
+		n := s.updateSteps(at)
+		training += c.overhead + time.Duration(n)*c.step
+		if (at+n)/s.epochSteps > at/s.epochSteps {
+			evaluating += c.evaluation
+		}
+		at += n
+	}
+	return training, evaluating
+}
