@@ -116,7 +116,7 @@ func (p *pointwise) forward(w *Workspace, x []float32) []float32 {
 		y = w.output(p.y, len(x))
 	}
 	p.x = x
-	p.apply(y, x)
+	w.apply(p.apply, y, x)
 	return y
 }
 
@@ -125,7 +125,7 @@ func (p *pointwise) backward(w *Workspace, dy []float32) []float32 {
 	if p.ofInput {
 		v = p.x
 	}
-	p.gradient(dy, dy, v[:len(dy)])
+	w.apply2(p.gradient, dy, dy, v)
 	return dy
 }
 
@@ -166,16 +166,22 @@ func (s *softmax) forward(w *Workspace, x []float32) []float32 {
 		s.y = x
 	}
 	s.x = x
-	n := w.n * s.rows
-	kernel.Softmax(s.y[:n*s.width], x[:n*s.width], s.max[:n], s.sum[:n])
+	pass(w, w.n*s.rows, s, s.y[:len(x)], x, func(s *softmax, p part) {
+		kernel.Softmax(p.rows(p.dst, s.width), p.rows(p.src, s.width), p.rows(s.max, 1), p.rows(s.sum, 1))
+	})
 	return s.y[:len(x)]
 }
 
 // backward: dx_j = y_j · (dy_j - Σ_k dy_k·y_k). Products of two float32 are
 // exact in float64, so the sum has one rounding a term.
 func (s *softmax) backward(w *Workspace, dy []float32) []float32 {
-	for i := range w.n * s.rows {
-		d, y := row(dy, i, s.width), row(s.y, i, s.width)
+	pass(w, w.n*s.rows, s, dy, nil, (*softmax).gradient)
+	return dy
+}
+
+func (s *softmax) gradient(p part) {
+	for i := p.lo; i < p.hi; i++ {
+		d, y := row(p.dst, i, s.width), row(s.y, i, s.width)
 		var dot float64
 		for k, g := range d {
 			dot += float64(float64(g) * float64(y[k]))
@@ -184,5 +190,4 @@ func (s *softmax) backward(w *Workspace, dy []float32) []float32 {
 			d[j] = float32(y[j] * (g - float32(dot)))
 		}
 	}
-	return dy
 }

@@ -183,8 +183,7 @@ type attention struct {
 	wavelength float64     // of rotary embeddings; 0: none
 
 	y, stats []float32
-	turns    []float32         // [steps, dim]: cosines and sines of rotary embeddings
-	dropped  kernel.WeightDrop // of the sample at hand
+	turns    []float32 // [steps, dim]: cosines and sines of rotary embeddings
 }
 
 // width is that of a row of y.
@@ -207,17 +206,28 @@ func (a *attention) bindTo(mem *arena, maxBatch int) {
 	}
 }
 
-// of returns the steps that attention reads or writes of sample i, and its statistics.
-func (a *attention) of(w *Workspace, i int) (at kernel.Span, stats []float32) {
+// of returns what a part reads or writes of sample i, and its statistics. The items of a part are the groups of heads of all samples.
+// drop is memory for the result.
+func (a *attention) of(p part, i int, drop *kernel.WeightDrop) (at kernel.Span, stats []float32) {
 	at = a.span
+	at.First = max(p.lo-i*a.Groups, 0)
+	at.Groups = min(p.hi-i*a.Groups, a.Groups) - at.First
 	if a.slot >= 0 {
-		at.Mask = row(w.masks[a.slot], i, at.Keys)
+		at.Mask = row(p.w.masks[a.slot], i, at.Keys)
 	}
 	if a.drop.active {
-		a.dropped = kernel.WeightDrop{Stream: a.drop.streams[i], Threshold: a.drop.threshold, Scale: a.drop.scale}
-		at.Drop = &a.dropped
+		*drop = kernel.WeightDrop{Stream: a.drop.streams[i], Threshold: a.drop.threshold, Scale: a.drop.scale}
+		at.Drop = drop
 	}
 	return at, row(a.stats, i, at.Queries*a.Heads*kernel.AttentionStats)
+}
+
+// rotate turns the queries and keys of a span, if there are rotary embeddings.
+func (a *attention) rotate(at kernel.Span, q, k kernel.Steps, reverse bool) {
+	if heads := a.Heads / a.Groups; a.wavelength > 0 {
+		kernel.Rotate(q.Right(at.First*heads*a.Dim), a.turns, at.Queries, at.Groups*heads, a.Dim, reverse)
+		kernel.Rotate(k.Right(at.First*a.Dim), a.turns, at.Keys, at.Groups, a.Dim, reverse)
+	}
 }
 
 // vectors is one part of a matrix [n, steps, stride], from element at of each row on.
@@ -234,40 +244,46 @@ func (s vectors) of(i int) kernel.Steps {
 	return kernel.Steps{X: row(s.x, i, s.steps*s.stride)[s.at:], Stride: s.stride}
 }
 
+// attending has the operands of attention, and in a backward pass their gradients.
+type attending struct {
+	*attention
+	q, k, v, dq, dk, dv vectors
+}
+
+// divide has threads share the groups of heads of all samples. y is the output, or its gradient.
+func (a attending) divide(w *Workspace, y []float32, do func(attending, part)) {
+	divide(w, w.scratch.Finely(kernel.Cost(w.n)*kernel.Cost(a.flops())), w.n*a.Groups, a, y, nil, do)
+}
+
 func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
-	y := vectors{x: a.y[:w.n*a.span.Queries*a.width()], steps: a.span.Queries, stride: a.width()}
 	a.drop.active = w.train && a.drop.width > 0
-	for i := range w.n {
-		if w.cancelled() {
-			return nil
-		}
-		if a.drop.active {
-			a.drop.streams[i] = a.drop.stream(w, i)
-		}
-		at, stats := a.of(w, i)
-		if a.wavelength > 0 {
-			kernel.Rotate(q.of(i), a.turns, at.Queries, a.Heads, a.Dim, false)
-			kernel.Rotate(k.of(i), a.turns, at.Keys, a.Groups, a.Dim, false)
-		}
-		a.Forward(&w.scratch, at, q.of(i), k.of(i), v.of(i), y.of(i), stats, w.work)
+	for i := 0; i < w.n && a.drop.active; i++ {
+		a.drop.streams[i] = a.drop.stream(w, i)
 	}
-	return y.x
+	y := a.y[:w.n*a.span.Queries*a.width()]
+	attending{attention: a, q: q, k: k, v: v}.divide(w, y, func(a attending, p part) {
+		var drop kernel.WeightDrop
+		y := vectors{x: p.dst, steps: a.span.Queries, stride: a.width()}
+		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
+			at, stats := a.of(p, i, &drop)
+			a.rotate(at, a.q.of(i), a.k.of(i), false)
+			a.Forward(p.s, at, a.q.of(i), a.k.of(i), a.v.of(i), y.of(i), stats, p.work(a.Room(at.Keys)))
+		}
+	})
+	return y
 }
 
 // backward writes the gradients dq, dk and dv, of those that have memory.
 func (a *attention) backward(w *Workspace, dy []float32, q, k, v, dq, dk, dv vectors) {
-	d := vectors{x: dy, steps: a.span.Queries, stride: a.width()}
-	for i := range w.n {
-		if w.cancelled() {
-			return
+	attending{a, q, k, v, dq, dk, dv}.divide(w, dy, func(a attending, p part) {
+		var drop kernel.WeightDrop
+		d := vectors{x: p.dst, steps: a.span.Queries, stride: a.width()}
+		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
+			at, stats := a.of(p, i, &drop)
+			a.Backward(p.s, at, a.q.of(i), a.k.of(i), a.v.of(i), d.of(i), a.dq.of(i), a.dk.of(i), a.dv.of(i), stats, p.work(a.Room(at.Keys)))
+			a.rotate(at, a.dq.of(i), a.dk.of(i), true)
 		}
-		at, stats := a.of(w, i)
-		a.Backward(&w.scratch, at, q.of(i), k.of(i), v.of(i), d.of(i), dq.of(i), dk.of(i), dv.of(i), stats, w.work)
-		if a.wavelength > 0 {
-			kernel.Rotate(dq.of(i), a.turns, at.Queries, a.Heads, a.Dim, true)
-			kernel.Rotate(dk.of(i), a.turns, at.Keys, a.Groups, a.Dim, true)
-		}
-	}
+	})
 }
 
 // selfAttention is attention whose queries, keys and values lie side by side in each row.

@@ -104,7 +104,7 @@ func (p *projections) backward(w *Workspace, dy []float32) []float32 {
 	if !p.frozen {
 		sums := w.work[:p.width]
 		if p.parts[0].bias.Len > 0 {
-			kernel.SumRows(sums, dy, false)
+			w.scratch.SumRows(sums, dy, false)
 		}
 		for i := len(p.parts) - 1; i >= 0; i-- {
 			c := p.parts[i]

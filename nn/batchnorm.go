@@ -17,6 +17,8 @@ import "github.com/dlnode/dlnode/internal/kernel"
 //
 //	conv ─► x ─► seen: sums          forward           read: y, of which no batch is kept ─► conv
 //	conv ◄─ dx ◄─ settled           backward            returned: f', sums ◄─ dy ◄─ conv
+//
+// If threads share the batch, only the leading part adds to the sums meanwhile. They then share the columns of the other rows.
 type batchNorm struct {
 	norm
 	mean, variance Tensor
@@ -29,7 +31,8 @@ type batchNorm struct {
 	read bool // the operation after calls apply and back, and there is no y
 
 	own       bool      // the last forward used the batch's own statistics
-	rows      int       // of the batch, seen so far
+	rows      int       // of the batch, in sum so far
+	returned  int       // and in gradients
 	at, inv   []float64 // [c] mean and s of the last forward
 	sum       []float64 // [2, c]: mean and variance of the batch
 	gradients []float64 // [2, c]: Σ dy and Σ dy·(x - mean); then Σ dy·x̂
@@ -84,12 +87,10 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 	b.x = x
 	if !b.fed {
 		b.begin(w)
-		if b.own {
-			b.measure(x)
-		}
 	}
 	switch {
 	case b.own:
+		b.measure(&w.scratch, x)
 		b.conclude(w)
 	case b.fed && w.rooms.size > 0:
 		return x // see has replaced it
@@ -100,7 +101,7 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 		return x
 	}
 	y := w.output(b.y, len(x))
-	b.apply(y, x)
+	pass(w, len(x)/b.c, b, y, x, func(b *batchNorm, p part) { b.apply(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
 	return y
 }
 
@@ -109,7 +110,7 @@ func (b *batchNorm) begin(w *Workspace) {
 	if b == nil {
 		return
 	}
-	b.own, b.rows = w.train && !b.frozen, 0
+	b.own, b.rows, b.returned = w.train && !b.frozen, 0, 0
 	clear(b.gradients)
 	if b.own {
 		clear(b.sum)
@@ -124,28 +125,30 @@ func (b *batchNorm) begin(w *Workspace) {
 	b.setFactors(w)
 }
 
-// see takes elements lo to hi of the input, which are whole rows. Pieces come in their order.
-func (b *batchNorm) see(w *Workspace, x []float32, lo, hi int) {
+// see takes elements lo to hi of the input, which are whole rows. The pieces of a part come in their order.
+func (b *batchNorm) see(p part, x []float32, lo, hi int) {
 	switch {
 	case b == nil:
 	case b.own:
-		b.measure(x[lo:hi])
-	case w.rooms.size > 0:
+		if p.leads() {
+			b.measure(p.s, x[:hi])
+		}
+	case p.w.rooms.size > 0:
 		b.apply(x[lo:hi], x[lo:hi])
 	case !b.read:
 		b.apply(b.y[lo:hi], x[lo:hi])
 	}
 }
 
-// measure adds rows to the statistics of the batch.
-func (b *batchNorm) measure(x []float32) {
+// measure adds those of the first rows of the batch to its statistics that are not in them yet.
+func (b *batchNorm) measure(s *kernel.Scratch, x []float32) {
 	if b.rows == 0 {
 		for j, v := range x[:b.c] {
 			b.at[j] = float64(v)
 		}
 	}
-	kernel.NormSums(b.sum[:b.c], b.sum[b.c:], x, b.at)
-	b.rows += len(x) / b.c
+	kernel.NormSums(s, b.sum[:b.c], b.sum[b.c:], x[b.rows*b.c:], b.at)
+	b.rows = len(x) / b.c
 }
 
 // conclude computes mean and variance, after the last row.
@@ -201,9 +204,10 @@ func (b *batchNorm) normalize(y, x []float32) {
 	kernel.NormLimit(y, x, b.at, b.factors[:b.c], b.factors[b.c:2*b.c], b.limits)
 }
 
-// back turns rows of the gradient at y into that before the activation, and adds them to the gradients of gamma and beta. x has the
-// same rows of the input, and v what applyTo has returned for them; nil if it wasn't called. Pieces come in their order.
-func (b *batchNorm) back(dy, v, x []float32) {
+// back turns rows of the gradient at y into that before the activation. A leading part adds them to the gradients of gamma and beta.
+// x has the same rows of the input, and v what applyTo has returned for them; nil if it wasn't called. The pieces of a part come in
+// their order.
+func (b *batchNorm) back(p part, dy, v, x []float32) {
 	if b == nil || b.frozen && b.end.gradient == nil {
 		return
 	}
@@ -214,16 +218,30 @@ func (b *batchNorm) back(dy, v, x []float32) {
 		case v != nil:
 			b.end.gradient(d, d, v[lo:hi])
 		default:
-			b.normalize(b.block[:len(x)], x)
+			block := p.room(blockRoom, b.block, len(x))
+			b.normalize(block, x)
 			if !b.end.ofInput && !b.limited {
-				b.end.apply(b.block[:len(x)], b.block[:len(x)])
+				b.end.apply(block, block)
 			}
-			b.end.gradient(d, d, b.block[:len(x)])
+			b.end.gradient(d, d, block)
 		}
-		if !b.frozen {
-			kernel.NormGradSums(b.gradients[:b.c], b.gradients[b.c:], d, x, b.at)
+		if !b.frozen && p.leads() {
+			b.addRows(p.s, d, x)
 		}
 	})
+}
+
+// addGradients adds those of the first rows of the batch to the gradients of gamma and beta that back has not added.
+func (b *batchNorm) addGradients(s *kernel.Scratch, dy, x []float32) {
+	if b != nil && !b.frozen && b.returned*b.c < len(x) {
+		b.addRows(s, dy[b.returned*b.c:], x[b.returned*b.c:])
+	}
+}
+
+// addRows adds the next rows to the gradients of gamma and beta.
+func (b *batchNorm) addRows(s *kernel.Scratch, dy, x []float32) {
+	kernel.NormGradSums(s, b.gradients[:b.c], b.gradients[b.c:], dy, x, b.at)
+	b.returned += len(x) / b.c
 }
 
 // backward, with the batch's own statistics, over its m rows:
@@ -234,11 +252,14 @@ func (b *batchNorm) back(dy, v, x []float32) {
 // and dx_ij = gamma_j·s_j·dy_ij with moving statistics. Here dy is the gradient before the activation.
 func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 	if !b.read {
-		var v []float32
-		if !b.end.ofInput {
-			v = b.y
-		}
-		b.back(dy, v, b.x)
+		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) {
+			var v []float32
+			if !b.end.ofInput {
+				v = p.rows(b.y, b.c)
+			}
+			b.back(p, p.rows(p.dst, b.c), v, p.rows(p.src, b.c))
+		})
+		b.addGradients(&w.scratch, dy, b.x)
 	}
 	if !b.frozen {
 		b.learn(w)
@@ -248,7 +269,7 @@ func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 	}
 	b.gradientFactors(w, float64(len(dy)/b.c))
 	if !b.fed {
-		b.settle(dy, b.x)
+		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) { b.settle(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
 	}
 	return dy
 }

@@ -10,23 +10,43 @@ type beside struct{ before, after *batchNorm }
 func (b *beside) any() bool { return b.before != nil || b.after != nil }
 
 // input returns what the convolution reads, of which x is the part at hand. It is valid until the next call.
-func (b *beside) input(w *Workspace, x []float32) []float32 {
+func (b *beside) input(p part, x []float32) []float32 {
 	if b.before == nil {
 		return x
 	}
-	y := w.read[:len(x)]
+	y := p.room(readRoom, p.w.read, len(x))
 	b.before.apply(y, x)
 	return y
 }
 
-// again returns what the convolution has read for a part x of its input, and what before.back needs of that. Both are valid until the
-// next call.
-func (b *beside) again(w *Workspace, x []float32) (y, v []float32) {
-	if b.before == nil {
-		return x, nil
+// reading is what a convolution has read of some samples, once more for the gradient of its weights.
+type reading struct {
+	read []float32 // nil if the weights are frozen
+	v    []float32 // memory for batchNorm.applyTo
+}
+
+// again returns the reading for a part x of the input. It is valid until the next call, and complete after fill.
+func (b *beside) again(w *Workspace, x []float32, frozen bool) reading {
+	switch n := len(x); {
+	case frozen:
+		return reading{}
+	case b.before == nil:
+		return reading{read: x}
+	case b.before.end.ofInput:
+		both := w.room(readRoom, w.read, lines(n)+n)
+		return reading{both[:n], both[lines(n):]}
+	default:
+		read := w.room(readRoom, w.read, n)
+		return reading{read, read}
 	}
-	y = w.read[:len(x)]
-	return y, b.before.applyTo(y, w.read[lines(len(x)):], x)
+}
+
+// fill computes the reading from element at on, of which x has the input. It returns what before.back needs of that.
+func (r reading) fill(before *batchNorm, at int, x []float32) (v []float32) {
+	if r.v == nil {
+		return nil
+	}
+	return before.applyTo(r.read[at:][:len(x)], r.v[at:][:len(x)], x)
 }
 
 // bandOf returns how many values of a sample to compute at a time, so that they and what they are computed from stay in the cache.

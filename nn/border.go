@@ -176,12 +176,20 @@ func (o *border) backward(w *Workspace, dy []float32) []float32 {
 
 // move cuts samples, or surrounds them.
 func (o *border) move(w *Workspace, dst, src []float32, cut bool) []float32 {
-	from, to, do := o.inner(), o.outer(), o.surround
 	if cut {
-		from, to, do = to, from, o.cut
+		dst = dst[:w.n*o.inner()]
+		pass(w, w.n, &o.frame, dst, src, func(f *frame, p part) {
+			for i := p.lo; i < p.hi; i++ {
+				f.cut(row(p.dst, i, f.inner()), row(p.src, i, f.outer()))
+			}
+		})
+		return dst
 	}
-	for i := range w.n {
-		do(row(dst, i, to), row(src, i, from))
-	}
-	return dst[:w.n*to]
+	dst = dst[:w.n*o.outer()]
+	pass(w, w.n, &o.frame, dst, src, func(f *frame, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			f.surround(row(p.dst, i, f.outer()), row(p.src, i, f.inner()))
+		}
+	})
+	return dst
 }

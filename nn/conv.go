@@ -162,28 +162,43 @@ func (c *conv) flippedLen() int {
 	return c.kernel.Len
 }
 
+// cost is that of a sample: forwards, or for one of its gradients.
+func (c *conv) cost() kernel.Cost { return kernel.ProductCost(c.shape.OH, c.shape.OW, c.kernel.Len) }
+
+// division returns how threads share n samples. Small ones are computed together, so they make few parts.
+func (c *conv) division(w *Workspace, n int) kernel.Division {
+	d := w.bySamples(n, c.cost())
+	if c.shape.Together() > 1 {
+		return d.Coarse()
+	}
+	return d
+}
+
 func (c *conv) forward(w *Workspace, x []float32) []float32 {
 	c.x = x
-	in, out := convIn(c.shape), convOut(c.shape)
-	W, bias, y := c.kernel.of(w.params), c.bias.orNil(w.params), w.output(c.y, w.n*out)
+	y := w.output(c.y, w.n*convOut(c.shape))
 	c.after.begin(w)
-	c.pieces(w.n, in, out, func(g kernel.Convs, x0, x1, y0, y1 int) {
-		g.Forward(&w.scratch, c.input(w, x[x0:x1]), W, bias, c.relu, y[y0:y1])
-		c.after.see(w, y, y0, y1)
+	divide(w, c.division(w, w.n), w.n, c, y, x, func(c *conv, p part) {
+		W, bias := c.kernel.of(p.w.params), c.bias.orNil(p.w.params)
+		c.pieces(p.lo, p.hi, func(g kernel.Convs, x0, x1, y0, y1 int) {
+			g.Forward(p.s, c.input(p, p.src[x0:x1]), W, bias, c.relu, p.dst[y0:y1])
+			c.after.see(p, p.dst, y0, y1)
+		})
 	})
 	return y
 }
 
 // pieces calls do for some small samples at a time, or for one, or for bands of it if there is a normalization.
-func (c *conv) pieces(n, in, out int, do func(g kernel.Convs, x0, x1, y0, y1 int)) {
+func (c *conv) pieces(lo, hi int, do func(g kernel.Convs, x0, x1, y0, y1 int)) {
+	in, out := convIn(c.shape), convOut(c.shape)
 	if some := c.shape.Together(); some > 1 || !c.any() {
-		for i := 0; i < n; i += some {
-			end := min(i+some, n)
+		for i := lo; i < hi; i += some {
+			end := min(i+some, hi)
 			do(kernel.Convs{Conv: c.shape, N: end - i}, i*in, end*in, i*out, end*out)
 		}
 		return
 	}
-	for i := range n {
+	for i := lo; i < hi; i++ {
 		c.shape.Bands(bandOf(in, out), func(g kernel.Conv, x0, x1, y0, y1 int) {
 			do(kernel.Convs{Conv: g, N: 1}, i*in+x0, i*in+x1, i*out+y0, i*out+y1)
 		})
@@ -200,45 +215,88 @@ func (c conv) readsAtOnce(maxBatch int) int {
 
 // backward: dW and db are chains over the pixels of all samples in their order.
 func (c *conv) backward(w *Workspace, dy []float32) []float32 {
-	in, out := convIn(c.shape), convOut(c.shape)
-	dx, flipped := c.begin(w, w.work)
-	some := 1
-	if c.shape.Together() > 1 {
-		some = w.n // the gradient of the weights is faster for all at once
+	some := w.n // the gradient of the weights of small samples is faster for all at once
+	if c.shape.Together() == 1 {
+		some = w.atATime(c.cost(), convIn(c.shape)+convOut(c.shape))
 	}
-	for i := 0; i < w.n; i += some {
-		end := min(i+some, w.n)
-		g, x, d, y := kernel.Convs{Conv: c.shape, N: end - i}, c.x[i*in:end*in], dy[i*out:end*out], c.y[i*out:end*out]
-		c.after.settle(d, y)
-		if c.relu {
-			kernel.ReLUGrad(d, d, y)
+	return convBack{conv: c}.run(w, dy, some, w.work)
+}
+
+// convBack is the backward pass of a convolution. dW and db are chains over the pixels of all samples in their order. So it takes
+// some samples at a time, and threads share first the samples, then the weights:
+//
+//	for each sample    dy ─► d ─► dx      x ─► read
+//	for each weight    dW += readᵀ·d
+type convBack struct {
+	*conv
+	pooled      *pooledConv // nil if there is no pooling
+	dx, flipped []float32   // nil if no operation before this one needs dx
+
+	reading           // of the samples at hand
+	first   int       // of these
+	d       []float32 // their gradient at the convolution's output
+}
+
+// run returns dx. room is memory for the flipped weights.
+func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []float32 {
+	in, out := convIn(c.shape), convOut(c.shape)
+	if c.inner {
+		c.dx, c.flipped = w.otherGrad(w.n*in), room[:c.kernel.Len]
+		c.shape.Flip(&w.scratch, c.flipped, c.kernel.of(w.params))
+	}
+	for ; c.first < w.n; c.first += some {
+		end := min(c.first+some, w.n)
+		n := end - c.first
+		if c.pooled == nil {
+			c.d = rows(dy, c.first, end, out)
+		} else {
+			c.d = w.room(workRoom, w.work[:c.pooled.room()], n*out)
 		}
-		var v []float32
+		c.reading = c.again(w, rows(c.x, c.first, end, in), c.frozen)
+		d := c.division(w, n)
+		if !c.inner {
+			d = w.scratch.Finely(kernel.PassCost(n * out))
+		}
+		divide(w, d, n, c, nil, dy, convBack.samples)
 		if !c.frozen {
-			var read []float32
-			read, v = c.again(w, x)
-			c.learn(w, g, read, d, i > 0)
+			c.learn(w, kernel.Convs{Conv: c.shape, N: n}, c.read, c.d, c.first > 0)
 		}
 		if c.inner {
-			g.InputGrad(&w.scratch, d, flipped, dx[i*in:end*in])
-			c.before.back(dx[i*in:end*in], v, x)
+			c.before.addGradients(&w.scratch, c.dx[:end*in], c.x[:end*in])
 		}
 	}
 	if !c.frozen {
 		w.final(c.kernel)
 	}
-	return dx
+	return c.dx
 }
 
-// begin returns memory for the gradient of the input, and writes the flipped weights into
-// room. It returns nil if no operation before this one needs that gradient.
-func (c *conv) begin(w *Workspace, room []float32) (dx, flipped []float32) {
-	if !c.inner {
-		return nil, nil
+// samples computes d, read and dx.
+func (c convBack) samples(p part) {
+	in, out := convIn(c.shape), convOut(c.shape)
+	some := 1
+	if c.shape.Together() > 1 && c.pooled == nil {
+		some = p.hi - p.lo
 	}
-	flipped = room[:c.kernel.Len]
-	c.shape.Flip(flipped, c.kernel.of(w.params))
-	return w.otherGrad(w.n * convIn(c.shape)), flipped
+	for i := p.lo; i < p.hi; i += some {
+		lo, hi := c.first+i, c.first+i+some
+		x, d := rows(c.x, lo, hi, in), rows(c.d, i, i+some, out)
+		if c.pooled != nil {
+			c.pooled.pool.MaxGrad(c.pooled.gradient(p.src, lo), row(c.pooled.from, lo, poolOut(c.pooled.pool)), d)
+		} else {
+			y := rows(c.y, lo, hi, out)
+			c.after.settle(d, y)
+			if c.relu {
+				kernel.ReLUGrad(d, d, y)
+			}
+		}
+		v := c.reading.fill(c.before, i*in, x)
+		if c.inner {
+			dx := rows(c.dx, lo, hi, in)
+			kernel.Convs{Conv: c.shape, N: some}.InputGrad(p.s, d, c.flipped, dx)
+			c.before.back(p, dx, v, x)
+		}
+	}
 }
 
 // learn computes the gradient of the parameters, or adds to it if more, from x and from d,
@@ -246,7 +304,7 @@ func (c *conv) begin(w *Workspace, room []float32) (dx, flipped []float32) {
 func (c *conv) learn(w *Workspace, g kernel.Convs, x, d []float32, more bool) {
 	g.WeightGrad(&w.scratch, x, d, c.kernel.of(w.grads), more)
 	if c.bias.Len > 0 {
-		kernel.SumRows(c.bias.of(w.grads), d, more)
+		w.scratch.SumRows(c.bias.of(w.grads), d, more)
 	}
 }
 
@@ -345,46 +403,47 @@ func (c *pooledConv) firstRow(p int) int {
 
 func (c *pooledConv) forward(w *Workspace, x []float32) []float32 {
 	c.x = x
-	in, out := convIn(c.shape), poolOut(c.pool)
-	W, bias := c.kernel.of(w.params), c.bias.orNil(w.params)
-	for i := range w.n {
-		x, y, from := row(x, i, in), row(c.y, i, out), row(c.from, i, out)
-		for p := 0; p < c.pool.OH; p += c.rows {
-			b := c.band(p, c.rows)
-			m := w.work[:convOut(b.conv)]
-			b.conv.Forward(&w.scratch, c.input(w, x[b.x0:b.x1]), W, bias, c.relu, m)
-			b.pool.Max(m, y[b.y0:b.y1], from[b.y0:b.y1])
+	divide(w, w.bySamples(w.n, c.cost()), w.n, c, c.y, x, func(c *pooledConv, p part) {
+		in, out := convIn(c.shape), poolOut(c.pool)
+		W, bias := c.kernel.of(p.w.params), c.bias.orNil(p.w.params)
+		for i := p.lo; i < p.hi; i++ {
+			x, y, from := row(p.src, i, in), row(p.dst, i, out), row(c.from, i, out)
+			for at := 0; at < c.pool.OH; at += c.rows {
+				b := c.band(at, c.rows)
+				m := p.work(convOut(b.conv))
+				b.conv.Forward(p.s, c.input(p, x[b.x0:b.x1]), W, bias, c.relu, m)
+				b.pool.Max(m, y[b.y0:b.y1], from[b.y0:b.y1])
+			}
 		}
+	})
+	return c.y[:w.n*poolOut(c.pool)]
+}
+
+// gradient returns that of sample i before relu, in the place of dy.
+func (c *pooledConv) gradient(dy []float32, i int) []float32 {
+	d := row(dy, i, poolOut(c.pool))
+	if c.relu {
+		kernel.ReLUGrad(d, d, row(c.y, i, len(d)))
 	}
-	return c.y[:w.n*out]
+	return d
 }
 
 func (c *pooledConv) backward(w *Workspace, dy []float32) []float32 {
-	in, out, rows := convIn(c.shape), poolOut(c.pool), c.rows
-	if c.inner {
-		rows = c.pool.OH
+	in := convIn(c.shape)
+	if some := w.atATime(c.cost(), in+convOut(c.shape)); c.inner || some > 1 {
+		return convBack{conv: &c.conv, pooled: c}.run(w, dy, some, w.work[c.room():])
 	}
-	dx, flipped := c.begin(w, w.work[c.room():])
-	for i := range w.n {
-		x, d, from := row(c.x, i, in), row(dy, i, out), row(c.from, i, out)
-		if c.relu {
-			kernel.ReLUGrad(d, d, row(c.y, i, out))
-		}
-		for p := 0; p < c.pool.OH; p += rows {
-			b := c.band(p, rows)
+	for i := 0; i < w.n && !c.frozen; i++ { // without dx, a single thread needs only a band at a time
+		x, d, from := row(c.x, i, in), c.gradient(dy, i), row(c.from, i, poolOut(c.pool))
+		for at := 0; at < c.pool.OH; at += c.rows {
+			b := c.band(at, c.rows)
 			m := w.work[:convOut(b.conv)]
 			b.pool.MaxGrad(d[b.y0:b.y1], from[b.y0:b.y1], m)
-			if !c.frozen {
-				c.learn(w, kernel.Convs{Conv: b.conv, N: 1}, c.input(w, x[b.x0:b.x1]), m, i+p > 0)
-			}
-			if c.inner {
-				c.shape.InputGrad(&w.scratch, m, flipped, row(dx, i, in))
-				c.before.back(row(dx, i, in), nil, x)
-			}
+			c.learn(w, kernel.Convs{Conv: b.conv, N: 1}, c.input(part{w: w, s: &w.scratch}, x[b.x0:b.x1]), m, i+at > 0)
 		}
 	}
 	if !c.frozen {
 		w.final(c.kernel)
 	}
-	return dx
+	return nil
 }

@@ -136,39 +136,40 @@ func (t transposedConv) bind(mem *arena, maxBatch int) op {
 	return &t
 }
 
+// division returns how threads share the samples.
+func (t *transposedConv) division(w *Workspace) kernel.Division {
+	return w.bySamples(w.n, kernel.ProductCost(t.shape.OH, t.shape.OW, t.kernel.Len))
+}
+
 func (t *transposedConv) forward(w *Workspace, x []float32) []float32 {
 	t.x = x
-	in, out := convOut(t.shape), convIn(t.shape)
-	flipped := w.work[:t.kernel.Len]
-	t.shape.Flip(flipped, t.kernel.of(w.params))
-	for i := range w.n {
-		y := row(t.y, i, out)
-		t.shape.InputGrad(&w.scratch, row(x, i, in), flipped, y)
-		if t.bias.Len > 0 {
-			kernel.AddBias(y, t.bias.of(w.params))
+	t.shape.Flip(&w.scratch, w.work[:t.kernel.Len], t.kernel.of(w.params))
+	divide(w, t.division(w), w.n, t, t.y, x, func(t *transposedConv, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			y := row(p.dst, i, convIn(t.shape))
+			t.shape.InputGrad(p.s, row(p.src, i, convOut(t.shape)), p.w.work[:t.kernel.Len], y)
+			if t.bias.Len > 0 {
+				kernel.AddBias(y, t.bias.of(p.w.params))
+			}
 		}
-	}
-	return t.y[:w.n*out]
+	})
+	return t.y[:w.n*convIn(t.shape)]
 }
 
 // backward: dW and db are chains over the pixels of all samples in their order, and dx is the convolution of dy.
 func (t *transposedConv) backward(w *Workspace, dy []float32) (dx []float32) {
-	in, out := convOut(t.shape), convIn(t.shape)
 	if t.inner {
-		dx = w.otherGrad(w.n * in)
-	}
-	for i := range w.n {
-		d := row(dy, i, out)
-		if !t.frozen {
-			t.shape.WeightGrad(&w.scratch, d, row(t.x, i, in), t.kernel.of(w.grads), i > 0)
-		}
-		if t.inner {
-			t.shape.Forward(&w.scratch, d, t.kernel.of(w.params), nil, false, row(dx, i, in))
-		}
+		dx = w.otherGrad(w.n * convOut(t.shape))
+		divide(w, t.division(w), w.n, t, dx, dy, func(t *transposedConv, p part) {
+			for i := p.lo; i < p.hi; i++ {
+				t.shape.Forward(p.s, row(p.src, i, convIn(t.shape)), t.kernel.of(p.w.params), nil, false, row(p.dst, i, convOut(t.shape)))
+			}
+		})
 	}
 	if !t.frozen {
+		kernel.Convs{Conv: t.shape, N: w.n}.WeightGrad(&w.scratch, dy, t.x, t.kernel.of(w.grads), false)
 		if t.bias.Len > 0 {
-			kernel.SumRows(t.bias.of(w.grads), dy, false)
+			w.scratch.SumRows(t.bias.of(w.grads), dy, false)
 		}
 		w.final(t.kernel)
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/kernel"
 )
 
 // CustomLayer is a layer of another package: a pointer to a struct that embeds [Custom]. Its other fields
@@ -152,14 +154,17 @@ func (f *function) forward(w *Workspace, x []float32) []float32 {
 	for i, t := range f.tensors {
 		f.weights[i] = t.of(w.params)
 	}
-	for i := range w.n {
-		y := row(f.y, i, f.out)
-		clear(y)
-		f.Forward(f.weights, row(x, i, f.in), y)
-	}
+	divide(w, w.scratch.Finely(kernel.Cost(w.n)*max(kernel.PassCost(f.out), kernel.Cost(f.FLOPs))), w.n, f, f.y, x, func(f *function, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			y := row(p.dst, i, f.out)
+			clear(y)
+			f.Forward(f.weights, row(p.src, i, f.in), y)
+		}
+	})
 	return f.y[:w.n*f.out]
 }
 
+// backward is not shared by threads: each sample adds to all gradients of the weights.
 func (f *function) backward(w *Workspace, dy []float32) (dx []float32) {
 	for i, t := range f.tensors {
 		f.weights[i], f.grads[i] = t.of(w.params), t.of(w.grads)

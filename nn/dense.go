@@ -103,11 +103,11 @@ func (a *affine) forward(w *Workspace, x []float32) []float32 {
 func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 	rows := w.n * a.rows
 	if a.relu {
-		kernel.ReLUGrad(dy, dy, a.y[:len(dy)])
+		w.apply2(kernel.ReLUGrad, dy, dy, a.y)
 	}
 	if !a.frozen {
 		if a.bias.Len > 0 {
-			kernel.SumRows(a.bias.of(w.grads), dy, false)
+			w.scratch.SumRows(a.bias.of(w.grads), dy, false)
 		}
 		if w.ready.bands && a.band > 0 {
 			a.inBands(w, rows, dy)
@@ -141,20 +141,31 @@ func (a *affine) bandLen(rows int) int {
 	return (max(6*BandUnit, leastRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
 }
 
-// inBands hands dW over band by band, from its end. A row that two bands share is computed twice.
+// inBands hands dW over band by band, from its end; a band for each thread at a time. A row that two bands share is computed twice.
 func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
-	if n := a.band + 2*a.units; len(w.band) < n {
-		w.band = make([]float32, n)
-	}
 	hi := a.kernel.Len
 	if end := a.kernel.Off + hi; end < w.low {
 		w.finalFrom(end)
 	}
 	for hi > 0 {
-		lo := (hi - 1) / a.band * a.band
+		threads := w.scratch.Threads(kernel.ProductCost(hi, 1, rows))
+		lo := max(0, (hi-1)/a.band+1-threads) * a.band
+		if n := threads*a.band + 2*a.units; len(w.band) < n {
+			w.band = make([]float32, n)
+		}
 		first, end := lo/a.units, (hi+a.units-1)/a.units
-		kernel.Gemm(&w.scratch, true, false, end-first, a.units, rows, a.x[first:], a.in, dy, a.units, w.band, a.units, false)
+		divide(w, kernel.Among(threads), end-first, affineBand{a, first}, w.band, dy, affineBand.compute)
 		w.handOver(a.kernel.Off+lo, w.band[lo-first*a.units:][:hi-lo])
 		hi = lo
 	}
+}
+
+// affineBand is the rows of dW from one on.
+type affineBand struct {
+	*affine
+	first int
+}
+
+func (a affineBand) compute(p part) {
+	kernel.Gemm(p.s, true, false, p.hi-p.lo, a.units, len(p.src)/a.units, a.x[a.first+p.lo:], a.in, p.src, a.units, p.rows(p.dst, a.units), a.units, false)
 }

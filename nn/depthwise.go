@@ -195,52 +195,73 @@ func (d depthwise) bind(mem *arena, maxBatch int) op {
 
 func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 	d.x = x
-	in, out := d.in(), d.out()
-	W, bias, y := d.kernel.of(w.params), d.bias.orNil(w.params), w.output(d.y, w.n*out)
-	band := out
-	if d.any() {
-		band = bandOf(in, out)
-	}
+	y := w.output(d.y, w.n*d.out())
 	d.after.begin(w)
-	for i := range w.n {
-		d.shape.Bands(band, func(g kernel.Depthwise, x0, x1, y0, y1 int) {
-			g.Forward(&w.scratch, d.input(w, x[i*in+x0:i*in+x1]), W, bias, d.relu, y[i*out+y0:i*out+y1])
-			d.after.see(w, y, i*out+y0, i*out+y1)
-		})
-	}
+	divide(w, w.scratch.Finely(kernel.Cost(w.n)*d.shape.Cost()), w.n, d, y, x, func(d *depthwise, p part) {
+		in, out := d.in(), d.out()
+		W, bias, band := d.kernel.of(p.w.params), d.bias.orNil(p.w.params), out
+		if d.any() {
+			band = bandOf(in, out)
+		}
+		for i := p.lo; i < p.hi; i++ {
+			d.shape.Bands(band, func(g kernel.Depthwise, x0, x1, y0, y1 int) {
+				g.Forward(p.s, d.input(p, p.src[i*in+x0:i*in+x1]), W, bias, d.relu, p.dst[i*out+y0:i*out+y1])
+				d.after.see(p, p.dst, i*out+y0, i*out+y1)
+			})
+		}
+	})
 	return y
 }
 
 func (d depthwise) readsAtOnce(int) int { return d.in() }
 
-// backward: dW and db are chains over the pixels of all samples in their order.
+// backward: dW and db are chains over the pixels of all samples in their order. Threads share the work as in [convBack].
 func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 	in, out := d.in(), d.out()
 	if d.inner {
 		dx = w.otherGrad(w.n * in)
 	}
-	for i := range w.n {
-		g, x, y := row(dy, i, out), row(d.x, i, in), row(d.y, i, out)
-		d.after.settle(g, y)
-		if d.relu {
-			kernel.ReLUGrad(g, g, y)
-		}
-		var v []float32
-		if !d.frozen {
-			var read []float32
-			read, v = d.again(w, x)
-			d.shape.WeightGrad(&w.scratch, read, g, d.kernel.of(w.grads), i > 0)
+	some := w.atATime(d.shape.Cost(), in+out)
+	for first := 0; first < w.n; first += some {
+		end := min(first+some, w.n)
+		b := depthwiseBack{d, d.again(w, rows(d.x, first, end, in), d.frozen), first}
+		divide(w, w.scratch.Finely(kernel.Cost(end-first)*d.shape.Cost()), end-first, b, dx, dy, depthwiseBack.samples)
+		for i := first; i < end && !d.frozen; i++ {
+			d.shape.WeightGrad(&w.scratch, row(b.read, i-first, in), row(dy, i, out), d.kernel.of(w.grads), i > 0)
 		}
 		if d.inner {
-			d.shape.InputGrad(&w.scratch, g, d.kernel.of(w.params), row(dx, i, in))
-			d.before.back(row(dx, i, in), v, x)
+			d.before.addGradients(&w.scratch, dx[:end*in], d.x[:end*in])
 		}
 	}
 	if !d.frozen {
 		if d.bias.Len > 0 {
-			kernel.SumRows(d.bias.of(w.grads), dy, false)
+			w.scratch.SumRows(d.bias.of(w.grads), dy, false)
 		}
 		w.final(d.kernel)
 	}
 	return dx
+}
+
+// depthwiseBack is the backward pass of the samples from one on.
+type depthwiseBack struct {
+	*depthwise
+	reading
+	first int
+}
+
+// samples computes all but the gradient of the weights.
+func (d depthwiseBack) samples(p part) {
+	in, out := d.in(), d.out()
+	for i := d.first + p.lo; i < d.first+p.hi; i++ {
+		g, x, y := row(p.src, i, out), row(d.x, i, in), row(d.y, i, out)
+		d.after.settle(g, y)
+		if d.relu {
+			kernel.ReLUGrad(g, g, y)
+		}
+		v := d.fill(d.before, (i-d.first)*in, x)
+		if d.inner {
+			d.shape.InputGrad(p.s, g, d.kernel.of(p.w.params), row(p.dst, i, in))
+			d.before.back(p, row(p.dst, i, in), v, x)
+		}
+	}
 }

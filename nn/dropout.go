@@ -107,9 +107,12 @@ func (d *dropout) stream(w *Workspace, i int) rng.Stream {
 // drop applies dropout to every sample: the upper 24 bits of word j of its stream decide
 // about element j. A dropped NaN stays NaN, so that it is not hidden.
 func (d *dropout) drop(w *Workspace, dst, x []float32) {
-	for i := range w.n {
-		kernel.Drop(row(dst, i, d.width), row(x, i, d.width), d.streams[i], d.threshold, d.scale)
-	}
+	const random = 4 // passes that the random numbers cost
+	divide(w, w.scratch.Finely(random*kernel.PassCost(len(x))), w.n, d, dst, x, func(d *dropout, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			kernel.Drop(row(p.dst, i, d.width), row(p.src, i, d.width), d.streams[i], d.threshold, d.scale)
+		}
+	})
 }
 
 // fillMask computes the masks of all samples, [n, width].
@@ -154,8 +157,9 @@ func (d *spatialDropout) backward(w *Workspace, dy []float32) []float32 {
 
 // pixels multiplies every pixel by its sample's mask.
 func (d *spatialDropout) pixels(w *Workspace, dst, x []float32) {
-	c := d.dropout.width
-	for i := range w.n {
-		kernel.MulRows(row(dst, i, d.width), row(x, i, d.width), row(d.mask, i, c))
-	}
+	pass(w, w.n, d, dst, x, func(d *spatialDropout, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			kernel.MulRows(row(p.dst, i, d.width), row(p.src, i, d.width), row(d.mask, i, d.dropout.width))
+		}
+	})
 }

@@ -92,15 +92,18 @@ func (e embedding) bind(mem *arena, maxBatch int) op {
 
 func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 	e.x = x
-	y, table := e.y[:len(x)*e.d], e.table.of(w.params)
-	for i, v := range x {
-		e.prefetch(table, i)
-		if r, ok := e.index(v); ok {
-			copy(row(y, i, e.d), row(table, r, e.d))
-		} else {
-			fill(row(y, i, e.d), float32(math.NaN()))
+	y := e.y[:len(x)*e.d]
+	pass(w, len(x), e, y, nil, func(e *embedding, p part) {
+		table := e.table.of(p.w.params)
+		for i := p.lo; i < p.hi; i++ {
+			e.prefetch(table, i, 0, e.d)
+			if r, ok := e.index(e.x[i]); ok {
+				copy(row(p.dst, i, e.d), row(table, r, e.d))
+			} else {
+				fill(row(p.dst, i, e.d), float32(math.NaN()))
+			}
 		}
-	}
+	})
 	if e.slot < 0 {
 		return y
 	}
@@ -115,14 +118,14 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
-// prefetch prefetches the row of table [input_dim, output_dim] for the value that comes eight places after x[i].
-func (e *embedding) prefetch(table []float32, i int) {
+// prefetch prefetches columns lo to hi of the row of table [input_dim, output_dim] for the value that comes eight places after x[i].
+func (e *embedding) prefetch(table []float32, i, lo, hi int) {
 	const places = 8
 	if i+places >= len(e.x) {
 		return
 	}
 	if r, ok := e.index(e.x[i+places]); ok {
-		kernel.PrefetchNow(pages.BytesOf(row(table, r, e.d)))
+		kernel.PrefetchNow(pages.BytesOf(row(table, r, e.d)[lo:hi]))
 	}
 }
 
@@ -142,14 +145,18 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 	}
 	grads := e.table.of(w.grads)
 	if !w.written[e.place] {
-		clear(grads)
+		w.clear(grads)
 	}
-	for i, v := range e.x {
-		e.prefetch(grads, i)
-		if r, ok := e.index(v); ok {
-			addTo(row(grads, r, e.d), row(dy, i, e.d))
+	const columns = 64 // that threads share at a time: fewer would be too short for a call
+	divide(w, w.scratch.Finely(kernel.PassCost(len(dy))).Coarse(), (e.d+columns-1)/columns, e, grads, dy, func(e *embedding, p part) {
+		lo, hi := p.lo*columns, min(p.hi*columns, e.d)
+		for i, v := range e.x {
+			e.prefetch(p.dst, i, lo, hi)
+			if r, ok := e.index(v); ok {
+				addTo(row(p.dst, r, e.d)[lo:hi], row(p.src, i, e.d)[lo:hi])
+			}
 		}
-	}
+	})
 	w.final(e.table)
 	return nil
 }

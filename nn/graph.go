@@ -245,7 +245,7 @@ func (s *sharingOp) backward(w *Workspace, dy []float32) []float32 {
 	w.again = false
 	for _, t := range s.tensors {
 		if t.table < 0 || !w.written[t.table] { // else a reversed embedding has written there, and this one has added to it
-			addTo(t.others(w), t.of(w.grads))
+			w.addTo(t.others(w), t.of(w.grads))
 		}
 	}
 	return dx

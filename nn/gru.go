@@ -84,40 +84,36 @@ func (g gru) bind(mem *arena, maxBatch int) op {
 
 func (g *gru) forward(w *Workspace, x []float32) []float32 {
 	g.begin(w)
-	u, recur := g.u, g.recur.of(w.params)
-	last := g.biases(w)
-	for s := range g.t {
-		if w.cancelled() {
-			return nil
-		}
-		if s%g.span == 0 {
-			g.inputs(w, x, g.both, g.a, s, min(s+g.span, g.t))
-		}
-		a, b, h := step(w, g.a, s, 3*u), step(w, g.b, s, u), g.before(w, s)
-		kernel.Gemm(&w.scratch, false, false, w.n, 2*u, u, h, u, recur, 3*u, a, 3*u, true)
-		for i := 0; last != nil && i < w.n; i++ {
-			copy(row(b, i, u), last)
-		}
-		kernel.Gemm(&w.scratch, false, false, w.n, u, u, h, u, recur[2*u:], 3*u, b, u, last != nil)
-		for i := 0; i < w.n; {
-			end, real := g.run(w, s, i)
-			g.cells(s*w.n+i, s*w.n+end, w.n, real)
-			i = end
-		}
-		g.emit(w, s)
+	if g.bias.Len > 0 { // the biases on h are added to those on x, except for the candidate's
+		b := g.bias.of(w.params)
+		copy(g.both, b[:3*g.u])
+		addTo(g.both[:2*g.u], b[3*g.u:])
 	}
+	divide(w, g.division(w, g.t), w.n, g, nil, x, (*gru).steps)
 	return g.output(w)
 }
 
-// biases adds the biases on h to those on x, except for the candidate's, which it returns.
-func (g *gru) biases(w *Workspace) (last []float32) {
-	if g.bias.Len == 0 {
-		return nil
+// steps computes all steps of some samples.
+func (g *gru) steps(p part) {
+	w, n := p.w, p.hi-p.lo
+	u, recur, bias := g.u, g.recur.of(w.params), g.bias.orNil(w.params)
+	for s := 0; s < g.t && !p.cancelled(); s++ {
+		if s%g.span == 0 {
+			g.inputs(p, g.both, g.a, s, min(s+g.span, g.t))
+		}
+		a, b, h := step(p, g.a, s, 3*u), step(p, g.b, s, u), g.before(p, s)
+		kernel.Gemm(p.s, false, false, n, 2*u, u, h, u, recur, 3*u, a, 3*u, true)
+		for i := 0; bias != nil && i < n; i++ {
+			copy(row(b, i, u), bias[5*u:])
+		}
+		kernel.Gemm(p.s, false, false, n, u, u, h, u, recur[2*u:], 3*u, b, u, bias != nil)
+		for i := p.lo; i < p.hi; {
+			end, real := g.run(p, s, i)
+			g.cells(s*w.n+i, s*w.n+end, w.n, real)
+			i = end
+		}
+		g.emit(p, s)
 	}
-	b, u := g.bias.of(w.params), g.u
-	copy(g.both, b[:3*u])
-	addTo(g.both[:2*u], b[3*u:])
-	return b[5*u:]
 }
 
 // cells computes rows lo to hi of h from those n rows before. Padding copies them.
@@ -132,35 +128,27 @@ func (g *gru) cells(lo, hi, n int, real bool) {
 }
 
 func (g *gru) backward(w *Workspace, dy []float32) []float32 {
-	dx, u := g.inputGrad(w), g.u
+	dx := g.inputGrad(w)
 	g.beginBack(w, dy)
-	for s := g.t - 1; s >= 0; s-- {
-		if w.cancelled() {
-			return nil
-		}
-		g.stepBack(w, dy, s)
-		for i := 0; i < w.n; {
-			end, real := g.run(w, s, i)
-			g.cellsBack(w, s, i, end, real)
-			i = end
-		}
-		a := step(w, g.a, s, 3*u)
-		g.inputBack(w, a, dx, s)
-		if s > 0 {
-			g.carryBack(w, a, 3*u, 0, 2*u)
-			g.carryBack(w, step(w, g.b, s, u), u, 2*u, u)
-		}
-		if s%g.span == 0 && !g.frozen {
-			g.weights(w, s, min(s+g.span, g.t))
-		}
-	}
-	if !g.frozen {
-		w.final(g.kernel)
-	}
+	g.blocksBack(w, g, dx, dy)
 	return dx
 }
 
-// weights adds the steps from lo to hi to the gradients of all weights.
+func (g *gru) back(p part, s int) {
+	g.stepBack(p, s)
+	for i := p.lo; i < p.hi; {
+		end, real := g.run(p, s, i)
+		g.cellsBack(p.w, s, i, end, real)
+		i = end
+	}
+	a, u := step(p, g.a, s, 3*g.u), g.u
+	g.inputBack(p, a, s)
+	if s > 0 {
+		g.carryBack(p, a, 3*u, 0, 2*u)
+		g.carryBack(p, step(p, g.b, s, u), u, 2*u, u)
+	}
+}
+
 func (g *gru) weights(w *Workspace, lo, hi int) {
 	u := g.u
 	g.inputSums(w, g.a, lo, hi)
@@ -169,7 +157,7 @@ func (g *gru) weights(w *Workspace, lo, hi int) {
 	if g.bias.Len > 0 {
 		db := g.bias.of(w.grads)
 		copy(db[3*u:5*u], db[:2*u])
-		kernel.SumRows(db[5*u:], rows(g.b, lo*w.n, hi*w.n, u), hi < g.t)
+		w.scratch.SumRows(db[5*u:], rows(g.b, lo*w.n, hi*w.n, u), hi < g.t)
 	}
 }
 

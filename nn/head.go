@@ -241,8 +241,7 @@ func (h *head) classes() int {
 // headOp is a head at work.
 type headOp struct {
 	*head
-	of    loss
-	value float64 // of the sample at hand
+	of loss
 }
 
 // outputs returns the model's output, [n, OutputLen]: those of all heads side by side.
@@ -266,18 +265,22 @@ func (w *Workspace) lossGradient(h *headOp) []float32 {
 	} else {
 		d = w.otherGrad(w.n * h.output)
 	}
-	for i := range w.n {
-		out, label := row(w.out, i, w.m.output), row(w.y, i, w.labels)
-		part := row(d, i, h.output)
-		h.of.gradient(i, h.p(out), h.y(label), part)
+	pass(w, w.n, h, d, nil, (*headOp).gradient)
+	return d
+}
+
+func (h *headOp) gradient(p part) {
+	w := p.w
+	for i := p.lo; i < p.hi; i++ {
+		out, label, d := row(w.out, i, w.m.output), row(w.y, i, w.labels), row(p.dst, i, h.output)
+		h.of.gradient(i, h.p(out), h.y(label), d)
 		if w.weighted(h.head) {
-			kernel.Scale(part, part, float32(w.weight(h.head, i, label)))
+			kernel.Scale(d, d, float32(w.weight(h.head, i, label)))
 		}
 		if h.share != 1 {
-			kernel.Scale(part, part, float32(h.share))
+			kernel.Scale(d, d, float32(h.share))
 		}
 	}
-	return d
 }
 
 // CheckTarget checks one label, [TargetLen] values as the data has them, against what the

@@ -62,7 +62,9 @@ func (c concatenation) bind(mem *arena, maxBatch int) jointOp {
 func (c *concatenation) forward(w *Workspace, sources []*stageOp) []float32 {
 	y, left := c.y[:w.n*c.rows*c.total], 0
 	for i, s := range sources {
-		place(y, s.y, left, c.total, c.widths[i])
+		pass(w, w.n*c.rows, slot{left, c.total, c.widths[i]}, y, s.y, func(at slot, p part) {
+			place(p.rows(p.dst, at.total), p.rows(p.src, at.width), at.left, at.total, at.width)
+		})
 		left += c.widths[i]
 	}
 	return y
@@ -75,11 +77,16 @@ func (c *concatenation) backward(w *Workspace, dy []float32, sources []*stageOp)
 		if !sources[i].learns() {
 			continue
 		}
-		part := c.part[:w.n*c.rows*c.widths[i]]
-		pick(part, dy, left, c.total, c.widths[i])
-		sources[i].receive(part)
+		dx := c.part[:w.n*c.rows*c.widths[i]]
+		pass(w, w.n*c.rows, slot{left, c.total, c.widths[i]}, dx, dy, func(at slot, p part) {
+			pick(p.rows(p.dst, at.width), p.rows(p.src, at.total), at.left, at.total, at.width)
+		})
+		sources[i].receive(w, dx)
 	}
 }
+
+// slot is the columns of one source in the rows of a concatenation.
+type slot struct{ left, total, width int }
 
 // place copies rows of a width into rows of a total width, from column left on.
 func place(dst, src []float32, left, total, width int) {
@@ -139,12 +146,12 @@ func operands(shapes [][]int) (ops []operand, shape []int, err error) {
 }
 
 // spread is dst = x for each of n samples, with x spread over the common shape.
-func (o operand) spread(n int, dst, x []float32) {
+func (o operand) spread(w *Workspace, n int, dst, x []float32) {
 	if o.middle == 1 {
-		copy(dst, x)
+		w.copy(dst, x)
 		return
 	}
-	o.each(n, dst, x, func(block, values []float32) {
+	o.each(w, n, dst, x, func(block, values []float32) {
 		for ; len(block) > 0; block = block[len(values):] {
 			copy(block, values)
 		}
@@ -152,49 +159,55 @@ func (o operand) spread(n int, dst, x []float32) {
 }
 
 // each calls f with each block of the common shape and the values that are repeated in it.
-func (o operand) each(n int, y, x []float32, f func(block, values []float32)) {
-	for i := range n * o.outer {
-		f(row(y, i, o.middle*o.inner), row(x, i, o.inner))
+func (o operand) each(w *Workspace, n int, y, x []float32, f func(block, values []float32)) {
+	type blocks struct {
+		operand
+		f func(block, values []float32)
 	}
+	pass(w, n*o.outer, blocks{o, f}, y, x, func(o blocks, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			o.f(row(p.dst, i, o.middle*o.inner), row(p.src, i, o.inner))
+		}
+	})
 }
 
 // add is y += x, with x spread over the common shape.
-func (o operand) add(n int, y, x []float32) {
+func (o operand) add(w *Workspace, y, x []float32) {
 	switch {
 	case o.middle == 1:
-		addTo(y, x)
+		w.addTo(y, x)
 	case o.inner == 1:
-		o.each(n, y, x, func(block, values []float32) {
+		o.each(w, w.n, y, x, func(block, values []float32) {
 			for i := range block {
 				block[i] += values[0]
 			}
 		})
 	default:
-		o.each(n, y, x, kernel.AddBias)
+		o.each(w, w.n, y, x, kernel.AddBias)
 	}
 }
 
 // multiply is y *= x, with x spread over the common shape.
-func (o operand) multiply(n int, y, x []float32) {
+func (o operand) multiply(w *Workspace, y, x []float32) {
 	switch {
 	case o.middle == 1:
-		kernel.MulRows(y, y, x)
+		w.apply2(kernel.MulRows, y, y, x)
 	case o.inner == 1:
-		o.each(n, y, x, func(block, values []float32) { kernel.Scale(block, block, values[0]) })
+		o.each(w, w.n, y, x, func(block, values []float32) { kernel.Scale(block, block, values[0]) })
 	default:
-		o.each(n, y, x, func(block, values []float32) { kernel.MulRows(block, block, values) })
+		o.each(w, w.n, y, x, func(block, values []float32) { kernel.MulRows(block, block, values) })
 	}
 }
 
 // gather returns the gradient of the operand from that of the common shape: the sums over the values that each
 // of its own counts for. room is memory for it.
-func (o operand) gather(n int, dy, room []float32) []float32 {
+func (o operand) gather(w *Workspace, n int, dy, room []float32) []float32 {
 	if o.middle == 1 {
 		return dy
 	}
 	dx := room[:n*o.len()]
-	o.each(n, dy, dx, func(block, values []float32) {
-		if o.inner == 1 {
+	o.each(w, n, dy, dx, func(block, values []float32) {
+		if len(values) == 1 {
 			values[0] = kernel.Sum(block)
 		} else {
 			kernel.SumRows(values, block, false)
@@ -268,21 +281,21 @@ func (e *elementwise) borrow(work []float32, n int) (used int) {
 func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	y := w.output(e.y, w.n*e.width)
 	e.borrow(w.work, w.n)
-	e.operands[0].spread(w.n, y, e.operand(w, sources, 0))
+	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
 	for i, o := range e.operands[1:] {
 		switch x := e.operand(w, sources, i+1); e.how {
 		case adding, averaging:
-			o.add(w.n, y, x)
+			o.add(w, y, x)
 		case subtracting:
 			negated := e.d[:len(x)]
 			kernel.Scale(negated, x, -1)
-			o.add(w.n, y, negated)
+			o.add(w, y, negated)
 		case multiplying:
-			o.multiply(w.n, y, x)
+			o.multiply(w, y, x)
 		case maximizing:
 			d := e.d[:len(y)]
-			o.spread(w.n, d, x)
-			kernel.Maximum(y, y, d)
+			o.spread(w, w.n, d, x)
+			w.apply2(kernel.Maximum, y, y, d)
 		}
 	}
 	if e.how == averaging {
@@ -313,21 +326,22 @@ func (e *elementwise) backward(w *Workspace, dy []float32, sources []*stageOp) {
 		d := dy
 		switch {
 		case e.how == multiplying:
-			d = e.d[:copy(e.d, dy)]
+			d = e.d[:len(dy)]
+			w.copy(d, dy)
 			for j, o := range e.operands {
 				if j != i {
-					o.multiply(w.n, d, e.operand(w, sources, j))
+					o.multiply(w, d, e.operand(w, sources, j))
 				}
 			}
 		case e.how == subtracting && i > 0:
 			d = e.d[:len(dy)]
 			kernel.Scale(d, dy, -1)
 		}
-		dx := e.operands[i].gather(w.n, d, e.part)
+		dx := e.operands[i].gather(w, w.n, d, e.part)
 		if e.replaces(i) {
 			e.padded[i].fill(w, dx, 0)
 		}
-		sources[i].receive(dx)
+		sources[i].receive(w, dx)
 	}
 }
 
@@ -335,10 +349,10 @@ func (e *elementwise) backward(w *Workspace, dy []float32, sources []*stageOp) {
 func (e *elementwise) share(w *Workspace, dy []float32, sources []*stageOp) {
 	for i, s := range sources {
 		x, d := e.part[:len(dy)], e.d[:len(dy)]
-		e.operands[i].spread(w.n, x, e.operand(w, sources, i))
+		e.operands[i].spread(w, w.n, x, e.operand(w, sources, i))
 		kernel.MaximumGrad(d, dy, x, e.y[:len(dy)])
 		if s.learns() {
-			s.receive(e.operands[i].gather(w.n, d, e.part))
+			s.receive(w, e.operands[i].gather(w, w.n, d, e.part))
 		}
 	}
 }

@@ -90,25 +90,28 @@ func (l lstm) bind(mem *arena, maxBatch int) op {
 func (l *lstm) forward(w *Workspace, x []float32) []float32 {
 	l.begin(w)
 	clear(l.c[:w.n*l.u])
-	for s := range l.t {
-		if w.cancelled() {
-			return nil
-		}
+	divide(w, l.division(w, l.t), w.n, l, nil, x, (*lstm).steps)
+	return l.output(w)
+}
+
+// steps computes all steps of some samples.
+func (l *lstm) steps(p part) {
+	w := p.w
+	for s := 0; s < l.t && !p.cancelled(); s++ {
 		if s%l.span == 0 {
-			l.inputs(w, x, l.bias.orNil(w.params), l.z, s, min(s+l.span, l.t))
+			l.inputs(p, l.bias.orNil(w.params), l.z, s, min(s+l.span, l.t))
 		}
 		if s+l.span < l.t {
-			w.prefetch(step(w, l.z, s+l.span, 4*l.u))
+			p.prefetch(step(p, l.z, s+l.span, 4*l.u))
 		}
-		kernel.GemmNN(&w.scratch, w.n, 4*l.u, l.u, l.before(w, s), l.recur.of(w.params), step(w, l.z, s, 4*l.u), true)
-		for i := 0; i < w.n; {
-			end, real := l.run(w, s, i)
+		kernel.GemmNN(p.s, p.hi-p.lo, 4*l.u, l.u, l.before(p, s), l.recur.of(w.params), step(p, l.z, s, 4*l.u), true)
+		for i := p.lo; i < p.hi; {
+			end, real := l.run(p, s, i)
 			l.cells(s*w.n+i, s*w.n+end, w.n, real)
 			i = end
 		}
-		l.emit(w, s)
+		l.emit(p, s)
 	}
-	return l.output(w)
 }
 
 // cells computes rows lo to hi of c and h from those n rows before. Padding copies them.
@@ -127,34 +130,30 @@ func (l *lstm) backward(w *Workspace, dy []float32) []float32 {
 	dx := l.inputGrad(w)
 	l.beginBack(w, dy)
 	clear(l.dc[:w.n*l.u])
-	for s := l.t - 1; s >= 0; s-- {
-		if w.cancelled() {
-			return nil
-		}
-		l.stepBack(w, dy, s)
-		for i := 0; i < w.n; {
-			end, real := l.run(w, s, i)
-			l.cellsBack(w, s, i, end, real)
-			i = end
-		}
-		if s > 0 {
-			w.prefetch(step(w, l.c, s-1, l.u), step(w, l.tc, s-1, l.u), step(w, l.z, s-1, 4*l.u))
-		}
-		dz := step(w, l.z, s, 4*l.u)
-		l.inputBack(w, dz, dx, s)
-		if s > 0 {
-			l.carryBack(w, dz, 4*l.u, 0, 4*l.u)
-		}
-		if s%l.span == 0 && !l.frozen {
-			hi := min(s+l.span, l.t)
-			l.inputSums(w, l.z, s, hi)
-			l.sums(w, l.z, 4*l.u, 0, 4*l.u, s, hi)
-		}
-	}
-	if !l.frozen {
-		w.final(l.kernel)
-	}
+	l.blocksBack(w, l, dx, dy)
 	return dx
+}
+
+func (l *lstm) back(p part, s int) {
+	l.stepBack(p, s)
+	for i := p.lo; i < p.hi; {
+		end, real := l.run(p, s, i)
+		l.cellsBack(p.w, s, i, end, real)
+		i = end
+	}
+	if s > 0 {
+		p.prefetch(step(p, l.c, s-1, l.u), step(p, l.tc, s-1, l.u), step(p, l.z, s-1, 4*l.u))
+	}
+	dz := step(p, l.z, s, 4*l.u)
+	l.inputBack(p, dz, s)
+	if s > 0 {
+		l.carryBack(p, dz, 4*l.u, 0, 4*l.u)
+	}
+}
+
+func (l *lstm) weights(w *Workspace, lo, hi int) {
+	l.inputSums(w, l.z, lo, hi)
+	l.sums(w, l.z, 4*l.u, 0, 4*l.u, lo, hi)
 }
 
 // cellsBack replaces the gates of samples i to end in step s by their gradients, and dc by

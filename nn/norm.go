@@ -184,14 +184,19 @@ func (l *layerNorm) forward(w *Workspace, x []float32) []float32 {
 		shifts[j] = float64(v)
 	}
 	y := l.y[:len(x)]
-	for i := range len(x) / l.c {
-		v := row(x, i, l.c)
-		mean, variance := l.moments(v)
-		l.at[i], l.inv[i] = mean, l.inverse(variance)
-		kernel.RowApply(row(y, i, l.c), v, factors, shifts, mean, l.inv[i])
-	}
+	divide(w, w.scratch.Finely(l.cost(len(x))), len(x)/l.c, l, y, x, func(l *layerNorm, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			v := row(p.src, i, l.c)
+			mean, variance := l.moments(v)
+			l.at[i], l.inv[i] = mean, l.inverse(variance)
+			kernel.RowApply(row(p.dst, i, l.c), v, l.factors[:l.c], l.factors[l.c:], mean, l.inv[i])
+		}
+	})
 	return y
 }
+
+// cost is that of n values, forwards or backwards: two passes in float64.
+func (*layerNorm) cost(n int) kernel.Cost { return 4 * kernel.PassCost(n) }
 
 func (l *layerNorm) moments(x []float32) (mean, variance float64) {
 	if l.rms {
@@ -211,26 +216,45 @@ func moments(x []float32) (mean, variance float64) {
 }
 
 // backward, for each row: dx_j = s·(gamma_j·dy_j - Σ gamma·dy / c - x̂_j·Σ gamma·dy·x̂ / c).
+//
+// The gradients of gamma and beta are chains over all rows. A single thread adds to them in passing. Several threads share their columns
+// first, and then the rows.
 func (l *layerNorm) backward(w *Workspace, dy []float32) []float32 {
-	plain, along := l.sum[:l.c], l.sum[l.c:]
 	clear(l.sum)
-	factors, n := l.factors[:l.c], float64(l.c)
-	for i := range len(dy) / l.c {
-		x, d := row(l.x, i, l.c), row(dy, i, l.c)
-		sum, dot := kernel.RowGradSums(plain, along, d, x, factors, l.at[i], l.inv[i])
-		if l.rms {
-			sum = 0
+	n, threads := len(dy)/l.c, w.scratch.Threads(l.cost(len(dy)))
+	if threads == 1 {
+		l.rowGradients(dy, 0, n, l.sum)
+	} else {
+		if !l.frozen {
+			kernel.RowGradColumns(&w.scratch, l.sum[:l.c], l.sum[l.c:], dy, l.x, l.at[:n], l.inv[:n])
 		}
-		kernel.RowGrad(d, d, x, factors, l.at[i], l.inv[i], sum/n, dot/n)
+		divide(w, kernel.Among(threads), n, l, dy, nil, func(l *layerNorm, p part) {
+			unused := p.s.WideRoom(len(l.sum))
+			clear(unused)
+			l.rowGradients(p.dst, p.lo, p.hi, unused)
+		})
 	}
 	if !l.frozen {
 		dgamma, dbeta := l.scale(w.grads)
-		narrow(dgamma, along)
-		narrow(dbeta, plain)
+		narrow(dgamma, l.sum[l.c:])
+		narrow(dbeta, l.sum[:l.c])
 		l.final(w, Tensor{})
 	}
 	if !l.inner {
 		return nil
 	}
 	return dy
+}
+
+// rowGradients turns rows lo to hi of dy into those of dx, and adds them to sums, which are like layerNorm.sum.
+func (l *layerNorm) rowGradients(dy []float32, lo, hi int, sums []float64) {
+	factors, n := l.factors[:l.c], float64(l.c)
+	for i := lo; i < hi; i++ {
+		x, d := row(l.x, i, l.c), row(dy, i, l.c)
+		sum, dot := kernel.RowGradSums(sums[:l.c], sums[l.c:], d, x, factors, l.at[i], l.inv[i])
+		if l.rms {
+			sum = 0
+		}
+		kernel.RowGrad(d, d, x, factors, l.at[i], l.inv[i], sum/n, dot/n)
+	}
 }

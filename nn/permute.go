@@ -135,9 +135,12 @@ func (p *permute) backward(w *Workspace, dy []float32) []float32 {
 }
 
 func (p *permute) apply(w *Workspace, o *order, dst, src []float32) []float32 {
-	for i := range w.n {
-		o.apply(row(dst, i, p.width), row(src, i, p.width), w.work[:p.width])
-	}
+	pass(w, w.n, o, dst, src, func(o *order, p part) {
+		width := len(p.dst) / p.w.n
+		for i := p.lo; i < p.hi; i++ {
+			o.apply(row(p.dst, i, width), row(p.src, i, width), p.work(width))
+		}
+	})
 	return dst
 }
 

@@ -162,19 +162,24 @@ func (m maxPool) bind(mem *arena, maxBatch int) op {
 }
 
 func (m *maxPool) forward(w *Workspace, x []float32) []float32 {
-	in, out := poolIn(m.shape), poolOut(m.shape)
-	for i := range w.n {
-		m.shape.Max(row(x, i, in), row(m.y, i, out), row(m.from, i, out))
-	}
-	return m.y[:w.n*out]
+	y := m.y[:w.n*poolOut(m.shape)]
+	pass(w, w.n, m, y, x, func(m *maxPool, p part) {
+		in, out := poolIn(m.shape), poolOut(m.shape)
+		for i := p.lo; i < p.hi; i++ {
+			m.shape.Max(row(p.src, i, in), row(p.dst, i, out), row(m.from, i, out))
+		}
+	})
+	return y
 }
 
 func (m *maxPool) backward(w *Workspace, dy []float32) []float32 {
-	in, out := poolIn(m.shape), poolOut(m.shape)
-	dx := w.otherGrad(w.n * in)
-	for i := range w.n {
-		m.shape.MaxGrad(row(dy, i, out), row(m.from, i, out), row(dx, i, in))
-	}
+	dx := w.otherGrad(w.n * poolIn(m.shape))
+	pass(w, w.n, m, dx, dy, func(m *maxPool, p part) {
+		in, out := poolIn(m.shape), poolOut(m.shape)
+		for i := p.lo; i < p.hi; i++ {
+			m.shape.MaxGrad(row(p.src, i, out), row(m.from, i, out), row(p.dst, i, in))
+		}
+	})
 	return dx
 }
 
@@ -193,18 +198,23 @@ func (a averagePool) bind(mem *arena, maxBatch int) op {
 }
 
 func (a *averagePool) forward(w *Workspace, x []float32) []float32 {
-	in, out := poolIn(a.shape), poolOut(a.shape)
-	for i := range w.n {
-		a.shape.Average(row(x, i, in), row(a.y, i, out))
-	}
-	return a.y[:w.n*out]
+	y := a.y[:w.n*poolOut(a.shape)]
+	pass(w, w.n, a, y, x, func(a *averagePool, p part) {
+		in, out := poolIn(a.shape), poolOut(a.shape)
+		for i := p.lo; i < p.hi; i++ {
+			a.shape.Average(row(p.src, i, in), row(p.dst, i, out))
+		}
+	})
+	return y
 }
 
 func (a *averagePool) backward(w *Workspace, dy []float32) []float32 {
-	in, out := poolIn(a.shape), poolOut(a.shape)
-	dx := w.otherGrad(w.n * in)
-	for i := range w.n {
-		a.shape.AverageGrad(row(dy, i, out), row(dx, i, in))
-	}
+	dx := w.otherGrad(w.n * poolIn(a.shape))
+	pass(w, w.n, a, dx, dy, func(a *averagePool, p part) {
+		in, out := poolIn(a.shape), poolOut(a.shape)
+		for i := p.lo; i < p.hi; i++ {
+			a.shape.AverageGrad(row(p.src, i, out), row(p.dst, i, in))
+		}
+	})
 	return dx
 }

@@ -108,21 +108,26 @@ func (m maskedMean) bind(mem *arena, maxBatch int) op {
 }
 
 func (m *maskedMean) forward(w *Workspace, x []float32) []float32 {
-	for i := range w.n {
-		shares := row(m.shares, i, m.t)
-		copy(shares, row(w.masks[m.slot], i, m.t))
-		if steps := kernel.Sum(shares); steps > 0 {
-			kernel.Scale(shares, shares, 1/steps)
+	y := m.y[:w.n*m.c]
+	pass(w, w.n, m, y, x, func(m *maskedMean, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			shares := row(m.shares, i, m.t)
+			copy(shares, row(p.w.masks[m.slot], i, m.t))
+			if steps := kernel.Sum(shares); steps > 0 {
+				kernel.Scale(shares, shares, 1/steps)
+			}
+			kernel.GemmNN(p.s, 1, m.c, m.t, shares, row(p.src, i, m.t*m.c), row(p.dst, i, m.c), false)
 		}
-		kernel.GemmNN(&w.scratch, 1, m.c, m.t, shares, row(x, i, m.t*m.c), row(m.y, i, m.c), false)
-	}
-	return m.y[:w.n*m.c]
+	})
+	return y
 }
 
 func (m *maskedMean) backward(w *Workspace, dy []float32) []float32 {
 	dx := w.otherGrad(w.n * m.t * m.c)
-	for i := range w.n {
-		kernel.GemmNN(&w.scratch, m.t, m.c, 1, row(m.shares, i, m.t), row(dy, i, m.c), row(dx, i, m.t*m.c), false)
-	}
+	pass(w, w.n, m, dx, dy, func(m *maskedMean, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			kernel.GemmNN(p.s, m.t, m.c, 1, row(m.shares, i, m.t), row(p.src, i, m.c), row(p.dst, i, m.t*m.c), false)
+		}
+	})
 	return dx
 }

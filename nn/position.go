@@ -137,13 +137,15 @@ func (p positions) bind(mem *arena, maxBatch int) op {
 func (p *positions) forward(w *Workspace, x []float32) []float32 {
 	y := x
 	if !p.inPlace {
-		y = p.y[:copy(p.y, x)]
+		y = p.y[:len(x)]
+		w.copy(y, x)
 	}
 	table := p.waves
 	if p.table.Len > 0 {
 		table = p.table.of(w.params)
 	}
-	kernel.AddBias(y, table[w.past*p.d:][:max(p.steps, w.fresh)*p.d])
+	table = table[w.past*p.d:][:max(p.steps, w.fresh)*p.d]
+	pass(w, len(y)/len(table), p, y, table, func(_ *positions, p part) { kernel.AddBias(p.rows(p.dst, len(p.src)), p.src) })
 	return y
 }
 
@@ -151,7 +153,7 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 func (p *positions) backward(w *Workspace, dy []float32) []float32 {
 	if p.table.Len > 0 && !p.frozen {
 		grads, used := p.table.of(w.grads), p.steps*p.d
-		kernel.SumRows(grads[:used], dy, false)
+		w.scratch.SumRows(grads[:used], dy, false)
 		clear(grads[used:])
 		w.final(p.table)
 	}

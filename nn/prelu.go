@@ -102,26 +102,30 @@ func (p prelu) bind(mem *arena, maxBatch int) op {
 
 func (p *prelu) forward(w *Workspace, x []float32) []float32 {
 	p.x = x
-	p.slopes.spread(1, p.a, p.alpha.of(w.params))
-	for i := range w.n {
-		kernel.PReLU(row(p.y, i, p.width), row(x, i, p.width), p.a)
-	}
+	p.slopes.spread(w, 1, p.a, p.alpha.of(w.params))
+	pass(w, w.n, p, p.y[:len(x)], x, func(p *prelu, at part) {
+		for i := at.lo; i < at.hi; i++ {
+			kernel.PReLU(row(at.dst, i, p.width), row(at.src, i, p.width), p.a)
+		}
+	})
 	return p.y[:len(x)]
 }
 
 func (p *prelu) backward(w *Workspace, dy []float32) []float32 {
 	clear(p.sum)
-	for i := range w.n {
-		d, x := row(dy, i, p.width), row(p.x, i, p.width)
-		if !p.frozen {
-			kernel.PReLUSlopeGrad(p.sum, d, x)
+	pass(w, p.width, p, dy, p.x, func(p *prelu, at part) { // by columns, since sum is a chain over the samples
+		for i := range at.w.n {
+			d, x := at.rows(at.dst[i*p.width:], 1), at.rows(at.src[i*p.width:], 1)
+			if !p.frozen {
+				kernel.PReLUSlopeGrad(at.rows(p.sum, 1), d, x)
+			}
+			if p.inner {
+				kernel.PReLUGrad(d, d, x, at.rows(p.a, 1))
+			}
 		}
-		if p.inner {
-			kernel.PReLUGrad(d, d, x, p.a)
-		}
-	}
+	})
 	if !p.frozen {
-		copy(p.alpha.of(w.grads), p.slopes.gather(1, p.sum, p.part))
+		copy(p.alpha.of(w.grads), p.slopes.gather(w, 1, p.sum, p.part))
 		w.final(p.alpha)
 	}
 	if !p.inner {

@@ -102,6 +102,9 @@ func (b *builder) recurrent(l recurrentSpec, reverse, silent bool) error {
 //
 // So a gradient of weights is a sum over blocks from the last to the first, and over
 // steps and samples in their order in each.
+//
+// Threads share the samples, which don't depend on each other, so that no step waits for another thread. After each block of the
+// backward pass they share the weights.
 type recurrent struct {
 	t, d, u, gates int
 	kernel, recur  Tensor // W [d, gates·u] and U [u, gates·u]
@@ -176,64 +179,76 @@ func (r *recurrent) real(s, i int) bool {
 
 // run returns the end of the samples from i on that are all real in step s, or all padding,
 // and which of both they are.
-func (r *recurrent) run(w *Workspace, s, i int) (end int, real bool) {
+func (r *recurrent) run(p part, s, i int) (end int, real bool) {
 	if r.mask == nil {
-		return w.n, true
+		return p.hi, true
 	}
 	real = r.real(s, i)
-	for end = i + 1; end < w.n && r.real(s, end) == real; end++ {
+	for end = i + 1; end < p.hi && r.real(s, end) == real; end++ {
 	}
 	return end, real
+}
+
+// division returns how threads share the samples for so many steps. Each part reads all weights in every step, so it needs some
+// samples. With fewer, threads share the products of each step.
+func (r *recurrent) division(w *Workspace, steps int) kernel.Division {
+	const least = 4
+	return kernel.Among(min(w.n/least, w.scratch.Threads(kernel.ProductCost(w.n, steps, r.kernel.Len+r.recur.Len))))
 }
 
 // rows cuts rows lo to hi out of x [rows, width].
 func rows(x []float32, lo, hi, width int) []float32 { return x[lo*width : hi*width : hi*width] }
 
-// step cuts step s out of x [steps, n, width].
-func step(w *Workspace, x []float32, s, width int) []float32 {
-	return rows(x, s*w.n, (s+1)*w.n, width)
-}
+// step cuts the part's samples of step s out of x [steps, n, width].
+func step(p part, x []float32, s, width int) []float32 { return p.rows(x[s*p.w.n*width:], width) }
 
-// inputs computes y = x·W + bias for the steps from lo to hi, and their part of xs.
-func (r *recurrent) inputs(w *Workspace, x, bias, y []float32, lo, hi int) {
+// inputs computes y = x·W + bias for the steps from lo to hi, and their part of xs. x is the part's src.
+func (r *recurrent) inputs(p part, bias, y []float32, lo, hi int) {
+	n, width := p.w.n, r.gates*r.u
 	for s := lo; s < hi; s++ {
-		for i := range w.n {
-			dst := row(r.xs, s*w.n+i, r.d)
-			copy(dst, row(x, i*r.t+r.time(s), r.d))
+		for i := p.lo; i < p.hi; i++ {
+			dst := row(r.xs, s*n+i, r.d)
+			copy(dst, row(p.src, i*r.t+r.time(s), r.d))
 			if r.in.active {
 				multiply(dst, dst, row(r.in.mask, i, r.d))
 			}
 		}
 	}
-	m, width := (hi-lo)*w.n, r.gates*r.u
-	kernel.Affine(&w.scratch, m, width, r.d, r.xs[lo*w.n*r.d:], r.kernel.of(w.params), bias, y[lo*w.n*width:], false)
+	some := 1
+	if p.hi-p.lo == n { // the rows of all steps follow one another
+		some = hi - lo
+	}
+	for s := lo; s < hi; s += some {
+		first := s*n + p.lo
+		kernel.Affine(p.s, some*(p.hi-p.lo), width, r.d, r.xs[first*r.d:], r.kernel.of(p.w.params), bias, y[first*width:], false)
+	}
 }
 
 // before returns h of the step before s, after dropout.
-func (r *recurrent) before(w *Workspace, s int) []float32 {
-	h := step(w, r.h, s, r.u)
+func (r *recurrent) before(p part, s int) []float32 {
+	h := step(p, r.h, s, r.u)
 	if !r.carry.active {
 		return h
 	}
-	return multiply(step(w, r.dropped, s, r.u), h, r.carry.mask)
+	return multiply(step(p, r.dropped, s, r.u), h, p.rows(r.carry.mask, r.u))
 }
 
 // emit copies h of step s to its place in the output.
-func (r *recurrent) emit(w *Workspace, s int) {
-	h := step(w, r.h, s+1, r.u)
+func (r *recurrent) emit(p part, s int) {
+	h := step(p, r.h, s+1, r.u)
 	if !r.sequences {
 		if s == r.t-1 {
-			copy(r.y, h)
+			copy(p.rows(r.y, r.u), h)
 		}
 		return
 	}
-	for i := range w.n {
+	for i := p.lo; i < p.hi; i++ {
 		y := row(r.y, i*r.t+r.time(s), r.u)
 		if r.silent && !r.real(s, i) {
 			clear(y)
 			continue
 		}
-		copy(y, row(h, i, r.u))
+		copy(y, row(h, i-p.lo, r.u))
 	}
 }
 
@@ -261,46 +276,77 @@ func (r *recurrent) beginBack(w *Workspace, dy []float32) {
 	}
 }
 
+// cells is what differs between lstm and gru in a backward pass.
+type cells interface {
+	// back computes the gradients of some samples in step s. The part has dx as dst and dy as src.
+	back(p part, s int)
+	// weights adds the steps from lo to hi to the gradients of all weights.
+	weights(w *Workspace, lo, hi int)
+}
+
+// blocksBack passes the blocks from the last to the first.
+func (r *recurrent) blocksBack(w *Workspace, c cells, dx, dy []float32) {
+	type block struct {
+		cells
+		lo, hi int
+	}
+	for lo := (r.t - 1) / r.span * r.span; lo >= 0; lo -= r.span {
+		hi := min(lo+r.span, r.t)
+		divide(w, r.division(w, hi-lo), w.n, block{c, lo, hi}, dx, dy, func(b block, p part) {
+			for s := b.hi - 1; s >= b.lo && !p.cancelled(); s-- {
+				b.back(p, s)
+			}
+		})
+		if w.aborted {
+			return
+		}
+		if !r.frozen {
+			c.weights(w, lo, hi)
+		}
+	}
+	if !r.frozen {
+		w.final(r.kernel)
+	}
+}
+
 // stepBack adds the gradient of the output of step s to dh.
-func (r *recurrent) stepBack(w *Workspace, dy []float32, s int) {
+func (r *recurrent) stepBack(p part, s int) {
 	if !r.sequences {
 		return
 	}
-	for i := range w.n {
+	for i := p.lo; i < p.hi; i++ {
 		if r.silent && !r.real(s, i) {
 			continue
 		}
-		addTo(row(r.dh, i, r.u), row(dy, i*r.t+r.time(s), r.u))
+		addTo(row(r.dh, i, r.u), row(p.src, i*r.t+r.time(s), r.u))
 	}
 }
 
 // carryBack adds dz·Uᵀ to dh, for cols columns of U from the column from on. dz holds these
 // columns, in rows that lie stride apart.
-func (r *recurrent) carryBack(w *Workspace, dz []float32, stride, from, cols int) {
-	to := r.dh[:w.n*r.u]
+func (r *recurrent) carryBack(p part, dz []float32, stride, from, cols int) {
+	dh := p.rows(r.dh, r.u)
+	to := dh
 	if r.carry.active {
-		to = r.product[:w.n*r.u]
+		to = p.rows(r.product, r.u)
 	}
 	again := from > 0 || !r.carry.active
-	kernel.Gemm(&w.scratch, false, false, w.n, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, to, r.u, again)
+	kernel.Gemm(p.s, false, false, p.hi-p.lo, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, to, r.u, again)
 	if r.carry.active && from+cols == r.gates*r.u {
-		addTo(r.dh[:len(to)], multiply(to, to, r.carry.mask))
+		addTo(dh, multiply(to, to, p.rows(r.carry.mask, r.u)))
 	}
 }
 
 // inputBack writes dx of step s from dz, the gradient at x·W + b, if any operation before
 // this one needs it.
-func (r *recurrent) inputBack(w *Workspace, dz, dx []float32, s int) {
+func (r *recurrent) inputBack(p part, dz []float32, s int) {
 	if !r.inner {
 		return
 	}
-	at, width := r.time(s)*r.d, r.gates*r.u
-	kernel.Gemm(&w.scratch, false, false, w.n, r.d, width, dz, width, r.wT, r.d, dx[at:], r.t*r.d, false)
-	if !r.in.active {
-		return
-	}
-	for i := range w.n {
-		to := dx[i*r.t*r.d+at:][:r.d]
+	dx, sample, width := p.dst[r.time(s)*r.d:], r.t*r.d, r.gates*r.u
+	kernel.Gemm(p.s, false, false, p.hi-p.lo, r.d, width, dz, width, r.wT, r.d, dx[p.lo*sample:], sample, false)
+	for i := p.lo; i < p.hi && r.in.active; i++ {
+		to := dx[i*sample:][:r.d]
 		multiply(to, to, row(r.in.mask, i, r.d))
 	}
 }
@@ -330,7 +376,7 @@ func (r *recurrent) inputSums(w *Workspace, dz []float32, lo, hi int) {
 	dz = rows(dz, lo*w.n, hi*w.n, width)
 	kernel.GemmTN(&w.scratch, r.d, width, (hi-lo)*w.n, r.xs[lo*w.n*r.d:], dz, r.kernel.of(w.grads), hi < r.t)
 	if r.bias.Len > 0 {
-		kernel.SumRows(r.bias.of(w.grads)[:width], dz, hi < r.t)
+		w.scratch.SumRows(r.bias.of(w.grads)[:width], dz, hi < r.t)
 	}
 }
 

@@ -133,11 +133,15 @@ func (r rescaling) bind(mem *arena, maxBatch int) op {
 
 func (r *rescaling) forward(w *Workspace, x []float32) []float32 {
 	y := r.y[:len(x)]
-	kernel.NormApply(y, x, r.means, r.factors, r.shifts)
+	pass(w, w.n, r, y, x, func(r *rescaling, p part) {
+		kernel.NormApply(p.rows(p.dst, r.width), p.rows(p.src, r.width), r.means, r.factors, r.shifts)
+	})
 	return y
 }
 
 func (r *rescaling) backward(w *Workspace, dy []float32) []float32 {
-	kernel.NormApply(dy, dy, r.zeros, r.factors, r.zeros)
+	pass(w, w.n, r, dy, dy, func(r *rescaling, p part) {
+		kernel.NormApply(p.rows(p.dst, r.width), p.rows(p.src, r.width), r.zeros, r.factors, r.zeros)
+	})
 	return dy
 }

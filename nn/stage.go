@@ -90,7 +90,7 @@ func (s *stageOp) input(w *Workspace, x []float32) []float32 {
 func (s *stageOp) backward(w *Workspace, d []float32, last int) {
 	if s.given {
 		if d != nil {
-			addTo(s.grad[:len(d)], d)
+			w.addTo(s.grad[:len(d)], d)
 		}
 		d, w.last = s.grad[:len(s.y)], 0
 	}
@@ -103,7 +103,7 @@ func (s *stageOp) backward(w *Workspace, d []float32, last int) {
 	case s.joint != nil:
 		s.joint.backward(w, d, s.sources)
 	default:
-		s.sources[0].receive(d)
+		s.sources[0].receive(w, d)
 	}
 }
 
@@ -124,11 +124,11 @@ func (s *stageOp) beforeLoss(w *Workspace) {
 }
 
 // receive adds d to the gradient of the stage's output.
-func (s *stageOp) receive(d []float32) {
+func (s *stageOp) receive(w *Workspace, d []float32) {
 	if s.given {
-		addTo(s.grad[:len(d)], d)
+		w.addTo(s.grad[:len(d)], d)
 		return
 	}
-	copy(s.grad, d)
+	w.copy(s.grad, d)
 	s.given = true
 }

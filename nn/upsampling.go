@@ -78,36 +78,40 @@ func (r repeat) bind(mem *arena, maxBatch int) op {
 }
 
 func (r *repeat) forward(w *Workspace, x []float32) []float32 {
-	long, c := r.w*r.size[1]*r.c, r.c
 	y := r.y[:w.n*r.out()]
-	for to := y; len(to) > 0; to = to[r.size[0]*long:] {
-		for i := 0; i < long; i += r.size[1] * c {
-			for k := range r.size[1] {
-				copy(to[i+k*c:][:c], x)
+	pass(w, w.n, r, y, x, func(r *repeat, p part) {
+		x, long, c := p.rows(p.src, r.in()), r.w*r.size[1]*r.c, r.c
+		for to := p.rows(p.dst, r.out()); len(to) > 0; to = to[r.size[0]*long:] {
+			for i := 0; i < long; i += r.size[1] * c {
+				for k := range r.size[1] {
+					copy(to[i+k*c:][:c], x)
+				}
+				x = x[c:]
 			}
-			x = x[c:]
+			for k := 1; k < r.size[0]; k++ {
+				copy(to[k*long:][:long], to)
+			}
 		}
-		for k := 1; k < r.size[0]; k++ {
-			copy(to[k*long:][:long], to)
-		}
-	}
+	})
 	return y
 }
 
 // backward adds up the gradients of equal pixels: rows first, over the first of them.
 func (r *repeat) backward(w *Workspace, dy []float32) []float32 {
-	long, c := r.w*r.size[1]*r.c, r.c
 	dx := w.otherGrad(w.n * r.in())
-	for to := dx; len(to) > 0; dy = dy[r.size[0]*long:] {
-		sum := dy[:long]
-		for k := 1; k < r.size[0]; k++ {
-			addTo(sum, dy[k*long:])
+	pass(w, w.n, r, dx, dy, func(r *repeat, p part) {
+		dy, long, c := p.rows(p.src, r.out()), r.w*r.size[1]*r.c, r.c
+		for to := p.rows(p.dst, r.in()); len(to) > 0; dy = dy[r.size[0]*long:] {
+			sum := dy[:long]
+			for k := 1; k < r.size[0]; k++ {
+				addTo(sum, dy[k*long:])
+			}
+			for i := 0; i < long; i += r.size[1] * c {
+				kernel.SumRows(to[:c], sum[i:][:r.size[1]*c], false)
+				to = to[c:]
+			}
 		}
-		for i := 0; i < long; i += r.size[1] * c {
-			kernel.SumRows(to[:c], sum[i:][:r.size[1]*c], false)
-			to = to[c:]
-		}
-	}
+	})
 	return dx
 }
 
@@ -147,28 +151,32 @@ func (l bilinear) bind(mem *arena, maxBatch int) op {
 func (l *bilinear) wide() int { return l.in() * l.size[1] }
 
 func (l *bilinear) forward(w *Workspace, x []float32) []float32 {
-	in, out, long := l.in(), l.out(), len(l.columns)*l.c
-	m := w.work[:l.wide()]
-	for i := range w.n {
-		x := row(x, i, in)
-		for k := range l.h {
-			stretch(row(m, k, long), row(x, k, l.w*l.c), l.columns, l.c)
+	y := l.y[:w.n*l.out()]
+	pass(w, w.n, l, y, x, func(l *bilinear, p part) {
+		m, long := p.work(l.wide()), len(l.columns)*l.c
+		for i := p.lo; i < p.hi; i++ {
+			x := row(p.src, i, l.in())
+			for k := range l.h {
+				stretch(row(m, k, long), row(x, k, l.w*l.c), l.columns, l.c)
+			}
+			stretch(row(p.dst, i, l.out()), m, l.rows, long)
 		}
-		stretch(row(l.y, i, out), m, l.rows, long)
-	}
-	return l.y[:w.n*out]
+	})
+	return y
 }
 
 func (l *bilinear) backward(w *Workspace, dy []float32) []float32 {
-	in, out, long := l.in(), l.out(), len(l.columns)*l.c
-	m, dx := w.work[:l.wide()], w.otherGrad(w.n*in)
-	for i := range w.n {
-		d := row(dx, i, in)
-		stretchGrad(m, row(dy, i, out), l.rows, long)
-		for k := range l.h {
-			stretchGrad(row(d, k, l.w*l.c), row(m, k, long), l.columns, l.c)
+	dx := w.otherGrad(w.n * l.in())
+	pass(w, w.n, l, dx, dy, func(l *bilinear, p part) {
+		m, long := p.work(l.wide()), len(l.columns)*l.c
+		for i := p.lo; i < p.hi; i++ {
+			d := row(p.dst, i, l.in())
+			stretchGrad(m, row(p.src, i, l.out()), l.rows, long)
+			for k := range l.h {
+				stretchGrad(row(d, k, l.w*l.c), row(m, k, long), l.columns, l.c)
+			}
 		}
-	}
+	})
 	return dx
 }
 

@@ -264,49 +264,57 @@ func (w *Workspace) skipPadding() {
 
 // score computes losses and metrics of every sample.
 func (w *Workspace) score() {
-	for _, t := range w.tallies {
+	pass(w, w.n, w, w.out, nil, func(w *Workspace, p part) {
+		for i := p.lo; i < p.hi; i++ {
+			w.scoreSample(i)
+		}
+	})
+	for j, t := range w.tallies {
 		if t != nil {
-			t.marks = t.marks[:0]
-		}
-	}
-	for i := range w.n {
-		out, label := row(w.out, i, w.m.output), row(w.y, i, w.labels)
-		for k, h := range w.heads {
-			h.value = h.of.value(i, h.p(out), h.y(label))
-			if w.weighted(h.head) {
-				h.value = float64(w.weight(h.head, i, label) * h.value)
-			}
-			if value := float64(h.share * h.value); k == 0 {
-				w.losses[i] = value
-			} else {
-				w.losses[i] += value
-			}
-		}
-		for j := range w.m.metrics {
-			w.measure(&w.m.metrics[j], j, i, out, label)
+			w.count(&w.m.metrics[j], t)
 		}
 	}
 	w.scored = true
 }
 
-// measure adds sample i to metric j.
-func (w *Workspace) measure(m *Metric, j, i int, out, label []float32) {
-	p, y := m.head.p(out), m.head.y(label)
-	if m.Mean && m.number == nil {
-		k := slices.IndexFunc(w.heads, func(h *headOp) bool { return h.head == m.head })
-		w.values[j*w.maxBatch+i] = w.heads[k].value
-		return
-	}
-	if m.Mean {
-		w.values[j*w.maxBatch+i] = m.head.meanOf(m.number, p, y)
-		return
-	}
-	for t := range m.head.steps {
-		if pt, yt := m.head.step(p, y, t); !m.head.skips(yt) {
-			m.counter.count(w.tallies[j], pt, yt)
+// scoreSample computes the loss of sample i, and its values of the metrics that are means.
+func (w *Workspace) scoreSample(i int) {
+	out, label := row(w.out, i, w.m.output), row(w.y, i, w.labels)
+	for k, h := range w.heads {
+		p, y := h.p(out), h.y(label)
+		loss := h.of.value(i, p, y)
+		if w.weighted(h.head) {
+			loss = float64(w.weight(h.head, i, label) * loss)
+		}
+		if value := float64(h.share * loss); k == 0 {
+			w.losses[i] = value
+		} else {
+			w.losses[i] += value
+		}
+		for j := range w.m.metrics {
+			switch m := &w.m.metrics[j]; {
+			case !m.Mean || m.head != h.head:
+			case m.number == nil:
+				w.values[j*w.maxBatch+i] = loss
+			default:
+				w.values[j*w.maxBatch+i] = h.meanOf(m.number, p, y)
+			}
 		}
 	}
-	w.tallies[j].next()
+}
+
+// count makes the marks of all samples for a metric that counts.
+func (w *Workspace) count(m *Metric, tally *tally) {
+	tally.marks = tally.marks[:0]
+	for i := range w.n {
+		p, y := m.head.p(row(w.out, i, w.m.output)), m.head.y(row(w.y, i, w.labels))
+		for t := range m.head.steps {
+			if pt, yt := m.head.step(p, y, t); !m.head.skips(yt) {
+				m.counter.count(tally, pt, yt)
+			}
+		}
+		tally.next()
+	}
 }
 
 // weighted reports whether the losses of a head have factors in this batch.
@@ -400,10 +408,10 @@ func (w *Workspace) backward(params, grads []float32, ready taker) {
 	w.params, w.grads, w.ready, w.low = params, grads, ready, len(grads)
 	for _, t := range w.m.tensors {
 		if t.Use == Frozen {
-			clear(t.of(grads))
+			w.clear(t.of(grads))
 		}
 	}
-	clear(w.others)
+	w.clear(w.others)
 	clear(w.written)
 	w.propagate()
 	w.params, w.grads, w.ready = nil, nil, taker{}
@@ -442,7 +450,7 @@ func (w *Workspace) finalFrom(lo int) {
 	}
 	for _, t := range w.m.shared {
 		if t.Off >= lo && t.Off < w.low {
-			addTo(t.of(w.grads), t.others(w))
+			w.addTo(t.of(w.grads), t.others(w))
 		}
 	}
 	w.handOver(lo, w.grads[lo:w.low])
@@ -464,12 +472,12 @@ func (w *Workspace) handOver(lo int, part []float32) {
 func (w *Workspace) Prefetch(parts [][]byte) { w.scratch.Prefetch(parts) }
 
 // prefetch has the products that follow bring up to four vectors into the caches.
-func (w *Workspace) prefetch(vectors ...[]float32) {
+func (p part) prefetch(vectors ...[]float32) {
 	var parts [4][]byte
 	for i, v := range vectors {
 		parts[i] = pages.BytesOf(v)
 	}
-	w.scratch.Prefetch(parts[:len(vectors)])
+	p.s.Prefetch(parts[:len(vectors)])
 }
 
 // otherGrad returns memory for the next gradient, for operations that were pushed with

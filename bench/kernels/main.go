@@ -171,7 +171,7 @@ func convolutions(s *kernel.Scratch) []row {
 	x, w, y := fill(g.H*g.W*g.C), fill(g.KH*g.KW*g.C*g.F), fill(g.OH*g.OW*g.F)
 	flipped, dx := make([]float32, len(w)), make([]float32, len(x))
 	flops := 2 * float64(g.OH*g.OW*g.F*g.KH*g.KW*g.C)
-	g.Flip(flipped, w)
+	g.Flip(new(kernel.Scratch), flipped, w)
 	return []row{
 		{"Conv.Forward 3×3 26×26×32→64", "GFLOP/s", flops, func() { g.Forward(s, x, w, nil, true, y) }},
 		{"Conv.WeightGrad", "GFLOP/s", flops, func() { g.WeightGrad(s, x, y, w, false) }},

@@ -38,6 +38,8 @@ type Span struct {
 	Mask []float32
 	// Drop is dropout of the weights after their division by the sum.
 	Drop *WeightDrop
+	// With Groups, only so many groups of heads are computed, from group First on. Groups share no element of a result.
+	First, Groups int
 
 	there int // how many keys there are up to the last one that isn't masked
 }
@@ -66,6 +68,14 @@ type Steps struct {
 
 // After returns the steps after the first n.
 func (s Steps) After(n int) Steps { return Steps{s.X[n*s.Stride:], s.Stride} }
+
+// Right returns the steps without the first n elements of each. Steps without elements stay so.
+func (s Steps) Right(n int) Steps {
+	if s.X != nil {
+		s.X = s.X[n:]
+	}
+	return s
+}
 
 // from returns what begins at a step and at an element of it.
 func (s Steps) from(step, at int) []float32 { return s.X[step*s.Stride+at:] }
@@ -102,7 +112,7 @@ func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []
 	at = at.measured()
 	width, some := padded(at.Keys), a.rows()
 	keysT, p := room[:a.Dim*width], room[a.Dim*width:][:some*width]
-	for h := range a.Heads {
+	for h, end := a.heads(at); h < end; h++ {
 		g := h / (a.Heads / a.Groups)
 		if h%(a.Heads/a.Groups) == 0 {
 			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
@@ -133,7 +143,7 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 	keysT, valuesT := room[:a.Dim*width], room[a.Dim*width:][:a.ValueDim*width]
 	p := room[(a.Dim+a.ValueDim)*width:][:some*width]
 	dp := room[(a.Dim+a.ValueDim+some)*width:][:some*width]
-	for h := range a.Heads {
+	for h, end := a.heads(at); h < end; h++ {
 		g := h / (a.Heads / a.Groups)
 		if h%(a.Heads/a.Groups) == 0 {
 			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
@@ -165,6 +175,15 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 			}
 		}
 	}
+}
+
+// heads returns the range of heads to compute.
+func (a Attention) heads(at Span) (first, end int) {
+	if at.Groups == 0 {
+		return 0, a.Heads
+	}
+	each := a.Heads / a.Groups
+	return at.First * each, (at.First + at.Groups) * each
 }
 
 // seen is how many keys the queries before one see together.

@@ -75,6 +75,7 @@ var avx2Functions = []implementation{
 	{"rowSums", "avx2", rowSumsAVX2},
 	{"rowApply", "avx2", rowApplyAVX2},
 	{"rowGradSums", "avx2", rowGradSumsAVX2},
+	{"rowGradColumns", "avx2", rowGradColumnsAVX2},
 	{"rowGrad", "avx2", rowGradAVX2},
 	{"gelu32", "avx2", gelu32AVX2},
 	{"gelu32Grad", "avx2", gelu32GradAVX2},
@@ -293,13 +294,13 @@ func filterGradAVX2(f filtering)
 func sumRowsAVX2(dst, x []float32, rows, stride int)
 
 //go:noescape
-func normSumsAVX2(sum, square []float64, x []float32, mean []float64, rows int)
+func normSumsAVX2(sum, square []float64, x []float32, mean []float64, rows, stride int)
 
 //go:noescape
 func normApplyAVX2(y, x []float32, mean, scale, shift []float64, to Limits, rows int)
 
 //go:noescape
-func normGradSumsAVX2(sum, along []float64, dy, x []float32, mean []float64, rows int)
+func normGradSumsAVX2(sum, along []float64, dy, x []float32, mean []float64, rows, stride int)
 
 //go:noescape
 func normGradAVX2(dx, dy, x []float32, mean, p, q, r []float64, rows int)
@@ -312,6 +313,9 @@ func rowApplyAVX2(y, x []float32, scale, shift []float64, mean, inv float64)
 
 //go:noescape
 func rowGradSumsAVX2(plain, along []float64, dy, x []float32, scale []float64, mean, inv float64) (sum, dot float64)
+
+//go:noescape
+func rowGradColumnsAVX2(sum, along []float64, dy, x []float32, mean, inv []float64, rows, stride int)
 
 //go:noescape
 func rowGradAVX2(dx, dy, x []float32, scale []float64, mean, inv, p, q float64)

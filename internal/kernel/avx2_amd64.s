@@ -22188,16 +22188,16 @@ done:
 	VZEROUPPER
 	RET
 
-// func normSumsAVX2(sum []float64, square []float64, x []float32, mean []float64, rows int)
+// func normSumsAVX2(sum []float64, square []float64, x []float32, mean []float64, rows int, stride int)
 // Requires: AVX
-TEXT ·normSumsAVX2(SB), $0-104
+TEXT ·normSumsAVX2(SB), $0-112
 	MOVQ sum_base+0(FP), AX
 	MOVQ square_base+24(FP), CX
 	MOVQ x_base+48(FP), DX
 	MOVQ mean_base+72(FP), BX
 	MOVQ rows+96(FP), SI
-	MOVQ mean_len+80(FP), R8
-	MOVQ R8, DI
+	MOVQ stride+104(FP), DI
+	MOVQ sum_len+8(FP), R8
 	SHLQ $0x02, DI
 
 by4:
@@ -22494,17 +22494,17 @@ next:
 	VZEROUPPER
 	RET
 
-// func normGradSumsAVX2(sum []float64, along []float64, dy []float32, x []float32, mean []float64, rows int)
+// func normGradSumsAVX2(sum []float64, along []float64, dy []float32, x []float32, mean []float64, rows int, stride int)
 // Requires: AVX
-TEXT ·normGradSumsAVX2(SB), $0-128
+TEXT ·normGradSumsAVX2(SB), $0-136
 	MOVQ sum_base+0(FP), AX
 	MOVQ along_base+24(FP), CX
 	MOVQ dy_base+48(FP), DX
 	MOVQ x_base+72(FP), BX
 	MOVQ mean_base+96(FP), SI
 	MOVQ rows+120(FP), DI
-	MOVQ mean_len+104(FP), R9
-	MOVQ R9, R8
+	MOVQ stride+128(FP), R8
+	MOVQ sum_len+8(FP), R9
 	SHLQ $0x02, R8
 
 by4:
@@ -23336,6 +23336,215 @@ done:
 	VPSHUFD      $0x4e, X4, X0
 	VADDPD       X0, X4, X4
 	MOVSD        X4, dot+144(FP)
+	VZEROUPPER
+	RET
+
+// func rowGradColumnsAVX2(sum []float64, along []float64, dy []float32, x []float32, mean []float64, inv []float64, rows int, stride int)
+// Requires: AVX
+TEXT ·rowGradColumnsAVX2(SB), $0-160
+	MOVQ sum_base+0(FP), AX
+	MOVQ along_base+24(FP), CX
+	MOVQ dy_base+48(FP), DX
+	MOVQ x_base+72(FP), BX
+	MOVQ mean_base+96(FP), SI
+	MOVQ inv_base+120(FP), DI
+	MOVQ rows+144(FP), R9
+	MOVQ stride+152(FP), R10
+	MOVQ sum_len+8(FP), R11
+	SHLQ $0x02, R10
+
+by4:
+	CMPQ    R11, $0x00000010
+	JL      underby4
+	VMOVUPD (AX), Y0
+	VMOVUPD 32(AX), Y1
+	VMOVUPD 64(AX), Y2
+	VMOVUPD 96(AX), Y3
+	VMOVUPD (CX), Y4
+	VMOVUPD 32(CX), Y5
+	VMOVUPD 64(CX), Y6
+	VMOVUPD 96(CX), Y7
+	XORQ    R8, R8
+	XORQ    R12, R12
+	MOVQ    R9, R13
+
+by4row:
+	VBROADCASTSD (SI)(R8*8), Y8
+	VBROADCASTSD (DI)(R8*8), Y9
+	INCQ         R8
+	VMOVUPS      (DX)(R12*1), X10
+	VCVTPS2PD    X10, Y10
+	VMOVUPS      (BX)(R12*1), X11
+	VCVTPS2PD    X11, Y11
+	VSUBPD       Y8, Y11, Y11
+	VMULPD       Y9, Y11, Y11
+	VMULPD       Y10, Y11, Y11
+	VADDPD       Y10, Y0, Y0
+	VADDPD       Y11, Y4, Y4
+	VMOVUPS      16(DX)(R12*1), X10
+	VCVTPS2PD    X10, Y10
+	VMOVUPS      16(BX)(R12*1), X11
+	VCVTPS2PD    X11, Y11
+	VSUBPD       Y8, Y11, Y11
+	VMULPD       Y9, Y11, Y11
+	VMULPD       Y10, Y11, Y11
+	VADDPD       Y10, Y1, Y1
+	VADDPD       Y11, Y5, Y5
+	VMOVUPS      32(DX)(R12*1), X10
+	VCVTPS2PD    X10, Y10
+	VMOVUPS      32(BX)(R12*1), X11
+	VCVTPS2PD    X11, Y11
+	VSUBPD       Y8, Y11, Y11
+	VMULPD       Y9, Y11, Y11
+	VMULPD       Y10, Y11, Y11
+	VADDPD       Y10, Y2, Y2
+	VADDPD       Y11, Y6, Y6
+	VMOVUPS      48(DX)(R12*1), X10
+	VCVTPS2PD    X10, Y10
+	VMOVUPS      48(BX)(R12*1), X11
+	VCVTPS2PD    X11, Y11
+	VSUBPD       Y8, Y11, Y11
+	VMULPD       Y9, Y11, Y11
+	VMULPD       Y10, Y11, Y11
+	VADDPD       Y10, Y3, Y3
+	VADDPD       Y11, Y7, Y7
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          by4row
+	VMOVUPD      Y0, (AX)
+	VMOVUPD      Y1, 32(AX)
+	VMOVUPD      Y2, 64(AX)
+	VMOVUPD      Y3, 96(AX)
+	VMOVUPD      Y4, (CX)
+	VMOVUPD      Y5, 32(CX)
+	VMOVUPD      Y6, 64(CX)
+	VMOVUPD      Y7, 96(CX)
+	ADDQ         $0x00000040, DX
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000080, AX
+	ADDQ         $0x00000080, CX
+	SUBQ         $0x00000010, R11
+	JMP          by4
+
+underby4:
+by2:
+	CMPQ    R11, $0x00000008
+	JL      underby2
+	VMOVUPD (AX), Y0
+	VMOVUPD 32(AX), Y1
+	VMOVUPD (CX), Y2
+	VMOVUPD 32(CX), Y3
+	XORQ    R8, R8
+	XORQ    R12, R12
+	MOVQ    R9, R13
+
+by2row:
+	VBROADCASTSD (SI)(R8*8), Y4
+	VBROADCASTSD (DI)(R8*8), Y5
+	INCQ         R8
+	VMOVUPS      (DX)(R12*1), X6
+	VCVTPS2PD    X6, Y6
+	VMOVUPS      (BX)(R12*1), X7
+	VCVTPS2PD    X7, Y7
+	VSUBPD       Y4, Y7, Y7
+	VMULPD       Y5, Y7, Y7
+	VMULPD       Y6, Y7, Y7
+	VADDPD       Y6, Y0, Y0
+	VADDPD       Y7, Y2, Y2
+	VMOVUPS      16(DX)(R12*1), X6
+	VCVTPS2PD    X6, Y6
+	VMOVUPS      16(BX)(R12*1), X7
+	VCVTPS2PD    X7, Y7
+	VSUBPD       Y4, Y7, Y7
+	VMULPD       Y5, Y7, Y7
+	VMULPD       Y6, Y7, Y7
+	VADDPD       Y6, Y1, Y1
+	VADDPD       Y7, Y3, Y3
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          by2row
+	VMOVUPD      Y0, (AX)
+	VMOVUPD      Y1, 32(AX)
+	VMOVUPD      Y2, (CX)
+	VMOVUPD      Y3, 32(CX)
+	ADDQ         $0x00000020, DX
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000040, AX
+	ADDQ         $0x00000040, CX
+	SUBQ         $0x00000008, R11
+	JMP          by2
+
+underby2:
+by1:
+	CMPQ    R11, $0x00000004
+	JL      underby1
+	VMOVUPD (AX), Y0
+	VMOVUPD (CX), Y1
+	XORQ    R8, R8
+	XORQ    R12, R12
+	MOVQ    R9, R13
+
+by1row:
+	VBROADCASTSD (SI)(R8*8), Y2
+	VBROADCASTSD (DI)(R8*8), Y3
+	INCQ         R8
+	VMOVUPS      (DX)(R12*1), X4
+	VCVTPS2PD    X4, Y4
+	VMOVUPS      (BX)(R12*1), X5
+	VCVTPS2PD    X5, Y5
+	VSUBPD       Y2, Y5, Y5
+	VMULPD       Y3, Y5, Y5
+	VMULPD       Y4, Y5, Y5
+	VADDPD       Y4, Y0, Y0
+	VADDPD       Y5, Y1, Y1
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          by1row
+	VMOVUPD      Y0, (AX)
+	VMOVUPD      Y1, (CX)
+	ADDQ         $0x00000010, DX
+	ADDQ         $0x00000010, BX
+	ADDQ         $0x00000020, AX
+	ADDQ         $0x00000020, CX
+	SUBQ         $0x00000004, R11
+	JMP          by1
+
+underby1:
+	TESTQ      R11, R11
+	JZ         done
+	LEAQ       masks<>+0(SB), R8
+	MOVQ       R11, R12
+	NEGQ       R12
+	VMOVDQU    32(R8)(R12*4), X0
+	LEAQ       masks<>+0(SB), R8
+	NEGQ       R11
+	VMOVDQU    32(R8)(R11*8), Y1
+	VMASKMOVPD (AX), Y1, Y2
+	VMASKMOVPD (CX), Y1, Y3
+	XORQ       R8, R8
+	XORQ       R12, R12
+	MOVQ       R9, R13
+
+row:
+	VBROADCASTSD (SI)(R8*8), Y4
+	VBROADCASTSD (DI)(R8*8), Y5
+	INCQ         R8
+	VMASKMOVPS   (DX)(R12*1), X0, X6
+	VCVTPS2PD    X6, Y6
+	VMASKMOVPS   (BX)(R12*1), X0, X7
+	VCVTPS2PD    X7, Y7
+	VSUBPD       Y4, Y7, Y7
+	VMULPD       Y5, Y7, Y7
+	VMULPD       Y6, Y7, Y7
+	VADDPD       Y6, Y2, Y2
+	VADDPD       Y7, Y3, Y3
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          row
+	VMASKMOVPD   Y2, Y1, (AX)
+	VMASKMOVPD   Y3, Y1, (CX)
+
+done:
 	VZEROUPPER
 	RET
 

@@ -75,6 +75,7 @@ var avx512Functions = []implementation{
 	{"rowSums", "avx512", rowSumsAVX512},
 	{"rowApply", "avx512", rowApplyAVX512},
 	{"rowGradSums", "avx512", rowGradSumsAVX512},
+	{"rowGradColumns", "avx512", rowGradColumnsAVX512},
 	{"rowGrad", "avx512", rowGradAVX512},
 	{"gelu32", "avx512", gelu32AVX512},
 	{"gelu32Grad", "avx512", gelu32GradAVX512},
@@ -290,13 +291,13 @@ func filterGradAVX512(f filtering)
 func sumRowsAVX512(dst, x []float32, rows, stride int)
 
 //go:noescape
-func normSumsAVX512(sum, square []float64, x []float32, mean []float64, rows int)
+func normSumsAVX512(sum, square []float64, x []float32, mean []float64, rows, stride int)
 
 //go:noescape
 func normApplyAVX512(y, x []float32, mean, scale, shift []float64, to Limits, rows int)
 
 //go:noescape
-func normGradSumsAVX512(sum, along []float64, dy, x []float32, mean []float64, rows int)
+func normGradSumsAVX512(sum, along []float64, dy, x []float32, mean []float64, rows, stride int)
 
 //go:noescape
 func normGradAVX512(dx, dy, x []float32, mean, p, q, r []float64, rows int)
@@ -309,6 +310,9 @@ func rowApplyAVX512(y, x []float32, scale, shift []float64, mean, inv float64)
 
 //go:noescape
 func rowGradSumsAVX512(plain, along []float64, dy, x []float32, scale []float64, mean, inv float64) (sum, dot float64)
+
+//go:noescape
+func rowGradColumnsAVX512(sum, along []float64, dy, x []float32, mean, inv []float64, rows, stride int)
 
 //go:noescape
 func rowGradAVX512(dx, dy, x []float32, scale []float64, mean, inv, p, q float64)

@@ -32671,16 +32671,16 @@ done:
 	VZEROUPPER
 	RET
 
-// func normSumsAVX512(sum []float64, square []float64, x []float32, mean []float64, rows int)
+// func normSumsAVX512(sum []float64, square []float64, x []float32, mean []float64, rows int, stride int)
 // Requires: AVX, AVX512F, AVX512VL, BMI2
-TEXT ·normSumsAVX512(SB), $0-104
+TEXT ·normSumsAVX512(SB), $0-112
 	MOVQ sum_base+0(FP), AX
 	MOVQ square_base+24(FP), CX
 	MOVQ x_base+48(FP), DX
 	MOVQ mean_base+72(FP), BX
 	MOVQ rows+96(FP), SI
-	MOVQ mean_len+80(FP), R8
-	MOVQ R8, DI
+	MOVQ stride+104(FP), DI
+	MOVQ sum_len+8(FP), R8
 	SHLQ $0x02, DI
 
 by4:
@@ -32968,17 +32968,17 @@ next:
 	VZEROUPPER
 	RET
 
-// func normGradSumsAVX512(sum []float64, along []float64, dy []float32, x []float32, mean []float64, rows int)
+// func normGradSumsAVX512(sum []float64, along []float64, dy []float32, x []float32, mean []float64, rows int, stride int)
 // Requires: AVX, AVX512F, AVX512VL, BMI2
-TEXT ·normGradSumsAVX512(SB), $0-128
+TEXT ·normGradSumsAVX512(SB), $0-136
 	MOVQ sum_base+0(FP), AX
 	MOVQ along_base+24(FP), CX
 	MOVQ dy_base+48(FP), DX
 	MOVQ x_base+72(FP), BX
 	MOVQ mean_base+96(FP), SI
 	MOVQ rows+120(FP), DI
-	MOVQ mean_len+104(FP), R9
-	MOVQ R9, R8
+	MOVQ stride+128(FP), R8
+	MOVQ sum_len+8(FP), R9
 	SHLQ $0x02, R8
 
 by4:
@@ -33601,6 +33601,211 @@ done:
 	VPSHUFD       $0x4e, X2, X0
 	VADDPD        X0, X2, X2
 	MOVSD         X2, dot+144(FP)
+	VZEROUPPER
+	RET
+
+// func rowGradColumnsAVX512(sum []float64, along []float64, dy []float32, x []float32, mean []float64, inv []float64, rows int, stride int)
+// Requires: AVX, AVX512F, AVX512VL, BMI2
+TEXT ·rowGradColumnsAVX512(SB), $0-160
+	MOVQ sum_base+0(FP), AX
+	MOVQ along_base+24(FP), CX
+	MOVQ dy_base+48(FP), DX
+	MOVQ x_base+72(FP), BX
+	MOVQ mean_base+96(FP), SI
+	MOVQ inv_base+120(FP), DI
+	MOVQ rows+144(FP), R9
+	MOVQ stride+152(FP), R10
+	MOVQ sum_len+8(FP), R11
+	SHLQ $0x02, R10
+
+by4:
+	CMPQ    R11, $0x00000020
+	JL      underby4
+	VMOVUPD (AX), Z0
+	VMOVUPD 64(AX), Z1
+	VMOVUPD 128(AX), Z2
+	VMOVUPD 192(AX), Z3
+	VMOVUPD (CX), Z4
+	VMOVUPD 64(CX), Z5
+	VMOVUPD 128(CX), Z6
+	VMOVUPD 192(CX), Z7
+	XORQ    R8, R8
+	XORQ    R12, R12
+	MOVQ    R9, R13
+
+by4row:
+	VBROADCASTSD (SI)(R8*8), Z8
+	VBROADCASTSD (DI)(R8*8), Z9
+	INCQ         R8
+	VMOVUPS      (DX)(R12*1), Y10
+	VCVTPS2PD    Y10, Z10
+	VMOVUPS      (BX)(R12*1), Y11
+	VCVTPS2PD    Y11, Z11
+	VSUBPD       Z8, Z11, Z11
+	VMULPD       Z9, Z11, Z11
+	VMULPD       Z10, Z11, Z11
+	VADDPD       Z10, Z0, Z0
+	VADDPD       Z11, Z4, Z4
+	VMOVUPS      32(DX)(R12*1), Y10
+	VCVTPS2PD    Y10, Z10
+	VMOVUPS      32(BX)(R12*1), Y11
+	VCVTPS2PD    Y11, Z11
+	VSUBPD       Z8, Z11, Z11
+	VMULPD       Z9, Z11, Z11
+	VMULPD       Z10, Z11, Z11
+	VADDPD       Z10, Z1, Z1
+	VADDPD       Z11, Z5, Z5
+	VMOVUPS      64(DX)(R12*1), Y10
+	VCVTPS2PD    Y10, Z10
+	VMOVUPS      64(BX)(R12*1), Y11
+	VCVTPS2PD    Y11, Z11
+	VSUBPD       Z8, Z11, Z11
+	VMULPD       Z9, Z11, Z11
+	VMULPD       Z10, Z11, Z11
+	VADDPD       Z10, Z2, Z2
+	VADDPD       Z11, Z6, Z6
+	VMOVUPS      96(DX)(R12*1), Y10
+	VCVTPS2PD    Y10, Z10
+	VMOVUPS      96(BX)(R12*1), Y11
+	VCVTPS2PD    Y11, Z11
+	VSUBPD       Z8, Z11, Z11
+	VMULPD       Z9, Z11, Z11
+	VMULPD       Z10, Z11, Z11
+	VADDPD       Z10, Z3, Z3
+	VADDPD       Z11, Z7, Z7
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          by4row
+	VMOVUPD      Z0, (AX)
+	VMOVUPD      Z1, 64(AX)
+	VMOVUPD      Z2, 128(AX)
+	VMOVUPD      Z3, 192(AX)
+	VMOVUPD      Z4, (CX)
+	VMOVUPD      Z5, 64(CX)
+	VMOVUPD      Z6, 128(CX)
+	VMOVUPD      Z7, 192(CX)
+	ADDQ         $0x00000080, DX
+	ADDQ         $0x00000080, BX
+	ADDQ         $0x00000100, AX
+	ADDQ         $0x00000100, CX
+	SUBQ         $0x00000020, R11
+	JMP          by4
+
+underby4:
+by2:
+	CMPQ    R11, $0x00000010
+	JL      underby2
+	VMOVUPD (AX), Z0
+	VMOVUPD 64(AX), Z1
+	VMOVUPD (CX), Z2
+	VMOVUPD 64(CX), Z3
+	XORQ    R8, R8
+	XORQ    R12, R12
+	MOVQ    R9, R13
+
+by2row:
+	VBROADCASTSD (SI)(R8*8), Z4
+	VBROADCASTSD (DI)(R8*8), Z5
+	INCQ         R8
+	VMOVUPS      (DX)(R12*1), Y6
+	VCVTPS2PD    Y6, Z6
+	VMOVUPS      (BX)(R12*1), Y7
+	VCVTPS2PD    Y7, Z7
+	VSUBPD       Z4, Z7, Z7
+	VMULPD       Z5, Z7, Z7
+	VMULPD       Z6, Z7, Z7
+	VADDPD       Z6, Z0, Z0
+	VADDPD       Z7, Z2, Z2
+	VMOVUPS      32(DX)(R12*1), Y6
+	VCVTPS2PD    Y6, Z6
+	VMOVUPS      32(BX)(R12*1), Y7
+	VCVTPS2PD    Y7, Z7
+	VSUBPD       Z4, Z7, Z7
+	VMULPD       Z5, Z7, Z7
+	VMULPD       Z6, Z7, Z7
+	VADDPD       Z6, Z1, Z1
+	VADDPD       Z7, Z3, Z3
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          by2row
+	VMOVUPD      Z0, (AX)
+	VMOVUPD      Z1, 64(AX)
+	VMOVUPD      Z2, (CX)
+	VMOVUPD      Z3, 64(CX)
+	ADDQ         $0x00000040, DX
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000080, AX
+	ADDQ         $0x00000080, CX
+	SUBQ         $0x00000010, R11
+	JMP          by2
+
+underby2:
+by1:
+	CMPQ    R11, $0x00000008
+	JL      underby1
+	VMOVUPD (AX), Z0
+	VMOVUPD (CX), Z1
+	XORQ    R8, R8
+	XORQ    R12, R12
+	MOVQ    R9, R13
+
+by1row:
+	VBROADCASTSD (SI)(R8*8), Z2
+	VBROADCASTSD (DI)(R8*8), Z3
+	INCQ         R8
+	VMOVUPS      (DX)(R12*1), Y4
+	VCVTPS2PD    Y4, Z4
+	VMOVUPS      (BX)(R12*1), Y5
+	VCVTPS2PD    Y5, Z5
+	VSUBPD       Z2, Z5, Z5
+	VMULPD       Z3, Z5, Z5
+	VMULPD       Z4, Z5, Z5
+	VADDPD       Z4, Z0, Z0
+	VADDPD       Z5, Z1, Z1
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          by1row
+	VMOVUPD      Z0, (AX)
+	VMOVUPD      Z1, (CX)
+	ADDQ         $0x00000020, DX
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000040, AX
+	ADDQ         $0x00000040, CX
+	SUBQ         $0x00000008, R11
+	JMP          by1
+
+underby1:
+	TESTQ     R11, R11
+	JZ        done
+	MOVL      $-1, R8
+	BZHIL     R11, R8, R8
+	KMOVW     R8, K1
+	VMOVUPD.Z (AX), K1, Z0
+	VMOVUPD.Z (CX), K1, Z1
+	XORQ      R8, R8
+	XORQ      R12, R12
+	MOVQ      R9, R13
+
+row:
+	VBROADCASTSD (SI)(R8*8), Z2
+	VBROADCASTSD (DI)(R8*8), Z3
+	INCQ         R8
+	VMOVUPS.Z    (DX)(R12*1), K1, Y4
+	VCVTPS2PD    Y4, Z4
+	VMOVUPS.Z    (BX)(R12*1), K1, Y5
+	VCVTPS2PD    Y5, Z5
+	VSUBPD       Z2, Z5, Z5
+	VMULPD       Z3, Z5, Z5
+	VMULPD       Z4, Z5, Z5
+	VADDPD       Z4, Z0, Z0
+	VADDPD       Z5, Z1, Z1
+	ADDQ         R10, R12
+	DECQ         R13
+	JNZ          row
+	VMOVUPD      Z0, K1, (AX)
+	VMOVUPD      Z1, K1, (CX)
+
+done:
 	VZEROUPPER
 	RET
 

@@ -146,44 +146,59 @@ func (b bordered) certain(y []float32) bool {
 	return true
 }
 
-// weightGrad computes the gradient of the weights, or returns false if it is in doubt or there are no zeros. It takes some
-// images at a time, so that their pixels stay in the cache.
-func (b bordered) weightGrad(s *Scratch, x, dy, dw []float32, some int) bool {
-	if b.meets(b.top, b.left).pixels() < b.oh*b.ow || b.within().pixels() == b.oh*b.ow {
-		return false
-	}
-	for ky := range b.kh {
-		for kx := range b.kw {
-			a, to := b.meets(ky, kx), dw[(ky*b.kw+kx)*b.c*b.f:][:b.c*b.f]
-			for i := 0; i < b.n; i += some {
-				n := min(some, b.n-i)
-				under := area{a.y0 + ky - b.top, a.y1 + ky - b.top, a.x0 + kx - b.left, a.x1 + kx - b.left}
-				px := cut(&s.parts, x[i*b.h*b.w*b.c:], n, b.h, b.w, b.c, under)
-				pd := cut(&s.image, dy[i*b.oh*b.ow*b.f:], n, b.oh, b.ow, b.f, a)
-				s.gemm(b.c, b.f, n*a.pixels(), matrix{px, 1, b.c}, matrix{pd, b.f, 1}, to, b.f, i > 0, epilogue{})
-			}
-			if a.pixels() < b.oh*b.ow && hasMinusZero(to) {
+// sparesWeightGrad reports whether the gradient of the weights has zeros to leave out, and a tap that meets all of dy.
+func (b bordered) sparesWeightGrad() bool {
+	return b.meets(b.top, b.left).pixels() == b.oh*b.ow && b.within().pixels() < b.oh*b.ow
+}
+
+// weightGrad computes a patch of the gradient of the weights, or returns false if it is in doubt. It takes some images at a time, so
+// that their pixels stay in the cache. The result counts only if the whole gradient is finite.
+func (b bordered) weightGrad(s *Scratch, x, dy, dw []float32, at patch, some int) bool {
+	cols := at.j1 - at.j0
+	for tap := at.i0 / b.c; tap*b.c < at.i1; tap++ {
+		ky, kx := tap/b.kw, tap%b.kw
+		lo, hi := max(at.i0-tap*b.c, 0), min(at.i1-tap*b.c, b.c)
+		a, to := b.meets(ky, kx), dw[(tap*b.c+lo)*b.f+at.j0:]
+		for i := 0; i < b.n; i += some {
+			n := min(some, b.n-i)
+			under := area{a.y0 + ky - b.top, a.y1 + ky - b.top, a.x0 + kx - b.left, a.x1 + kx - b.left}
+			px := cut(&s.parts, x[i*b.h*b.w*b.c:], n, b.h, b.w, b.c, under, lo, hi)
+			pd := cut(&s.image, dy[i*b.oh*b.ow*b.f:], n, b.oh, b.ow, b.f, a, at.j0, at.j1)
+			s.gemm(hi-lo, cols, n*a.pixels(), matrix{px.x, 1, px.rs}, pd, to, b.f, i > 0, epilogue{})
+		}
+		for i := 0; a.pixels() < b.oh*b.ow && i < hi-lo; i++ {
+			if hasMinusZero(to[i*b.f:][:cols]) {
 				return false
 			}
 		}
 	}
-	return MaxExponent(dw[(b.top*b.kw+b.left)*b.c*b.f:][:b.f]) != notFinite // sums over all of dy
+	return true
 }
 
-// cut returns the same area of n images [h, w, c].
-func cut(buffer *[]float32, x []float32, n, h, w, c int, a area) []float32 {
+// finite reports whether all of dy was finite, by sums over all of it in the gradient of the weights.
+func (b bordered) finite(dw []float32) bool {
+	return MaxExponent(dw[(b.top*b.kw+b.left)*b.c*b.f:][:b.f]) != notFinite
+}
+
+// cut returns channels lo to hi of the same area of n images [h, w, c], with a row for each pixel.
+func cut(buffer *[]float32, x []float32, n, h, w, c int, a area, lo, hi int) matrix {
 	if a.pixels() == h*w {
-		return x
+		return matrix{x[lo:], c, 1}
 	}
-	all, row := grow(buffer, n*a.pixels()*c), (a.x1-a.x0)*c
+	pixels, length := a.x1-a.x0, hi-lo // of a copy
+	if length == c {
+		pixels, length = 1, pixels*c
+	}
+	all := grow(buffer, n*a.pixels()*(hi-lo))
 	to := all
 	for i := range n {
 		for y := a.y0; y < a.y1; y++ {
-			copy(to[:row], x[((i*h+y)*w+a.x0)*c:])
-			to = to[row:]
+			for j := range pixels {
+				to = to[copy(to[:length], x[((i*h+y)*w+a.x0+j)*c+lo:]):]
+			}
 		}
 	}
-	return all
+	return matrix{all, hi - lo, 1}
 }
 
 // hasMinusZero reports whether an element is -0.

@@ -15,7 +15,7 @@ func TestCallsOfAssemblyAreShort(t *testing.T) {
 	x, y := make([]float32, 1<<20), make([]float32, 1<<20)
 	Transpose(y, x, 1<<17)
 	Transpose(y, x, 8)
-	Conv{H: 1, W: 1, C: 64, KH: 1, KW: 1, F: 1 << 14, SH: 1, SW: 1, OH: 1, OW: 1}.Flip(y, x)
+	Conv{H: 1, W: 1, C: 64, KH: 1, KW: 1, F: 1 << 14, SH: 1, SW: 1, OH: 1, OW: 1}.Flip(new(Scratch), y, x)
 	row := Conv{H: 1, W: 1 << 18, C: 1, KH: 1, KW: 1, F: 2, SH: 1, SW: 1, OH: 1, OW: 1 << 18}
 	row.Forward(new(Scratch), x[:1<<18], []float32{1, 2}, nil, false, y[:1<<19])
 	for _, g := range []Pool{
@@ -44,7 +44,7 @@ func TestCallsOfAssemblyAreShort(t *testing.T) {
 	for _, n := range []int{1, 8, 1 << 14} {
 		SumRows(make([]float32, n), x, false)
 		c := make([]float64, n)
-		NormSums(c, c, x[:1<<14], c)
+		NormSums(new(Scratch), c, c, x[:1<<14], c)
 	}
 	for what, registers := range seen {
 		if registers > most {
@@ -75,9 +75,9 @@ func watch(saw func(what string, registers int)) {
 		saw("product", w.tile*registers(w.cols))
 		product(w)
 	}
-	normSumsKernel.run = func(sum, square []float64, x []float32, mean []float64, rows int) {
+	normSumsKernel.run = func(sum, square []float64, x []float32, mean []float64, rows, stride int) {
 		saw("normSums", rows*registers(len(mean)))
-		sums(sum, square, x, mean, rows)
+		sums(sum, square, x, mean, rows, stride)
 	}
 	for _, f := range []*function[func(filtering)]{filterKernel, filterGradKernel} {
 		filter := f.run

@@ -123,9 +123,9 @@ func frame(to, from []float32, H, W, h, w, c, all, top, left int) {
 }
 
 // grow returns n elements of a buffer that only grows.
-func grow(buffer *[]float32, n int) []float32 {
+func grow[T float32 | float64](buffer *[]T, n int) []T {
 	if len(*buffer) < n {
-		*buffer = make([]float32, n)
+		*buffer = make([]T, n)
 	}
 	return (*buffer)[:n]
 }
@@ -179,9 +179,27 @@ func runsOf(runs, steps, most int) (some, part int) {
 }
 
 // runs computes the part of a plane that some runs of its windows make, from w [n*steps, cols],
-// or adds it to the values there are. One block of w, a tile wide, serves all pixels before the
-// next is looked at.
+// or adds it to the values there are. Threads share the rows of the plane, or the pixels of a single row, and its columns.
 func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue) {
+	cost := ProductCost(g.rows*g.pixels, g.cols, r.n*r.steps)
+	if s.Threads(cost) == 1 {
+		s.runsAlone(g, r, w, accumulate, end)
+		return
+	}
+	sharePatches(s, cost, g.rows*g.pixels, g.cols, g, func(g plane, s *Scratch, p patch) {
+		if g.rows == 1 {
+			g.from, g.to, g.pixels = g.from[p.i0*g.pixel:], g.to[p.i0*g.toPixel:], p.i1-p.i0
+		} else {
+			first := p.i0 / g.pixels
+			g.from, g.to, g.rows = g.from[first*g.row:], g.to[first*g.toRow:], p.i1/g.pixels-first
+		}
+		g.to, g.cols = g.to[p.j0:], p.j1-p.j0
+		s.runsAlone(g, r, matrix{w.x[p.j0:], w.rs, 1}, accumulate, end.columns(p.j0, p.j1))
+	})
+}
+
+// runsAlone is runs on one thread. One block of w, a tile wide, serves all pixels before the next is looked at.
+func (s *Scratch) runsAlone(g plane, r runs, w matrix, accumulate bool, end epilogue) {
 	v, p := active, &s.panel
 	some, part := runsOf(r.n, r.steps, kBlock)
 	tall := v.tallest(g.pixels, g.cols)
@@ -225,26 +243,31 @@ func (s *Scratch) runs(g plane, r runs, w matrix, accumulate bool, end epilogue)
 //			s = fma(x[oy*SH+ky*DH-Top, ox*SW+kx*DW-Left, c], dy[oy,ox,f], s)
 //		dw[ky,kx,c,f] = s
 func (g Conv) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
-	g = g.checked("Conv.WeightGrad", len(x), len(dw), len(dy))
+	Convs{g, 1}.WeightGrad(s, x, dy, dw, accumulate)
+}
+
+// weightGrad computes a patch of the gradient of the weights, as a matrix with a column for each filter.
+func (g Conv) weightGrad(s *Scratch, x, dy, dw []float32, at patch, accumulate bool) {
 	_, f := g.part()
-	for i := range g.Groups {
+	for i := at.j0 / f; i*f < at.j1; i++ {
 		from, width := g.padded(s, x, i)
-		g.weightGrad(s, from, width, dy[i*f:], dw[i*f:], accumulate)
+		g.groupGrad(s, from, width, dy, dw, patch{at.i0, at.i1, max(at.j0, i*f), min(at.j1, (i+1)*f)}, accumulate)
 	}
 }
 
-// weightGrad computes the gradient of a group's weights from its padded channels.
-func (g Conv) weightGrad(s *Scratch, x []float32, width int, dy, dw []float32, accumulate bool) {
-	c, f := g.part()
+// groupGrad computes a patch that lies within a group, from the group's padded channels.
+func (g Conv) groupGrad(s *Scratch, x []float32, width int, dy, dw []float32, at patch, accumulate bool) {
+	c, _ := g.part()
 	v, p := active, &s.panel
-	rows, taps := g.KH, g.KW // rows of windows, which are one run each if their taps are neighbours
+	taps := g.KW // of a row of the window, which is one run if its taps are neighbours
 	if g.DW > 1 {
-		rows, taps = g.KH*g.KW, 1
+		taps = 1
 	}
 	window := taps * c
+	first, end := at.i0/window, (at.i1+window-1)/window
 	some, part := runsOf(g.OH, g.OW, kBlock)
-	s.tiled, s.height = false, share(window, v.tallest(window, f))
-	s.readers = s.height.tiles * rows
+	whole := share(window, v.tallest(window, at.j1-at.j0))
+	s.tiled, s.readers = false, whole.tiles*(end-first)
 	p.crs = g.F
 	for q := 0; q < g.OH; q += some {
 		for i := 0; i < g.OW; i += part {
@@ -255,12 +278,16 @@ func (g Conv) weightGrad(s *Scratch, x []float32, width int, dy, dw []float32, a
 				p.load = 0
 			}
 			b := matrix{dy[(q*g.OW+i)*g.F:], g.F, 1}
-			for j := 0; j < f; j += p.cols {
-				p.cols = v.width(s.height, f-j)
-				for r := range rows {
+			for j := at.j0; j < at.j1; j += p.cols {
+				p.cols = v.width(whole, at.j1-j)
+				for r := first; r < end; r++ {
 					ky, kx := r*taps/g.KW, r*taps%g.KW
-					s.a = matrix{x[((q*g.SH+ky*g.DH)*width+i*g.SW+kx*g.DW)*c:], 1, g.SW * c}
-					s.column(v, b, 0, j, r > 0, dw[r*window*g.F+j:])
+					lo, hi := max(at.i0-r*window, 0), min(at.i1-r*window, window)
+					if s.height = whole; hi-lo < window {
+						s.height = share(hi-lo, whole.of(0))
+					}
+					s.a = matrix{x[((q*g.SH+ky*g.DH)*width+i*g.SW+kx*g.DW)*c+lo:], 1, g.SW * c}
+					s.column(v, b, 0, j, r > first, dw[(r*window+lo)*g.F+j:])
 				}
 			}
 		}
@@ -299,9 +326,19 @@ func (p phase) before() int { return p.late + (p.n-1)*p.turn }
 //	for ry in 0..SH, rx in 0..SW:
 //		for ky downwards with ky*DH%SH == ry, kx downwards with kx*DW%SW == rx, f, c:
 //			append w[ky,kx,c,f]
-func (g Conv) Flip(dst, w []float32) {
+func (g Conv) Flip(s *Scratch, dst, w []float32) {
 	same("Conv.Flip", len(dst), len(w))
+	type flip struct {
+		Conv
+		dst, w []float32
+	}
 	g = g.checked("Conv.Flip", g.H*g.W*g.C, len(w), g.OH*g.OW*g.F)
+	_, f := g.part()
+	ShareLines(s, Among(s.Threads(PassCost(len(w)))), f, flip{g, dst, w}, func(g flip, _ *Scratch, lo, hi int) { g.flip(g.dst, g.w, lo, hi) })
+}
+
+// flip flips filters lo to hi of each group.
+func (g Conv) flip(dst, w []float32, lo, hi int) {
 	c, f := g.part()
 	for i := range g.Groups {
 		for r := range g.SH * g.SW {
@@ -309,7 +346,7 @@ func (g Conv) Flip(dst, w []float32) {
 			for a := y.n - 1; a >= 0; a-- {
 				for b := x.n - 1; b >= 0; b-- {
 					tap := (y.first+a*y.step)*g.KW + x.first + b*x.step
-					packTransposed(dst, w[tap*c*g.F+i*f:], f, c, g.F)
+					packTransposed(dst[lo*c:], w[tap*c*g.F+i*f+lo:], hi-lo, c, g.F)
 					dst = dst[c*f:]
 				}
 			}

@@ -160,7 +160,7 @@ func TestConvolutionsMatchTheirLoops(t *testing.T) {
 			checkW()
 
 			flipped := make([]float32, len(w))
-			g.Flip(flipped, w)
+			g.Flip(new(Scratch), flipped, w)
 			dx, checkX := fenced(t, x)
 			g.InputGrad(&s, dy, flipped, dx)
 			sameBits32(t, "InputGrad", dx, g.slowInputGrad(dy, w))

@@ -60,23 +60,45 @@ func (g Convs) Forward(s *Scratch, x, w, bias []float32, relu bool, y []float32)
 	})
 }
 
-// WeightGrad is [Conv.WeightGrad] for N samples. It is fastest if these are all, without accumulate.
+// WeightGrad is [Conv.WeightGrad] for N samples. It is fastest if these are all, without accumulate. Its chains run over all
+// samples, so threads share the weights, and each reads all samples.
 func (g Convs) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
-	some := g.Together()
-	if g.N == 1 || some == 1 {
-		g.each(1, func(part Convs, x0, x1, y0, y1 int) {
-			part.Conv.WeightGrad(s, x[x0:x1], dy[y0:y1], dw, accumulate || x0 > 0)
-		})
-		return
-	}
 	g.Conv = g.checked("Convs.WeightGrad", len(x)/g.N, len(dw), len(dy)/g.N)
-	if b, ok := g.bordered(); ok && !accumulate && b.weightGrad(s, x, dy, dw, some) {
-		return
+	w, rows := weightGrad{g, x, dy, dw, accumulate}, len(dw)/g.F
+	cost := ProductCost(rows, g.F, g.N*g.OH*g.OW)
+	if b, ok := g.bordered(); ok && g.N > 1 && g.Together() > 1 && !accumulate && b.sparesWeightGrad() {
+		sharePatches(s, cost, rows, g.F, w, weightGrad.withoutZeros)
+		if b.finite(dw) {
+			return
+		}
 	}
+	sharePatches(s, cost, rows, g.F, w, weightGrad.withZeros)
+}
+
+// weightGrad has the arguments of [Convs.WeightGrad]. Its methods compute a patch of dw, as a matrix with a column for each filter.
+type weightGrad struct {
+	Convs
+	x, dy, dw  []float32
+	accumulate bool
+}
+
+func (g weightGrad) withoutZeros(s *Scratch, at patch) {
+	if b, _ := g.bordered(); !b.weightGrad(s, g.x, g.dy, g.dw, at, g.Together()) {
+		g.withZeros(s, at)
+	}
+}
+
+func (g weightGrad) withZeros(s *Scratch, at patch) {
+	some := min(g.Together(), g.N)
 	g.each(some, func(part Convs, x0, x1, y0, y1 int) {
-		p := part.windows(s, x[x0:x1])
-		s.eachPart(p, func(a matrix, at, steps int) {
-			s.gemm(steps, g.F, p.count(), matrix{a.x, 1, a.rs}, matrix{dy[y0:y1], g.F, 1}, dw[at*g.F:], g.F, accumulate || x0 > 0, epilogue{})
+		x, dy, more := g.x[x0:x1], g.dy[y0:y1], g.accumulate || x0 > 0
+		if some == 1 {
+			part.weightGrad(s, x, dy, g.dw, at, more)
+			return
+		}
+		p := part.windows(s, x)
+		s.eachPart(p, at.i0, at.i1, func(a matrix, first, steps int) {
+			s.gemm(steps, at.j1-at.j0, p.count(), matrix{a.x, 1, a.rs}, matrix{dy[at.j0:], g.F, 1}, g.dw[first*g.F+at.j0:], g.F, more, epilogue{})
 		})
 	})
 }
@@ -167,18 +189,22 @@ func (g Convs) windows(s *Scratch, x []float32) windows {
 	return p
 }
 
-// eachPart calls do for one part of the windows after the other: a matrix with a row of so many
+// eachPart calls do for one part after the other of steps lo to hi of the windows: a matrix with a row of so many
 // steps for each pixel, which begin at step at.
-func (s *Scratch) eachPart(p windows, do func(a matrix, at, steps int)) {
+func (s *Scratch) eachPart(p windows, lo, hi int, do func(a matrix, at, steps int)) {
 	r := p.runs
 	if r.n == 1 && p.rows == 1 && p.image == p.pixels*p.pixel {
-		do(matrix{p.from, p.pixel, 1}, 0, r.steps) // windows of single pixels are a matrix already
+		do(matrix{p.from[lo:], p.pixel, 1}, lo, hi-lo) // windows of single pixels are a matrix already
 		return
 	}
 	some, part := runsOf(r.n, r.steps, mostPart)
 	for q := 0; q < r.n; q += some {
 		for i := 0; i < r.steps; i += part {
-			do(s.part(p, q, i, min(some, r.n-q), min(part, r.steps-i)))
+			runs, steps, at := min(some, r.n-q), min(part, r.steps-i), q*r.steps+i
+			if first, end := max(at, lo), min(at+runs*steps, hi); first < end {
+				a := s.part(p, q, i, runs, steps)
+				do(matrix{a.x[first-at:], a.rs, 1}, first, end-first)
+			}
 		}
 	}
 }
@@ -187,9 +213,8 @@ func (s *Scratch) eachPart(p windows, do func(a matrix, at, steps int)) {
 const mostPart = rowsApart - 16
 
 // part copies steps i to i+steps of runs q to q+some of all windows.
-func (s *Scratch) part(p windows, q, i, some, steps int) (a matrix, at, all int) {
-	all = some * steps
-	stride := (all+15)&^15 | 16 // an odd number of cache lines
+func (s *Scratch) part(p windows, q, i, some, steps int) matrix {
+	stride := (some*steps+15)&^15 | 16 // an odd number of cache lines
 	to := grow(&s.parts, p.count()*stride)
 	for n := range p.count() {
 		x := p.from[n/(p.rows*p.pixels)*p.image+n/p.pixels%p.rows*p.row+n%p.pixels*p.pixel:]
@@ -197,13 +222,13 @@ func (s *Scratch) part(p windows, q, i, some, steps int) (a matrix, at, all int)
 			copy(to[n*stride+j*steps:][:steps], x[(q+j)*p.runs.next+i:])
 		}
 	}
-	return matrix{to, stride, 1}, q*p.runs.steps + i, all
+	return matrix{to, stride, 1}
 }
 
 // convolveAll computes the convolution with w [steps, cols] of all windows: c [pixels, cols].
 func (s *Scratch) convolveAll(p windows, w matrix, c []float32, end epilogue) {
 	steps := p.runs.n * p.runs.steps
-	s.eachPart(p, func(a matrix, at, some int) {
+	s.eachPart(p, 0, steps, func(a matrix, at, some int) {
 		var last epilogue
 		if at+some == steps {
 			last = end

@@ -30,7 +30,7 @@ func TestSamplesTogetherHaveTheBitsOfEachAlone(t *testing.T) {
 			}
 			x, w, dy, bias := kind(n*g.H*g.W*g.C), kind(g.KH*g.KW*g.C*g.F), kind(n*g.OH*g.OW*g.F), kind(g.F)
 			flipped := make([]float32, len(w))
-			g.Flip(flipped, w)
+			g.Flip(new(Scratch), flipped, w)
 			results := func(samples int) (y, dw, dx []float32) {
 				y, dw, dx = make([]float32, len(dy)), append([]float32(nil), w...), make([]float32, len(x))
 				all, in, out := Convs{g, samples}, samples*len(x)/n, samples*len(dy)/n
@@ -78,7 +78,7 @@ func TestZerosAroundImagesCountWhereTheyMatter(t *testing.T) {
 			x, w, dy := src.normal(n*in), src.normal(g.KH*g.KW*g.C*g.F), src.normal(n*out)
 			spoil(x, w, dy)
 			flipped := make([]float32, len(w))
-			g.Flip(flipped, w)
+			g.Flip(new(Scratch), flipped, w)
 			var wantY, wantX []float32
 			wantW := make([]float32, len(w))
 			for i := range n {
@@ -95,6 +95,8 @@ func TestZerosAroundImagesCountWhereTheyMatter(t *testing.T) {
 				sameBits32(t, what+": Forward", y, wantY)
 				sameBits32(t, what+": WeightGrad", dw, wantW)
 				sameBits32(t, what+": InputGrad", dx, wantX)
+				all.WeightGrad(sharing(5), x, dy, dw, false)
+				sameBits32(t, what+": WeightGrad on several threads", dw, wantW)
 
 				one := Convs{g, 1}
 				one.Forward(&s, x[:in], w, nil, false, y[:out])

@@ -72,10 +72,26 @@ func (g Depthwise) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) 
 	dy, to := s.split(0, dy, g.M), s.split(1, dw, g.M)
 	for m := range g.M {
 		f.x, f.w, f.y = x, part(to, m, g.M), part(dy, m, g.M)
-		l.each(f, gradBlock, filterGradKernel.run)
+		ShareLines(s, Among(s.Threads(g.Cost())), g.C, strips{l, f}, strips.weightGrad)
 	}
 	s.merge(dw, to, g.M)
 }
+
+// strips are those of a whole sample.
+type strips struct {
+	*layout
+	filtering
+}
+
+// weightGrad adds to the gradient of the weights of channels lo to hi.
+func (a strips) weightGrad(_ *Scratch, lo, hi int) {
+	f := a.filtering
+	f.x, f.w, f.y, f.c = f.x[lo:], f.w[lo:], f.y[lo:], hi-lo
+	a.each(f, gradBlock, filterGradKernel.run)
+}
+
+// Cost is that of Forward, or of one of the gradients. Each multiply-add loads its operands, so it takes about four of a product.
+func (g Depthwise) Cost() Cost { return 4 * ProductCost(g.OH*g.OW, g.C*g.M, g.KH*g.KW) }
 
 // InputGrad computes the gradient at x:
 //

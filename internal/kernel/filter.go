@@ -61,23 +61,23 @@ var (
 // mostTaps keeps calls short.
 const mostTaps = callTaps / lanes
 
-// each calls do for strips that make up the result. f has what all of them have in common.
+// each calls do for strips that make up f.c channels of the result. f has what all of them have in common.
 func (l *layout) each(f filtering, most tapBlock, do func(filtering)) {
-	x, y, window := f.x, f.y, l.shape.KW*f.c
-	in, out := l.in*f.c, l.out*f.c
+	x, y, pixel := f.x, f.y, l.shape.C
+	window, in, out := l.shape.KW*pixel, l.in*pixel, l.out*pixel
 	for _, r := range l.rows {
 		for i := range r.n {
 			for _, c := range l.cols {
 				f.pixels, f.kh, f.kw = c.n, r.taps, c.taps
-				f.y, f.to = y[(r.to+i*r.apart)*out+c.to*f.c:], c.apart*f.c
+				f.y, f.to = y[(r.to+i*r.apart)*out+c.to*pixel:], c.apart*pixel
 				if f.kh*f.kw == 0 {
 					f.x, f.kh, f.kw = nil, 0, 0
 					f.cutPixels(do)
 					continue
 				}
-				f.x, f.step = x[(r.from+i*r.step)*in+c.from*f.c:], c.step*f.c
-				f.xRow, f.xTap = r.turn*in, c.turn*f.c
-				f.tap, f.wRow, f.wTap = r.first*window+c.first*f.c, r.next*window, c.next*f.c
+				f.x, f.step = x[(r.from+i*r.step)*in+c.from*pixel:], c.step*pixel
+				f.xRow, f.xTap = r.turn*in, c.turn*pixel
+				f.tap, f.wRow, f.wTap = r.first*window+c.first*pixel, r.next*window, c.next*pixel
 				f.cutTaps(most, do)
 			}
 		}

@@ -23,6 +23,10 @@ type Scratch struct {
 	height heights
 
 	readers int // how many tiles read a column of b
+
+	team     Team // nil if there is none, and during a shared loop
+	rooms    [Rooms][]float32
+	wideRoom []float64
 }
 
 // panel is one call of a variant: a column of tiles of c.
@@ -181,9 +185,30 @@ type epilogue struct {
 
 func (e epilogue) none() bool { return e.bias == nil && !e.relu }
 
-// gemm cuts the rows of c, and k, into blocks that are about equal. Within each, columns as wide as a tile are handed down
-// as a few calls. The first block of k starts the chains, the others go on from c.
+// columns returns the epilogue of columns j0 to j1.
+func (e epilogue) columns(j0, j1 int) epilogue {
+	if e.bias != nil {
+		e.bias = e.bias[j0:j1]
+	}
+	return e
+}
+
+// gemm computes a product, in patches if other threads help.
 func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulate bool, end epilogue) {
+	cost := ProductCost(m, n, k)
+	if s.Threads(cost) == 1 {
+		s.gemmAlone(m, n, k, a, b, c, ldc, accumulate, end)
+		return
+	}
+	sharePatches(s, cost, m, n, c, func(c []float32, s *Scratch, p patch) {
+		rows, cols := matrix{a.from(p.i0, 0), a.rs, a.cs}, matrix{b.from(0, p.j0), b.rs, b.cs}
+		s.gemmAlone(p.i1-p.i0, p.j1-p.j0, k, rows, cols, c[p.i0*ldc+p.j0:], ldc, accumulate, end.columns(p.j0, p.j1))
+	})
+}
+
+// gemmAlone cuts the rows of c, and k, into blocks that are about equal. Within each, columns as wide as a tile are handed down
+// as a few calls. The first block of k starts the chains, the others go on from c.
+func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accumulate bool, end epilogue) {
 	if m == 0 || n == 0 {
 		return
 	}

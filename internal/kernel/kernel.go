@@ -22,6 +22,11 @@
 // changes nothing: see bordered. Chains may be cut along k, since a float32 stored and loaded
 // again is the same float32.
 //
+// # Threads
+//
+// Kernels that take a [Scratch] share large work with its [Team], if it has one: each thread computes
+// other elements of the result. [Share] does the same for loops of the callers.
+//
 // # Variants
 //
 // There are three variants of the package: assembly for AVX-512, assembly for AVX2 with

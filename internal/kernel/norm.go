@@ -22,13 +22,36 @@ var (
 //		square[j] = square[j] + d*d
 //
 // A NaN is the one NaN in the end.
-func NormSums(sum, square []float64, x []float32, mean []float64) {
-	n := len(mean)
-	sameColumns("NormSums", n, sum, square)
-	grid("NormSums", len(x), n, func(lo, hi, from, to, rows int) {
-		normSumsKernel.run(sum[from:to], square[from:to], x[lo:hi], mean[from:to], rows)
-	})
-	quietAll(sum, square)
+func NormSums(s *Scratch, sum, square []float64, x []float32, mean []float64) {
+	sameColumns("NormSums", len(mean), sum, square)
+	columnSums{sum, square, mean, nil, x}.add(s, "NormSums")
+}
+
+// columnSums has the arguments of NormSums, without dy, or of NormGradSums. Their chains run over all rows, so threads share the columns.
+type columnSums struct {
+	first, second, mean []float64
+	dy, x               []float32
+}
+
+func (c columnSums) add(s *Scratch, what string) {
+	checkRows(what, len(c.x), len(c.mean))
+	ShareLines(s, Among(s.Threads(PassCost(len(c.x)))), len(c.mean), c, columnSums.columns)
+}
+
+func (c columnSums) columns(_ *Scratch, first, end int) {
+	n := len(c.mean)
+	some := rowsOfCall(end - first)
+	for i := 0; i < len(c.x); i += some * n {
+		rows := min(some, (len(c.x)-i)/n)
+		for lo, hi := piece(first, end); lo < hi; lo, hi = piece(hi, end) {
+			if c.dy == nil {
+				normSumsKernel.run(c.first[lo:hi], c.second[lo:hi], c.x[i+lo:], c.mean[lo:hi], rows, n)
+			} else {
+				normGradSumsKernel.run(c.first[lo:hi], c.second[lo:hi], c.dy[i+lo:], c.x[i+lo:], c.mean[lo:hi], rows, n)
+			}
+		}
+	}
+	quietAll(c.first[first:end], c.second[first:end])
 }
 
 // NormApply moves and scales columns:
@@ -71,14 +94,10 @@ func NormLimit(y, x []float32, mean, scale, shift []float64, to Limits) {
 //		along[j] = along[j] + float64(dy[i,j])*(float64(x[i,j])-mean[j])
 //
 // A NaN is the one NaN in the end.
-func NormGradSums(sum, along []float64, dy, x []float32, mean []float64) {
-	n := len(mean)
+func NormGradSums(s *Scratch, sum, along []float64, dy, x []float32, mean []float64) {
 	same("NormGradSums: dy", len(dy), len(x))
-	sameColumns("NormGradSums", n, sum, along)
-	grid("NormGradSums", len(x), n, func(lo, hi, from, to, rows int) {
-		normGradSumsKernel.run(sum[from:to], along[from:to], dy[lo:hi], x[lo:hi], mean[from:to], rows)
-	})
-	quietAll(sum, along)
+	sameColumns("NormGradSums", len(mean), sum, along)
+	columnSums{sum, along, mean, dy, x}.add(s, "NormGradSums")
 }
 
 // NormGrad computes the gradient of the input:
@@ -108,6 +127,9 @@ func sameColumns(what string, n int, vectors ...[]float64) {
 // the next ones in the first-level cache.
 const mostRows = 128
 
+// rowsOfCall returns how many rows of n elements a call has. A row takes a register at least.
+func rowsOfCall(n int) int { return min(mostRows, max(1, 8192/max(n, 8))) }
+
 // grid cuts a matrix with rows of n elements into pieces for one call each: some rows, or a
 // part of one. A piece has elements [lo, hi), which lie in columns [from, to).
 func grid(what string, elements, n int, do func(lo, hi, from, to, rows int)) {
@@ -115,7 +137,7 @@ func grid(what string, elements, n int, do func(lo, hi, from, to, rows int)) {
 	if n == 0 {
 		return
 	}
-	some := min(mostRows, max(1, 8192/max(n, 8))) * n // a row takes a register at least
+	some := rowsOfCall(n) * n
 	for i := 0; i < elements; i += some {
 		for from, to := piece(0, n); from < to; from, to = piece(to, n) {
 			hi := i + to
@@ -143,10 +165,10 @@ func sumRowsGeneric(dst, x []float32, rows, stride int) {
 	}
 }
 
-func normSumsGeneric(sum, square []float64, x []float32, mean []float64, rows int) {
+func normSumsGeneric(sum, square []float64, x []float32, mean []float64, rows, stride int) {
 	n := len(mean)
 	for i := range rows {
-		for j, v := range x[i*n:][:n] {
+		for j, v := range x[i*stride:][:n] {
 			d := float64(v) - mean[j]
 			sum[j] += d
 			square[j] += float64(d * d)
@@ -176,11 +198,11 @@ func (l Limits) limit(x float32) float32 {
 	return x
 }
 
-func normGradSumsGeneric(sum, along []float64, dy, x []float32, mean []float64, rows int) {
+func normGradSumsGeneric(sum, along []float64, dy, x []float32, mean []float64, rows, stride int) {
 	n := len(mean)
 	for i := range rows {
-		from := x[i*n:][:n]
-		for j, g := range dy[i*n:][:n] {
+		from := x[i*stride:][:n]
+		for j, g := range dy[i*stride:][:n] {
 			sum[j] += float64(g)
 			along[j] += float64(float64(g) * (float64(from[j]) - mean[j]))
 		}

@@ -29,9 +29,9 @@ func (c columns) run() (sums [][]float64, y, dx []float32) {
 	zeros := func() []float64 { return make([]float64, c.n) }
 	sums = [][]float64{zeros(), zeros(), zeros(), zeros()}
 	y, dx = make([]float32, len(c.x)), make([]float32, len(c.x))
-	NormSums(sums[0], sums[1], c.x, c.of[0])
+	NormSums(new(Scratch), sums[0], sums[1], c.x, c.of[0])
 	NormApply(y, c.x, c.of[0], c.of[1], c.of[2])
-	NormGradSums(sums[2], sums[3], c.dy, c.x, c.of[0])
+	NormGradSums(new(Scratch), sums[2], sums[3], c.dy, c.x, c.of[0])
 	NormGrad(dx, c.dy, c.x, c.of[0], c.of[1], c.of[2], c.of[3])
 	return sums, y, dx
 }
@@ -128,10 +128,11 @@ func TestNormalizationsAllocateNothing(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(5)
 		c := someColumns(&src, src.normal, 10, 33)
+		var s Scratch
 		if n := testing.AllocsPerRun(5, func() {
-			NormSums(c.of[3], c.of[4], c.x, c.of[0])
+			NormSums(&s, c.of[3], c.of[4], c.x, c.of[0])
 			NormApply(c.x, c.x, c.of[0], c.of[1], c.of[2])
-			NormGradSums(c.of[3], c.of[4], c.dy, c.x, c.of[0])
+			NormGradSums(&s, c.of[3], c.of[4], c.dy, c.x, c.of[0])
 			NormGrad(c.dy, c.dy, c.x, c.of[0], c.of[1], c.of[2], c.of[3])
 		}); n != 0 {
 			t.Errorf("a round allocates %v times", n)

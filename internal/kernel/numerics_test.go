@@ -42,7 +42,7 @@ func digestSteps() string {
 		g.WeightGrad(&s, x, y, w, true)
 		put32(h, w)
 		flipped := make([]float32, len(w))
-		g.Flip(flipped, w)
+		g.Flip(new(Scratch), flipped, w)
 		g.InputGrad(&s, y, flipped, x)
 		put32(h, x)
 		b := lstmBuffers(kind, 3, 37)
@@ -105,7 +105,7 @@ func digestWindows() string {
 			g.WeightGrad(&s, x, y, w, true)
 			put32(h, w)
 			flipped := make([]float32, len(w))
-			g.Flip(flipped, w)
+			g.Flip(new(Scratch), flipped, w)
 			g.InputGrad(&s, y, flipped, x)
 			put32(h, x)
 		}

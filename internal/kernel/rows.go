@@ -1,10 +1,11 @@
 package kernel
 
 var (
-	rowSumsKernel     = define("rowSums", rowSumsGeneric)
-	rowApplyKernel    = define("rowApply", rowApplyGeneric)
-	rowGradSumsKernel = define("rowGradSums", rowGradSumsGeneric)
-	rowGradKernel     = define("rowGrad", rowGradGeneric)
+	rowSumsKernel        = define("rowSums", rowSumsGeneric)
+	rowApplyKernel       = define("rowApply", rowApplyGeneric)
+	rowGradSumsKernel    = define("rowGradSums", rowGradSumsGeneric)
+	rowGradColumnsKernel = define("rowGradColumns", rowGradColumnsGeneric)
+	rowGradKernel        = define("rowGrad", rowGradGeneric)
 )
 
 // The parts of normalizations over the rows of a matrix, for one row, in float64. A sum over a
@@ -60,6 +61,28 @@ func RowGradSums(plain, along []float64, dy, x []float32, scale []float64, mean,
 	return quiet64(sum), quiet64(dot)
 }
 
+// RowGradColumns adds to plain and along what [RowGradSums] does, for all rows of dy and x. mean and inv have an element for each row.
+// Threads share the columns.
+func RowGradColumns(s *Scratch, plain, along []float64, dy, x []float32, mean, inv []float64) {
+	type sums struct {
+		plain, along, mean, inv []float64
+		dy, x                   []float32
+	}
+	same("RowGradColumns: dy", len(dy), len(mean)*len(plain))
+	same("RowGradColumns: x", len(x), len(dy))
+	same("RowGradColumns: along", len(along), len(plain))
+	same("RowGradColumns: inv", len(inv), len(mean))
+	ShareLines(s, Among(s.Threads(2*PassCost(len(x)))), len(plain), sums{plain, along, mean, inv, dy, x}, func(c sums, _ *Scratch, first, end int) {
+		n, some := len(c.plain), rowsOfCall(end-first)
+		for i := 0; i < len(c.mean); i += some {
+			rows := min(some, len(c.mean)-i)
+			for lo, hi := piece(first, end); lo < hi; lo, hi = piece(hi, end) {
+				rowGradColumnsKernel.run(c.plain[lo:hi], c.along[lo:hi], c.dy[i*n+lo:], c.x[i*n+lo:], c.mean[i:], c.inv[i:], rows, n)
+			}
+		}
+	})
+}
+
 // RowGrad computes the gradient of a row of the input:
 //
 //	dx[i] = float32(inv * ((float64(dy[i])*scale[i] - p) - ((float64(x[i])-mean)*inv)*q))
@@ -112,6 +135,16 @@ func rowGradSumsGeneric(plain, along []float64, dy, x []float32, scale []float64
 		b[i%lanes] += float64(g * d)
 	}
 	return tree(&a), tree(&b)
+}
+
+func rowGradColumnsGeneric(sum, along []float64, dy, x []float32, mean, inv []float64, rows, stride int) {
+	for i := range rows {
+		for j, v := range x[i*stride:][:len(sum)] {
+			d, g := float64((float64(v)-mean[i])*inv[i]), float64(dy[i*stride+j])
+			sum[j] += g
+			along[j] += float64(g * d)
+		}
+	}
 }
 
 func rowGradGeneric(dx, dy, x []float32, scale []float64, mean, inv, p, q float64) {

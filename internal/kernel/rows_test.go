@@ -3,6 +3,7 @@ package kernel
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"testing"
 )
 
@@ -92,6 +93,24 @@ func checkRound(t *testing.T, x, dy []float32, of [4][]float64) {
 	quietAll(of[2], of[3], slow[2], slow[3])
 	sameBits64(t, "plain", of[2], slow[2])
 	sameBits64(t, "along", of[3], slow[3])
+}
+
+func TestColumnsOfRowsHaveTheSumsOfTheRows(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src := source(25)
+		for _, size := range [][2]int{{1, 1}, {3, 7}, {5, 16}, {131, 45}, {9, 70}, {2, 9000}} {
+			m, n := size[0], size[1]
+			x, dy, ofRow, want := src.normal(m*n), src.harsh(m*n), someRows(&src, m), someRows(&src, n)
+			plain, along := slices.Clone(want[0]), slices.Clone(want[1])
+			for i := range m {
+				RowGradSums(want[0], want[1], dy[i*n:][:n], x[i*n:][:n], want[2], ofRow[0][i], ofRow[1][i])
+			}
+			RowGradColumns(sharing(3), plain, along, dy, x, ofRow[0], ofRow[1])
+			quietAll(plain, along, want[0], want[1])
+			sameBits64(t, "plain", plain, want[0])
+			sameBits64(t, "along", along, want[1])
+		}
+	})
 }
 
 // goldenRows is the SHA-256 of the functions' results for fixed rows: see golden.

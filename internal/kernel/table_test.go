@@ -65,6 +65,7 @@ var ownTests = map[string]func(t *testing.T){
 	"regridAdd":       TestRegridIsRoundNewAndNarrow,
 	"roundAdd":        TestRoundAddAddsWholeNumbers,
 	"roundNew":        TestRoundingReturnsSumAndExponent,
+	"rowGradColumns":  TestColumnsOfRowsHaveTheSumsOfTheRows,
 	"softmaxRows":     TestRowsOfWeightsHaveTheBitsOfTheirPortableCode,
 	"softmaxRowsGrad": TestRowsOfWeightsHaveTheBitsOfTheirPortableCode,
 	"squareLanes":     TestTheSumOfSquaresIsItsLoop,

@@ -40,13 +40,29 @@ func addRowsGeneric(dst, x, f []float32, rows int) {
 //			s = s + x[i,j]
 //		dst[j] = s
 func SumRows(dst, x []float32, accumulate bool) {
-	n := len(dst)
-	checkRows("SumRows", len(x), n)
-	start(dst, accumulate)
-	for lo, hi := piece(0, n); lo < hi; lo, hi = piece(hi, n) {
+	checkRows("SumRows", len(x), len(dst))
+	rowSum{dst, x, accumulate}.columns(nil, 0, len(dst))
+}
+
+// SumRows is the function [SumRows]. Threads share the columns.
+func (s *Scratch) SumRows(dst, x []float32, accumulate bool) {
+	checkRows("SumRows", len(x), len(dst))
+	ShareLines(s, Among(s.Threads(PassCost(len(x))/4)), len(dst), rowSum{dst, x, accumulate}, rowSum.columns)
+}
+
+// rowSum has the arguments of SumRows.
+type rowSum struct {
+	dst, x     []float32
+	accumulate bool
+}
+
+func (r rowSum) columns(_ *Scratch, first, end int) {
+	n := len(r.dst)
+	start(r.dst[first:end], r.accumulate)
+	for lo, hi := piece(first, end); lo < hi; lo, hi = piece(hi, end) {
 		some := 1 << 15 / (hi - lo)
-		for i := 0; i < len(x); i += some * n {
-			sumRowsKernel.run(dst[lo:hi], x[i+lo:], min(some, (len(x)-i)/n), n)
+		for i := 0; i < len(r.x); i += some * n {
+			sumRowsKernel.run(r.dst[lo:hi], r.x[i+lo:], min(some, (len(r.x)-i)/n), n)
 		}
 	}
 }

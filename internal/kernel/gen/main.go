@@ -114,6 +114,7 @@ func functions(s isa) {
 	rowSums(s)
 	rowApply(s)
 	rowGradSums(s)
+	rowGradColumns(s)
 	rowGrad(s)
 	gelu32(s)
 	gelu32Grad(s)

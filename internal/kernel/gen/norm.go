@@ -117,9 +117,8 @@ func (s isa) columns(matrices, columns []stream, turn func(k []*mask, m, columns
 // rows. block writes what is done for such columns. It calls rows once, with what is done in each row, so that all that belongs to the
 // columns stays in registers meanwhile.
 func (s isa) down(most int, matrices, columns []stream, block func(vecs int, k []*mask, m []stream, rows func(turn func()))) {
-	height, stride := Load(Param("rows"), GP64()).(GPVirtual), GP64()
-	n := Load(Param("mean").Len(), GP64()).(GPVirtual)
-	MOVQ(n, stride)
+	height, stride := Load(Param("rows"), GP64()).(GPVirtual), Load(Param("stride"), GP64()).(GPVirtual)
+	n := Load(Param("sum").Len(), GP64()).(GPVirtual)
 	SHLQ(U8(2), stride)
 	far, left := GP64(), GP64()
 	m := slices.Clone(matrices)
@@ -241,6 +240,33 @@ func normGradSums(s isa) {
 			for i := range vecs {
 				g, d := s.element(m[0].from(i*s.lanes(8)), k), s.element(m[1].from(i*s.lanes(8)), k)
 				VSUBPD(means[i], d, d)
+				VMULPD(g, d, d)
+				VADDPD(g, sums[i], sums[i])
+				VADDPD(d, alongs[i], alongs[i])
+			}
+		})
+		s.writeBack(sums, sum, k)
+		s.writeBack(alongs, along, k)
+	})
+}
+
+// rowGradColumns is normGradSums with a mean and a factor for each row.
+func rowGradColumns(s isa) {
+	s.function("rowGradColumns")
+	sum, along, dy, x := open("sum", 8), open("along", 8), open("dy", 4), open("x", 4)
+	mean, inv, row := open("mean", 8), open("inv", 8), GP64()
+	s.down(4, []stream{dy, x}, []stream{sum, along}, func(vecs int, k []*mask, m []stream, rows func(func())) {
+		sums, alongs := s.registers(vecs, sum, k), s.registers(vecs, along, k)
+		XORQ(row, row)
+		rows(func() {
+			at, factor := s.vec(), s.vec()
+			VBROADCASTSD(Mem{Base: mean.ptr, Index: row, Scale: 8}, at)
+			VBROADCASTSD(Mem{Base: inv.ptr, Index: row, Scale: 8}, factor)
+			INCQ(row)
+			for i := range vecs {
+				g, d := s.element(m[0].from(i*s.lanes(8)), k), s.element(m[1].from(i*s.lanes(8)), k)
+				VSUBPD(at, d, d)
+				VMULPD(factor, d, d)
 				VMULPD(g, d, d)
 				VADDPD(g, sums[i], sums[i])
 				VADDPD(d, alongs[i], alongs[i])

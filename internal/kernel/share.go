@@ -1,0 +1,152 @@
+package kernel
+
+// Team is the threads that may help a goroutine with its loops. Package team implements it.
+//
+// Work is divided by the elements of its result, never along a sum. So the division, which depends on how many threads happen
+// to be free, changes no bit.
+type Team interface {
+	// Threads returns how many threads should share work of a cost now, the caller included.
+	Threads(cost Cost) int
+	// Run calls do for each part from 0 to parts-1, on up to so many threads, and returns when all calls have returned. Each
+	// call gets the Scratch of its thread; own is that of the caller.
+	Run(own *Scratch, threads, parts int, do func(s *Scratch, part int))
+}
+
+// Cost is an estimate of time, in multiply-adds of a matrix product. A core does about 40,000 in a microsecond.
+type Cost int64
+
+// ProductCost is the cost of a product of matrices [m,k] and [k,n].
+func ProductCost(m, n, k int) Cost { return Cost(m) * Cost(n) * Cost(k) }
+
+// PassCost is the cost of a pass over n elements that does a few operations with each.
+func PassCost(n int) Cost { return 12 * Cost(n) }
+
+// ShareWith has the kernels that get s share their work with a team. nil is none.
+func (s *Scratch) ShareWith(t Team) { s.team = t }
+
+// Threads returns how many threads should share work of a cost now. It is 1 without a team, and within a part of shared work.
+func (s *Scratch) Threads(cost Cost) int {
+	if s.team == nil {
+		return 1
+	}
+	return s.team.Threads(cost)
+}
+
+// Division says how a loop is shared. The zero value leaves it to the caller.
+type Division struct {
+	threads int
+	each    int // parts for each thread
+}
+
+// Finely divides work into several parts for each thread, so that the others take over from one that is late or slow.
+func (s *Scratch) Finely(cost Cost) Division { return Division{s.Threads(cost), 4} }
+
+// Among divides work into one part for each thread. That suits work in which each part has a cost of its own, such as reading all
+// weights.
+func Among(threads int) Division { return Division{threads, 1} }
+
+// Divides reports whether a loop over n items has several parts.
+func (d Division) Divides(n int) bool { return d.threads > 1 && n > 1 }
+
+// Coarse returns the division with one part for each thread.
+func (d Division) Coarse() Division { return Among(d.threads) }
+
+// Share calls do for ranges that make up [0, n), and returns when all calls have returned. If the loop is not divided, there is
+// one call, with s, and the kernels in it may share their work.
+//
+// do gets what it needs as args. A function that captured it would be allocated also where nothing is shared.
+func Share[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scratch, lo, hi int)) {
+	if !d.Divides(n) {
+		do(args, s, 0, n)
+		return
+	}
+	team, parts, shared := s.team, min(n, d.threads*d.each), args
+	s.team = nil
+	team.Run(s, min(d.threads, parts), parts, func(s *Scratch, i int) { do(shared, s, cutAt(n, i, parts), cutAt(n, i+1, parts)) })
+	s.team = team
+}
+
+// cutAt returns where part i of n items begins.
+func cutAt(n, i, parts int) int { return int(int64(n) * int64(i) / int64(parts)) }
+
+// lineFloats is the number of float32 in a cache line. Threads that write to the same line slow each other down.
+const lineFloats = lineBytes / 4
+
+// ShareLines is [Share] for the elements of a vector, or the columns of a matrix: ranges begin at multiples of a cache line.
+func ShareLines[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scratch, lo, hi int)) {
+	type loop struct {
+		n    int
+		args A
+		do   func(A, *Scratch, int, int)
+	}
+	lines := (n + lineFloats - 1) / lineFloats
+	if !d.Divides(lines) {
+		do(args, s, 0, n)
+		return
+	}
+	Share(s, d, lines, loop{n, args, do}, func(l loop, s *Scratch, lo, hi int) {
+		l.do(l.args, s, lo*lineFloats, min(hi*lineFloats, l.n))
+	})
+}
+
+// patch is a part of a matrix: rows i0 to i1 and columns j0 to j1.
+type patch struct{ i0, i1, j0, j1 int }
+
+// sharePatches is [Share] for the result [m,n] of a product.
+func sharePatches[A any](s *Scratch, cost Cost, m, n int, args A, do func(args A, s *Scratch, p patch)) {
+	type loop struct {
+		patchwork
+		args A
+		do   func(A, *Scratch, patch)
+	}
+	threads := s.Threads(cost)
+	if threads < 2 {
+		do(args, s, patch{0, m, 0, n})
+		return
+	}
+	w := patchworkOf(m, n, threads)
+	Share(s, Among(threads), w.down*w.across, loop{w, args, do}, func(l loop, s *Scratch, lo, hi int) {
+		for i := lo; i < hi; i++ {
+			l.do(l.args, s, l.patch(i))
+		}
+	})
+}
+
+// patchwork divides a matrix [m,n] into down × across patches. Their columns begin at multiples of unit.
+type patchwork struct{ m, n, unit, down, across int }
+
+// patchworkOf returns the division into at most so many patches with which a product is done first. The time of a patch is that of
+// its elements, and that of reading a row of a for each of its rows and a column of b for each of its columns.
+func patchworkOf(m, n, most int) (best patchwork) {
+	const readRow, readColumn = 12, 8 // in multiply-adds; rows are often in the cache of the thread that has computed them
+	unit := max(active.cols, lineFloats)
+	units, least := (n+unit-1)/unit, int64(-1)
+	for across := 1; across <= min(most, units); across++ {
+		down := max(1, min(most/across, m/leastRows))
+		rows, cols := int64((m+down-1)/down), int64(min(n, (units+across-1)/across*unit))
+		if t := rows*cols + readRow*rows + readColumn*cols; least < 0 || t < least {
+			best, least = patchwork{m, n, unit, down, across}, t
+		}
+	}
+	return best
+}
+
+// leastRows is the least height of a patch: a lower tile has too few chains to keep the multipliers busy.
+const leastRows = 4
+
+func (w patchwork) patch(i int) patch {
+	row, col, units := i/w.across, i%w.across, (w.n+w.unit-1)/w.unit
+	return patch{
+		cutAt(w.m, row, w.down), cutAt(w.m, row+1, w.down),
+		cutAt(units, col, w.across) * w.unit, min(w.n, cutAt(units, col+1, w.across)*w.unit),
+	}
+}
+
+// Rooms is the number of buffers that a Scratch has for its callers.
+const Rooms = 3
+
+// Room returns n elements of one of the buffers that no kernel uses. It grows as needed, and its contents are undefined.
+func (s *Scratch) Room(which, n int) []float32 { return grow(&s.rooms[which], n) }
+
+// WideRoom is Room for float64.
+func (s *Scratch) WideRoom(n int) []float64 { return grow(&s.wideRoom, n) }
