@@ -14,7 +14,7 @@ import (
 // float32 too, that of three isn't. denom is as in Finish; for two terms it has to be a power of two.
 //
 // The mean of a single term is written to spare, which is as long as the vector and may be the gradient itself; its blocks
-// must be added one at a time. The mean of two terms is in the memory of the totals.
+// must be added one at a time, or by AddBlockWith. The mean of two terms is in the memory of the totals.
 func (s *Sum) ResetDirect(exps []int16, terms int, denom float64, spare []float32) bool {
 	s.Reset(exps)
 	if terms < 1 || terms > 2 {
@@ -39,13 +39,13 @@ func (s *Sum) Direct() bool { return s.direct > 0 }
 func (s *Sum) Mean() []float32 { return s.mean }
 
 // addDirect rounds a block of a gradient and adds it to the mean.
-func (s *Sum) addDirect(b *block, g []float32) (ints uint64, field uint8) {
+func (s *Sum) addDirect(b *block, g []float32, room []float64) (ints uint64, field uint8) {
 	unit, mean := 1/s.scale[b.tensor], s.mean[b.Lo:b.Hi]
 	switch {
 	case s.direct == 1 && kernel.CanRegrid(unit, 1/s.denom):
 		return kernel.Regrid(mean, g, unit, 1/s.denom)
 	case s.direct == 1:
-		total := s.acc[:len(g)] // the same memory for all blocks, so that the system never has to provide the rest
+		total := room[:len(g)] // not the block's own totals, so that the system never has to provide their memory
 		ints, field = kernel.RoundNew(total, g, s.scale[b.tensor])
 		finish(mean, total, unit, s.denom)
 		return ints, field

@@ -101,22 +101,26 @@ func (s *Sum) Add(g []float32) {
 // AddBlock rounds block i of one microbatch's gradient and adds it. It returns the
 // number of terms that the block has now, and the result of Beyond for this one. A
 // block may be used once every microbatch has been added to it.
-func (s *Sum) AddBlock(i int, g []float32) (terms, beyond int) {
+func (s *Sum) AddBlock(i int, g []float32) (terms, beyond int) { return s.AddBlockWith(s.acc, i, g) }
+
+// AddBlockWith is AddBlock with scratch memory, at least as long as the block. With it, several goroutines may add blocks of a
+// single term after ResetDirect.
+func (s *Sum) AddBlockWith(room []float64, i int, g []float32) (terms, beyond int) {
 	b := &s.blocks[i]
 	if b.added++; b.added > s.terms {
 		panic(fmt.Sprintf("exact: term %d of a sum of %d", b.added, s.terms))
 	}
-	ints, field := s.add(b, g)
+	ints, field := s.add(b, g, room)
 	b.ints += ints
 	seen := exponent(field)
 	b.seen = max(b.seen, seen)
 	return b.added, Beyond(seen, s.exps[b.tensor])
 }
 
-func (s *Sum) add(b *block, g []float32) (ints uint64, field uint8) {
+func (s *Sum) add(b *block, g []float32, room []float64) (ints uint64, field uint8) {
 	switch {
 	case s.direct > 0:
-		return s.addDirect(b, g)
+		return s.addDirect(b, g, room)
 	case s.short != nil:
 		return s.addShort(b, g)
 	case b.added == 1:
