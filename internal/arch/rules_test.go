@@ -15,6 +15,7 @@ var imports = map[string]string{
 	"internal/rng":      "",
 	"internal/fmath":    "",
 	"internal/kernel":   "internal/fmath internal/rng",
+	"internal/team":     "internal/kernel",
 	"internal/arch":     "",
 	"internal/field":    "",
 	"internal/numerics": "",
@@ -108,7 +109,7 @@ var imports = map[string]string{
 	"observe/tensorboard": "train",
 
 	// The training loop, and the command above it, which no package imports.
-	"internal/step":    leaves + " allreduce allreduce/exact allreduce/packing checkpoint cluster/view dataset dataset/augment job nn optim shard exchange/weights exchange/weights/fit",
+	"internal/step":    leaves + " internal/team allreduce allreduce/exact allreduce/packing checkpoint cluster/view dataset dataset/augment job nn optim shard exchange/weights exchange/weights/fit",
 	"internal/journal": "internal/step",
 	"internal/replica": leaves + " internal/step allreduce allreduce/rpc checkpoint cluster/view job shard",
 	"internal/pull":    "allreduce/rpc checkpoint",

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -21,7 +22,7 @@ import (
 type Drill struct {
 	task    *Task
 	world   int
-	pool    *Pool
+	team    *team.Team
 	attempt *Attempt
 	sum     *exact.Sum
 	scalars *exact.Scalars
@@ -42,7 +43,7 @@ func NewDrill(rank, world, elements, threads int) *Drill {
 		t.metrics = append(t.metrics, summedMetric{nn.Metric{Name: name, Width: 1, Mean: true}, i - 1, i, i + 1})
 	}
 	d := &Drill{
-		task: t, world: world, pool: newHelpers(threads), sum: exact.NewSum(t.windows, world), scalars: t.newScalars(Update, world),
+		task: t, world: world, team: team.New(team.Config{Threads: threads}), sum: exact.NewSum(t.windows, world), scalars: t.newScalars(Update, world),
 		grad: pages.Float32s(elements), attempt: &Attempt{Kind: Update, GradExps: exact.StartExponents(len(t.windows)), ScalarExps: exact.StartExponents(len(t.metrics))},
 	}
 	d.inventGradient(rank)
@@ -68,7 +69,7 @@ func (d *Drill) Round() {
 }
 
 func (d *Drill) roundBlocks(from, to int) {
-	d.pool.ParallelFor(to-from, func(i int) {
+	d.team.ParallelFor(to-from, func(i int) {
 		w := d.sum.Block(from + i)
 		d.sum.AddBlock(from+i, d.grad[w.Lo:w.Hi])
 	})
@@ -108,7 +109,7 @@ func (d *Drill) header() []byte {
 }
 
 func (d *Drill) op(op allreduce.Op) allreduce.Op {
-	op.Each = d.pool.ParallelFor
+	op.Each = d.team.ParallelFor
 	prepareMean(d.task, &op, d.attempt, Sums{d.sum, d.grad}, float64(d.world))
 	return op
 }
@@ -142,4 +143,4 @@ func (d *Drill) Judge(headers [][]byte, total uint64) error {
 func (d *Drill) Mean() []float32 { return d.grad }
 
 // Close ends the threads. No op may be running.
-func (d *Drill) Close() { d.pool.Close() }
+func (d *Drill) Close() { d.team.Close() }

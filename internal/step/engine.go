@@ -192,10 +192,10 @@ func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
 }
 
 // add adds a block of a microbatch's gradient to the sum. It returns how far the block exceeds
-// its grid, 0 if it fits.
-func (e *Engine) add(block int, g []float32) (excess int) {
+// its grid, 0 if it fits. room is as in exact.Sum.AddBlockWith.
+func (e *Engine) add(block int, g []float32, room []float64) (excess int) {
 	e.locks[block].Lock()
-	added, excess := e.grad.AddBlock(block, g)
+	added, excess := e.grad.AddBlockWith(room, block, g)
 	e.locks[block].Unlock()
 	if e.ready == nil || added < e.microbatches {
 		return excess

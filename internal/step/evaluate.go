@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -21,8 +22,8 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 	}
 	e := t.undivided()
 	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: data.Len(), Micro: t.Plan.Micro}
-	workers := min(runtime.GOMAXPROCS(0), e.EvalPlan.Microbatches())
-	p := NewPool(NewEngine(e, workers))
+	threads := runtime.GOMAXPROCS(0)
+	p := newPool(NewEngine(e, min(threads, e.EvalPlan.Microbatches())), team.Config{Threads: threads})
 	defer p.Close()
 	a := &Attempt{Kind: Evaluate, ScalarExps: t.startExponents(Evaluate)}
 	for {

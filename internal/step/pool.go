@@ -6,26 +6,23 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/shard"
 )
 
-// Pool runs the workers of an Engine, each in a goroutine of its own. A worker that is free
-// takes the next microbatch: which worker computes which one doesn't change the sums. Between
-// computations the workers run parallel loops (ParallelFor).
+// Pool runs the workers of an Engine on a team of as many threads. A worker that is free takes the
+// next unit of work: which worker computes which one doesn't change the sums. Threads without a unit
+// help the workers that have one, and between computations they run parallel loops (ParallelFor).
 //
-// Each worker has a second goroutine that loads the samples of its next microbatch, if that
+// Each worker has a goroutine that loads the samples of its next microbatch, if that
 // takes long enough: of this attempt or, after the last one, of the next step. For samples in memory
 // it does so only if there is a CPU for it.
 type Pool struct {
 	engine   *Engine
-	tasks    []chan *computation // of each worker; nil asks it to take part in a parallel loop
-	reserved []atomic.Int64      // the microbatch that each worker computes next, or none; an idle worker may take it over
+	team     *team.Team
+	started  chan func()    // computations of Compute
+	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
 	wg       sync.WaitGroup
-	loop     parallelLoop
-	room     bool         // each worker can have a CPU
-	looks    atomic.Bool  // workers may look for tasks before they sleep
-	looking  atomic.Int32 // workers that do
-	caller   lookout      // of computeAndWait
 }
 
 // none stands for no microbatch.
@@ -40,94 +37,63 @@ type computation struct {
 	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
 	checks      []int        // spot checks beside them
 	checksBegun atomic.Int32
-	working     atomic.Int32 // workers that have not finished
-	mu          sync.Mutex   // of err
+	mu          sync.Mutex // of err
 	err         error
 	failed      atomic.Bool // err is set
-	done        func(Contribution, error)
 }
 
-// NewPool starts the workers of an engine. The caller closes the pool.
-func NewPool(e *Engine) *Pool {
-	p := &Pool{engine: e, reserved: make([]atomic.Int64, len(e.workers)), loop: newParallelLoop()}
-	cpus := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	p.room = len(e.workers) <= cpus
-	for _, w := range e.workers {
-		tasks := make(chan *computation, 1)
-		p.tasks = append(p.tasks, tasks)
+// NewPool starts the threads of an engine. The caller closes the pool.
+func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: len(e.workers)}) }
+
+// newPool is NewPool with a team that has at least a thread for each worker.
+func newPool(e *Engine, c team.Config) *Pool {
+	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, len(e.workers))}
+	for i, w := range e.workers {
+		w.takeSeat(p.team.Seat(i))
 		w.prefetch = newPrefetcher(e.task)
-		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, len(e.workers) < cpus
+		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, p.team.HasSpareCPU()
 		p.wg.Go(w.prefetch.run)
-		p.wg.Go(func() {
-			defer w.prefetch.close()
-			for c, ok := <-tasks; ok; c, ok = p.nextTask(w, tasks) {
-				if c == nil {
-					p.loop.run()
-				} else {
-					p.work(w, c)
-				}
-			}
-		})
 	}
+	p.wg.Go(func() {
+		for compute := range p.started {
+			compute()
+		}
+	})
 	return p
 }
 
-// nextTask waits for a worker's next task. ok is false if there will be none.
-func (p *Pool) nextTask(w *worker, tasks <-chan *computation) (c *computation, ok bool) {
-	if p.looks.Load() && !w.prefetch.busy() {
-		p.looking.Add(1)
-		c, ok, found := look(&w.lookout, tasks)
-		p.looking.Add(-1)
-		if found {
-			return c, ok
-		}
-	}
-	c, ok = <-tasks
-	return c, ok
-}
-
-// await waits for a channel whose sender is computing.
-func (p *Pool) await(l *lookout, done <-chan struct{}) {
-	if p.looks.Load() {
-		if _, _, found := look(l, done); found {
-			return
-		}
-	}
-	<-done
-}
+// ParallelFor is a [ParallelFor] on the caller's thread and those of the pool that are free.
+func (p *Pool) ParallelFor(n int, do func(i int)) { p.team.ParallelFor(n, do) }
 
 // Compute starts to compute the microbatches in r. It calls ready as Engine.begin says, and
-// done once, from the worker that finishes last. Only then may the next computation start.
+// done once, from another goroutine. Only then may the next computation start.
 func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) {
-	p.looks.Store(false) // the goroutine that waits for done needs a CPU, too
-	c, workers := p.begin(ctx, a, r, params, ready, done)
-	for _, tasks := range p.tasks[:workers] {
-		tasks <- c
-	}
+	p.team.Linger(false) // the goroutine that waits for done needs a CPU, too
+	c, workers := p.begin(ctx, a, r, params, ready)
+	p.started <- func() { done(p.run(c, workers)) }
 }
 
-// computeAndWait is Compute, but returns the contribution. The caller's goroutine works as the first worker.
-func (p *Pool) computeAndWait(ctx context.Context, a *Attempt, r shard.Range, params []float32) (part Contribution, err error) {
-	p.looks.Store(p.room)
-	done := make(chan struct{}, 1)
-	c, workers := p.begin(ctx, a, r, params, nil, func(got Contribution, failed error) {
-		part, err = got, failed
-		done <- struct{}{}
-	})
-	for _, tasks := range p.tasks[1:workers] {
-		tasks <- c
+// computeAndWait is Compute, but returns the contribution. The caller's goroutine is the first thread.
+func (p *Pool) computeAndWait(ctx context.Context, a *Attempt, r shard.Range, params []float32) (Contribution, error) {
+	p.team.Linger(true)
+	return p.run(p.begin(ctx, a, r, params, nil))
+}
+
+// run has so many workers compute a contribution.
+func (p *Pool) run(c *computation, workers int) (Contribution, error) {
+	p.team.Tasks(workers, func(i int) { p.work(p.engine.workers[i], c) })
+	if c.err != nil {
+		return Contribution{}, c.err
 	}
-	p.work(p.engine.workers[0], c)
-	p.await(&p.caller, done)
-	return part, err
+	return p.engine.collect(c.attempt), nil
 }
 
 // begin prepares a computation and returns how many workers it needs. Each has its first
 // microbatch reserved: worker i takes number i, so that it can be loaded before the step begins.
-func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) (c *computation, workers int) {
+func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (c *computation, workers int) {
 	p.engine.begin(a, r.Len(), ready)
-	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r), done: done}
-	workers = max(1, min(len(p.tasks), r.Len()+len(c.checks)))
+	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
+	workers = max(1, min(len(p.reserved), r.Len()+len(c.checks)))
 	for i := range p.reserved {
 		p.reserved[i].Store(none)
 		if first := c.lo + int64(i); i < workers && first < c.hi {
@@ -135,7 +101,6 @@ func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []fl
 		}
 	}
 	c.next.Store(c.lo + int64(workers))
-	c.working.Store(int32(workers))
 	return c, workers
 }
 
@@ -156,14 +121,6 @@ func (p *Pool) work(w *worker, c *computation) {
 			c.fail(err)
 		}
 	}
-	if c.working.Add(-1) > 0 {
-		return
-	}
-	if c.err != nil {
-		c.done(Contribution{}, c.err)
-		return
-	}
-	c.done(p.engine.collect(c.attempt), nil)
 }
 
 // yieldToSenders lets other goroutines run before this one occupies its processor for some
@@ -225,8 +182,10 @@ func (c *computation) fail(err error) {
 
 // Close ends the workers. No computation may be running.
 func (p *Pool) Close() {
-	for _, tasks := range p.tasks {
-		close(tasks)
+	close(p.started)
+	for _, w := range p.engine.workers {
+		w.prefetch.close()
 	}
 	p.wg.Wait()
+	p.team.Close()
 }

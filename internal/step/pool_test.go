@@ -3,7 +3,6 @@ package step
 import (
 	"encoding/hex"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/dlnode/dlnode/job"
@@ -39,24 +38,4 @@ func TestParallelLoopsDoNotChangeABit(t *testing.T) {
 	if states["sequential"] != states["backwards"] || watched["sequential"] != watched["backwards"] {
 		t.Errorf("states %v, checksums %x", states, watched)
 	}
-}
-
-func TestParallelForCallsEachOnce(t *testing.T) {
-	p := NewPool(NewEngine(simTask(t), 3))
-	defer p.Close()
-	var callers sync.WaitGroup
-	for range 2 { // the second one often finds the pool busy
-		callers.Go(func() {
-			for n := range 100 {
-				times := make([]atomic.Int32, n)
-				p.ParallelFor(n, func(i int) { times[i].Add(1) })
-				for i := range times {
-					if got := times[i].Load(); got != 1 {
-						t.Errorf("ParallelFor(%[2]d) returned after %[3]d calls of do(%[1]d)", i, n, got)
-					}
-				}
-			}
-		})
-	}
-	callers.Wait()
 }

@@ -53,8 +53,8 @@ type Fitted struct {
 // all that Snapshot returns, so it must not be changed.
 func (f *Fitted) Snapshot() *checkpoint.Snapshot { return f.snapshot }
 
-// Fit trains a task alone in this process, without network or files. It computes threads
-// microbatches at the same time; 0 is GOMAXPROCS. It calls epoch, if that is not nil, after each
+// Fit trains a task alone in this process, without network or files. It computes on so many
+// threads; 0 is GOMAXPROCS. It calls epoch, if that is not nil, after each
 // epoch.
 func Fit(ctx context.Context, t *Task, threads int, epoch func(Epoch)) (*Fitted, error) {
 	if epoch == nil {
@@ -102,7 +102,7 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 }
 
 // NewRecomputer returns a Solo that starts from a checkpoint of the task's run; nil is the
-// starting state. It computes threads microbatches at the same time; 0 is GOMAXPROCS. The caller
+// starting state. It computes on so many threads; 0 is GOMAXPROCS. The caller
 // closes it.
 func NewRecomputer(t *Task, from *checkpoint.Snapshot, threads int) (*Solo, error) {
 	if err := CheckArithmetic(); err != nil {
@@ -128,7 +128,11 @@ func newSolo(t *Task, s *State, threads int) *Solo {
 	if threads == 0 {
 		threads = runtime.GOMAXPROCS(0)
 	}
-	p := NewPool(NewEngine(t, threads))
+	return soloOn(NewPool(NewEngine(t, threads)), s)
+}
+
+func soloOn(p *Pool, s *State) *Solo {
+	t := p.engine.task
 	return &Solo{task: t, state: s, pool: p, parallel: p.ParallelFor, sum: allreduce.New(WithSizes(t, allreduce.Config{World: 1})), view: anonymousView(1)}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/numerics"
 	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -71,13 +72,14 @@ func (t *Task) initParams(s *State) {
 
 // drawParams calls the functions of [nn.Model.InitParts] on all cores.
 func drawParams(parts []func()) {
-	if len(parts) < minParallel {
+	const few = 8 // for which it doesn't pay to start threads
+	if len(parts) <= few {
 		Sequential(len(parts), func(i int) { parts[i]() })
 		return
 	}
-	p := newHelpers(runtime.GOMAXPROCS(0))
-	defer p.Close()
-	p.ParallelFor(len(parts), func(i int) { parts[i]() })
+	t := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
+	defer t.Close()
+	t.ParallelFor(len(parts), func(i int) { parts[i]() })
 }
 
 // wholeParams returns the parameters of all layers, as Model.Tensors lists them, of those of the trained part. It makes no copy if

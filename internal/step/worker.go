@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/kernel"
 	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -16,12 +18,13 @@ type worker struct {
 	engine   *Engine
 	index    int // in Engine.workers
 	ws       *nn.Workspace
-	current  *samples    // the microbatch that is computed
-	prefetch *prefetcher // of the next one; nil without a Pool
-	lookout  lookout     // for the next task
-	grads    []float32   // gradient of the current microbatch, but for parts that come in bands
-	unsummed int         // blocks of grads below this one are not in the engine's sum yet
-	excess   int         // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
+	current  *samples       // the microbatch that is computed
+	prefetch *prefetcher    // of the next one; nil without a Pool
+	seat     *team.Seat     // where free threads help it; nil without a Pool
+	scratch  kernel.Scratch // for its loops outside the model
+	grads    []float32      // gradient of the current microbatch, but for parts that come in bands
+	unsummed int            // blocks of grads below this one are not in the engine's sum yet
+	excess   int            // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
 	hash     sampleHash
 	count    uint64                  // samples of the attempt so far
 	idSum    uint64                  // of their ids
@@ -30,7 +33,7 @@ type worker struct {
 	attempt  *Attempt
 	checking bool           // it computes for a digest alone, and adds nothing to the sums
 	virtual  *virtualMemory // nil without sync
-	parallel ParallelFor
+	parallel ParallelFor    // on the threads that are free to help it
 
 	gradReady func(lo int, g []float32) // backward calls it with each part of the gradient that is final
 	now       func() time.Duration      // nil: nothing is timed
@@ -58,6 +61,13 @@ func newWorker(e *Engine, index int) *worker {
 		w.timed(&w.roundTime, func() { w.round(lo, g) })
 	}
 	return w
+}
+
+// takeSeat has the free threads of a team help the worker.
+func (w *worker) takeSeat(s *team.Seat) {
+	w.seat, w.parallel = s, s.ParallelFor
+	w.ws.ShareWith(s)
+	w.scratch.ShareWith(s)
 }
 
 func (w *worker) begin(a *Attempt) {
@@ -170,11 +180,28 @@ func (w *worker) round(lo int, g []float32) {
 	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= lo {
 		w.unsummed--
 	}
-	n := end - w.unsummed
+	kernel.Share(&w.scratch, w.scratch.Finely(2*kernel.PassCost(len(g))), end-w.unsummed, rounding{w, lo, g}, rounding.blocks)
+}
+
+// rounding has the arguments of worker.round.
+type rounding struct {
+	*worker
+	lo int
+	g  []float32
+}
+
+// blocks rounds some of the blocks, which count from worker.unsummed.
+func (r rounding) blocks(s *kernel.Scratch, first, end int) {
+	e, n, excess := r.engine, end-first, 0
 	for i := range n {
-		block := w.unsummed + (i+n*w.index/len(e.workers))%n
+		block := r.unsummed + first + (i+n*r.index/len(e.workers))%n
 		part := e.grad.Block(block)
-		w.excess = max(w.excess, e.add(block, g[part.Lo-lo:part.Hi-lo]))
+		excess = max(excess, e.add(block, r.g[part.Lo-r.lo:part.Hi-r.lo], s.WideRoom(part.Hi-part.Lo)))
+	}
+	if excess > 0 {
+		e.overflowMu.Lock()
+		defer e.overflowMu.Unlock()
+		r.excess = max(r.excess, excess)
 	}
 }
 

@@ -1,0 +1,130 @@
+package team
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/kernel"
+)
+
+// configs have threads that poll, and threads that sleep at once.
+var configs = []Config{{Threads: 1}, {Threads: 2, CPUs: 2}, {Threads: 3, CPUs: 2}, {Threads: 8, CPUs: 8}}
+
+// checkLoops runs loops of many lengths, and checks that each has made every call once when it returns.
+func checkLoops(t *testing.T, parallelFor func(n int, do func(i int))) {
+	for n := range 100 {
+		times := make([]int, n)
+		parallelFor(n, func(i int) { times[i]++ })
+		for i, got := range times {
+			if got != 1 {
+				t.Errorf("a loop of %d has returned after %d calls for %d", n, got, i)
+			}
+		}
+	}
+}
+
+func TestEveryPartIsComputedOnce(t *testing.T) {
+	for _, c := range configs {
+		team := New(c)
+		var guests sync.WaitGroup
+		for range 2 {
+			guests.Go(func() { checkLoops(t, team.ParallelFor) })
+		}
+		for tasks := 1; tasks <= c.Threads; tasks++ {
+			var ran atomic.Int32
+			team.Linger(tasks%2 == 0)
+			team.Tasks(tasks, func(i int) {
+				checkLoops(t, team.Seat(i).ParallelFor)
+				ran.Add(1)
+			})
+			if int(ran.Load()) != tasks {
+				t.Errorf("%+v: %d of %d tasks have run", c, ran.Load(), tasks)
+			}
+		}
+		guests.Wait()
+		team.Close()
+		checkLoops(t, team.ParallelFor)
+	}
+}
+
+// meet returns a function whose calls return when n of them have begun.
+func meet(n int) func() {
+	var all sync.WaitGroup
+	all.Add(n)
+	return func() {
+		all.Done()
+		all.Wait()
+	}
+}
+
+// Tasks may wait for files, so they run at the same time even without CPUs.
+func TestEachTaskGetsAThread(t *testing.T) {
+	team := New(Config{Threads: 5, CPUs: 1})
+	defer team.Close()
+	for range 100 {
+		arrive := meet(5)
+		team.Tasks(5, func(int) { arrive() })
+	}
+}
+
+func TestThreadsWhoseTasksHaveEndedHelp(t *testing.T) {
+	const threads, large = 4, 1 << 40
+	team := New(Config{Threads: threads, CPUs: threads})
+	defer team.Close()
+	for last := range threads {
+		asked := meet(threads)
+		team.Tasks(threads, func(i int) {
+			seat := team.Seat(i)
+			if got := seat.Threads(large); got != 1 {
+				t.Errorf("%d threads for a loop while all have tasks", got)
+			}
+			if asked(); i != last {
+				return
+			}
+			for seat.Threads(large) < threads {
+				runtime.Gosched()
+			}
+			var scratches sync.Map
+			arrive := meet(threads)
+			seat.Run(new(kernel.Scratch), threads, threads, func(s *kernel.Scratch, _ int) {
+				if _, used := scratches.LoadOrStore(s, true); used {
+					t.Error("two threads have the same scratch memory")
+				}
+				arrive()
+			})
+		})
+	}
+}
+
+func TestALoopGetsNoMoreThreadsThanCPUsOrWork(t *testing.T) {
+	team := New(Config{Threads: 64, CPUs: 8})
+	defer team.Close()
+	for team.awake() > 1 {
+		runtime.Gosched()
+	}
+	for cost, want := range map[kernel.Cost]int{leastCost: 1, 4 * leastCost: 1, worthWaking * leastCost: 8, 1 << 40: 8} {
+		if got := team.Seat(0).Threads(cost); got != want {
+			t.Errorf("%d sleeping threads for a cost of %d, want %d", got, cost, want)
+		}
+	}
+	polling := New(Config{Threads: 8, CPUs: 8})
+	defer polling.Close()
+	polling.Linger(true)
+	for cost, want := range map[kernel.Cost]int{leastCost: 1, 4 * leastCost: 4} {
+		if got := polling.Seat(0).Threads(cost); got != want {
+			t.Errorf("%d polling threads for a cost of %d, want %d", got, cost, want)
+		}
+	}
+}
+
+func TestThreadsWithoutWorkFallAsleep(t *testing.T) {
+	team := New(Config{Threads: 4, CPUs: 4})
+	defer team.Close()
+	team.Linger(true)
+	checkLoops(t, team.ParallelFor)
+	for team.awake() > 1 {
+		runtime.Gosched()
+	}
+}
