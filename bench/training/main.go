@@ -3,6 +3,7 @@
 //
 //	cd bench && go run ./training -python /usr/bin/python3 -jax /tmp/venv/bin/python
 //	cd bench && go run ./training -processes 2 -python /usr/bin/python3 -rows mnistcnn
+//	cd bench && go run ./training -sharing 2
 //
 // A turn is a new process that trains one net for some seconds: this program, or a
 // Python that runs peer.py, peer_jax.py or peer_keras.py. The processes of a row are there at the
@@ -57,6 +58,7 @@ type turn struct {
 	Windows  int      `json:"windows"`
 	Pauses   bool     `json:"pauses,omitempty"`  // the process stops before each window; see process
 	Profile  string   `json:"profile,omitempty"` // file for a CPU profile of the windows
+	CPUs     int      `json:"-"`                 // that the process is bound to with Pauses; 0: as many as it has threads
 	party
 }
 
@@ -69,16 +71,17 @@ type report struct {
 	Busy    float64   `json:"busy"`  // CPUs used, mean over the windows
 	Peak    int64     `json:"peak"`  // largest resident memory, in bytes
 
-	Spent [parts]float64 `json:"spent"` // shares of the threads' time in the windows, of dlnode alone
+	Spent  [parts]float64 `json:"spent"`  // shares of the threads' time in the windows, of dlnode alone
+	Serial float64        `json:"serial"` // share of the work that is in no loop which threads share, of dlnode alone
 }
 
 func main() {
 	var c config
 	var pythons, switches, threads, rows string
-	var processes, batch int
+	var processes, batch, sharing int
 	var plain, places string
 	child := flag.String("child", "", "run the turn given as JSON, and print its report")
-	flag.StringVar(&rows, "rows", "", "measure only rows whose name \"NET, batch N, T threads\" matches this `regexp`; with -processes, only nets whose name does")
+	flag.StringVar(&rows, "rows", "", "measure only rows whose name \"NET, batch N, T threads\" matches this `regexp`; with -processes or -sharing, only nets whose name does")
 	flag.StringVar(&pythons, "python", "python3", "interpreters with torch, separated by commas; empty for none")
 	flag.StringVar(&c.jax, "jax", "", "`interpreter` with jax and optax; empty for none")
 	flag.StringVar(&c.keras, "keras", "", "`interpreter` with tensorflow and keras; empty for none")
@@ -92,6 +95,7 @@ func main() {
 	flag.IntVar(&c.micro, "microbatch", 0, "dlnode's microbatch; 0 is batch/threads")
 	flag.Float64Var(&c.peak, "peak", 0, "peak GFLOP/s of one core; 0 measures it")
 	flag.IntVar(&processes, "processes", 0, "compare one process with `N` processes of one thread each")
+	flag.IntVar(&sharing, "sharing", 0, "compare `N` threads that share one microbatch a step with N independent runs of one thread")
 	flag.StringVar(&plain, "plain", "", "with -processes: compare with this `program`, built with plain sums by ../exactness, instead of PyTorch")
 	flag.StringVar(&places, "places", "", "with -processes: where each process runs, `COMMAND=ADDRESS,...`, such as \"ip netns exec a=10.0.0.1\"")
 	flag.IntVar(&batch, "batch", 128, "with -processes: the global batch")
@@ -100,6 +104,8 @@ func main() {
 	err := start(&c, *child, rows, pythons, switches, threads)
 	switch {
 	case err != nil || *child != "":
+	case sharing > 0:
+		err = c.share(sharing)
 	case processes > 0:
 		err = c.scale(processes, batch, plain, places)
 	default:

@@ -186,6 +186,7 @@ func (w *watch) account() error {
 	if err != nil {
 		return fmt.Errorf("reading the CPU profile: %w", err)
 	}
+	w.report.Serial = serialShare(p)
 	w.report.Spent, err = spent(p, w.report.Busy, w.turn.Threads)
 	return err
 }

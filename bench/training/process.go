@@ -35,7 +35,7 @@ func (s *side) start(t turn) (*process, error) {
 	if !t.Pauses {
 		return p, cmd.Start()
 	}
-	if err := onCPUs(t.Threads, cmd.Start); err != nil {
+	if err := onCPUs(max(t.Threads, t.CPUs), cmd.Start); err != nil {
 		return nil, err
 	}
 	if err := p.await(); err != nil {
@@ -69,14 +69,24 @@ func onCPUs(n int, start func() error) error {
 }
 
 // window lets the process train for a window. It does nothing if the process has ended, which report explains.
-func (p *process) window() error {
-	if p.ended {
-		return nil
+func (p *process) window() error { return windowOf(p) }
+
+// windowOf is window for several processes at the same time.
+func windowOf(all ...*process) error {
+	for _, p := range all {
+		if p.ended {
+			continue
+		}
+		if err := p.cmd.Process.Signal(unix.SIGCONT); err != nil {
+			return fmt.Errorf("%s: %w", p.side.name, err)
+		}
 	}
-	if err := p.cmd.Process.Signal(unix.SIGCONT); err != nil {
-		return fmt.Errorf("%s: %w", p.side.name, err)
+	for _, p := range all {
+		if err := p.await(); err != nil {
+			return err
+		}
 	}
-	return p.await()
+	return nil
 }
 
 // await returns when the process has stopped or ended. It leaves the exit status to report.

@@ -37,7 +37,7 @@ var kinds = []struct {
 	{digests, regexp.MustCompile(`/internal/kernel\.(foldCRC|CRC32C)|^hash/crc32\.|^crypto/|/internal/step\.(\w*[cC]hecksum|WatchSum|AuditSum|FastDigest)`)},
 	{layers, regexp.MustCompile(`/nn\.`)},
 	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/step\.\(\*samples\)|/internal/kernel\.\(\*Scratch\)\.Prefetch|^main\.\(\*watch\)`)},
-	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/step\.look\[`)},
+	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/team\.\(\*lookout\)`)},
 }
 
 // partOf returns the part that a stack belongs to; the function that was running comes first.
@@ -52,18 +52,22 @@ func partOf(stack []string) part {
 	return rest
 }
 
+// stackOf returns the functions of a sample, the running one first, and its CPU time.
+func stackOf(s *profile.Sample) (stack []string, cpu float64) {
+	for _, at := range s.Location {
+		for _, line := range at.Line {
+			stack = append(stack, line.Function.Name)
+		}
+	}
+	return stack, float64(s.Value[len(s.Value)-1])
+}
+
 // spent divides the time of all threads among the parts: the CPU time in proportion to the samples of a profile,
 // and what remains of 1 is waiting. busy is the mean number of CPUs that the process used.
 func spent(p *profile.Profile, busy float64, threads int) (share [parts]float64, err error) {
 	var total float64
 	for _, s := range p.Sample {
-		var stack []string
-		for _, at := range s.Location {
-			for _, line := range at.Line {
-				stack = append(stack, line.Function.Name)
-			}
-		}
-		cpu := float64(s.Value[len(s.Value)-1])
+		stack, cpu := stackOf(s)
 		share[partOf(stack)] += cpu
 		total += cpu
 	}

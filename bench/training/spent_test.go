@@ -22,7 +22,7 @@ func TestTimeBelongsToTheInnermostKnownFunction(t *testing.T) {
 		{optimizer, []string{module + "internal/kernel.adamAVX2", module + "internal/step.Commit"}},
 		{digests, []string{module + "internal/kernel.foldCRCAVX2", module + "internal/kernel.CRC32C", module + "internal/step.checksum.func1"}},
 		{waiting, []string{"runtime.futex", "runtime.futexwakeup", "runtime.chansend", module + "internal/step.(*Pool).computeAndWait"}},
-		{waiting, []string{"runtime.chanrecv", "runtime.selectnbrecv", module + "internal/step.look[...]", module + "internal/step.(*Pool).await"}},
+		{waiting, []string{"time.Since", module + "internal/team.(*lookout).poll", module + "internal/team.(*loop).close", module + "nn.(*conv).forward"}},
 		{rest, []string{"runtime.mallocgc", module + "internal/step.(*Solo).try"}},
 		{rest, nil},
 	} {
@@ -57,6 +57,13 @@ func TestSharesOfAStepAddUpToItsTime(t *testing.T) {
 				t.Errorf("shares %.3f with sum %.3f, want %.3f in products and %.3f in waiting", got, sum, c.products, c.waited)
 			}
 		})
+	}
+}
+
+func TestSerialWorkIsOutsideOfLoopsAndNoWaiting(t *testing.T) {
+	p := profileOf(map[string]int64{module + "internal/team.(*loop).work": 90, module + "optim.step": 10, "runtime.futex": 50})
+	if got := serialShare(p); !near(got, 0.1) {
+		t.Errorf("the serial share is %v, want 0.1", got)
 	}
 }
 
