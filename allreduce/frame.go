@@ -133,6 +133,22 @@ func (f Frame) Pack(buf []byte) (Frame, error) {
 	return f, nil
 }
 
+// Code is Pack with a Huffman code, for a Raw frame of quantized elements. It reports whether the frame is one.
+func (f Frame) Code(c *packing.Coder, buf []byte) (coded Frame, ok bool) {
+	switch coded = f; {
+	case f.Encoding != Raw || len(f.More) > 0:
+	case f.Kind == Reduce || f.Kind == Share:
+		coded.Payload, ok = c.AppendInts(buf, read64(f.Payload))
+	case f.Kind == Gather:
+		coded.Payload, ok = c.AppendFloats(buf, read32(f.Payload))
+	}
+	if !ok {
+		return f, false
+	}
+	coded.Encoding = Packed
+	return coded, true
+}
+
 // Lengthen is the inverse of Shorten: it writes the payload of a Short frame to dst, in twice its bytes, and returns the Raw frame.
 func (f Frame) Lengthen(dst []byte) Frame {
 	v := read32(f.Payload)

@@ -41,6 +41,11 @@
 // Every processor packs a vector to the same bytes. A decoder accepts any block in which
 // w + drop is at most 64, drop at most 52 (55) and base has 11 (8) bits. It never reads
 // or writes outside of its arguments, and allocates nothing but its error.
+//
+// # Quantized vectors
+//
+// A job with sync sends vectors of four bits an element, which take five in this format. For slow
+// links, [Coder] writes them in a second format, with a Huffman code. The decoders read both.
 package packing
 
 import (
@@ -67,6 +72,9 @@ func AppendFloats(dst []byte, v []float32) []byte { return kernel.Pack32(dst, v)
 // 0x7ff8000000000000, as everywhere in package kernel. If src is not exactly len(acc)
 // elements, it returns an error, and a part of acc is changed.
 func AddInts(acc []float64, src []byte) error {
+	if isCoded(src) {
+		return decodeCoded(acc, src, true, kernel.UnpackAdd64)
+	}
 	done, read := kernel.UnpackAdd64(acc, src)
 	return check(done, len(acc), src[read:], kernel.PackFault64)
 }
@@ -74,12 +82,18 @@ func AddInts(acc []float64, src []byte) error {
 // DecodeInts sets dst to the elements packed in src. If src is not exactly len(dst)
 // elements, it returns an error, and a part of dst is changed.
 func DecodeInts(dst []float64, src []byte) error {
+	if isCoded(src) {
+		return decodeCoded(dst, src, false, kernel.Unpack64)
+	}
 	done, read := kernel.Unpack64(dst, src)
 	return check(done, len(dst), src[read:], kernel.PackFault64)
 }
 
 // DecodeFloats is DecodeInts for the output of AppendFloats.
 func DecodeFloats(dst []float32, src []byte) error {
+	if isCoded(src) {
+		return decodeCoded(dst, src, false, kernel.Unpack32)
+	}
 	done, read := kernel.Unpack32(dst, src)
 	return check(done, len(dst), src[read:], kernel.PackFault32)
 }

@@ -28,6 +28,12 @@ type packer struct {
 	frames int     // large frames so far
 	speed  float64 // of packing, in bytes a second: the best of late, since slower ones were disturbed
 	ratio  float64 // recent average of packed by raw bytes; 0 if not known
+
+	// The same for the Huffman code, which only quantized vectors can have.
+	coder      packing.Coder
+	codedTime  float64 // recent average of the seconds for a raw byte
+	codedRatio float64 // 1 if the last frame that was tried could not be coded
+	link       float64 // bytes a second of the link that shouldPack last decided for; 0 if not known
 }
 
 // packerFor returns the packer for frames of this kind.
@@ -42,13 +48,15 @@ func (g *Group) packerFor(f allreduce.Frame) *packer {
 // sending, so frames are packed only if they have to be encrypted, which takes even longer. On a link that has not been
 // measured yet all frames are packed, since the other choice costs more if the link is slow.
 func (g *Group) shouldPack(l *link, packer *packer) bool {
+	packer.link = 0
 	switch {
 	case g.cfg.Packing != PackIfItPays:
 		return g.cfg.Packing == PackAlways
 	case l.local && (g.cfg.TLS == nil || l.trusted):
 		return false
 	case l.local:
-		return packer.pays(encryptionSpeed())
+		packer.link = encryptionSpeed()
+		return packer.pays(packer.link)
 	}
 	bytesPerSecond := l.load.rate(l.socket)
 	if beta := l.measurement.cost.Beta; beta > 0 && bytesPerSecond == 0 {
@@ -56,6 +64,7 @@ func (g *Group) shouldPack(l *link, packer *packer) bool {
 	} else if bytesPerSecond == 0 && g.sameHost(l.rank) {
 		return false
 	}
+	packer.link = bytesPerSecond
 	return packer.pays(bytesPerSecond)
 }
 
@@ -122,11 +131,37 @@ func (p *packer) pack(f allreduce.Frame) (allreduce.Frame, mem.Buffer) {
 		f = f.Lengthen(*long)
 	}
 	buf := bulkPool.Get(f.PackedSize())
-	packed, err := f.Pack((*buf)[:0])
-	if err != nil {
-		panic("rpc: " + err.Error())
+	packed, ok := p.code(f, (*buf)[:0])
+	if !ok {
+		var err error
+		if packed, err = f.Pack((*buf)[:0]); err != nil {
+			panic("rpc: " + err.Error())
+		}
+		p.learn(float64(f.RawSize()), float64(len(packed.Payload)), time.Since(begun))
 	}
 	*buf = packed.Payload
-	p.learn(float64(f.RawSize()), float64(len(packed.Payload)), time.Since(begun))
 	return packed, mem.NewBuffer(buf, bulkPool)
+}
+
+// code returns a Raw frame with a Huffman code, if that is possible and saves more time than plain packing. One of sampled frames
+// is packed plainly and the next one coded, whatever has paid so far.
+func (p *packer) code(f allreduce.Frame, buf []byte) (coded allreduce.Frame, ok bool) {
+	switch turn := p.frames % sampled; {
+	case p.ratio == 0 || turn == 0:
+		return f, false
+	case p.codedRatio == 0 || turn == 1:
+	case !packing.Pays(packing.Speeds{Link: p.link, Pack: 1 / p.codedTime, Unpack: 2 / p.codedTime}, 1-(p.ratio-p.codedRatio)):
+		return f, false
+	}
+	begun, raw := time.Now(), float64(f.RawSize())
+	if coded, ok = f.Code(&p.coder, buf); !ok {
+		p.codedRatio = 1
+		return f, false
+	}
+	if p.codedRatio == 1 {
+		p.codedRatio = 0
+	}
+	average(&p.codedRatio, float64(len(coded.Payload))/raw)
+	average(&p.codedTime, max(time.Since(begun).Seconds(), 1e-9)/raw)
+	return coded, true
 }
