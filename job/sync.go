@@ -2,6 +2,7 @@ package job
 
 import (
 	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/numerics"
 )
 
 // Sync divides each batch among a fixed number of virtual workers, which quantize their results to four bits before these are
@@ -19,7 +20,19 @@ type Sync struct {
 // maxLocalSteps is the largest Sync.LocalSteps. It bounds the number of samples whose losses are summed exactly.
 const maxLocalSteps = 1000
 
+// syncSince is the first numerics version with Sync.
+const syncSince = 4
+
 func (s *Sync) setDefaults() { s.LocalSteps = 1 }
+
+// Units returns the number of units of work that a full step has, and so the largest number of nodes that can have work: its
+// virtual workers with Sync, else its microbatches.
+func (m *Maths) Units() int {
+	if m.Sync != nil {
+		return m.Sync.VirtualWorkers
+	}
+	return m.Batch.Microbatches()
+}
 
 // microbatch returns the default size of a microbatch: the largest up to most that divides a virtual worker's share of a global
 // batch. It is most if s is nil, or the shares are not equal.
@@ -39,6 +52,7 @@ func (c *checker) sync(j *Job) {
 	if s == nil {
 		return
 	}
+	c.check("", field.Check(numerics.Of(j.Numerics) >= syncSince, "numerics", j.Numerics, "%d or later with sync", syncSince))
 	c.check("sync", field.Between("local_steps", s.LocalSteps, 1, maxLocalSteps))
 	if o := j.Optimizer; o != nil && s.LocalSteps > 1 {
 		c.check("sync", field.Check(o.Kind() == "adam" || o.Kind() == "adamw", "local_steps", s.LocalSteps,
@@ -50,9 +64,17 @@ func (c *checker) sync(j *Job) {
 	case s.VirtualWorkers < 0:
 		c.check("sync", field.AtLeast("virtual_workers", s.VirtualWorkers, 1))
 	case b.Microbatch >= 1 && b.Microbatch <= b.Global && !c.skip("batch"):
-		share := (b.Global + s.VirtualWorkers - 1) / s.VirtualWorkers
+		near := s.batchNear(b)
 		c.check("sync", field.Check(b.Microbatches()%s.VirtualWorkers == 0, "virtual_workers", s.VirtualWorkers,
 			"a divisor of %d, the number of microbatches of a step; or batch: {global: %d, microbatch: %d}",
-			b.Microbatches(), share*s.VirtualWorkers, s.microbatch(share*s.VirtualWorkers, min(share, b.Microbatch))))
+			b.Microbatches(), near.Global, near.Microbatch))
 	}
+}
+
+// batchNear returns a batch like b that gives all virtual workers equal shares.
+func (s *Sync) batchNear(b Batch) Batch {
+	share := (b.Global-1)/s.VirtualWorkers + 1
+	each := (share-1)/b.Microbatch + 1
+	micro := (share-1)/each + 1
+	return Batch{Global: micro * each * s.VirtualWorkers, Microbatch: micro}
 }

@@ -325,9 +325,10 @@ func (k *checks) epochSamples() {
 		ts = append(ts, t)
 	}
 	slices.Sort(ts)
-	perEpoch := int(k.c.workload.Task.StepsPerEpoch())
-	var epoch []uint64
-	steps := 0
+	task := k.c.workload.Task
+	perEpoch := task.StepsPerEpoch()
+	var used []uint64
+	var steps, checked uint64
 	for _, t := range ts {
 		ids := k.usedIDs[t]
 		if k.kinds[t] == step.Evaluate {
@@ -336,12 +337,13 @@ func (k *checks) epochSamples() {
 			}
 			continue
 		}
-		epoch = append(epoch, ids...)
-		if steps++; steps%perEpoch == 0 {
-			if !slices.Equal(slices.Sorted(slices.Values(epoch)), slices.Sorted(slices.Values(k.c.workload.train))) {
-				k.fail("samples", "epoch %d used %d samples of %d, or some of them twice", steps/perEpoch, len(epoch), len(k.c.workload.train))
+		used = append(used, ids...)
+		if steps += step.UpdateSteps(task, steps); steps%perEpoch == 0 {
+			want := slices.Repeat(k.c.workload.train, int((steps-checked)/perEpoch)) // a round may have several epochs
+			if !slices.Equal(slices.Sorted(slices.Values(used)), slices.Sorted(slices.Values(want))) {
+				k.fail("samples", "epoch %d used %d samples of %d, or some of them twice", steps/perEpoch, len(used), len(want))
 			}
-			epoch = epoch[:0]
+			used, checked = used[:0], steps
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) {
 			forSeeds(t, 6, func(t *testing.T, seed uint64) {
 				var bad *process
-				r := mustRun(t, quietOptions(seed, workloads(t)[seed%3], nodes), func(c *Cluster) {
+				r := mustRun(t, quietOptions(seed, workloads(t)[seed%5], nodes), func(c *Cluster) {
 					c.begin(5 + 4*seed)
 					bad = c.running()[int(seed)%nodes]
 					done := false

@@ -144,7 +144,7 @@ func TestANodeLeftBehindFinishesAlone(t *testing.T) {
 					if how != "frozen from the start" {
 						c.awaitVersion(final - 3 - uint64(i))
 					}
-					p = c.running()[i]
+					p = c.running()[i%3]
 					if p.slowdown = 500; how == "cut off" {
 						c.isolate(p.id)
 					} else {
@@ -173,12 +173,12 @@ func TestANodeThatDiesInTheClosingAllReduceFinishes(t *testing.T) {
 			t.Parallel()
 			mustRun(t, quietOptions(uint64(i), w, 3), func(c *Cluster) {
 				c.begin(1)
-				who := c.processes[i]
+				who := c.processes[i%3]
 				died := false
 				c.observe(func(p *process, e any) {
 					if _, op := e.(allreduce.Op); op && p == who && p.state().Next == step.Done {
 						died = true
-						p.kill([]killMode{killed, powerLoss, diskLost}[i])
+						p.kill([]killMode{killed, powerLoss, diskLost}[i%3])
 					}
 				})
 				c.await(time.Minute, "its death and the exit of the others", func() bool { return died && len(c.running()) == 0 })

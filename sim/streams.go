@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/kernel"
 	"github.com/dlnode/dlnode/internal/replica"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -31,6 +32,9 @@ type group struct {
 
 func (p *process) openGroup(cfg allreduce.GroupConfig, addrs []string, h replica.GroupHandlers) *group {
 	cfg.Config.SegmentBytes = p.c.segmentBytes(cfg.Config.Fence)
+	if block := 8 * kernel.QuantizeBlock; p.task.Job.Sync != nil { // segments have whole blocks
+		cfg.Config.SegmentBytes = (cfg.Config.SegmentBytes + block - 1) / block * block
+	}
 	g := &group{p: p, cfg: cfg, h: h, addrs: addrs, pipes: make([]*pipe, cfg.Config.World)}
 	g.m = allreduce.NewGroup(cfg, g)
 	if !p.alive {

@@ -145,27 +145,33 @@ func TestANodeWhoseSumsFlipEveryTimeStopsTheRun(t *testing.T) {
 func TestARankThatAloneRepeatsAStepRejoins(t *testing.T) {
 	for _, w := range workloads(t) {
 		perEpoch := w.Task.StepsPerEpoch()
-		steps := []uint64{2, perEpoch - 1, perEpoch, 3*perEpoch - 1}
+		steps := []uint64{1 + step.UpdateSteps(w.Task, 0), perEpoch - 1, perEpoch, 3*perEpoch - 1}
 		if w.Task.Job.EarlyStopping == nil {
 			steps = append(steps, uint64(w.Task.Job.Epochs)*perEpoch-1)
 		}
-		for _, step := range steps {
+		for _, at := range steps {
 			for rank := range 3 {
 				o := unbroken(w, 3)
 				o.NoFailures = false
 				flipped := false
 				r, c := watched(o, func(p *process, e any) {
 					_, k := p.host.Node().View()
-					if d, ok := e.(*reducedTotal); ok && !flipped && k == rank && p.state().Step == step && d.total != 0 {
+					if d, ok := e.(*reducedTotal); ok && !flipped && k == rank && inUpdate(p, at) && d.total != 0 {
 						d.total ^= 1
 						flipped = true
 					}
 				})
 				if n := count(r.Trace, doubted); r.Failure != nil || r.Finished != 3 || n != 1 || c.processes[0].generation < 2 {
 					t.Fatalf("%s, rank %d at step %d: %v, %d finished in generation %d, doubted %d times\n%s",
-						w.Name, rank, step, r.Failure, r.Finished, c.processes[0].generation, n, tail(r.Trace, 80))
+						w.Name, rank, at, r.Failure, r.Finished, c.processes[0].generation, n, tail(r.Trace, 80))
 				}
 			}
 		}
 	}
+}
+
+// inUpdate reports whether the next update of a process has a step.
+func inUpdate(p *process, at uint64) bool {
+	first := p.state().Step
+	return first <= at && at < first+step.UpdateSteps(p.task, first)
 }

@@ -53,9 +53,11 @@ func (w *Workload) digests() map[uint64]uint64 {
 //	stops    Adam, dropout, validation, early stopping, best weights restored
 //	plain    Adam with clipping, a short last batch, no validation
 //	steep    a high learning rate: gradients change by orders of magnitude, and exponents overflow
+//	quantized  plain with three virtual workers, of which one has no samples in the last step of an epoch
+//	rounds   stops with five virtual workers and local steps: rounds are parts of an epoch at first, then span several
 func NewWorkloads() ([]*Workload, error) {
 	var loads []*Workload
-	for _, make := range []func(*job.Job){stops, plain, steep} {
+	for _, make := range []func(*job.Job){stops, plain, steep, quantized, rounds} {
 		w, err := newWorkload(make)
 		if err != nil {
 			return nil, err
@@ -141,6 +143,23 @@ func steep(j *job.Job) {
 	j.Validation = &job.Validation{Split: 0.25}
 	j.EarlyStopping = nil
 	j.Checkpoint.EverySteps, j.Checkpoint.Keep, j.Checkpoint.Replicas = 6, 2, 3
+}
+
+func quantized(j *job.Job) {
+	plain(j)
+	j.Name, j.Numerics = "quantized", 4
+	j.Data = &dataset.Synthetic{Samples: 102, TestSamples: 20, Features: 5, Classes: 4, Seed: 6}
+	j.Sync = &job.Sync{VirtualWorkers: 3, LocalSteps: 1}
+}
+
+func rounds(j *job.Job) {
+	stops(j)
+	j.Name, j.Numerics = "rounds", 4
+	j.Data = &dataset.Synthetic{Samples: 90, TestSamples: 20, Features: 6, Classes: 3, Seed: 5}
+	j.Batch, j.Epochs = job.Batch{Global: 15, Microbatch: 3}, 37
+	j.EarlyStopping.Patience = 37
+	j.Sync = &job.Sync{VirtualWorkers: 5, LocalSteps: 10}
+	j.Checkpoint.EverySteps = 12
 }
 
 // taskFor returns the workload's task with data sets that record what a process reads.

@@ -137,7 +137,7 @@ var imports = map[string]string{
 	"e2e":                           "",
 
 	// The simulator runs whole clusters of nodes; no package imports it.
-	"sim": "internal/numerics allreduce allreduce/exact allreduce/rpc checkpoint checkpoint/memfs cluster/view dataset internal/replica internal/step job nn optim shard",
+	"sim": "internal/kernel internal/numerics allreduce allreduce/exact allreduce/rpc checkpoint checkpoint/memfs cluster/view dataset internal/replica internal/step job nn optim shard",
 }
 
 // middle lists the packages of the middle layer, which may not import each other, not even in tests.
@@ -160,6 +160,7 @@ var libraries = map[string][]string{
 	"golang.org/x/text":                {"dataset/"},
 	"github.com/bep/imagemeta":         {"dataset/picture/"},
 	"golang.org/x/sync":                {"dataset/", "exchange/transformers/", "internal/step/", "cmd/dlnode/"},
+	"github.com/klauspost/compress":    {"allreduce/packing/"},
 	"github.com/minio/minio-go/v7":     {"internal/bucket/"},
 	"gopkg.in/ini.v1":                  {"internal/bucket/"},
 	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go"},

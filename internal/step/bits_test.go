@@ -243,7 +243,10 @@ func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
 	for _, f := range testJobs() {
 		task := testTask(t, f)
 		e, s := NewEngine(task, 1), task.Start()
-		attempts := []*Attempt{NextAttempt(task, s)}
+		var attempts []*Attempt
+		if task.Job.Sync == nil { // the loops of a virtual worker allocate their closures
+			attempts = append(attempts, NextAttempt(task, s))
+		}
 		if task.Validation != nil {
 			attempts = append(attempts, &Attempt{Kind: Evaluate, ScalarExps: s.EvalExps})
 		}

@@ -221,7 +221,7 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 		what = fmt.Sprintf("microbatch %d of the evaluation after step %d", a.Dispute.Microbatch, a.Step)
 	}
 	if a.Dispute.Virtual {
-		what = fmt.Sprintf("virtual worker %d at step %d", a.Dispute.Microbatch, a.Step)
+		what = fmt.Sprintf("the gradients of virtual worker %d at step %d", a.Dispute.Microbatch, a.Step)
 	}
 	blame := func(c claim, format string, args ...any) {
 		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": its processor or its memory is at fault"

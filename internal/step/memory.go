@@ -27,7 +27,8 @@ func (t *Task) Memory() Memory {
 		m.State += 4 * p
 	}
 	m.Copy = m.State
-	m.Worker = 4*p + t.virtualBytes() + 2*newSamples(t).bytes() + int64(t.trained.NewWorkspace(t.Plan.Micro).Bytes())
+	result, gradient, second := t.virtualLengths()
+	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.trained.NewWorkspace(t.Plan.Micro).Bytes())
 	return m
 }
 

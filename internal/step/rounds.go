@@ -123,7 +123,7 @@ func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch)
 			next = t.firstMicrobatch(Update, step+1, unit)
 		}
 		share, gradient := r.share(t, step, unit), v.gradient
-		if share.Len() == 1 {
+		if share.Len() <= 1 {
 			gradient = w.grads
 		}
 		samples, err := w.shareGradient(step, share, next, local, gradient, nil)

@@ -160,6 +160,8 @@ type Recomputed struct {
 	Kind         Kind
 	Step         uint64 // after it
 	Microbatches int    // of all ranks; with sync, an update has so many virtual workers
+	Virtual      bool   // it is such an update
+	Steps        uint64 // of an update: 1, or those of a round; else 0
 	Samples      uint64
 	Watch        string // checksum of the state before
 	Gradient     string // sum of the gradient's integers; "" if there was no update
@@ -179,7 +181,8 @@ func (r *Solo) Compute(ctx context.Context) (Recomputed, error) {
 		Samples: r.verdict.Count, Watch: r.Watch(),
 	}
 	if a.Kind == Update {
-		got.Step += UpdateSteps(r.task, s.Step)
+		got.Steps, got.Virtual = UpdateSteps(r.task, s.Step), r.task.hasVirtualWorkers(a)
+		got.Step += got.Steps
 		if !r.verdict.Skip {
 			got.Gradient = fmt.Sprintf("%016x", r.verdict.GradSum)
 		}

@@ -32,7 +32,7 @@ func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
 	return shard.Range{Lo: int(int64(unit) * n / all), Hi: int(int64(unit+1) * n / all)}
 }
 
-// virtualMemory is what a worker needs to compute virtual workers. Pages that a scheme doesn't use take no memory.
+// virtualMemory is what a worker needs to compute virtual workers.
 type virtualMemory struct {
 	result   []float32 // the contribution; during a round, the virtual worker's parameters
 	gradient []float32 // of a local step with several microbatches
@@ -45,22 +45,21 @@ func newVirtualMemory(t *Task) *virtualMemory {
 	if t.Job.Sync == nil {
 		return nil
 	}
-	n := t.trained.NumParams()
-	return &virtualMemory{result: pages.Float32s(SumLen(t)), gradient: pages.Float32s(n), second: pages.Float32s(n)}
+	result, gradient, second := t.virtualLengths()
+	return &virtualMemory{result: pages.Float32s(result), gradient: pages.Float32s(gradient), second: pages.Float32s(second)}
 }
 
-// virtualBytes returns how much of a virtualMemory is used.
-func (t *Task) virtualBytes() int64 {
-	s := t.Job.Sync
-	switch params := int64(t.trained.NumParams()); {
+// virtualLengths returns the lengths of the vectors of a virtualMemory.
+func (t *Task) virtualLengths() (result, gradient, second int) {
+	switch s, params := t.Job.Sync, t.trained.NumParams(); {
 	case s == nil:
-		return 0
+		return 0, 0, 0
 	case s.LocalSteps <= 1:
-		return 4 * params
+		return params, 0, 0
 	case t.Plan.MaxMicrobatches() == s.VirtualWorkers:
-		return 4 * (int64(SumLen(t)) + params)
+		return SumLen(t), 0, params
 	default:
-		return 4 * (int64(SumLen(t)) + 2*params)
+		return SumLen(t), params, params
 	}
 }
 

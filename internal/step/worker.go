@@ -2,6 +2,7 @@ package step
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -141,8 +142,8 @@ func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microb
 	if err != nil {
 		return err
 	}
-	if a.Dispute.aboutVirtualWorker() && unit == a.Dispute.Microbatch {
-		w.engine.spotDigests[0] = w.unitDigest()
+	if i := slices.Index(a.SpotChecks, unit); i >= 0 && a.Dispute.aboutVirtualWorker() {
+		w.engine.spotDigests[i] = w.unitDigest()
 	}
 	w.noteOverflow(unit)
 	return nil
