@@ -15,6 +15,7 @@ type curve struct {
 	width  uint64            // number of steps of a point: a power of two
 	points []point           // point i has the steps from i*width+1 to (i+1)*width
 	seen   map[uint64]uint64 // for each group of 64 steps, a bit for each
+	first  uint64            // the last step of the run's first update; 0 if no journal has that
 	last   uint64            // the last step
 	world  int               // number of nodes in it
 }
@@ -31,7 +32,7 @@ type point struct {
 	changed bool // since the last Poll
 }
 
-// add adds a step, from 1. Each node that took part has a record of it.
+// add adds a step, from 1, or a round of local steps, which counts as its last step. Each node that took part has a record of it.
 func (c *curve) add(r *train.Record, took time.Duration) {
 	p := c.point(r.Step)
 	group, bit := r.Step/64, uint64(1)<<(r.Step%64)
@@ -42,6 +43,9 @@ func (c *curve) add(r *train.Record, took time.Duration) {
 		return
 	}
 	c.seen[group] |= bit
+	if r.Step == r.UpdateSteps() {
+		c.first = r.Step
+	}
 	if r.Step > p.last {
 		p.last, p.at, p.world = r.Step, r.Time, r.World
 	}
@@ -181,9 +185,9 @@ func (c *curve) left(clock clock, steps uint64) float64 {
 
 // begin returns when the first step began, if a journal has it.
 func (c *curve) begin(clock clock) (at float64, known bool) {
-	if len(c.points) == 0 || c.seen[0]&2 == 0 {
+	if c.first == 0 {
 		return 0, false
 	}
-	first := c.points[0]
+	first := c.points[(c.first-1)/c.width]
 	return clock.at(first.at) - first.seconds, true
 }

@@ -27,7 +27,7 @@ func bestEpoch(j *job.Job, r train.Result) string {
 		if validated {
 			values = e.Validation
 		}
-		if column < 0 || column >= len(values) {
+		if column < 0 || column >= len(values) || e.WithinRound { // it has the figures of a later epoch
 			continue
 		}
 		x := float64(values[column])

@@ -213,7 +213,9 @@ func printStart(d *ui.Display, j *job.Job, f launchFlags) {
 	if at := f.checkpoints.bucket; at != "" {
 		d.Event("checkpoints are copied to " + at)
 	}
-	if v := j.Batch.Microbatches(); v < f.nodes {
+	if v := j.Units(); v < f.nodes && j.Sync != nil {
+		d.Event(fmt.Sprintf("%d of %d nodes will be idle: the job has only %s (sync.virtual_workers)", f.nodes-v, f.nodes, ui.Plural(v, "virtual worker")))
+	} else if v < f.nodes {
 		d.Event(fmt.Sprintf("%d of %d nodes will be idle: a step has only %s (batch.global / batch.microbatch)", f.nodes-v, f.nodes, ui.Plural(v, "microbatch")))
 	}
 	if kernel.Lacks() != "" {

@@ -71,7 +71,7 @@ func (r *reporter) committed(now time.Time, c replica.Committed) {
 		Millis: replica.Millis(c.Took), Watch: fmt.Sprintf("%016x", c.Digest),
 		Waited: replica.Millis(c.Input.Waited), Read: replica.Millis(c.Input.Read),
 	}
-	if c.Steps > 1 {
+	if c.Virtual {
 		line.Round = c.Steps
 	}
 	if c.Applied {

@@ -43,7 +43,7 @@ func (l *Losses) take(r *Record) {
 		if r.Loss != nil {
 			loss = Loss{-loss.At, float64(*r.Loss)}
 		}
-		for back := range min(max(r.Round, 1), r.Step, maxRound) { // the steps of a round share its mean loss
+		for back := range r.UpdateSteps() { // the steps of a round share its mean loss
 			l.set(r.Step-back, loss)
 		}
 	case r.T == "missed" && len(r.Losses) == 0:
@@ -72,11 +72,8 @@ func (l *Losses) undo(step uint64) {
 	}
 }
 
-// These limit the memory and the time that a damaged line can make Losses take.
-const (
-	maxLosses = 1 << 30
-	maxRound  = 1 << 16
-)
+// maxLosses limits the memory that a damaged line can make Losses take.
+const maxLosses = 1 << 30
 
 // set sets the loss of a step unless it is known: a step that was computed again has the same one.
 func (l *Losses) set(step uint64, loss Loss) {

@@ -45,8 +45,8 @@ type Record struct {
 	World       int           `json:"world,omitempty"`
 	Transition  uint64        `json:"transition"` // state version after the change
 	Step        uint64        `json:"step"`
-	Round       uint64        `json:"round,omitempty"` // number of steps of a round of local steps, up to Step; 0 stands for 1
-	Lo          int           `json:"lo"`              // the node computed microbatches [Lo, Hi); in an update with sync, virtual workers
+	Round       uint64        `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
+	Lo          int           `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
 	Hi          int           `json:"hi"`
 	Repeat      int           `json:"repeat,omitempty"`    // attempts before the successful one
 	Nonfinite   int           `json:"nonfinite,omitempty"` // of these: with a result that was not finite
@@ -76,6 +76,12 @@ type Record struct {
 	Line   int  `json:"-"` // of the file, from 1
 	Flawed bool `json:"-"` // the checksum doesn't match
 }
+
+// maxRound limits the time and memory that a corrupt line can cost. No job has such long rounds.
+const maxRound = 1 << 16
+
+// UpdateSteps returns the number of steps, up to Step, that the record of an update stands for.
+func (r *Record) UpdateSteps() uint64 { return min(max(r.Round, 1), r.Step, maxRound) }
 
 // seal is the number of a line and the first 8 bytes of
 //

@@ -65,6 +65,7 @@ type (
 		Kind       step.Kind
 		Step       uint64 // after it
 		Steps      uint64 // of an update: 1, or those of a round; 0 for other kinds
+		Virtual    bool   // its units of work are virtual workers
 		Generation uint64
 		World      int
 		Range      shard.Range // units of work that this rank computed

@@ -327,7 +327,7 @@ func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 		Transition: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(),
 		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.begun), Input: g.input, Digest: n.proof.sent.Watch,
 		Nonfinite: a.NonfiniteRetries, Doubted: a.FaultRetries, Applied: a.Kind == step.Update && !vd.Skip, Total: vd.GradSum, Own: own,
-		Epoch: step.EpochEnded(s, a.Kind),
+		Epoch: step.EpochEnded(s, a.Kind), Virtual: a.Kind == step.Update && n.task.Job.Sync != nil,
 	}
 	if g.ranges != nil {
 		c.Range = g.ranges[g.rank]

@@ -23,6 +23,8 @@ type Summary struct {
 	Checkpoints int
 	Shares      int    // how often the nodes' shares of a step changed
 	LastShares  string // the last ones, "" if they never changed
+	Virtual     bool   // the nodes computed virtual workers, which Node.Microbatches counts
+	Rounds      bool   // of several steps
 	Retries     Retries
 	Nodes       []Node
 }
@@ -303,8 +305,11 @@ func (s *Summary) count(l *Log, processes []*process) {
 		n.InSteps += time.Duration(r.Millis * float64(time.Millisecond))
 		n.Waited += time.Duration(r.Waited * float64(time.Millisecond))
 		if IsUpdate(r.Record) {
-			updates[r.Step] = true
-			n.Updates++
+			for back := range r.UpdateSteps() {
+				updates[r.Step-back] = true
+				n.Updates++
+			}
+			s.Virtual, s.Rounds = s.Virtual || r.Round > 0, s.Rounds || r.Round > 1
 			n.Microbatches += r.Hi - r.Lo
 		}
 	}
@@ -462,7 +467,11 @@ func (s *Summary) writeTotals(w io.Writer) {
 	if n, total := s.Pauses(); n > 0 {
 		fmt.Fprintf(w, "pauses       %d, %s in all, in which no node ran or fewer than min_nodes\n", n, seconds(total))
 	}
-	fmt.Fprintf(w, "steps        %d, usually %s apart; %s computed again after failures\n", s.Updates, seconds(s.Interval), ui.Plural(recomputed, "state change"))
+	grouped := ""
+	if s.Rounds {
+		grouped = " in rounds"
+	}
+	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s computed again after failures\n", s.Updates, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
 	fmt.Fprintf(w, "retries      %d with larger exponents, %d for results that were not finite, %d for sums that did not match\n", s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
 	if s.Shares > 0 {
 		fmt.Fprintf(w, "shares       changed %s, at last to %s\n", ui.Plural(s.Shares, "time"), strings.TrimPrefix(s.LastShares, "microbatches by speed: "))
@@ -472,7 +481,11 @@ func (s *Summary) writeTotals(w io.Writer) {
 
 func (s *Summary) writeNodes(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tSTARTS\tDEATHS\tSTEPS\tMICROBATCHES\tTIME IN STEPS\tWAITED FOR DATA\tLAST RECORD")
+	units := "MICROBATCHES"
+	if s.Virtual {
+		units = "VIRTUAL WORKERS"
+	}
+	fmt.Fprintf(t, "NODE\tSTARTS\tDEATHS\tSTEPS\t%s\tTIME IN STEPS\tWAITED FOR DATA\tLAST RECORD\n", units)
 	for _, n := range s.Nodes {
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", n.Name, n.Starts, n.Deaths, n.Updates, n.Microbatches, seconds(n.InSteps), seconds(n.Waited), s.clock(n.Last))
 	}

@@ -113,7 +113,9 @@ func IsUpdate(r train.Record) bool { return r.T == "step" && r.Kind == string(st
 func (l *Log) Steps() (all []uint64) {
 	for _, records := range l.steps {
 		if r := records[0]; IsUpdate(r.Record) && (r.Gradient != "" || r.Watch != "") {
-			all = append(all, r.Step)
+			for back := range r.UpdateSteps() {
+				all = append(all, r.Step-back)
+			}
 		}
 	}
 	slices.Sort(all)

@@ -76,7 +76,7 @@ func (p *Replay) count(records []Record) {
 
 // compare compares a recomputed state change with the records of the nodes.
 func (p *Replay) compare(ctx context.Context, got train.Recomputed, records []Record) (*Difference, error) {
-	d := &Difference{Step: got.Step}
+	d := &Difference{Step: firstStep(got)}
 	d.add("%s (state version %d) differs", title(got), got.Transition)
 	same := true
 	for _, f := range []struct {
@@ -102,7 +102,21 @@ func (p *Replay) compare(ctx context.Context, got train.Recomputed, records []Re
 	return d, p.compareParts(ctx, d, got, records)
 }
 
+// firstStep returns the first step of a round, and the step of any other state change.
+func firstStep(got train.Recomputed) uint64 { return got.Step + 1 - max(1, got.Steps) }
+
+// units returns the name of a state change's units of work.
+func units(got train.Recomputed) string {
+	if got.Virtual {
+		return "virtual workers"
+	}
+	return "microbatches"
+}
+
 func title(got train.Recomputed) string {
+	if got.Steps > 1 {
+		return fmt.Sprintf("the round of steps %d to %d", firstStep(got), got.Step)
+	}
 	if got.Kind == step.Update {
 		return fmt.Sprintf("step %d", got.Step)
 	}
@@ -174,7 +188,7 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got train.Reco
 		at := 0
 		for _, r := range group {
 			if r.Lo > at {
-				d.add("    microbatches [%d, %d) are in no journal", at, r.Lo)
+				d.add("    %s [%d, %d) are in no journal", units(got), at, r.Lo)
 			}
 			at = max(at, r.Hi)
 			if err := p.comparePart(ctx, d, got, r); err != nil {
@@ -182,14 +196,14 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got train.Reco
 			}
 		}
 		if at < got.Microbatches {
-			d.add("    microbatches [%d, %d) are in no journal", at, got.Microbatches)
+			d.add("    %s [%d, %d) are in no journal", units(got), at, got.Microbatches)
 		}
 	}
 	return nil
 }
 
 func (p *Replay) comparePart(ctx context.Context, d *Difference, got train.Recomputed, r Record) error {
-	where := fmt.Sprintf("    %s, microbatches [%d, %d)", r.Node, r.Lo, r.Hi)
+	where := fmt.Sprintf("    %s, %s [%d, %d)", r.Node, units(got), r.Lo, r.Hi)
 	switch {
 	case r.Lo < 0 || r.Hi < r.Lo || r.Hi > got.Microbatches:
 		d.add("%s: wrong, the step has only %d", where, got.Microbatches)
@@ -214,7 +228,7 @@ func (p *Replay) comparePart(ctx context.Context, d *Difference, got train.Recom
 // with the state before the next change in the journals.
 func (p *Replay) compareState(got train.Recomputed) *Difference {
 	version := p.Run.Transition()
-	d := &Difference{Step: got.Step}
+	d := &Difference{Step: firstStep(got)}
 	if want, ok := p.Checkpoints[version]; ok {
 		if digest := p.Run.Digest(); digest != want {
 			d.add("the state after %s differs from its checkpoint: SHA-256 %x; recomputed %x", title(got), want, digest)

@@ -177,7 +177,7 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 		return nil, fmt.Errorf("the job of trial %d can't be saved: %w", r.number, err)
 	}
 	r.pace.mu.Lock()
-	r.pace.width = r.job.Batch.Microbatches()
+	r.pace.width = r.job.Units()
 	r.pace.mu.Unlock()
 	r.remember()
 	return nil, nil
