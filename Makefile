@@ -156,19 +156,20 @@ sim: ## simulated clusters under random failures: SEEDS=2000
 	go test ./sim -count=1 -v -timeout 0 -run '^TestSeeds$$' -seeds $(SEEDS)
 
 # make chaos injects FAULTS faults, one every EVERY on average. Empty KINDS and NETWORK mean all that works on this machine, and
-# EPOCHS=0 as many epochs as last longer than the faults.
+# EPOCHS=0 as many epochs as last longer than the faults. LOCAL_STEPS above 0 gives the job a sync section.
 SEED ?= 1
 FAULTS ?= 500
 EVERY ?= 2500ms
 NODES ?= 5
 EPOCHS ?= 0
+LOCAL_STEPS ?= 0
 KINDS ?=
 NETWORK ?=
 
 .PHONY: chaos
-chaos: build ## real processes under real faults: SEED=7 FAULTS=500 EVERY=3s NODES=5 KINDS= NETWORK=
+chaos: build ## real processes under real faults: SEED=7 FAULTS=500 EVERY=3s NODES=5 KINDS= NETWORK= LOCAL_STEPS=25
 	go test ./chaos -count=1 -v -timeout 0 -run '^TestChaos$$' -program '$(CURDIR)/bin/dlnode' \
-		-seed $(SEED) -faults $(FAULTS) -every $(EVERY) -nodes $(NODES) -epochs $(EPOCHS) -kinds '$(KINDS)' -network '$(NETWORK)' $(CHAOSFLAGS)
+		-seed $(SEED) -faults $(FAULTS) -every $(EVERY) -nodes $(NODES) -epochs $(EPOCHS) -local-steps $(LOCAL_STEPS) -kinds '$(KINDS)' -network '$(NETWORK)' $(CHAOSFLAGS)
 
 .PHONY: tensorboard
 tensorboard: build ## event files of nodes that are killed, read by TensorBoard (needs python3 with venv)

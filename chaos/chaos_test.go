@@ -25,6 +25,7 @@ var (
 	only    = flag.String("kinds", "", "of faults, comma-separated (default all that work here)")
 	connect = flag.String("network", "", "netns or loopback (default the first that works here)")
 	epochs  = flag.Int("epochs", 0, "of the job; 0: as many as last longer than the script")
+	local   = flag.Int("local-steps", 0, "of the job's sync section; 0: a job without")
 	program = flag.String("program", "../bin/dlnode", "to test")
 	dir     = flag.String("dir", "", "for the files of the run (default a temporary one, deleted if the run was correct)")
 )
@@ -37,7 +38,7 @@ func TestChaos(t *testing.T) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cfg := config(t)
-	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s NETWORK=%s\n", *seed, *faults, *every, *nodes, *only, *connect)
+	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s NETWORK=%s LOCAL_STEPS=%d\n", *seed, *faults, *every, *nodes, *only, *connect, *local)
 	report, err := Run(ctx, cfg)
 	if err == nil {
 		err = publish(cfg.Dir, report)
@@ -75,7 +76,7 @@ func config(t *testing.T) Config {
 			cfg.Job, cfg.Env = MNIST(), []string{"DLNODE_DATA=" + data}
 		}
 	}
-	cfg.Job.Epochs = *epochs
+	cfg.Job.Epochs, cfg.Job.LocalSteps = *epochs, *local
 	began := time.Now()
 	cfg.Log = func(format string, args ...any) {
 		fmt.Printf("%7.1f  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))

@@ -8,6 +8,8 @@ type Job struct {
 	Samples  int    // trained on in an epoch
 	Epochs   int
 	Features int
+
+	LocalSteps int // of sync; 0 is a job without
 }
 
 // MNIST is the job on handwritten digits.
@@ -19,12 +21,18 @@ func Synthetic() Job {
 }
 
 const (
-	globalBatch = 384
-	microbatch  = 32
+	globalBatch    = 384
+	microbatch     = 32
+	virtualWorkers = 6
 )
 
-// Micro returns the number of microbatches in a full step.
-func (j Job) Micro() int { return globalBatch / microbatch }
+// Micro returns the number of units of work in a full step: microbatches, or virtual workers.
+func (j Job) Micro() int {
+	if j.LocalSteps > 0 {
+		return virtualWorkers
+	}
+	return globalBatch / microbatch
+}
 
 // Steps returns the number of steps in an epoch.
 func (j Job) Steps() int { return (j.Samples + globalBatch - 1) / globalBatch }
@@ -33,6 +41,10 @@ func (j Job) yaml() string {
 	flatten := "  - flatten\n"
 	if j.Features > 0 {
 		flatten = ""
+	}
+	sync := ""
+	if j.LocalSteps > 0 {
+		sync = fmt.Sprintf("sync: {virtual_workers: %d, local_steps: %d}\n", virtualWorkers, j.LocalSteps)
 	}
 	return fmt.Sprintf(`name: chaos
 seed: 1
@@ -49,5 +61,5 @@ batch: {global: %d, microbatch: %d}
 epochs: %d
 validation: {split: 0.1}
 checkpoint: {every_steps: 100, keep: 3}
-`, j.Data, flatten, globalBatch, microbatch, j.Epochs)
+`, j.Data, flatten, globalBatch, microbatch, j.Epochs) + sync
 }
