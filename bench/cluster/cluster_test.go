@@ -13,10 +13,12 @@ const ms = time.Millisecond
 // journalOf returns the records of a run that has exactly a cost. Its nodes are those of world.
 func journalOf(c cost, s schedule, steps uint64, world func(step uint64) int) (records []journal.Record) {
 	now := time.Unix(1e9, 0)
+	records = []journal.Record{{T: "event", Kind: "view", Generation: 1, Time: now}}
+	now = now.Add(c.start)
 	add := func(kind step.Kind, at uint64, took time.Duration) {
 		now = now.Add(took)
 		records = append(records, journal.Record{
-			T: "step", Time: now, Kind: string(kind), Transition: uint64(len(records) + 1), Step: at, World: world(at), Millis: took.Seconds() * 1000,
+			T: "step", Time: now, Kind: string(kind), Transition: uint64(len(records)), Step: at, World: world(at), Millis: took.Seconds() * 1000,
 		})
 	}
 	for at := uint64(0); at < steps; {
@@ -25,6 +27,10 @@ func journalOf(c cost, s schedule, steps uint64, world func(step uint64) int) (r
 		add(step.Update, at, c.overhead+time.Duration(n)*c.step)
 		if at%s.epochSteps == 0 {
 			add(step.Evaluate, at, c.evaluation)
+		}
+		if at == s.epochSteps { // the first evaluation has two attempts
+			now = now.Add(c.evaluation)
+			records[len(records)-1].Time, records[len(records)-1].Repeat = now, 1
 		}
 	}
 	return records
@@ -48,18 +54,19 @@ func roundsFrom(first uint64) schedule {
 }
 
 func TestAWindowGivesTheTimeOfTheWholeRun(t *testing.T) {
-	truth, two := cost{step: 2 * ms, overhead: 11 * ms, evaluation: 30 * ms}, func(uint64) int { return 2 }
+	truth, two := cost{step: 2 * ms, overhead: 11 * ms, evaluation: 30 * ms, start: time.Second}, func(uint64) int { return 2 }
 	part := timelineOf(journalOf(truth, roundsFrom(40), 100, two)...)
-	part.changes[0].own += time.Second // a slow first round
 	w := windowPlan{shortFrom: 8, shortTo: 40, fullFrom: 40}.cut(&part)
 	if len(w.short) != 8 || len(w.full) != 3 {
 		t.Fatalf("the window has %d short and %d full rounds, want 8 and 3", len(w.short), len(w.full))
 	}
-	training, evaluating := fit(append(w.short, w.full...), w.evaluations).run(roundsFrom(200), 500)
+	c := fit(append(w.short, w.full...), w.evaluations)
+	c.start = c.excess(w.warmUp)
+	training, evaluating := c.run(roundsFrom(200), 500)
 
 	whole := timelineOf(journalOf(truth, roundsFrom(200), 700, two)...)
 	steps, wantTraining, wantEvaluating := until(whole.spans(), 500)
-	if steps != 500 || wantTraining != (1000+65*11)*ms || wantEvaluating != 150*ms {
+	if steps != 500 || wantTraining != (1000+1000+65*11)*ms || wantEvaluating != 180*ms {
 		t.Errorf("measured %d steps in %v and %v", steps, wantTraining, wantEvaluating)
 	}
 	if (training-wantTraining).Abs() > time.Microsecond || evaluating != wantEvaluating {

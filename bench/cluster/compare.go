@@ -68,7 +68,7 @@ func (c *comparison) window(ctx context.Context) error {
 		fmt.Printf("Cluster: %s.\n", describe("steps", w.full))
 	} else {
 		fmt.Printf("Cluster: %s; %s. So a step takes %s, and a round adds %s.\n",
-			describe(fmt.Sprintf("rounds of %d steps", w.short[0].steps), w.short), describe(fmt.Sprintf("rounds of %d steps", w.full[0].steps), w.full),
+			describe(fmt.Sprintf("rounds of %d steps", w.short[0].steps), w.short), describe(fmt.Sprintf("rounds of up to %d steps", w.full[0].steps), w.full),
 			short(w.step), short(w.overhead))
 	}
 	c.printHead()

@@ -58,6 +58,7 @@ func parseFlags() *options {
 	flag.DurationVar(&o.latency, "latency", 100*time.Microsecond, "latency between two machines, one way")
 	flag.Float64Var(&o.slow, "slow", 1, "speed of the last machine, such as 0.5")
 	flag.Float64Var(&o.share, "share", 0, "share of a CPU that stands for a machine (default what leaves a fifth of each CPU free)")
+	flag.DurationVar(&o.quota, "quota", 4*time.Millisecond, "CPU time of a node in each period of its quota")
 	flag.BoolVar(&o.unscaled, "unscaled", false, "no scale model: a machine is one thread without a quota")
 	flag.Var(o.changes, "set", "top-level `fields` that replace those of the job, such as 'sync: {virtual_workers: 8}'; may be repeated")
 	listFlag(&o.steps, "steps", "show the time of the run at these `steps` (default its last)", func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) })

@@ -20,7 +20,7 @@ type bench struct {
 	patience time.Duration // of the nodes' clock, until it counts as decided that no node goes on standby
 }
 
-// The first updates are not measured: nodes measure their links, find the grids of their sums, and touch their memory. A cluster
+// The first updates are measured apart from the others: nodes measure their links, find the grids of their sums, and touch their memory. A cluster
 // makes its first spot check in the eighth; later ones are spaced to take less than 1 % of the time.
 const (
 	warmUpAlone   = 2
@@ -35,6 +35,7 @@ const (
 // window is a measured part of a run.
 type window struct {
 	cost
+	warmUp      []span
 	short, full []span // updates: rounds as at the beginning of a run, and those that follow
 	evaluations []span
 }
@@ -47,6 +48,7 @@ type windowPlan struct {
 
 func (p windowPlan) cut(t *timeline) (w window) {
 	all := t.spans()
+	w.warmUp = slices.DeleteFunc(spansOf(all, step.Update, 0), func(s span) bool { return s.step > p.shortFrom })
 	w.short = slices.DeleteFunc(spansOf(all, step.Update, p.shortFrom), func(s span) bool { return s.step > p.shortTo })
 	w.full, w.evaluations = spansOf(all, step.Update, p.fullFrom), spansOf(all, step.Evaluate, 0)
 	return w
@@ -102,7 +104,7 @@ func (b *bench) measure(ctx context.Context, t trial, warmUp, short int) (all wi
 		}
 		w := p.cut(&l)
 		all.short, all.full = append(all.short, w.short...), append(all.full, w.full...)
-		all.evaluations = append(all.evaluations, w.evaluations...)
+		all.warmUp, all.evaluations = append(all.warmUp, w.warmUp...), append(all.evaluations, w.evaluations...)
 	}
 	updates := slices.Concat(all.short, all.full)
 	if !t.apart {
@@ -111,6 +113,7 @@ func (b *bench) measure(ctx context.Context, t trial, warmUp, short int) (all wi
 		}
 	}
 	all.cost = fit(updates, all.evaluations)
+	all.start = all.excess(all.warmUp) / time.Duration(len(timelines))
 	return all, nil
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
 	"runtime"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ type model struct {
 	link     rate          // of each machine, in each direction
 	latency  time.Duration // from one machine to another, one way
 	share    float64       // of a CPU, for a node of speed 1; 0 is no scaling: a node is one thread without a quota
+	quota    time.Duration // CPU time of a node of speed 1 in each period
 }
 
 // defaultShare leaves a fifth of each CPU to the links and the kernel, however the nodes are spread over the CPUs.
@@ -33,6 +33,8 @@ func (m model) validate() error {
 		return errors.New("-slow must be above 0 and at most 1")
 	case m.share < 0 || m.share > 1 || m.share*m.speeds() > float64(runtime.NumCPU()):
 		return fmt.Errorf("-share must be at most 1, and the shares of all nodes must fit into %d CPUs", runtime.NumCPU())
+	case float64(m.quota)*m.slow < float64(time.Millisecond):
+		return errors.New("-quota must give the slowest node at least 1ms, which is Linux's minimum")
 	case !m.scaled() && m.slow != 1:
 		return errors.New("-slow needs a quota, which -unscaled turns off")
 	case m.scaled() && runtime.GOARCH != "amd64":
@@ -64,10 +66,8 @@ func (m model) speed(node int) float64 {
 // speeds returns the sum of the machines' speeds.
 func (m model) speeds() float64 { return float64(m.machines-1) + m.slow }
 
-// period returns the shortest period of the quotas that Linux allows: the slowest node gets 1 ms of it.
-func (m model) period() time.Duration {
-	return time.Duration(math.Ceil(1000/(m.share*m.slow))) * time.Microsecond
-}
+// period returns the period of the quotas.
+func (m model) period() time.Duration { return time.Duration(float64(m.quota) / m.share) }
 
 func (m model) String() string {
 	link := fmt.Sprintf("%v with a latency of %v", m.link, m.latency)

@@ -20,13 +20,16 @@ type change struct {
 
 // timeline is what the journals of all nodes say. Its times are those of the nodes' clock.
 type timeline struct {
-	changes  []change // by state version
+	begun    time.Time // when the first group of nodes started
+	changes  []change  // by state version
 	epochs   []journal.Record
 	finished bool
 }
 
 func (t *timeline) add(r *journal.Record) {
 	switch {
+	case r.T == "event" && r.Generation > 0 && r.Step == 0 && (t.begun.IsZero() || r.Time.Before(t.begun)):
+		t.begun = r.Time
 	case r.T == "epoch" && r.Epoch > len(t.epochs):
 		e := *r
 		e.Values = slices.Clone(r.Values)
@@ -53,11 +56,11 @@ type span struct {
 func (t *timeline) spans() (all []span) {
 	var before change
 	for i, c := range t.changes {
-		if c.end.IsZero() {
+		if c.end.IsZero() || t.begun.IsZero() {
 			break
 		}
 		if i == 0 {
-			before.end = c.end.Add(-c.own)
+			before.end = t.begun
 		}
 		all = append(all, span{c, c.step - before.step, c.end.Sub(before.end)})
 		before = c
@@ -84,7 +87,16 @@ func perStep(updates []span) time.Duration {
 }
 
 // cost says how long the parts of a run take. An update of n steps takes overhead + n·step.
-type cost struct{ step, overhead, evaluation time.Duration }
+type cost struct {
+	step, overhead, evaluation time.Duration
+	start                      time.Duration // by which the first updates of a run take longer
+}
+
+// excess returns by how much some updates took longer than they cost.
+func (c cost) excess(updates []span) time.Duration {
+	steps, took := total(updates)
+	return took - time.Duration(len(updates))*c.overhead - time.Duration(steps)*c.step
+}
 
 // fit returns the cost by least squares. If all updates have as many steps, the overhead is counted as a part of these.
 func fit(updates, evaluations []span) (c cost) {
@@ -117,6 +129,10 @@ type schedule struct {
 
 // run returns how long a run takes until it has done so many steps, in updates and in evaluations.
 func (c cost) run(s schedule, steps uint64) (training, evaluating time.Duration) {
+	training = c.start
+	if steps >= s.epochSteps {
+		evaluating = c.evaluation // the first one is computed twice
+	}
 	for at := uint64(0); at < steps; {
 		n := s.updateSteps(at)
 		training += c.overhead + time.Duration(n)*c.step
