@@ -23,12 +23,17 @@
 //     end the run, or expel a rank that was proved faulty.
 //  7. [Commit] applies the mean gradient to the state.
 //
+// That is an exact step. In a job with sync the unit of work is a virtual worker instead of a
+// microbatch, and an update may be a round of several steps: see scheme.
+//
 // # Files
 //
 //	task.go, data.go, identity.go, numerics.go       Task, its data, its run fingerprint
 //	state.go, snapshot.go, checksums.go              State, as a checkpoint, compared between replicas
 //	attempt.go                                       Attempt and its retries
 //	samples.go, prefetch.go, worker.go               one microbatch
+//	scheme.go, virtualworker.go                      units of work; those of a job with sync
+//	rounds.go, moments.go                            local steps and the outer step
 //	engine.go, pool.go, parallel.go                  the share of a rank, on several threads
 //	header.go, judge.go, spotcheck.go                what ranks report, and what follows from it
 //	commit.go, metrics.go, callbacks.go              the next state; early stopping, learning rate
@@ -40,9 +45,9 @@
 //
 // No value of a state depends on the number of ranks, the rank, threads, time or past failures:
 //
-//   - I2: The microbatch is the unit of work. A rank may have any number of them, also none.
+//   - I2: The job fixes the units of work. A rank may have any number of them, also none.
 //   - I3: Random numbers are functions of seed, purpose, step or epoch, and sample.
-//   - I4: Whatever is summed over microbatches is summed as integers on a power-of-two grid, so the
+//   - I4: Whatever is summed over units is summed as integers on a power-of-two grid, so the
 //     order doesn't matter.
 //   - I6: Judge checks that the loaded samples are those of the plan, by their number and the sum
 //     of their ids.
