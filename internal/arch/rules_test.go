@@ -125,7 +125,7 @@ var imports = map[string]string{
 		" cmd/dlnode/internal/runlog cmd/dlnode/internal/supervise cmd/dlnode/internal/tuner cmd/dlnode/internal/ui observe/tensorboard",
 	"cmd/dlnode/internal/bench":     "internal/cputime internal/mutualtls internal/step allreduce allreduce/rpc cmd/dlnode/internal/fleet cmd/dlnode/internal/supervise train",
 	"cmd/dlnode/internal/chart":     "internal/files observe tune",
-	"cmd/dlnode/internal/draft":     "dataset",
+	"cmd/dlnode/internal/draft":     "dataset job",
 	"cmd/dlnode/internal/fleet":     "internal/files internal/journal cmd/dlnode/internal/supervise cmd/dlnode/internal/ui train",
 	"cmd/dlnode/internal/runlog":    "cmd/dlnode/internal/ui internal/journal internal/step train",
 	"cmd/dlnode/internal/interrupt": "",
