@@ -44,7 +44,7 @@ func (all epochs) list(clock clock, wanted func(*epoch) bool) (out []Epoch) {
 		if !wanted(e) {
 			continue
 		}
-		o := Epoch{Number: e.Epoch, Step: e.Step, At: clock.at(all.endOf(i)), LR: train.Number(number(e.LR)), Values: map[string]train.Number{}}
+		o := Epoch{Number: e.Epoch, Step: e.Step, WithinRound: e.WithinRound, At: clock.at(all.endOf(i)), LR: train.Number(number(e.LR)), Values: map[string]train.Number{}}
 		for _, v := range e.Values {
 			o.Values[v.Name] = v.Value
 		}

@@ -159,7 +159,11 @@ const recent = 50
 
 // newest returns the first of the newest points, and their sum.
 func (c *curve) newest() (first, sum point) {
-	for _, p := range c.points[len(c.points)-min(len(c.points), recent):] {
+	from := len(c.points)
+	for found := 0; from > 0 && found < recent; from-- {
+		found += min(1, c.points[from-1].steps) // most are empty if rounds are long
+	}
+	for _, p := range c.points[from:] {
 		if first.steps == 0 {
 			first = p
 		}

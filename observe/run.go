@@ -60,6 +60,8 @@ type Epoch struct {
 	At     float64                 `json:"at"`
 	LR     train.Number            `json:"learning_rate"`
 	Values map[string]train.Number `json:"values"` // "loss", "val_accuracy"
+
+	WithinRound bool `json:"within_round,omitempty"` // its values are those of a later epoch: see train.Epoch
 }
 
 // Steps are points of the curves within epochs, as columns of equal length. Of a long run there are only some steps, evenly spread.

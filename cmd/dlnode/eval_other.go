@@ -50,7 +50,7 @@ func (m *Main) otherData(ctx context.Context, snap *checkpoint.Snapshot, at stri
 	j := job.Default()
 	j.Maths = *maths
 	// What follows is for training, and may need more samples than there are.
-	j.Validation, j.EarlyStopping, j.ReduceOnPlateau, j.Augment = nil, nil, nil, nil
+	j.Validation, j.EarlyStopping, j.ReduceOnPlateau, j.Augment, j.Sync = nil, nil, nil, nil, nil
 	like, err := samplesOf(snap, at, j)
 	if err != nil {
 		return nil, err

@@ -89,14 +89,22 @@ func (r *reporter) committed(now time.Time, c replica.Committed) {
 	}
 }
 
-// epoch writes an epoch that has ended, and the time that its steps took here.
-func (r *reporter) epoch(now time.Time, t *step.Task, e step.Epoch) {
+// take removes one of n equal parts from the time, and returns it.
+func (t *epochTime) take(n int) epochTime {
+	part := epochTime{t.steps / time.Duration(n), step.Input{Waited: t.input.Waited / time.Duration(n), Read: t.input.Read / time.Duration(n)}}
+	*t = epochTime{t.steps - part.steps, step.Input{Waited: t.input.Waited - part.input.Waited, Read: t.input.Read - part.input.Read}}
+	return part
+}
+
+// epoch writes an epoch that has ended, and the time that its steps took here. It shares that time with so many later epochs of
+// its round.
+func (r *reporter) epoch(now time.Time, t *step.Task, e step.Epoch, later int) {
+	took := r.epochTime.take(1 + later)
 	r.epochs[e.Epoch] = true
 	r.journal.Write(journal.Record{
 		T: "epoch", Time: now, Epoch: e.Epoch, Step: e.Step, Samples: e.Samples, LR: &e.LR, Values: epochValues(t, e),
-		Millis: replica.Millis(r.epochTime.steps), Waited: replica.Millis(r.epochTime.input.Waited), Read: replica.Millis(r.epochTime.input.Read),
+		Millis: replica.Millis(took.steps), Waited: replica.Millis(took.input.Waited), Read: replica.Millis(took.input.Read), WithinRound: e.WithinRound,
 	})
-	r.epochTime = epochTime{}
 }
 
 // history writes the epochs of the run that this process has not seen end.
@@ -104,7 +112,7 @@ func (r *reporter) history(now time.Time, t *step.Task, all []step.Epoch) {
 	for _, e := range all {
 		if !r.epochs[e.Epoch] {
 			r.epochTime = epochTime{} // other nodes ended this epoch
-			r.epoch(now, t, e)
+			r.epoch(now, t, e, 0)
 		}
 	}
 }

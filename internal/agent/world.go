@@ -146,16 +146,17 @@ func (a *agent) Committed(c replica.Committed) {
 		a.sendProgress(now)
 	}
 	if c.Epoch != nil && (c.Kind == step.Evaluate || a.task.Validation == nil) {
-		for _, e := range step.EpochsWithin(a.host.Node().State().History) {
-			a.reportEpoch(now, c.Generation, e)
+		within := step.EpochsWithin(a.host.Node().State().History)
+		for i, e := range within {
+			a.reportEpoch(now, c.Generation, e, len(within)-i)
 		}
-		a.reportEpoch(now, c.Generation, *c.Epoch)
+		a.reportEpoch(now, c.Generation, *c.Epoch, 0)
 	}
 }
 
-// reportEpoch reports an epoch that is complete.
-func (a *agent) reportEpoch(now time.Time, generation uint64, e step.Epoch) {
-	a.report.epoch(now, a.task, e)
+// reportEpoch reports an epoch that is complete. So many later ones have ended with the same round.
+func (a *agent) reportEpoch(now time.Time, generation uint64, e step.Epoch, later int) {
+	a.report.epoch(now, a.task, e, later)
 	values := epochValues(a.task, e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(Line{Epoch: &EpochEnd{

@@ -62,6 +62,7 @@ type Record struct {
 	Losses      []step.Number `json:"losses,omitempty"`
 	Times       []int64       `json:"times,omitempty"`         // of the steps, in milliseconds since 1970
 	Epoch       int           `json:"epoch,omitempty"`         // from 1
+	WithinRound bool          `json:"within_round,omitempty"`  // see step.Epoch
 	LR          *step.Number  `json:"learning_rate,omitempty"` // of the epoch's last step
 	Values      []step.Value  `json:"values,omitempty"`        // with names as in job files: "loss", "val_accuracy"
 

@@ -308,7 +308,7 @@ func (n *Node) learnStepTime(now time.Time) {
 		return
 	}
 	computed := g.computed.Sub(g.updated)
-	n.phases.Steps++
+	n.phases.Steps += step.UpdateSteps(n.task, g.attempt.Step)
 	n.phases.Input.Waited += min(g.input.Waited, computed)
 	n.phases.Input.Read += g.input.Read
 	n.phases.Update += g.updated.Sub(g.begun)

@@ -47,6 +47,9 @@ func LoadState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step
 	case l.from != nil:
 		resumed = Event{Kind: "resume", Step: l.state.Step, Run: hex.EncodeToString(l.from[:]), Text: fmt.Sprintf(
 			"continues a run of the same job with %s, from the checkpoint of step %d", ending(l.task.Job, l.earlier.Job), l.state.Step)}
+	case !own && errors.Is(l.why, step.ErrWithinRound):
+		report(Event{Kind: "resume", Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from the start: the shorter run of this job " +
+			"ended within a round of local steps, and has no checkpoint from before that round"})
 	case !own && len(runs) > 0:
 		return nil, l.refuse(runs[0])
 	}

@@ -37,8 +37,7 @@ func (n *Node) willSave() bool {
 	return k.due || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfter(n.gen.attempt)
 }
 
-// dueAfter reports whether an update is followed by a checkpoint: if one is due after any of its steps, or if it is the last
-// that a run with more epochs has, too.
+// dueAfter reports whether an update is followed by a checkpoint, because one is due after any of its steps.
 func (n *Node) dueAfter(a *step.Attempt) bool {
 	if a.Kind != step.Update {
 		return false
@@ -49,7 +48,7 @@ func (n *Node) dueAfter(a *step.Attempt) bool {
 			return true
 		}
 	}
-	return step.LastCommonStep(n.task, end)
+	return false
 }
 
 // trySave starts to write the state if that is due and the state is sound.

@@ -39,9 +39,9 @@ func (t *Task) decideNext(s *State) {
 	t.endOrGoOn(s)
 }
 
-// observeLast gives observe the monitored figure of the last epoch of a history, and reports whether that is the best so far. If
-// it isn't, each epoch within the same round counts against the patience, too.
-func (t *Task) observeLast(history []Epoch, monitor string, observe func(value Number, epoch int) (best bool)) bool {
+// observeLast gives observe the monitored figure of the last epoch of a history. It does so again for each epoch within the same
+// round, so that these count against a patience, until observe has acted on the figure. It reports whether it has.
+func (t *Task) observeLast(history []Epoch, monitor string, observe func(value Number, epoch int) (acted bool)) bool {
 	value := t.Monitored(history[len(history)-1], monitor)
 	for range 1 + len(EpochsWithin(history)) {
 		if observe(value, len(history)) {
@@ -89,7 +89,7 @@ func (p *stopping) exhausted(es *job.EarlyStopping) bool {
 	return es != nil && p.Wait >= max(1, es.Patience)
 }
 
-// observe takes an epoch's figure into account, and reports whether the epoch is the best so far.
+// observe takes an epoch's figure into account, and reports whether the epoch is the best so far or reduces the rate.
 func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) bool {
 	if p.Cooldown > 0 {
 		p.Cooldown--
@@ -104,6 +104,7 @@ func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) bool 
 		p.Wait++
 	default:
 		p.Count, p.Cooldown, p.Wait = p.Count+1, r.Cooldown, 0
+		return true
 	}
 	return false
 }

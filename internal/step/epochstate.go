@@ -150,7 +150,7 @@ func EpochComplete(t *Task, s *State, k Kind) *Epoch {
 // CompleteEpochs returns the epochs that have ended and, if the task has validation samples, were evaluated.
 func CompleteEpochs(s *State) []Epoch {
 	if s.Next == Evaluate {
-		return s.History[:len(s.History)-1]
+		return s.History[:len(s.History)-1-len(EpochsWithin(s.History))]
 	}
 	return s.History
 }

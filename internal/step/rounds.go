@@ -24,7 +24,7 @@ type rounds struct {
 	moments moments
 }
 
-// The constants of rounds. They are part of the numerics version; docs/sync.md has the measurements behind them.
+// The constants of rounds. They are part of the numerics version; docs/results.md has the measurements behind them.
 const (
 	outerMomentum = 0.8
 
@@ -74,14 +74,9 @@ func (r *rounds) steps(t *Task, first uint64) int {
 	return int(min(r.uncutSteps(t, first), t.TotalSteps()-min(first, t.TotalSteps())))
 }
 
-// LastCommonStep reports whether the end of the run cuts short the round that begins with a step. Then a run with more epochs
-// has the state at that step, but not the final one.
-func LastCommonStep(t *Task, step uint64) bool {
-	r, inRounds := t.scheme.(*rounds)
-	return inRounds && step < t.TotalSteps() && step+r.uncutSteps(t, step) > t.TotalSteps()
-}
-
-var errWithinRound = errors.New("with this number of epochs, that step lies within a round of local steps")
+// ErrWithinRound is the error of GoOn for the final state of a run whose end cut a round short. The longer run has the states before
+// that round.
+var ErrWithinRound = errors.New("with this number of epochs, that step lies within a round of local steps")
 
 // checkBetweenUpdates returns an error unless the run has a state after so many steps.
 func (t *Task) checkBetweenUpdates(steps uint64) error {
@@ -93,7 +88,7 @@ func (t *Task) checkBetweenUpdates(steps uint64) error {
 		at += UpdateSteps(t, at)
 	}
 	if at > steps {
-		return fmt.Errorf("its state is that of step %d: %w", steps, errWithinRound)
+		return fmt.Errorf("its state is that of step %d: %w", steps, ErrWithinRound)
 	}
 	return nil
 }

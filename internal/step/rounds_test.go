@@ -193,18 +193,33 @@ func TestEpochsWithinARoundShareItsFiguresAndCountAgainstPatience(t *testing.T) 
 	}
 }
 
+func TestARoundReducesTheRateOnceAndItsEpochsWaitForTheirValidation(t *testing.T) {
+	t.Parallel()
+	task := linearTask(t, spanning+"epochs: 12\nreduce_on_plateau: {patience: 1, min_delta: 100}")
+	var s *State
+	for _, snap := range statesOf(t, task) {
+		var err error
+		if s, err = FromSnapshot(task, snap); err != nil {
+			t.Fatal(err)
+		}
+		if slices.ContainsFunc(CompleteEpochs(s), func(e Epoch) bool { return e.Validation == nil }) {
+			t.Errorf("version %d has a complete epoch without validation", s.Transition)
+		}
+	}
+	if s.Plateau.Count != 2 {
+		t.Errorf("%d reductions after two rounds without an improvement", s.Plateau.Count)
+	}
+}
+
 func TestMoreEpochsContinueBeforeARoundThatWasCutShort(t *testing.T) {
 	t.Parallel()
 	was, is := linearTask(t, spanning+"epochs: 10"), linearTask(t, spanning+"epochs: 15")
 	earlier, want := is.Earlier(was.Trajectory, was.canonical), statesOf(t, is)
 	for _, snap := range statesOf(t, was) {
-		if got := LastCommonStep(was, snap.Step); got != (snap.Step == 8) {
-			t.Errorf("step %d is the last one that longer runs have: %v", snap.Step, got)
-		}
 		switch s, err := is.GoOn(earlier, snap); {
 		case snap.Step == 10:
-			if !errors.Is(err, errWithinRound) {
-				t.Errorf("version %d: got %v, want %v", snap.Transition, err, errWithinRound)
+			if !errors.Is(err, ErrWithinRound) {
+				t.Errorf("version %d: got %v, want %v", snap.Transition, err, ErrWithinRound)
 			}
 		case err != nil || Digest(is, s) != checkpoint.Digest(want[s.Transition]):
 			t.Errorf("version %d is not a state of the longer run (%v)", snap.Transition, err)

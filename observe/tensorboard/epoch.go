@@ -69,18 +69,28 @@ const (
 	minSteps       = 10  // from one to the next; a histogram takes as long as a step of a small batch
 )
 
-// isChosen reports whether an epoch is one of at most so many, evenly spread ones of the run.
+// isChosen reports whether an epoch is one of at most so many, evenly spread ones of the run. Of a round of several epochs, only
+// the last has weights, so it stands for the others.
 func isChosen(e train.EpochState, most int) bool {
 	n, epochs := e.Epoch.Epoch, e.Task.Job.Epochs
 	every := max((epochs+most-1)/most, int((minSteps+e.Task.StepsPerEpoch()-1)/e.Task.StepsPerEpoch()))
-	return n == 1 || n == epochs || n%every == 0
+	together := max(1, localSteps(e)/int(e.Task.StepsPerEpoch()))
+	return !e.WithinRound && (n <= together || n == epochs || n%every < together)
+}
+
+// localSteps returns the largest number of steps of a round, 1 for a job without rounds.
+func localSteps(e train.EpochState) int {
+	if s := e.Task.Job.Sync; s != nil {
+		return max(1, s.LocalSteps)
+	}
+	return 1
 }
 
 // summaries returns the histograms and pictures of an epoch.
 func (w *Writer) summaries(e train.EpochState) (all []entry) {
 	hasHistograms, hasPictures := isChosen(e, mostHistograms), w.cfg.Pictures != nil && isChosen(e, mostPictures)
 	isComplete := func(all []entry) bool {
-		return slices.ContainsFunc(all, entry.isGradient) || !hasHistograms && len(all) > 0
+		return slices.ContainsFunc(all, entry.isGradient) || (!hasHistograms || localSteps(e) > 1) && len(all) > 0 // rounds have no gradients
 	}
 	if e.Tensors() == nil {
 		return w.fromOthers(int64(e.Epoch.Epoch), hasHistograms || hasPictures, isComplete)

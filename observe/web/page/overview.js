@@ -18,7 +18,7 @@ export function best(run, scalar) {
 
 function findBest(epochs, scalar) {
   const sign = isSmallGood(scalar) ? 1 : -1;
-  const has = epochs.filter((e) => Number.isFinite(e.values[scalar]));
+  const has = epochs.filter((e) => !e.within_round && Number.isFinite(e.values[scalar]));
   return has.reduce((a, b) => (a && sign * a.values[scalar] <= sign * b.values[scalar] ? a : b), undefined);
 }
 
