@@ -111,10 +111,11 @@ var imports = map[string]string{
 	// The training loop, and the command above it, which no package imports.
 	"internal/step":    leaves + " internal/team allreduce allreduce/exact allreduce/packing checkpoint cluster/view dataset dataset/augment job nn optim shard exchange/weights exchange/weights/fit",
 	"internal/journal": "internal/step",
-	"internal/replica": leaves + " internal/step allreduce allreduce/rpc checkpoint cluster/view job shard",
+	"internal/speedup": "shard",
+	"internal/replica": leaves + " internal/speedup internal/step allreduce allreduce/rpc checkpoint cluster/view job shard",
 	"internal/pull":    "allreduce/rpc checkpoint",
-	"internal/agent":   leaves + " internal/brake internal/cputime internal/mutualtls internal/pull internal/rundir internal/step internal/replica internal/journal allreduce allreduce/rpc checkpoint checkpoint/mirror cluster cluster/view dataset job shard",
-	"train":            "internal/step internal/replica internal/journal internal/agent checkpoint dataset job",
+	"internal/agent":   leaves + " internal/brake internal/cputime internal/mutualtls internal/pull internal/rundir internal/speedup internal/step internal/replica internal/journal allreduce allreduce/rpc checkpoint checkpoint/mirror cluster cluster/view dataset job shard",
+	"train":            "internal/speedup internal/step internal/replica internal/journal internal/agent checkpoint dataset job",
 	"observe":          "internal/journal train",
 	"observe/web":      "internal/files internal/strangers nn observe train",
 	"observe/metrics":  "train",
@@ -176,7 +177,7 @@ var testLibraries = []string{
 
 // pure lists the pure packages, and the pure files of packages that have others.
 var pure = []string{
-	"internal/rng/", "internal/fmath/", "internal/kernel/", "internal/field/",
+	"internal/rng/", "internal/fmath/", "internal/kernel/", "internal/field/", "internal/speedup/",
 	"cluster/view/", "allreduce/*.go", "allreduce/exact/", "allreduce/packing/", "shard/", "nn/", "optim/", "tune/", "dataset/augment/",
 	"dataset/picture/jpeg/", "dataset/picture/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",

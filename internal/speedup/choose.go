@@ -1,0 +1,160 @@
+package speedup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Choice is a change of the nodes that train. At most one of its lists is set.
+type Choice struct {
+	Rest   []string // nodes that should go on standby
+	Call   []string // nodes on standby that should train
+	Reason string
+}
+
+// Shares of an update's time that a change must save. In between, nothing changes, so noise moves no node back and forth.
+const (
+	restGain = 0.03
+	callGain = 0.10
+	swapGain = 0.25 // if called nodes replace others: an idle node's brief measurement flatters it
+)
+
+// Choose returns the change that makes updates shortest. Nodes are called before others rest: the next choice then rests on
+// what they measure together.
+func (m *Model) Choose() Choice {
+	training := m.training()
+	now := m.cost(training)
+	fewer, withFewer := m.fastestSubset(training)
+	usable := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return n.Standby && !n.Ready })
+	if len(usable) > len(training) {
+		more, withMore := m.fastestSubset(usable)
+		gain := callGain
+		if namesWithout(fewer, more) != nil {
+			gain = swapGain
+		}
+		if call := namesWithout(more, training); call != nil && withMore.total() < (1-gain)*withFewer.total() {
+			return Choice{Call: call, Reason: fmt.Sprintf("%s should take %s on %s, and takes %s on %s",
+				m.update(), duration(withMore.total()), describe(more), duration(now.total()), describe(training))}
+		}
+	}
+	if withFewer.total() >= (1-restGain)*now.total() {
+		return Choice{}
+	}
+	return Choice{Rest: namesWithout(training, fewer), Reason: fmt.Sprintf(
+		"%s takes %s on %s, %s of it in the all-reduce, and should take %s on %s; %s",
+		m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(withFewer.total()), describe(fewer),
+		m.remedy(training, now, withFewer))}
+}
+
+// remedy says what would put all nodes to work again.
+func (m *Model) remedy(all []Node, now, withFewer cost) string {
+	var text string
+	switch room := float64((1-callGain)*withFewer.total()) - now.compute - now.update; {
+	case room > 0:
+		text = fmt.Sprintf("all would train with a network %s times as fast, or with a larger batch", figure(now.exchange/room))
+	case m.Units < len(all):
+		text = fmt.Sprintf("all would train with more than %s", m.units())
+	case now.exchange > now.compute:
+		text = "all would train with a faster network and a larger batch"
+	default:
+		text = "all would train with a larger batch, or if they computed equally fast"
+	}
+	if line, _ := m.adviseSync(all, withFewer.total()); line != "" {
+		text += ", or with " + line + " in the job"
+	}
+	return text
+}
+
+// fastestSubset returns the nodes with the shortest update; of equal sets the smallest. It tries the fastest nodes among those
+// with the best links: all such sets of a small cluster, a selection in a large one.
+func (m *Model) fastestSubset(nodes []Node) (best []Node, c cost) {
+	best, c = nodes, m.cost(nodes)
+	var links []float64
+	for _, n := range nodes {
+		links = append(links, n.Link)
+	}
+	slices.Sort(links)
+	links = slices.Compact(links)
+	bySpeed := m.bySpeed(nodes)
+	for _, k := range sizes(len(links)) {
+		linked := slices.DeleteFunc(slices.Clone(bySpeed), func(n Node) bool { return n.Link > links[k-1] })
+		for _, size := range append(sizes(len(linked)), min(m.Units, len(linked))) {
+			if d := m.cost(linked[:size]); d.total() < c.total() || d.total() == c.total() && size < len(best) {
+				best, c = linked[:size], d
+			}
+		}
+	}
+	return best, c
+}
+
+// bySpeed returns the nodes in the order of their time for a whole update.
+func (m *Model) bySpeed(nodes []Node) []Node {
+	return slices.SortedStableFunc(slices.Values(nodes), func(a, b Node) int { return cmp.Compare(a.takes(m.Units), b.takes(m.Units)) })
+}
+
+// sizes returns the numbers from 1 to n, above 16 in steps of an eighth.
+func sizes(n int) (all []int) {
+	for k := 1; k < n; k += max(1, k/8) {
+		all = append(all, k)
+	}
+	return append(all, n)
+}
+
+// namesWithout returns the names of the nodes that are not among others.
+func namesWithout(nodes, others []Node) (names []string) {
+	excluded := map[string]bool{}
+	for _, n := range others {
+		excluded[n.Name] = true
+	}
+	for _, n := range nodes {
+		if !excluded[n.Name] {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// --- words ---
+
+func (m *Model) update() string {
+	if m.Job.LocalSteps > 1 {
+		return "a round"
+	}
+	return "a step"
+}
+
+func (m *Model) units() string {
+	switch {
+	case m.Job.LocalSteps > 0 && m.Units == 1:
+		return "1 virtual worker"
+	case m.Job.LocalSteps > 0:
+		return fmt.Sprintf("%d virtual workers", m.Units)
+	case m.Units == 1:
+		return "1 microbatch"
+	}
+	return fmt.Sprintf("%d microbatches", m.Units)
+}
+
+func describe(nodes []Node) string {
+	if len(nodes) == 1 {
+		return nodes[0].Name + " alone"
+	}
+	return fmt.Sprintf("%d nodes", len(nodes))
+}
+
+func duration(seconds float64) string {
+	if seconds < 1 {
+		return figure(1000*seconds) + " ms"
+	}
+	return figure(seconds) + " s"
+}
+
+// figure writes a number with two significant digits, or as an integer.
+func figure(x float64) string {
+	if x >= 10 {
+		return fmt.Sprintf("%.0f", x)
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.2g", x), ".0")
+}

@@ -1,0 +1,112 @@
+// Package speedup is the cost model of a cluster. From measured times it predicts how long an update takes on any subset of the
+// nodes. [Model.Choose] says which nodes should train, and [Model.Report] how much faster they are than the fastest one alone.
+//
+// An update is a step, or a round of local steps. On n nodes it takes
+//
+//	compute   the slowest node's time for its units of work, as package shard deals them; and Jitter, if n > 1
+//	exchange  (n-1)/n of the slowest Link: each node of an all-reduce sends and receives that share of the vector
+//	update    the same on any number of nodes
+//
+// The model does not know that nodes share processors: it overestimates the time of one such node alone.
+package speedup
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Model holds what a cluster has measured. Times are seconds, and means over updates.
+type Model struct {
+	Job    Job
+	Step   uint64  // of the run, at the end of the measurement
+	Nodes  []Node  // at least one of them trains
+	Units  int     // of work in an update: microbatches or virtual workers
+	Steps  float64 // in an update
+	Took   float64 // time of an update on the nodes that train now
+	Update float64 // from the end of the all-reduce to the next computation
+	Jitter float64 // what waiting for the slowest node of each update adds to the slowest node's mean time
+}
+
+// Node is a node's speed and link.
+type Node struct {
+	Name    string
+	Speed   shard.Speed // Wave in seconds
+	Link    float64     // time of the exchange over its link, in a very large group; 0 if it trains alone
+	Alone   float64     // time of an update when it last trained alone; 0 if it has not
+	Standby bool        // it does not train now
+	Ready   bool        // on standby: its measurements may put it to work
+}
+
+// Job is what the model needs to know of a job.
+type Job struct {
+	Params     int  // elements of the vector that an update sums
+	LocalSteps int  // of its sync section; 0 without one
+	Rounds     bool // its optimizer allows more than one local step
+}
+
+// Bytes that an all-reduce sends for each parameter, as sums and results together. Exact sums are packed to between 2.6 and 7.8.
+const (
+	exactBytes     = 6
+	quantizedBytes = 1.34
+)
+
+// LinkTime returns Node.Link for a link that carries so many bytes a second.
+func (j Job) LinkTime(rate float64) float64 {
+	if j.LocalSteps > 0 {
+		return quantizedBytes * float64(j.Params) / rate
+	}
+	return exactBytes * float64(j.Params) / rate
+}
+
+// LinkOf returns Node.Link of n > 1 nodes whose exchange takes that long.
+func LinkOf(exchange float64, n int) float64 { return exchange * float64(n) / float64(n-1) }
+
+// cost is the time of an update, by its parts.
+type cost struct{ compute, exchange, update float64 }
+
+func (c cost) total() float64 { return c.compute + c.exchange + c.update }
+
+// cost predicts an update on some nodes.
+func (m *Model) cost(nodes []Node) cost {
+	c := cost{compute: makespan(m.Units, nodes), update: m.Update}
+	switch n, first := float64(len(nodes)), nodes[0]; {
+	case n > 1:
+		c.compute += m.Jitter
+		for _, node := range nodes {
+			c.exchange = max(c.exchange, node.Link*(n-1)/n)
+		}
+	case first.Standby || first.Link == 0: // its speed was measured without an all-reduce
+	case first.Alone > 0:
+		c.compute = max(0, min(c.compute, first.Alone-c.update))
+	default:
+		c.compute *= aloneShare
+	}
+	return c
+}
+
+// aloneShare is what is left of a member's time for a unit when it trains alone: it then neither packs sums while it computes, nor
+// returns to cold caches after waiting.
+const aloneShare = 0.85
+
+// makespan returns the time in which some nodes compute so many units.
+func makespan(units int, nodes []Node) (t float64) {
+	speeds := make([]shard.Speed, len(nodes))
+	for i, n := range nodes {
+		speeds[i] = n.Speed
+	}
+	for i, r := range shard.Assign(units, speeds, 0) {
+		t = max(t, nodes[i].takes(r.Len()))
+	}
+	return t
+}
+
+// takes returns the node's time for so many units.
+func (n Node) takes(units int) float64 {
+	return float64((units+n.Speed.Threads-1)/n.Speed.Threads) * n.Speed.Wave
+}
+
+// training returns the nodes that train now.
+func (m *Model) training() []Node {
+	return slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return n.Standby })
+}

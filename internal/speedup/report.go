@@ -1,0 +1,139 @@
+package speedup
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// Report says how much a cluster gains over its fastest node, and what keeps it from gaining more.
+type Report struct {
+	Step     uint64  `json:"step"`                // up to which it was measured
+	Factor   float64 `json:"factor"`              // speed of the nodes that train, against that of Fastest alone
+	Fastest  string  `json:"fastest_node"`        // its speed alone is estimated from its time for its share
+	Training int     `json:"training"`            // number of nodes that train
+	Standby  int     `json:"standby"`             // number of nodes on standby
+	Bound    string  `json:"bound"`               // the largest loss if all nodes train: network, slow node, units, update, or none
+	Reason   string  `json:"reason"`              // Bound in words, with figures
+	Sync     string  `json:"sync,omitempty"`      // a line for the job that would make it faster; absent if there is none
+	SyncGain float64 `json:"sync_gain,omitempty"` // expected speed with that line, against the present one
+}
+
+// Summary returns the factor and its bound as a sentence.
+func (r *Report) Summary() string {
+	nodes := fmt.Sprintf("%d nodes", r.Training)
+	if r.Standby > 0 {
+		nodes = fmt.Sprintf("%d of %d nodes, the others on standby", r.Training, r.Training+r.Standby)
+	}
+	return fmt.Sprintf("%.2f times as fast as %s alone (%s); %s", r.Factor, r.Fastest, nodes, r.Reason)
+}
+
+// Advice returns Sync and its gain as a sentence, or "".
+func (r *Report) Advice() string {
+	if r.Sync == "" {
+		return ""
+	}
+	return fmt.Sprintf("a new run with %q in the job should train about %s times as many samples a second", r.Sync, figure(r.SyncGain))
+}
+
+// minLoss is the share of an update's time below which a loss is no bound.
+const minLoss = 0.10
+
+// Report compares the nodes that train with the fastest node alone. It returns nil for a cluster of one node.
+func (m *Model) Report() *Report {
+	if len(m.Nodes) < 2 {
+		return nil
+	}
+	fastest, training := m.bySpeed(m.Nodes)[0], m.training()
+	r := &Report{
+		Step: m.Step, Factor: rounded(m.cost([]Node{fastest}).total() / m.Took), Fastest: fastest.Name,
+		Training: len(training), Standby: len(m.Nodes) - len(training),
+	}
+	r.Bound, r.Reason = m.bound()
+	if line, gain := m.adviseSync(m.Nodes, m.Took); line != "" {
+		r.Sync, r.SyncGain = line, rounded(gain)
+	}
+	return r
+}
+
+func rounded(x float64) float64 { return math.Round(100*x) / 100 }
+
+// bound returns the largest loss of all nodes together, against equal nodes that divide the work evenly and exchange nothing.
+func (m *Model) bound() (bound, reason string) {
+	bySpeed, n := m.bySpeed(m.Nodes), len(m.Nodes)
+	fastest, slowest := bySpeed[0], bySpeed[n-1]
+	all := m.cost(m.Nodes)
+	equal := makespan(m.Units, slices.Repeat([]Node{fastest}, n))
+	uneven := fmt.Sprintf("a slow node: %s has %.2f of the speed of %s", slowest.Name, fastest.takes(m.Units)/slowest.takes(m.Units), fastest.Name)
+	if m.Jitter > all.compute-m.Jitter-equal {
+		uneven = "slow nodes: their speeds vary, as under other load"
+	}
+	most := minLoss * all.total()
+	bound, reason = "none", "bound by computing alone"
+	for _, loss := range []struct {
+		bound, text string
+		time        float64
+	}{
+		{"network", "the network: the all-reduce", all.exchange},
+		{"slow node", uneven + ", which", all.compute - equal},
+		{"units", fmt.Sprintf("too few units of work: dividing %s among them", m.units()), equal - fastest.takes(m.Units)/float64(n)},
+		{"update", "the optimizer: its update, which every node repeats,", all.update * float64(n-1) / float64(n)},
+	} {
+		if loss.time > most {
+			most, bound = loss.time, loss.bound
+			reason = fmt.Sprintf("bound by %s costs %.0f %% of %s on %d nodes", loss.text, 100*loss.time/all.total(), m.update(), n)
+		}
+	}
+	return bound, reason
+}
+
+const (
+	quantizeTime = 4e-9 // seconds for a parameter of a virtual worker
+	minSyncGain  = 1.2  // below it, sync is not worth its effect on the model
+)
+
+// adviseSync returns a sync section that makes the exchange of some nodes cheap, and by what factor they would then beat updates
+// that take so long. It returns "" if that is not worth it.
+func (m *Model) adviseSync(nodes []Node, took float64) (line string, gain float64) {
+	c, steps := m.cost(nodes), m.Job.nextLocalSteps()
+	if steps == 0 || c.exchange < minLoss*c.total() || m.Steps < float64(m.Job.LocalSteps)/2 { // the first rounds of a run are short
+		return "", 0
+	}
+	workers := m.Units
+	if m.Job.LocalSteps == 0 {
+		workers = min(len(nodes), m.Units)
+		for m.Units%workers != 0 {
+			workers++
+		}
+	}
+	each := float64((workers + len(nodes) - 1) / len(nodes)) // virtual workers of a node
+	perStep, perRound := c.compute/m.Steps, c.exchange+c.update
+	if m.Job.LocalSteps == 0 {
+		inWorkers := slices.Clone(nodes)
+		for i := range inWorkers {
+			inWorkers[i].Speed.Wave, inWorkers[i].Speed.Threads = inWorkers[i].takes(m.Units/workers), 1
+		}
+		perStep = makespan(workers, inWorkers) + m.Jitter
+		perRound = c.exchange*quantizedBytes/exactBytes + c.update + float64(each*quantizeTime*float64(m.Job.Params))
+	}
+	if m.Job.LocalSteps <= 1 && steps > 1 { // each virtual worker runs the optimizer in each step
+		perStep += float64(each * c.update)
+	}
+	if gain = took / m.Steps / (perStep + perRound/float64(steps)); gain < minSyncGain {
+		return "", 0
+	}
+	return fmt.Sprintf("sync: {virtual_workers: %d, local_steps: %d}", workers, steps), gain
+}
+
+// nextLocalSteps returns the local_steps to advise, or 0 if there are none that would send less.
+func (j Job) nextLocalSteps() int {
+	switch {
+	case j.Rounds && j.LocalSteps < 25:
+		return 25
+	case j.Rounds && j.LocalSteps < 100:
+		return 100
+	case j.LocalSteps == 0:
+		return 1
+	}
+	return 0
+}
