@@ -51,6 +51,7 @@ func (f *bitFlip) mustSurvive(p *process) bool { return f != nil && !f.named && 
 func (f *bitFlip) reported(e replica.Event) {
 	switch {
 	case f == nil:
+	case e.Kind == "fault" && !f.single && strings.Contains(e.Text, "trains alone"): // it stays a member until an audit shows the fault
 	case e.Kind == "fault" && e.Node == f.node.id:
 		f.named = true
 	case e.Kind == "recall":

@@ -61,6 +61,22 @@ func (c *Cluster) healCut(k *cut) {
 	c.cuts = rest
 }
 
+// slowLink limits the link of a node to so many bytes a second, for frames and pieces; 0 ends the limit.
+func (c *Cluster) slowLink(id string, rate float64) {
+	c.trace.logf(c.now, "network", "the link of %s is limited to %.0f bytes a second", id, rate)
+	c.linkRates[id] = rate
+}
+
+// sendingTime returns how long the slower link of two nodes needs for some bytes.
+func (c *Cluster) sendingTime(from, to string, bytes int) (d time.Duration) {
+	for _, id := range [...]string{from, to} {
+		if rate := c.linkRates[id]; rate > 0 {
+			d = max(d, time.Duration(float64(bytes)/rate*float64(time.Second)))
+		}
+	}
+	return d
+}
+
 // reachable reports whether packets from one node reach another.
 func (c *Cluster) reachable(from, to string) bool {
 	for _, k := range c.cuts {

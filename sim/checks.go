@@ -23,7 +23,7 @@ import (
 //	generation  the generations of a process's views grow (at equal generations, the names do)
 //	fence       a group accepts frames of its own view only
 //	overlap     one computation, copy and save at a time; nothing changes the parameters meanwhile
-//	members     no node trains with fewer nodes than min_nodes, or in a view without itself
+//	members     no node trains with fewer nodes than min_nodes, those on standby included; or in a view without itself, or on standby
 //	error       no node exits with an error that no fault explains
 //	hash        a node that finishes reports the state with which a single node finishes
 //	durable     what a node leaves after an orderly exit survives a loss of power
@@ -154,7 +154,7 @@ func (k *checks) opened(p *process, g *group) {
 	if v.Generation < p.generation || v.Generation == p.generation && bytes.Compare(name[:], p.viewName[:]) <= 0 {
 		k.fail("generation", "%s opens %s after generation %d, view %s", p.name(), viewText(v), p.generation, p.viewName)
 	}
-	if v.World() < k.c.opt.MinNodes && !k.c.finished(v) {
+	if v.World()+k.c.standbysOutside(v) < k.c.opt.MinNodes && !k.c.finished(v) {
 		k.fail("members", "%s trains with %d nodes; min_nodes is %d", p.name(), v.World(), k.c.opt.MinNodes)
 	}
 	p.generation, p.viewName = v.Generation, name
@@ -162,9 +162,22 @@ func (k *checks) opened(p *process, g *group) {
 	if !slices.ContainsFunc(v.Members, func(w view.Member) bool { return w.ID == p.id && w.Incarnation == p.incarnation }) {
 		k.fail("members", "%s opens a group of %s, but is no member", p.name(), viewText(v))
 	}
+	if p.fact.Standby {
+		k.fail("members", "%s opens a group of %s while it is on standby", p.name(), viewText(v))
+	}
 	if len(p.groups) > 0 {
 		k.fail("overlap", "%s opens a group while another is open", p.name())
 	}
+}
+
+// standbysOutside counts the processes outside a view that its proposer may take to be on standby: it learns late of their end.
+func (c *Cluster) standbysOutside(v *view.View) (n int) {
+	for _, p := range c.processes {
+		if p.stoodBy && v.Rank(p.fact.Node()) < 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // finished reports whether a member of the view has the final state. Such a node may run with fewer than

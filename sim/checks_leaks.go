@@ -29,7 +29,7 @@ func (k *checks) openResources(p *process, e *replica.Exit) {
 	for _, is := range []struct {
 		what string
 		open bool
-	}{{"a group", len(p.groups) > 0}, {"a computation", p.computing}, {"a piece of a copy", p.pieceRequests > 0}, {"a save", p.saving && e.Finished}} {
+	}{{"a group", len(p.groups) > 0}, {"a computation", p.computing && !p.rehearsing}, {"a piece of a copy", p.pieceRequests > 0}, {"a save", p.saving && e.Finished}} {
 		if is.open {
 			k.fail("leak", "%s ends in the middle of %s", p.name(), is.what)
 		}

@@ -22,7 +22,8 @@ type Cluster struct {
 	processes []*process // of all nodes, ended ones included, in the order of their start
 	disks     map[string]*disk
 	cuts      []*cut
-	healed    bool // the phase with faults is over
+	linkRates map[string]float64 // bytes a second by node; 0 is no limit
+	healed    bool               // the phase with faults is over
 
 	checks          checks
 	trace           trace
@@ -43,6 +44,7 @@ var epoch = time.Unix(1_700_000_000, 0)
 
 func newCluster(opt Options) *Cluster {
 	c := &Cluster{opt: opt, rnd: newRand(opt.Seed, 0x5eed), workload: opt.Workload, disks: map[string]*disk{}, history: fnv.New64a()}
+	c.linkRates = map[string]float64{}
 	c.trace.on = opt.Trace
 	c.checks.c = c
 	c.gossipRound()
@@ -244,11 +246,14 @@ func (c *Cluster) startNodes() {
 	c.run(300 * time.Millisecond)
 }
 
-// inOneView reports whether one view has all running nodes and no others, or the run is finished on all of them.
+// inOneView reports whether one view has all running nodes but those on standby, and no others; or the run is finished on all of them.
 func (c *Cluster) inOneView() bool {
 	living := c.running()
 	if c.hasEnded() || len(living) == 0 {
 		return c.ended()
+	}
+	if living = slices.DeleteFunc(living, (*process).onStandby); len(living) == 0 {
+		return false
 	}
 	first, _ := living[0].host.Node().View()
 	if first == nil || first.World() != len(living) {
@@ -269,6 +274,8 @@ func (c *Cluster) status() (s string) {
 		where := "in no view"
 		if v != nil {
 			where = "in " + viewText(v)
+		} else if p.onStandby() {
+			where = "on standby"
 		}
 		_, waits := p.host.Node().Views().Status(p.now())
 		s += fmt.Sprintf("\n  %s at version %d %s", p.name(), p.state().Transition, where)

@@ -4,7 +4,7 @@
 // Each node is the product: a [replica.Host] with its view machine, training loop and state transfer, an engine that
 // computes real gradients, an [allreduce.Group] for each view, and a checkpoint store. Simulated is what surrounds it:
 //
-//	network    latency, loss, duplicates, resets, cuts in one or both directions    calls.go, streams.go
+//	network    latency, loss, duplicates, resets, slow links, one-way and full cuts calls.go, streams.go
 //	gossip     a model of memberlist: late, relayed, sometimes wrong                gossip.go
 //	disks      full, failing, torn by a loss of power, corrupted                    disk.go
 //	processes  killed, frozen, slow, leaving, joining; clocks that jump             process.go, faults.go

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/internal/step"
 )
 
 // Options describes one schedule.
@@ -25,6 +26,7 @@ type Options struct {
 	SegmentBytes int                 // of every group; 0 draws it
 
 	Stay       bool // nodes stay after the end of the run: see afterEnd
+	Standby    bool // nodes may go on standby
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
 	FormBound time.Duration // longest time from the last fault to a view of all nodes
@@ -90,6 +92,7 @@ type Weights struct {
 	Rot          int // a bit of a file flips
 	Stray        int // a frame of an earlier group arrives on a stream of the current one
 	FlipSum      int // a bit flips in the sums that a node gives to an all-reduce
+	SlowLink     int // a node's link needs longer for an all-reduce than the node for a step; for good, or for a while
 }
 
 // kinds lists the weights with their names and effects, in a fixed order.
@@ -125,6 +128,7 @@ func (w *Weights) kinds() []struct {
 		{"rot", w.Rot, (*Cluster).corruptOne},
 		{"stray", w.Stray, (*Cluster).strayFrame},
 		{"flip-sum", w.FlipSum, (*Cluster).flipSum},
+		{"slow-link", w.SlowLink, (*Cluster).slowLinkOfOne},
 	}
 }
 
@@ -205,7 +209,17 @@ func Draw(seed uint64, loads []*Workload) Options {
 			o.failuresAroundFlip()
 		}
 	}
+	if !o.Flip && newRand(seed, 0x57b1).IntN(3) == 0 { // a flip in a node that trains alone may escape its spot checks
+		o.withStandby()
+	}
 	return o
+}
+
+// withStandby lets nodes go on standby, for which they get slow links, and time to measure them and to copy states.
+func (o *Options) withStandby() {
+	o.Standby = true
+	o.Faults.Last *= 3
+	o.Faults.Weights.SlowLink = 1 + o.Faults.Weights.Join
 }
 
 // joinsAndLeavesOnly has nodes join and leave, without faults.
@@ -245,6 +259,10 @@ func (c *Cluster) drawFaults() {
 	if c.opt.Flip {
 		c.trace.fault("flip")
 		c.planFlip()
+	}
+	if c.opt.Standby {
+		c.trace.fault("slow-link")
+		c.slowLinkOfOne()
 	}
 	all := f.Weights.kinds()
 	sum := 0
@@ -355,6 +373,17 @@ func (c *Cluster) slowOne() {
 	if p := c.victim(); p != nil {
 		p.slowdown = float64(2 + c.rnd.IntN(39))
 		p.logf("computes %.0f times slower", p.slowdown)
+	}
+}
+
+func (c *Cluster) slowLinkOfOne() {
+	p := c.victim()
+	if p == nil {
+		return
+	}
+	c.slowLink(p.id, float64(12*step.SumLen(p.task))/c.between(c.opt.Compute, 6*c.opt.Compute).Seconds())
+	if c.chance(0.5) {
+		c.after(c.cutDuration(), func() { c.slowLink(p.id, 0) })
 	}
 }
 
@@ -505,6 +534,7 @@ func (c *Cluster) heal() {
 	c.healed = true
 	c.trace.logf(c.now, "faults", "end")
 	c.healCuts()
+	clear(c.linkRates)
 	for _, p := range c.processes {
 		p.disk.recover()
 		p.slowdown, p.flipNextSum = 1, false

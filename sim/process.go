@@ -33,7 +33,8 @@ type process struct {
 	poweredOff   bool          // its machine is down: calls get no answer, not even a refusal
 	lingersUntil time.Duration // after an orderly exit, calls are not refused before this time
 	leaving      bool
-	expulsions   int // earlier processes of this node that were expelled
+	stoodBy      bool // it has been on standby
+	expulsions   int  // earlier processes of this node that were expelled
 	ticks        int
 
 	clock clock
@@ -49,15 +50,17 @@ type process struct {
 
 	// Computation, copies, checkpoints.
 	computing      bool
+	rehearsing     bool // that computation is one on standby, which an exit need not wait for
 	computingSince time.Duration
-	slowdown       float64  // factor of its computing time
-	readIDs        []uint64 // samples read in the current computation
-	pastWork       uint64   // signs of progress of earlier computations
-	hangNext       bool     // the next computation never ends, even if it is cancelled
-	blockedBy      string   // what the hanging computation waits for
-	flipNextSum    bool     // a bit flips in the next sums that it gives to an all-reduce
-	pieceRequests  int      // open requests for pieces of a state or log entries
-	unanswered     int      // requests of others for its state
+	slowdown       float64       // factor of its computing time
+	readIDs        []uint64      // samples read in the current computation
+	pastWork       uint64        // signs of progress of earlier computations
+	hangNext       bool          // the next computation never ends, even if it is cancelled
+	blockedBy      string        // what the hanging computation waits for
+	flipNextSum    bool          // a bit flips in the next sums that it gives to an all-reduce
+	pieceRequests  int           // open requests for pieces of a state or log entries
+	piecesUntil    time.Duration // when a slow link has carried them
+	unanswered     int           // requests of others for its state
 	saving         bool
 
 	// Groups.
@@ -90,6 +93,8 @@ func (p *process) now() time.Time {
 
 func (p *process) state() *step.State { return p.host.Node().State() }
 
+func (p *process) onStandby() bool { return p.host.Node().OnStandby() }
+
 func (p *process) name() string { return fmt.Sprintf("%s#%d", p.id, p.incarnation) }
 
 func (p *process) logf(format string, args ...any) {
@@ -121,7 +126,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	}
 	p.host = replica.NewHost(replica.HostConfig{
 		Task: p.task, Self: p.fact, MinNodes: max(1, c.opt.MinNodes), Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
-		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay,
+		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
 		Sums: p.engine.Sums(),
 	}, state, p)
 	c.checks.started(p, state)
@@ -202,6 +207,7 @@ func (p *process) afterEvent() {
 		p.c.restartExpelled(p)
 		return
 	}
+	p.stoodBy = p.stoodBy || p.fact.Standby
 	p.c.checks.versionChanged(p)
 }
 
@@ -380,6 +386,10 @@ func (p *process) Follow(addr string, r rpc.FollowRequest, silence time.Duration
 				}
 				takes = p.c.between(p.c.opt.Faults.MinDelay, p.c.opt.Faults.Transfer)
 			}
+			if d := p.c.sendingTime(to.id, p.id, len(got.Bytes)); d > 0 && r.Hi > r.Lo { // heads are small beside the vectors of real models
+				p.piecesUntil = max(p.piecesUntil, p.c.now) + d
+				takes += p.piecesUntil - p.c.now
+			}
 			p.c.after(takes, func() {
 				if to.alive { // otherwise resetOnDeath resets the call
 					piece = got
@@ -440,7 +450,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 	if p.computing {
 		p.c.checks.fail("overlap", "%s runs two computations at once", p.name())
 	}
-	p.computing, p.computingSince = true, p.c.now
+	p.computing, p.rehearsing, p.computingSince = true, p.onStandby(), p.c.now
 	if p.hangNext {
 		p.blockedBy = "it waits for a disk"
 		return func() {}
@@ -462,7 +472,9 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		}
 		p.readIDs = p.readIDs[:0]
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
-		p.c.checks.computed(p, a, p.readIDs[:min(int(c.Count), len(p.readIDs))]) // spot checks come after these
+		if !p.rehearsing {
+			p.c.checks.computed(p, a, p.readIDs[:min(int(c.Count), len(p.readIDs))]) // spot checks come after these
+		}
 		done(c, err)
 	}
 	p.after(p.computeTime(r), func() { finish(false) })

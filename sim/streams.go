@@ -470,6 +470,7 @@ func (out *pipe) pump() {
 	if c.now >= out.free {
 		at = c.now + c.latency()
 	}
+	at += c.sendingTime(out.from.p.id, out.stream.otherEnd(out.from).p.id, len(out.queue[0].raw))
 	out.free = at
 	c.after(at-c.now, out.deliver)
 }

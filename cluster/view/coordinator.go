@@ -8,9 +8,11 @@ import (
 	"time"
 )
 
-// considerJoins ends the running group once nodes have waited long enough to join.
+// considerJoins ends the running group once nodes have waited long enough to join, or too few are left.
 func (m *Machine) considerJoins() {
 	switch {
+	case m.lacksNodes():
+		m.endGroup("too few nodes are left")
 	case m.count(joining) == 0 || m.final:
 		m.joinsSince = time.Time{}
 	case m.joinsSince.IsZero():
@@ -60,16 +62,16 @@ const ForOthers = "another node to answer"
 func (m *Machine) whyWait() string {
 	foreigner := m.first(foreign, func(p *peer) bool { return m.givesWayTo(p.fact) })
 	m.callLearners()
-	here := 1 + m.count(available)
+	here := m.here()
 	switch {
 	case foreigner != nil:
 		return foreigner.fact.ID + ", which trains another run, to say how the jobs differ"
-	case m.count(pinged) > 0, m.now.Before(m.proposeAfter), m.now.Before(m.graceUntil), !m.yieldUntil.IsZero():
+	case m.count(pinged) > 0, m.now.Before(m.proposeAfter), m.now.Before(m.graceUntil), !m.yieldUntil.IsZero(), m.awaitsStandbys():
 		return shortWait
 	case m.final: // no step is left to be computed
 	case here < m.cfg.MinNodes:
 		return fmt.Sprintf("%d nodes (min_nodes), %s", m.cfg.MinNodes, m.present())
-	case m.last != nil:
+	case m.hasTrained():
 	case !m.othersFound && (m.cfg.Await || m.since(m.started) < m.cfg.ExpectFor):
 		return ForOthers
 	case len(m.unreached) > 0:
@@ -82,6 +84,9 @@ func (m *Machine) whyWait() string {
 	}
 	return ""
 }
+
+// here returns the number of nodes that count for MinNodes and Expect.
+func (m *Machine) here() int { return 1 + m.count(available) + m.count(reserve) }
 
 // callUnreached calls nodes again that gossip finds and calls did not reach, each after a longer pause.
 func (m *Machine) callUnreached() {
@@ -99,7 +104,7 @@ func (m *Machine) callUnreached() {
 // callLearners counts learners as available where too few nodes are there to train without them: then no node trains on
 // while they copy.
 func (m *Machine) callLearners() {
-	if m.count(learner) == 0 || 1+m.count(available) >= m.cfg.MinNodes {
+	if m.count(learner) == 0 || m.here() >= m.cfg.MinNodes {
 		return
 	}
 	for _, p := range m.peers {
@@ -112,13 +117,16 @@ func (m *Machine) callLearners() {
 
 // present says how many nodes there are, and which if they are few.
 func (m *Machine) present() string {
-	here := 1 + m.count(available)
+	here := m.here()
 	if here > 16 {
 		return fmt.Sprintf("%d so far", here)
 	}
 	ids := make([]string, 0, here)
 	for _, w := range m.candidates() {
 		ids = append(ids, w.ID)
+	}
+	for _, f := range m.Standbys() {
+		ids = append(ids, f.ID)
 	}
 	return fmt.Sprintf("%d so far (%s)", here, strings.Join(ids, ", "))
 }
@@ -168,7 +176,7 @@ func (m *Machine) propose(members []Member) {
 		}
 	}
 	ring, _ := arrange(members, m.isBad)
-	if len(ring) < m.cfg.MinNodes && !m.final { // a bad link is better than fewer nodes than the user wants
+	if len(ring)+m.count(reserve) < m.cfg.MinNodes && !m.final { // a bad link is better than fewer nodes than the user wants
 		ring, _ = arrange(members, noneBad)
 	}
 	v := (&View{Trajectory: m.self.Trajectory, Generation: generation, Proposer: m.Self(), MinNodes: m.cfg.MinNodes, Members: ring}).sealed()

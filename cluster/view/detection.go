@@ -13,6 +13,7 @@ func (m *Machine) learn(f Fact) {
 		p = &peer{pingTimeout: m.cfg.PingAfter, gone: true}
 		m.peers[f.Node()] = p
 	}
+	f = p.newest(f)
 	if !p.gone && !p.pinging && sameMarks(p.fact, f) {
 		p.fact = f
 		return
@@ -97,7 +98,7 @@ func (m *Machine) lose(n Node, reason string) {
 		return
 	}
 	p.losses++
-	if m.cfg.Await && m.last == nil && p.fact.Trajectory == m.self.Trajectory {
+	if m.cfg.Await && !m.hasTrained() && p.fact.Trajectory == m.self.Trajectory {
 		m.unreached[n] = p.fact.Addr
 	}
 	p.excludedUntil = m.now.Add(m.cfg.Retry << min(p.losses, 8))

@@ -14,10 +14,13 @@ func (m *Machine) End(now time.Time, s StateVersion) {
 	m.phase, m.proposal, m.accepted, m.final = idle, nil, nil, true
 	m.waitFor("")
 	m.Moved(s)
-	m.self.Finished, m.self.Following = true, false
+	m.self.Finished, m.self.Following, m.self.Standby, m.self.Reserve = true, false, false, Reserve{}
 	m.emit(Announce{m.self})
-	for _, f := range m.marked(joining | learner) { // so that this node does not wait for a dead one
-		m.suspect(f.Node(), Node{})
+	for _, f := range m.marked(joining | learner | reserve) {
+		m.suspect(f.Node(), Node{}) // so that this node does not wait for a dead one
+		if f.Standby {
+			m.send(f.Node(), f.Addr, Msg{Hello: &Hello{}}) // sooner than gossip
+		}
 	}
 }
 
@@ -66,7 +69,7 @@ func (m *Machine) SkipSources(now time.Time) {
 }
 
 // OthersLack reports whether a living node needs the final state, and may not have found it yet. Members of the last view have it.
-func (m *Machine) OthersLack() bool { return m.count(joining)+m.count(learner) > 0 }
+func (m *Machine) OthersLack() bool { return m.Joining() || m.count(reserve) > 0 }
 
 // Searching reports whether this node has never been in a view, and gossip may still find other nodes.
-func (m *Machine) Searching() bool { return m.last == nil && !m.othersFound }
+func (m *Machine) Searching() bool { return !m.hasTrained() && !m.othersFound }

@@ -35,6 +35,24 @@ type Fact struct {
 	Leaving     bool     // it is about to exit
 	Finished    bool     // it has the final state, and gives it to nodes that lack it
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
+	MayStandBy  bool     `json:",omitempty"` // it allows standby, for itself and for the other members of its views
+	Standby     bool     `json:",omitempty"` // it is in no view, since the members are faster without it
+	Reserve     Reserve  `json:",omitzero"`  // zero unless Standby is set
+}
+
+// Reserve is what a node on standby has measured. Times are in seconds.
+type Reserve struct {
+	SampleTime float32 // in which each of its threads computes a sample
+	Threads    uint16  // units of work that it computes at the same time
+	LinkTime   float32 // that the exchange of an update would take over its link
+	Lag        float32 // since the members had its state
+	MaxLag     float32 // the Lag at which it expects to have the next state
+	Ready      bool    // it may be called
+}
+
+// times lists the fields that are times.
+func (r *Reserve) times() [4]*float32 {
+	return [...]*float32{&r.SampleTime, &r.LinkTime, &r.Lag, &r.MaxLag}
 }
 
 // Node returns the process that the fact is about.
@@ -47,13 +65,20 @@ const factVersion = 1
 
 // Append appends the encoded fact to dst.
 func (f Fact) Append(dst []byte) []byte {
-	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2)
+	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2|bit(f.MayStandBy)<<3|bit(f.Standby)<<4)
 	dst = appendString(dst, f.ID)
 	dst = appendString(dst, f.Addr)
 	dst = appendString(dst, f.Zone)
 	dst = append(dst, f.Trajectory[:]...)
 	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition)
-	return binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
+	dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
+	if !f.Standby {
+		return dst
+	}
+	for _, t := range f.Reserve.times() {
+		dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(*t))
+	}
+	return append(binary.LittleEndian.AppendUint16(dst, f.Reserve.Threads), bit(f.Reserve.Ready))
 }
 
 var errShortFact = errors.New("view: the fact about a node is truncated")
@@ -67,11 +92,17 @@ func ParseFact(b []byte) (Fact, error) {
 		return Fact{}, fmt.Errorf("view: the fact about a node has version %d, this program reads version %d", b[0], factVersion)
 	}
 	r := reader{b: b[2:]}
-	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0}
+	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0}
 	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
 	f.Incarnation, f.Generation, f.Entry, f.Transition = r.fixed(), r.fixed(), r.fixed(), r.fixed()
-	if speed := r.take(4); speed != nil {
-		f.Speed = math.Float32frombits(binary.LittleEndian.Uint32(speed))
+	f.Speed = r.float()
+	if f.Standby {
+		for _, t := range f.Reserve.times() {
+			*t = r.float()
+		}
+		if rest := r.take(3); rest != nil {
+			f.Reserve.Threads, f.Reserve.Ready = binary.LittleEndian.Uint16(rest), rest[2] != 0
+		}
 	}
 	if r.end() != nil {
 		return Fact{}, errShortFact

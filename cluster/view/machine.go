@@ -55,6 +55,10 @@
 // While such a node lives, it is a source: any other node that hears of it ends its group, proposes nothing, and copies the final
 // state. So a finished run goes on nowhere, except where no source can be reached.
 //
+// # Standby
+//
+// The coordinator may send members to standby ([Machine.Rest]) and call them back ([Machine.Call]): see standby.go.
+//
 // # Timeouts
 //
 //	Retry      200 ms  repeat an unanswered message; more with over 1000 members, so that the coordinator keeps up
@@ -70,8 +74,8 @@ import "time"
 
 // Config identifies a node and sets the timeouts of its machine, which the package comment explains.
 type Config struct {
-	Self      Fact          // ID, Incarnation, Addr, Trajectory and Zone
-	MinNodes  int           // with fewer living nodes training waits; the coordinator's value counts
+	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone and MayStandBy
+	MinNodes  int           // with fewer living nodes, those on standby included, training waits; the coordinator's value counts
 	Expect    int           // number of nodes to wait for before the very first view
 	ExpectFor time.Duration // how long to wait for them
 	Await     bool          // wait for others without a time limit: until Ready, and for those that don't answer calls
@@ -162,6 +166,7 @@ type Machine struct {
 
 	unannounced int // calls of Measured since the last announcement
 	leaving     bool
+	stoodBy     bool // this node has been on standby
 }
 
 // New returns the machine of a node that has the given state.
@@ -202,6 +207,9 @@ func (m *Machine) Running() *View {
 	}
 	return m.last
 }
+
+// hasTrained reports whether this node is or was a member, and so waits for no other node before a view.
+func (m *Machine) hasTrained() bool { return m.last != nil || m.stoodBy }
 
 // Bound reports whether this node has accepted a view that has not started yet. A leaving node takes part in that view
 // and goes after its first step.
@@ -244,7 +252,7 @@ func (m *Machine) Up(now time.Time, f Fact) {
 	m.advance(now)
 	if p := m.peers[f.Node()]; p != nil && p.pinging {
 		m.hearGeneration(f.Generation)
-		p.fact = f
+		p.fact = p.newest(f)
 		m.update(p)
 	} else {
 		m.learn(f)
@@ -470,6 +478,10 @@ func (m *Machine) Receive(now time.Time, msg Msg) {
 		m.onStart(from, *msg.Start)
 	case msg.Stop != nil:
 		m.onStop(from, *msg.Stop)
+	case msg.Rest != nil:
+		m.onRest(from, *msg.Rest)
+	case msg.Call != nil:
+		m.resume(msg.Call.Reason, m.cfg.Follow)
 	}
 	m.react()
 }
@@ -492,6 +504,8 @@ func (m *Machine) react() {
 		m.awaitStart()
 	case m.count(source) > 0:
 		m.awaitFinalState()
+	case m.self.Standby:
+		m.standBy()
 	case m.coordinator() != m.Self():
 		m.joinsSince = time.Time{}
 		m.awaitProposal()

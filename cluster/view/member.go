@@ -111,13 +111,15 @@ func (m *Machine) onPropose(from Node, v *View) {
 	m.answer(from)
 }
 
-// declines returns why this node is in no further view, or "".
+// declines returns why this node accepts no view, or "".
 func (m *Machine) declines() string {
 	switch {
 	case m.self.Finished:
 		return "it has the final state"
 	case m.leaving:
 		return "it leaves"
+	case m.self.Standby:
+		return "it is on standby"
 	}
 	return ""
 }
@@ -150,6 +152,9 @@ func (m *Machine) onRefuse(from Node, r Refuse) {
 	m.hearGeneration(r.Generation)
 	if m.accepted == nil || m.accepted.Name() != r.View {
 		return
+	}
+	if m.proposal != nil && m.peers[from].marks&reserve != 0 {
+		return // the proposal is broken, and the next one follows at once
 	}
 	if m.proposal == nil { // the acknowledgement came too late
 		if from == m.accepted.Proposer {
@@ -193,7 +198,7 @@ func (m *Machine) accept(v *View) {
 func (m *Machine) losesMember(v *View) bool {
 	return slices.ContainsFunc(m.last.Members, func(w Member) bool {
 		p := m.peers[w.Node()]
-		return v.Rank(w.Node()) < 0 && p != nil && !p.fact.Leaving
+		return v.Rank(w.Node()) < 0 && p != nil && !p.fact.Leaving && !p.fact.Standby
 	})
 }
 
@@ -271,7 +276,7 @@ func (m *Machine) install(v *View, s Start) {
 			if p.gone && p.lostSilent {
 				m.allowMoreTime(p)
 			}
-			p.gone, p.pinging, p.called, p.fact.Following = false, false, false, false
+			p.gone, p.pinging, p.called, p.fact.Following, p.fact.Standby = false, false, false, false, false
 		}
 	}
 	m.updateAll()

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 )
 
 // Msg is a message about views from one node to another. It may be lost, repeated or late: each is sent again until it is
@@ -20,6 +21,8 @@ type Msg struct {
 	Start   *Start  // coordinator → member: train
 	Stop    *Stop   // coordinator → member: end the run
 	Expel   *Expel  `json:",omitempty"`
+	Rest    *Rest   `json:",omitempty"` // coordinator → member
+	Call    *Call   `json:",omitempty"` // coordinator → node on standby
 }
 
 // Hello asks the coordinator for a view: from a joining node, which gossip may not have reported yet, or from a member whose
@@ -71,6 +74,16 @@ type Expel struct {
 	Reason      string // the evidence
 	Final       bool   // no process of that node is let in again
 }
+
+// Rest says that a view ends after the step in hand, since some of its members go on standby.
+type Rest struct {
+	View   Name
+	You    bool // the recipient is one of them
+	Reason string
+}
+
+// Call asks a node on standby to join.
+type Call struct{ Reason string }
 
 // startOnWire is a Start with donors as runs of ranks, [first, last]: mostly all members have the same state.
 type startOnWire struct {
@@ -157,7 +170,7 @@ func DecodeMsg(b []byte) (Msg, error) {
 	set := 0
 	for _, is := range [...]bool{
 		m.Hello != nil, m.Propose != nil, m.Change != nil, m.Ask != nil, m.Hold != nil,
-		m.Ack != nil, m.Refuse != nil, m.Start != nil, m.Stop != nil, m.Expel != nil,
+		m.Ack != nil, m.Refuse != nil, m.Start != nil, m.Stop != nil, m.Expel != nil, m.Rest != nil, m.Call != nil,
 	} {
 		if is {
 			set++
@@ -220,6 +233,11 @@ var errGeneration = fmt.Errorf("a generation is greater than %d", uint64(maxGene
 func (f Fact) check() error {
 	if f.Generation > maxGeneration || f.Entry > maxGeneration {
 		return errGeneration
+	}
+	for _, t := range f.Reserve.times() {
+		if !(*t >= 0 && *t <= math.MaxFloat32) {
+			return fmt.Errorf("%s reports a time of %v s for its standby", f.ID, *t)
+		}
 	}
 	return checkNames(f.ID, f.Addr, f.Zone)
 }

@@ -44,6 +44,7 @@ const (
 	foreign                     // alive, and trains another run
 	source                      // has the final state of this run, and gives it to others
 	learner                     // could be available, but copies the state while others train
+	reserve                     // is on standby
 	numMarks  = iota
 )
 
@@ -52,7 +53,7 @@ func (m *Machine) count(k marks) int { return m.counts[bits.TrailingZeros8(uint8
 
 // sameMarks reports whether two facts about a node give it the same marks and the same place in a view.
 func sameMarks(a, b Fact) bool {
-	return a.Entry == b.Entry && a.Leaving == b.Leaving && a.Finished == b.Finished && a.Following == b.Following &&
+	return a.Entry == b.Entry && a.Leaving == b.Leaving && a.Finished == b.Finished && a.Following == b.Following && a.Standby == b.Standby &&
 		a.Addr == b.Addr && a.Zone == b.Zone && a.Trajectory == b.Trajectory
 }
 
@@ -106,6 +107,9 @@ func (m *Machine) marksOf(p *peer) (k marks) {
 		return k
 	}
 	outside := m.last == nil || m.last.Rank(p.fact.Node()) < 0
+	if p.fact.Standby && (outside || p.fact.Generation >= m.last.Generation) { // else it has returned since
+		return k | reserve
+	}
 	if p.fact.Following && !p.called && m.last != nil && outside {
 		return k | learner
 	}
@@ -135,7 +139,7 @@ func (m *Machine) coordinator() Node {
 
 func (m *Machine) findCoordinator() {
 	m.coord, m.coordSenior = nil, m.seniority(m.self)
-	found := !m.leaving && m.yieldUntil.IsZero()
+	found := !m.leaving && !m.self.Standby && m.yieldUntil.IsZero()
 	for _, p := range m.peers {
 		if !m.mayCoordinate(p) {
 			continue

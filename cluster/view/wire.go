@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 )
 
 // A proposal is the one message that grows with the cluster, and it goes to every member. So it is packed in a binary form, and
@@ -173,6 +174,13 @@ func (r *reader) number() uint64 {
 func (r *reader) fixed() uint64 {
 	if b := r.take(8); b != nil {
 		return binary.LittleEndian.Uint64(b)
+	}
+	return 0
+}
+
+func (r *reader) float() float32 {
+	if b := r.take(4); b != nil {
+		return math.Float32frombits(binary.LittleEndian.Uint32(b))
 	}
 	return 0
 }

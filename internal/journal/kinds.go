@@ -6,7 +6,7 @@ import "slices"
 // alike; the others concern the node that reports them.
 var (
 	openings = []string{"lost", "left", "joined", "link", "view"}
-	shared   = append([]string{"pace", "nonfinite", "sums", "skipped", "early stop", "waiting", "fault", "recall", "data", "refused"}, openings...)
+	shared   = append([]string{"pace", "nonfinite", "sums", "skipped", "early stop", "waiting", "fault", "recall", "data", "refused", "standby"}, openings...)
 )
 
 // Opening reports whether an event of this kind begins a generation. It is vague if it doesn't say

@@ -18,6 +18,7 @@ type donation struct {
 	current *step.Item      // the state itself, for members that copy it while the view waits; nil after a state change
 	partial partialGradient // the gradient of the running attempt
 	serving *serving        // for learners; nil if there are none
+	recent  recentCopy      // for nodes on standby
 }
 
 // DonorLimits limits the memory that a node uses for learners, and the size of the pieces they get.
@@ -91,6 +92,8 @@ func (n *Node) ServeLearner(now time.Time, r rpc.FollowRequest) (rpc.Piece, erro
 		return p, fmt.Errorf("%d elements were requested, at most %d are allowed", r.Hi-r.Lo, n.donor.limits.PieceElements)
 	case n.ended != nil:
 		return n.serveFinal(now, r, p)
+	case r.At == noVersion:
+		return n.serveStandby(now, r, p)
 	case r.State && !r.Begin && r.Transition == n.state.Transition && (s == nil || s.state == nil || s.version != r.Transition):
 		return p, readItem(n.currentState(), &p, r)
 	case n.views.Fact().Entry == 0:

@@ -26,7 +26,7 @@ type (
 		View  view.Name
 		Cause view.Cause
 	}
-	// Compute computes this rank's share of an attempt. Computed answers it.
+	// Compute computes this rank's share of an attempt. Computed answers it. On standby, View is zero.
 	Compute struct {
 		View    view.Name
 		Attempt *step.Attempt

@@ -64,7 +64,7 @@ func (n *Node) expel(now time.Time, g *generation) (self bool) {
 		}
 	}
 	if g.rollback {
-		n.rollBack(now, g)
+		n.rollBack(now, view.Rollback{Generation: g.view.Generation, At: n.state.Transition})
 	}
 	for _, f := range g.faults {
 		member := g.view.Members[f.Rank].Node()
@@ -76,9 +76,9 @@ func (n *Node) expel(now time.Time, g *generation) (self bool) {
 
 // rollBack returns to the last sound state. A node that doesn't have one returns to the start, and copies the state from
 // another member in the next view.
-func (n *Node) rollBack(now time.Time, g *generation) {
+func (n *Node) rollBack(now time.Time, r view.Rollback) {
 	from := n.state.Step
-	n.proof.rollback = view.Rollback{Generation: g.view.Generation, At: n.state.Transition}
+	n.proof.rollback, n.donor.recent = r, recentCopy{}
 	if k := &n.snapshots; k.version != noVersion && step.ChecksumsOf(k.spare, n.parallel) == k.sums {
 		k.due, n.donor.current, n.donor.serving = false, nil, nil
 		step.CopyState(n.state, k.spare, n.parallel)
@@ -89,5 +89,5 @@ func (n *Node) rollBack(now time.Time, g *generation) {
 		n.replaceState(n.task.Start())
 	}
 	text := fmt.Sprintf("rolled back from step %d to step %d, the last state with verified gradients", from, n.state.Step)
-	n.emit(Report{Event{Time: now, Kind: "recall", Generation: g.view.Generation, Step: n.state.Step, Text: text}})
+	n.emit(Report{Event{Time: now, Kind: "recall", Generation: r.Generation, Step: n.state.Step, Text: text}})
 }

@@ -22,6 +22,7 @@ type generation struct {
 
 	pace    *shard.Pace // how many microbatches each rank gets
 	members []memberHealth
+	meter   meter // how long updates take
 
 	// The running attempt.
 	attempt  *step.Attempt // nil while the node still copies the state
@@ -32,6 +33,7 @@ type generation struct {
 	updated  time.Time  // when the state was updated for the step before, and computing began
 	computed time.Time  // when this rank's share was complete
 	input    step.Input // of this rank's share
+	digests  []uint64   // of its spot checks
 
 	// The generation has ended when neither is set.
 	open      bool // the group
@@ -49,6 +51,7 @@ type generation struct {
 	closing  bool // the group is being closed; no attempt begins
 	cause    view.Cause
 	leaving  []view.Node // members that announced their exit
+	resting  []view.Node // members that went on standby; known when the next view starts
 	ended    time.Time   // when the end was known
 	lastStep uint64      // the step at the end, before a rollback
 }
@@ -72,6 +75,17 @@ func (n *Node) install(now time.Time, in view.Install) {
 	n.gen = g
 	n.emit(OpenGroup{in.View, in.Rank})
 	n.reportView(now)
+	if n.standby.computing { // the engine is busy until Computed
+		n.stopLearning()
+		n.cancelRehearsal()
+		g.computing = true
+		return
+	}
+	n.getStartState(now)
+}
+
+// getStartState begins to train, or to copy the state that the view starts from.
+func (n *Node) getStartState(now time.Time) {
 	switch {
 	case n.hasStartState():
 		n.stopLearning()
@@ -107,6 +121,8 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	a.SpotChecks, a.Alone = nil, g.view.World() == 1
 	if g.wantsSpotChecks(a) {
 		a.SpotChecks = g.drawSpotChecks(n.task, a)
+	} else if a.Alone && a.Kind == step.Update && g.audits() && n.donor.recent.wanted { // a node on standby will check it
+		a.SpotChecks, a.Alone = g.drawSpotChecks(n.task, a), false
 	}
 	micro := step.Microbatches(n.task, a)
 	if micro == 0 && len(a.SpotChecks) == 0 {
@@ -149,6 +165,10 @@ func (n *Node) Computing(now time.Time, v view.Name) {
 // Computed takes this rank's share of the running attempt.
 func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err error) {
 	g := n.gen
+	if v == (view.Name{}) && !n.over {
+		n.rehearsed(now, c, err)
+		return
+	}
 	if g == nil || g.name != v || !g.computing || n.over {
 		return
 	}
@@ -166,7 +186,7 @@ func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err err
 // reduce gives this rank's share and header to the all-reduce.
 func (n *Node) reduce(now time.Time, c step.Contribution) {
 	g := n.gen
-	g.computed, g.input = now, c.Input
+	g.computed, g.input, g.digests = now, c.Input, c.SpotDigests
 	var flags byte
 	if g.stop || n.leaving {
 		flags |= step.FlagStop
@@ -274,6 +294,7 @@ func (n *Node) commit(now time.Time, vd *step.Verdict, headers [][]byte, total u
 	g, a, s := n.gen, n.gen.attempt, n.state
 	n.learnAuditTime(vd)
 	n.compareDone()
+	n.offerRecent(now)
 	g.audit = vd.Audit
 	n.keepEntry(a, g.view, vd, headers, total)
 	n.epochGradient.Keep(n.task, a, vd.Skip, n.mean, n.parallel)
@@ -281,6 +302,7 @@ func (n *Node) commit(now time.Time, vd *step.Verdict, headers [][]byte, total u
 	n.donor.current = nil
 	n.views.Progress(s.Transition)
 	n.learnStepTime(now)
+	n.measure(now, vd)
 	n.reportCommit(now, vd, step.HeaderGradSum(headers[g.rank]))
 	n.reportEpoch(a.Kind)
 	n.planSave()
@@ -426,6 +448,7 @@ func (n *Node) settle(now time.Time) {
 	}
 	n.donor.partial.end()
 	n.stopLearning()
+	n.assess(g)
 	g.lastStep = n.state.Step
 	n.gen, n.previous = nil, g
 	switch {

@@ -45,7 +45,7 @@ type Host struct {
 // HostConfig is the configuration of a node.
 type HostConfig struct {
 	Task      *step.Task
-	Self      view.Fact        // NewHost sets Transition
+	Self      view.Fact        // NewHost sets Transition and MayStandBy
 	MinNodes  int              // training waits for so many nodes; 0 means the job's value
 	Expect    int              // nodes to wait for before the first step
 	ExpectFor time.Duration    // time limit for Expect; 0 means the default of package view
@@ -54,6 +54,7 @@ type HostConfig struct {
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
 	Donor     DonorLimits
 	Even      bool // all ranks compute equally many microbatches, whatever their speed
+	Standby   bool // this node allows that members go on standby if the others are faster without them
 	Stay      bool // when the run is finished, the node stays until Leave, to give the final state to others
 
 	// CopyInView makes a joining node copy the state in its first view, while the members wait.
@@ -96,7 +97,7 @@ func (c *Counters) addTraffic(p rpc.GroupProgress) {
 // NewHost returns a node with state s, which belongs to the node from then on. Before Begin it only asks the World for the
 // time.
 func NewHost(cfg HostConfig, s *step.State, w World) *Host {
-	cfg.Self.Transition = s.Transition
+	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby
 	vc := view.DefaultConfig(cfg.Self)
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)

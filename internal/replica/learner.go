@@ -26,9 +26,12 @@ import (
 // A donor that fails too often, or is silent while others answer, is not asked again. If the state can't be copied that way,
 // the learner starts again with another donor. After maxTries, or if it can't keep up with the members, it asks to be admitted
 // as it is. Then it copies the state inside the view (inView), while the other members wait. So does a member that is behind.
+//
+// A node on standby copies only the state, from time to time (recent): see standby.go.
 type learner struct {
 	node         *Node
 	inView       bool // copies only the state that the view starts from
+	recent       bool // copies only a recent state, for a node on standby
 	donors       []donor
 	stateDonor   int // index of the donor that gives the state
 	timeouts     int // each doubles the time limit of requests
@@ -40,6 +43,7 @@ type learner struct {
 	memory    [][]float32 // of log entries that were applied
 
 	began    time.Time
+	headAt   time.Time // when the head of the state came
 	copiedAt time.Time // when the state was complete; zero before
 	behind   uint64    // by how many versions it was then behind the donors
 	entries  int       // log entries applied
@@ -87,8 +91,8 @@ const (
 // --- the course ---
 
 // mayLearn reports whether the node is outside, and may copy while the members train, or after the end of the run.
-func (n *Node) mayLearn() bool {
-	return n.gen == nil && (n.views.Fact().Following || n.views.Sources() != nil) && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
+func (n *Node) mayLearn(now time.Time) bool {
+	return n.gen == nil && (n.views.Fact().Following || n.views.Sources() != nil || n.standby.copyDue(now)) && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
 }
 
 // mayAdvance reports whether a learner may change the state. It may not once the node has acknowledged a view with it.
@@ -101,7 +105,7 @@ func (n *Node) mayAdvance() bool {
 
 // Learn does the next thing that a learner can do, and reports whether there may be more.
 func (n *Node) Learn(now time.Time) (more bool) {
-	if n.mayLearn() {
+	if n.mayLearn(now) {
 		if l := n.learner; l != nil && !l.final() && n.views.Sources() != nil { // the run has ended meanwhile
 			n.stopLearning()
 		}
@@ -142,6 +146,7 @@ func (n *Node) startLearning(now time.Time) {
 	}
 	first := facts[(n.views.Self().Incarnation+uint64(n.learning.tries))%uint64(len(facts))]
 	n.learner = newLearner(n, first, 0, now)
+	n.learner.recent = n.standby.on && !n.learner.final()
 	n.learner.addDonors()
 }
 
@@ -158,7 +163,7 @@ func (n *Node) possibleDonors() (facts []view.Fact) {
 		return facts
 	}
 	for _, p := range n.views.Peers() {
-		if p.Trajectory != n.task.Trajectory || p.Entry == 0 || p.Leaving || p.Finished {
+		if p.Trajectory != n.task.Trajectory || p.Entry == 0 || p.Leaving || p.Finished || p.Standby {
 			continue
 		}
 		if len(facts) > 0 && p.Generation != facts[0].Generation {
@@ -174,6 +179,9 @@ func (n *Node) possibleDonors() (facts []view.Fact) {
 
 // addDonors adds members that gossip has found. A new incarnation of a donor replaces the old one.
 func (l *learner) addDonors() {
+	if l.recent { // one donor makes the copy
+		return
+	}
 	for _, p := range l.node.possibleDonors() {
 		if p.Finished != l.final() {
 			return // Learn starts again with these
@@ -221,6 +229,9 @@ func (l *learner) apply(now time.Time) error {
 		}
 		if l.inView && step.FastDigest(t.state, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit}) != n.gen.start.Digest {
 			return errors.New("it is not the state that the view starts from")
+		}
+		if l.recent && t.state.Next != step.Done {
+			return n.rehearse(now, l, t)
 		}
 		n.replaceState(t.state)
 		l.copiedAt, l.behind = now, l.newest-min(l.newest, n.state.Transition)
@@ -332,6 +343,7 @@ func (n *Node) learningFailed(now time.Time, err error) {
 			n.views.SkipSources(now)
 		}
 	default:
+		n.standby.nextCopy = now.Add(retryCopyAfter)
 		if n.learning.tries++; n.learning.tries >= maxTries {
 			n.joinAsIs(now, "")
 		}
@@ -345,7 +357,9 @@ func (n *Node) joinAsIs(now time.Time, why string) {
 	if why != "" {
 		n.report(now, "copy", "", "stopped copying in the background: "+why, 0)
 	}
-	if g := n.gen; g == nil {
+	if g := n.gen; n.standby.on {
+		n.views.Resume(now, "it gets no newer state than its own")
+	} else if g == nil {
 		n.views.Caught(now)
 	} else if !g.closing {
 		n.copyInView(now)

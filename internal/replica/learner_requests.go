@@ -43,7 +43,7 @@ func (l *learner) nextRequest(i int) (request, bool) {
 			return request{i, t, s}, true
 		}
 	}
-	return request{donor: i}, d.pending == 0 && n.gen == nil && !l.final()
+	return request{donor: i}, d.pending == 0 && n.gen == nil && !l.final() && !l.recent
 }
 
 // mayHave reports whether a donor may have an item.
@@ -84,6 +84,11 @@ func (l *learner) send(r request) {
 		q.Transition, q.State = t.version, t.isState
 		if q.Begin = t.isState && r.span == (span{}) && !l.inView; q.State {
 			q.At = t.version
+		}
+	}
+	if l.recent {
+		if q.At = noVersion; q.Begin {
+			q.Transition = n.state.Transition
 		}
 	}
 	n.learning.requests++
@@ -251,11 +256,16 @@ func (l *learner) useHead(now time.Time, t *transfer, p rpc.Piece) error {
 			n.stopLearning() // the members of its last view could not confirm this state any more
 			n.endWith(now, sums)
 			return nil
+		case l.recent && p.Transition == n.state.Transition:
+			n.stopLearning()
+			n.standby.stateAt, n.standby.nextCopy = now, now.Add(minCopyInterval)
+			return nil
 		case !l.final() && p.Transition <= n.state.Transition: // this node is ahead: the members may have to copy from it
 			n.joinAsIs(now, "")
+			n.drain(now)
 			return nil
 		}
-		t.version, t.state = p.Transition, h.State.NewState(n.task)
+		t.version, t.state, t.rawHead, l.headAt = p.Transition, h.State.NewState(n.task), p.Bytes, now
 		t.expect(step.Vectors(t.state))
 	case isEntry && h.Entry.Elements == 0:
 		t.expect(nil)

@@ -29,6 +29,9 @@ type Node struct {
 		requests uint64 // sent so far
 	}
 
+	standby  standby  // this node's part while it is on standby
+	measured measured // how fast the cluster is
+
 	sums step.Sums // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
 	mean []float32 // mean gradient of the running attempt; memory of the engine
 
@@ -208,6 +211,8 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 	if s := n.donor.serving; s != nil && !s.forgetSilent(now) {
 		n.donor.serving = nil
 	}
+	n.donor.recent.forgetSilent(now)
+	n.announceReserve(now)
 	if n.gen != nil && n.gen.computing {
 		n.copyForLearners()
 	}
@@ -219,6 +224,7 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 // drain performs the effects of the view machine, and passes on those that are for the Host.
 func (n *Node) drain(now time.Time) {
 	for {
+		n.followStandby(now)
 		effects := n.views.Take()
 		if n.over {
 			return
@@ -276,6 +282,7 @@ func (n *Node) exit(e Exit) {
 		n.emit(CloseGroup{n.gen.name, n.exitCause(e)})
 		n.cancelWork()
 	}
+	n.cancelRehearsal()
 	n.emit(e)
 }
 
@@ -306,6 +313,7 @@ func (n *Node) replaceState(s *step.State) {
 		n.snapshots.version = noVersion
 	}
 	n.state, n.snapshots.due, n.donor.current, n.donor.serving = s, false, nil, nil
+	n.donor.recent = recentCopy{}
 	n.proof.compared, n.proof.sound, n.proof.auditStep, n.proof.proved = noVersion, noVersion, s.Step, 0
 	n.views.Finished(s.Next == step.Done)
 }

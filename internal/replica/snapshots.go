@@ -34,7 +34,7 @@ func (n *Node) planSave() {
 // willSave reports whether the next state must be compared, because this node will write it or give it to learners.
 func (n *Node) willSave() bool {
 	k := &n.snapshots
-	return k.due || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfter(n.gen.attempt)
+	return k.due || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfter(n.gen.attempt)
 }
 
 // dueAfter reports whether an update is followed by a checkpoint, because one is due after any of its steps.

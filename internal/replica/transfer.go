@@ -12,6 +12,7 @@ type transfer struct {
 	isState       bool
 	headRequested bool
 	head          *step.ItemHead // nil until it is here
+	rawHead       []byte         // of a state: the head as it came
 	state         *step.State    // of a state: the copy, whose vectors are body
 	mean          []float32      // of a log entry: memory for its gradient
 	body          [][]float32

@@ -29,6 +29,11 @@ func (n *Node) reportView(now time.Time) {
 			}
 		}
 	}
+	for _, m := range old.view.Members {
+		if g.view.Rank(m.Node()) < 0 && n.views.StandsBy(m.Node()) {
+			old.resting = append(old.resting, m.Node())
+		}
+	}
 	n.changes.count(old, g.view)
 	kind, about, what := old.changeTo(g.view)
 	took := now.Sub(old.ended)
@@ -41,7 +46,7 @@ type memberChanges struct{ lost, left, joined uint64 }
 func (c *memberChanges) count(old *generation, next *view.View) {
 	for _, m := range old.view.Members {
 		switch {
-		case next.Rank(m.Node()) >= 0:
+		case next.Rank(m.Node()) >= 0, slices.Contains(old.resting, m.Node()):
 		case slices.Contains(old.leaving, m.Node()):
 			c.left++
 		default:
@@ -59,6 +64,7 @@ func (c *memberChanges) count(old *generation, next *view.View) {
 func (g *generation) changeTo(next *view.View) (kind, about, what string) {
 	gone := func(m view.Member) bool { return next.Rank(m.Node()) < 0 }
 	left := func(m view.Member) bool { return gone(m) && slices.Contains(g.leaving, m.Node()) }
+	rests := func(m view.Member) bool { return slices.Contains(g.resting, m.Node()) }
 	if g.faults != nil {
 		var names []string
 		for _, f := range g.faults {
@@ -67,11 +73,14 @@ func (g *generation) changeTo(next *view.View) (kind, about, what string) {
 		about = strings.Join(names, ", ")
 		return "lost", about, fmt.Sprintf("%s expelled at step %d", about, g.lastStep)
 	}
-	if about, named := namesOf(g.view, func(m view.Member) bool { return gone(m) && !left(m) }); about != "" {
+	if about, named := namesOf(g.view, func(m view.Member) bool { return gone(m) && !left(m) && !rests(m) }); about != "" {
 		return "lost", about, fmt.Sprintf("%s lost at step %d: %s", named, g.lastStep, cmp.Or(g.cause.Reason, "no answer"))
 	}
 	if about, named := namesOf(g.view, left); about != "" {
 		return "left", about, fmt.Sprintf("%s left at step %d", named, g.lastStep)
+	}
+	if about, named := namesOf(g.view, rests); about != "" {
+		return "view", about, fmt.Sprintf("%s on standby since step %d", named, g.lastStep)
 	}
 	if about, named := namesOf(next, func(m view.Member) bool { return g.view.Rank(m.Node()) < 0 }); about != "" {
 		return "joined", about, fmt.Sprintf("%s joined at step %d", named, g.lastStep)

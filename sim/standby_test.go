@@ -1,0 +1,307 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/job"
+)
+
+// A step of these schedules takes one node 450 ms on average; an all-reduce takes a few milliseconds, or a second on a slow link.
+const (
+	standbyCompute = 200 * time.Millisecond
+	slowRate       = 2000 // bytes a second
+)
+
+var (
+	standbyWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs, j.Checkpoint.Replicas = "standby", 90, 2 })
+	// unsavedWorkload writes no checkpoint before the end. Those of a faulty node that trains alone would be wrong.
+	unsavedWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs, j.Checkpoint.EverySteps = "unsaved", 60, 0 })
+)
+
+func standbyOptions(seed uint64, w *Workload, nodes int) Options {
+	o := quietOptions(seed, w, nodes)
+	o.Standby, o.Compute, o.SegmentBytes = true, standbyCompute, 4096
+	return o
+}
+
+func (c *Cluster) standbys() []*process {
+	return slices.DeleteFunc(c.running(), func(p *process) bool { return !p.onStandby() })
+}
+
+func (c *Cluster) trainers() []*process {
+	return slices.DeleteFunc(c.running(), func(p *process) bool { return !p.inView() })
+}
+
+// awaitTrainers waits until one view has n nodes, and all others are on standby.
+func (c *Cluster) awaitTrainers(bound time.Duration, n int) {
+	c.await(bound, fmt.Sprintf("%d nodes train, and the others are on standby", n), func() bool { return c.inOneView() && len(c.trainers()) == n })
+}
+
+// beginAlone starts the nodes on slow links, and returns the one that trains when the others are on standby.
+func (c *Cluster) beginAlone() *process {
+	for i := range c.opt.Nodes {
+		c.slowLink(fmt.Sprintf("node-%d", i+1), slowRate)
+	}
+	c.begin(1)
+	c.awaitTrainers(20*time.Second, 1)
+	return c.trainers()[0]
+}
+
+// awaitCopy waits until a node on standby has a newer state.
+func (c *Cluster) awaitCopy(p *process) {
+	had := p.version
+	c.await(2*time.Minute, "a newer state on "+p.id, func() bool { return p.version > had })
+}
+
+// keepsView runs the cluster for some time, in which no node may start a view.
+func (c *Cluster) keepsView(d time.Duration) {
+	p := c.trainers()[0]
+	generation := p.generation
+	c.run(d)
+	for _, o := range c.running() {
+		if o.generation > generation || !p.inView() {
+			c.failf("the view of generation %d has ended: %s", generation, c.status())
+		}
+	}
+}
+
+func TestASlowLinkSendsNodesToStandbyAndAllGetTheFinalModel(t *testing.T) {
+	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+		nodes := 2 + int(seed%3)
+		o := standbyOptions(seed, standbyWorkload(t), nodes)
+		o.NoFailures = true
+		r := mustRun(t, o, func(c *Cluster) {
+			p := c.beginAlone()
+			c.keepsView(5 * time.Second)
+			if done, _ := c.measureProgress(30 * time.Second); done < 60 {
+				c.failf("%d steps in 30 s; one node alone makes 66", done)
+			}
+			if s := p.host.Node().Speedup(); s == nil || s.Bound != "network" || s.Standby != nodes-1 || s.Factor < 0.5 || s.Sync == "" {
+				c.failf("%s reports %+v", p.name(), s)
+			}
+			if lost := p.host.Counters().NodesLost; lost > 0 {
+				c.failf("%s counts %d nodes as lost", p.name(), lost)
+			}
+		})
+		if r.Finished != nodes {
+			t.Errorf("%d of %d nodes have the final state", r.Finished, nodes)
+		}
+		if count(r.Trace, "standby: standby for node-") < nodes || count(r.Trace, "all would train with a network") == 0 {
+			t.Errorf("the log does not say why nodes are on standby, and what would put them to work")
+		}
+	})
+}
+
+func TestNodesWithFastLinksTrainWithoutTheSlowOne(t *testing.T) {
+	forSeeds(t, 9, func(t *testing.T, seed uint64) {
+		mustRun(t, standbyOptions(seed, standbyWorkload(t), 3), func(c *Cluster) {
+			c.slowLink("node-1", slowRate)
+			c.startNodes()
+			c.process("node-1").slowdown = 3
+			c.awaitView(3)
+			c.await(time.Minute, "two nodes train without node-1", func() bool {
+				return c.inOneView() && len(c.trainers()) == 2 && c.process("node-1").onStandby()
+			})
+			c.keepsView(20 * time.Second)
+		})
+	})
+}
+
+func TestFastLinksAndTheFlagKeepAllNodesTraining(t *testing.T) {
+	for name, slow := range map[string]bool{"fast links": false, "no standby": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			mustRun(t, standbyOptions(1, workloadNamed(t, "plain"), 2), func(c *Cluster) {
+				c.start("node-1", 2)
+				if slow {
+					c.opt.Standby = false // of the second node only, which is not the coordinator
+					c.slowLink("node-2", slowRate)
+				}
+				c.start("node-2", 2)
+				c.awaitView(2)
+				c.keepsView(12 * time.Second)
+			})
+		})
+	}
+}
+
+func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
+	forSeeds(t, 27, func(t *testing.T, seed uint64) {
+		nodes := 2 + int(seed%2)
+		r := mustRun(t, standbyOptions(seed, standbyWorkload(t), nodes), func(c *Cluster) {
+			p := c.beginAlone()
+			c.awaitCopy(c.standbys()[0])
+			c.run(c.between(0, 10*time.Second))
+			var newest uint64
+			for _, o := range c.standbys() {
+				newest = max(newest, o.version)
+			}
+			p.kill([]killMode{diskLost, killed}[seed/2%2])
+			c.await(5*time.Second, "a node takes over", func() bool { return len(c.trainers()) == nodes-1 })
+			if count(c.trace.lines, "no node that trains is left") != nodes-1 {
+				c.failf("not all nodes say why they take over")
+			}
+			c.await(10*time.Second, "a step from the newest state", func() bool {
+				return !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version <= newest })
+			})
+		})
+		if r.Finished < nodes-1 {
+			t.Errorf("%d nodes have the final state", r.Finished)
+		}
+	})
+}
+
+func TestNodesReturnOnceWhenTheirLinksRecover(t *testing.T) {
+	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+		nodes := 2 + int(seed%2)
+		r := mustRun(t, standbyOptions(seed, standbyWorkload(t), nodes), func(c *Cluster) {
+			c.beginAlone()
+			clear(c.linkRates)
+			c.awaitTrainers(time.Minute, nodes)
+			c.keepsView(30 * time.Second)
+		})
+		if n := count(r.Trace, "ends its standby: a step should take"); n != nodes-1 {
+			t.Errorf("%d returns of %d nodes", n, nodes-1)
+		}
+	})
+}
+
+func TestAFasterNodeOnStandbyReplacesALoadedOne(t *testing.T) {
+	forSeeds(t, 9, func(t *testing.T, seed uint64) {
+		mustRun(t, standbyOptions(seed, standbyWorkload(t), 2), func(c *Cluster) {
+			p := c.beginAlone()
+			p.slowdown = 5
+			c.await(2*time.Minute, "the other node trains alone", func() bool { return p.onStandby() && c.inOneView() })
+			c.keepsView(30 * time.Second)
+		})
+	})
+}
+
+// The link looks fast to a node that copies the state, and is slow in the all-reduce: each return is a mistake.
+func TestReturnsThatFailBecomeRare(t *testing.T) {
+	t.Parallel()
+	o := standbyOptions(1, longWorkload(t), 2)
+	r := mustRun(t, o, func(c *Cluster) {
+		c.beginAlone()
+		c.observe(func(p *process, e any) {
+			if f, is := e.(view.Fact); is && p.stoodBy {
+				clear(c.linkRates)
+				if !f.Standby {
+					c.linkRates[p.id] = slowRate
+				}
+			}
+		})
+		c.run(200 * time.Second)
+	})
+	if n := count(r.Trace, "ends its standby"); n < 1 || n > 4 {
+		t.Errorf("%d returns in 200 s, want 1 to 4: at most two of each node", n)
+	}
+}
+
+func TestNodesOnStandbyCountForMinNodes(t *testing.T) {
+	forSeeds(t, 9, func(t *testing.T, seed uint64) {
+		o := standbyOptions(seed, standbyWorkload(t), 3)
+		o.MinNodes = 3
+		mustRun(t, o, func(c *Cluster) {
+			p := c.beginAlone()
+			c.advance(10)
+			gone := c.standbys()[0]
+			gone.kill(killed)
+			c.await(10*time.Second, "training waits", func() bool { return !p.inView() })
+			if done, _ := c.measureProgress(5 * time.Second); done > 0 {
+				c.failf("%d steps with two nodes", done)
+			}
+			c.start(gone.id, 3)
+			c.advance(3)
+		})
+	})
+}
+
+func TestLagAndTrafficOfStandbyAreBounded(t *testing.T) {
+	t.Parallel()
+	mustRun(t, standbyOptions(2, longWorkload(t), 3), func(c *Cluster) {
+		trainer := c.beginAlone()
+		committedAt, elements := map[uint64]time.Duration{}, uint64(0)
+		c.observe(func(p *process, e any) {
+			switch e := e.(type) {
+			case replica.Committed:
+				committedAt[e.Transition] = c.now
+			case rpc.FollowRequest:
+				elements += e.Hi - e.Lo
+				if !e.State {
+					c.failf("%s asks for log entries", p.name())
+				}
+			}
+		})
+		for _, p := range c.standbys() {
+			c.awaitCopy(p)
+		}
+		elements = 0
+		const watched = 180 * time.Second
+		for range watched / time.Second {
+			c.run(time.Second)
+			for _, f := range trainer.host.Node().Views().Standbys() {
+				at, known := committedAt[f.Transition]
+				lag, shown := (c.now - at).Seconds(), float64(f.Reserve.Lag)
+				if known && (lag < shown-1 || lag > shown+3 || lag > float64(f.Reserve.MaxLag)+5) {
+					c.failf("%s lags by %.1f s, and reports %+v", f.ID, lag, f.Reserve)
+				}
+			}
+		}
+		if share := 4 * float64(elements) / slowRate / watched.Seconds(); share == 0 || share > 0.05 {
+			c.failf("copies take %.3f of the link's time", share)
+		}
+	})
+}
+
+func TestANodeOnStandbyWritesCheckpointsThatMembersLack(t *testing.T) {
+	t.Parallel()
+	mustRun(t, standbyOptions(3, standbyWorkload(t), 2), func(c *Cluster) {
+		c.beginAlone()
+		p := c.standbys()[0]
+		c.awaitCopy(p)
+		c.await(time.Second, "the copied state is on disk", func() bool { return p.disk.durable == p.version })
+	})
+}
+
+func TestANodeOnStandbyFindsAWrongGradientOfALoneNode(t *testing.T) {
+	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+		single := seed%2 == 0
+		r := mustRun(t, standbyOptions(seed, unsavedWorkload(t), 3), func(c *Cluster) {
+			p := c.beginAlone()
+			for _, o := range c.standbys() {
+				c.awaitCopy(o)
+			}
+			f := &bitFlip{node: p, what: "a gradient", at: p.version, gradient: true, single: single, element: 3, bit: 20}
+			c.checks.flipped = f
+			c.await(3*time.Minute, "the rollback", f.hasRecovered)
+			c.await(time.Minute, "a step after it", func() bool { return slices.ContainsFunc(c.running(), func(o *process) bool { return o.recovered }) })
+			if !single && (p.exit == nil || !strings.Contains(p.exit.Err.Error(), "was expelled")) {
+				c.failf("%s is not expelled", p.name())
+			}
+		})
+		if count(r.Trace, "which trains alone, computed the gradient") == 0 || r.Finished != 3 {
+			t.Errorf("no spot check has failed, or only %d nodes have the final state", r.Finished)
+		}
+	})
+}
+
+func TestAFaultyNodeOnStandbyDoesNoHarm(t *testing.T) {
+	t.Parallel()
+	r := mustRun(t, standbyOptions(4, unsavedWorkload(t), 2), func(c *Cluster) {
+		c.beginAlone()
+		p := c.standbys()[0]
+		c.checks.flipped = &bitFlip{node: p, what: "a gradient", gradient: true, single: true, element: 3, bit: 20}
+		c.await(time.Minute, "the exit of the faulty node", func() bool { return p.exit != nil })
+	})
+	if count(r.Trace, "twice, with different results") == 0 || count(r.Trace, "rolled back") > 0 || r.Finished != 2 {
+		t.Errorf("the node has not found its own fault, or the run was rolled back; %d nodes have the final state", r.Finished)
+	}
+}
