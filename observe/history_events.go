@@ -12,7 +12,7 @@ import (
 )
 
 // unlisted are the kinds of events that happen all the time, or that a Run has elsewhere.
-var unlisted = []string{"refused", "epoch", "pace"}
+var unlisted = []string{"refused", "epoch", "pace", "recent"}
 
 // maxCheckpoints is the number of checkpoints among the events of a run: the newest ones.
 const maxCheckpoints = 100
@@ -31,6 +31,8 @@ func NewEvent(node string, e train.Event) (_ Event, vague, ok bool) {
 	case e.Kind == "checkpoint":
 		out.ID = fmt.Sprintf("checkpoint %d", e.Step)
 		out.Text = fmt.Sprintf("checkpoint of step %d", e.Step)
+	case e.Kind == "standby": // the members hear of it in different steps
+		out.ID = fmt.Sprintf("standby %s %s", e.Node, cmp.Or(e.View, fmt.Sprint(e.Step)))
 	case journal.Shared(e.Kind):
 		out.ID = fmt.Sprintf("%s %s %d", e.Kind, e.View, e.Step)
 	default:

@@ -28,6 +28,7 @@ type Run struct {
 	Steps    *Steps         `json:"steps,omitempty"`
 	Events   []Event        `json:"events,omitempty"`
 	Nodes    []Node         `json:"nodes,omitempty"` // all that are known now
+	Speedup  *Speedup       `json:"speedup,omitempty"`
 	Classes  []string       `json:"classes,omitempty"`
 	Confused *Confusion     `json:"confusion,omitempty"` // of the newest epoch that was evaluated
 	Samples  *Predictions   `json:"predictions,omitempty"`
@@ -91,9 +92,17 @@ type Node struct {
 	Zone   string             `json:"zone,omitempty"`
 	Rank   int                `json:"rank"` // -1 outside the view
 	Speed  float64            `json:"samples_per_second"`
-	Share  float64            `json:"share"`               // of the work, from 0 to 1
-	Phases *train.PhaseMillis `json:"phases_ms,omitempty"` // mean of a step
-	Self   bool               `json:"self,omitempty"`      // the node that serves the page
+	Share  float64            `json:"share"`                 // of the work, from 0 to 1
+	Phases *train.PhaseMillis `json:"phases_ms,omitempty"`   // mean of a step
+	Lag    float64            `json:"lag_seconds,omitempty"` // of a node on standby
+	Self   bool               `json:"self,omitempty"`        // the node that serves the page
+}
+
+// Speedup says how much faster the nodes are than the fastest one alone, in the sentences of train.Speedup. Both are empty for a
+// single node.
+type Speedup struct {
+	Summary string `json:"summary,omitempty"`
+	Advice  string `json:"advice,omitempty"`
 }
 
 // Confusion counts samples of each class (row) by the predicted class (column).

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/agent"
 	"github.com/dlnode/dlnode/internal/journal"
 	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/internal/speedup"
 	"github.com/dlnode/dlnode/internal/step"
 	"github.com/dlnode/dlnode/job"
 )
@@ -143,6 +144,8 @@ type (
 	Status = agent.Status
 	// MemberStatus is the part about one member.
 	MemberStatus = agent.MemberStatus
+	// Speedup says how much faster a cluster is than its fastest node, and what bounds it. Methods: Summary and Advice.
+	Speedup = speedup.Report
 	// PhaseMillis says how long the parts of a step take.
 	PhaseMillis = agent.PhaseMillis
 	// PhaseTotals says how long they took in all steps of the process.

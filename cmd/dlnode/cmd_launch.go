@@ -312,7 +312,23 @@ func (m *Main) printOutcome(j *job.Job, o fleet.Outcome, f launchFlags, path str
 	if len(waited) > 0 {
 		fmt.Fprintf(m.Stdout, "data wait      %s of the step time\n", strings.Join(waited, ", "))
 	}
+	if s := speedupOf(o); s != nil {
+		fmt.Fprintf(m.Stdout, "speedup        %s\n", s.Summary())
+		if advice := s.Advice(); advice != "" {
+			fmt.Fprintf(m.Stdout, "advice         %s\n", advice)
+		}
+	}
 	return errors.Join(writeConfusions(m.Stdout, r.History, r.ClassNames), uncopied)
+}
+
+// speedupOf returns the newest speedup that a node has measured, or nil.
+func speedupOf(o fleet.Outcome) (s *train.Speedup) {
+	for _, id := range slices.Sorted(maps.Keys(o.Nodes)) {
+		if r := o.Nodes[id]; r.Speedup != nil && (s == nil || r.Speedup.Step > s.Step) {
+			s = r.Speedup
+		}
+	}
+	return s
 }
 
 // resumeCommand returns the command that goes on with a launch, for a shell. It has no --fork: the run has begun.

@@ -248,6 +248,12 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 			log.Warn(skipped)
 		}
 	}
+	if r := result.Speedup; r != nil {
+		log.Info("speedup: " + r.Summary())
+		if advice := r.Advice(); advice != "" {
+			log.Info("advice: " + advice)
+		}
+	}
 	log.Info(result.Reason, "step", result.Step, "model_sha256", result.ModelSHA256, "waited_for_data", percent(result.Phases.Waiting()))
 	if ctx.Err() != nil && !result.Finished {
 		return errLeft

@@ -45,8 +45,9 @@ func (m *Main) newStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [RUN]",
 		Short: "Show the state of a run that is in progress",
-		Long: "Ask a node for the state of its run: progress, members, where the time of a step goes, and the\n" +
-			"last events. Every node knows all of this. RUN is the run directory of a launch. Without it and\n" +
+		Long: "Ask a node for the state of its run: progress, members, how much faster they are than one node, where\n" +
+			"the time of a step goes, and the last events. Every node knows all of this.\n\n" +
+			"RUN is the run directory of a launch. Without it and\n" +
 			"--addr, ask a node of the newest launch in the directory " + runsDir + ".\n\n" +
 			"A node with a secret answers only callers with the same secret. The user who runs the node needs\n" +
 			"none on the node's machine, and neither does root.",
@@ -181,6 +182,12 @@ func writeStatus(w io.Writer, s *train.Status, events int, now time.Time) {
 		fmt.Fprintf(w, "view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
 	fmt.Fprintf(w, "progress  epoch %d/%d, step %d/%d%s, %s samples/s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values(p.Values), ui.SI(s.Rate))
+	if r := s.Speedup; r != nil {
+		fmt.Fprintf(w, "speedup   %s\n", ui.Clean(r.Summary()))
+		if advice := r.Advice(); advice != "" {
+			fmt.Fprintf(w, "advice    %s\n", ui.Clean(advice))
+		}
+	}
 	if p.Waiting != "" {
 		fmt.Fprintf(w, "waiting   for %s\n", p.Waiting)
 	}
@@ -229,6 +236,11 @@ func writeMembers(w io.Writer, s *train.Status) {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", name, m.Role, m.Addr, cmp.Or(m.Zone, "-"), rank, m.Transition, speed, since)
 	}
 	t.Flush() // w is in memory
+	for _, m := range s.Others {
+		if m.Role == "standby" {
+			fmt.Fprintf(w, "%s is on standby: its state is %.1f s behind, and is renewed at about %.1f s\n", m.Node, m.Lag, m.MaxLag)
+		}
+	}
 }
 
 // writeCosts writes where the time of a step goes on the node that was asked, and its counters.

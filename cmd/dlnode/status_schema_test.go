@@ -35,7 +35,7 @@ func TestTheStatusSchemaIsCurrent(t *testing.T) {
 	}
 	s.Schema = "https://json-schema.org/draft/2020-12/schema"
 	s.Title = "Status of a dlnode node"
-	commentsIn(t, "agent", "replica", "step").describe(s, reflect.TypeFor[train.Status]())
+	commentsIn(t, "agent", "replica", "speedup", "step").describe(s, reflect.TypeFor[train.Status]())
 	want := new(bytes.Buffer)
 	enc := json.NewEncoder(want)
 	enc.SetEscapeHTML(false)

@@ -22,7 +22,7 @@ type Health struct {
 	addr   string
 	began  time.Time
 	turned atomic.Int64 // when the loop has turned last, as time.Duration since began; 0 while there is no loop
-	member atomic.Bool  // the node trains with the others, or has the final state
+	member atomic.Bool  // the node trains with the others, is on standby, or has the final state
 }
 
 // Services of grpc.health.v1. The empty name, which asks for the program as a whole, means ready.
@@ -66,7 +66,7 @@ func (h *Health) Live() bool {
 	return turned == 0 || time.Since(h.began)-time.Duration(turned) < StuckLimit
 }
 
-// Ready reports whether the node trains with the others, or has the final state.
+// Ready reports whether the node trains with the others, is on standby, or has the final state.
 func (h *Health) Ready() bool { return h.member.Load() && h.Live() }
 
 // turn is called by the loop after each event.

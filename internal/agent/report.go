@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/internal/speedup"
 	"github.com/dlnode/dlnode/internal/step"
 )
 
@@ -58,20 +59,21 @@ type EpochEnd struct {
 
 // Result is how a node's run ended.
 type Result struct {
-	Node        string       `json:"node"`
-	Finished    bool         `json:"finished"` // the run is complete; false if the node left before
-	Reason      string       `json:"reason"`
-	Error       string       `json:"error,omitempty"`
-	Transition  uint64       `json:"transition"`
-	Step        uint64       `json:"step"`
-	ModelSHA256 string       `json:"model_sha256"` // of model.safetensors
-	StateSHA256 string       `json:"state_sha256"` // of the whole state
-	Checkpoint  string       `json:"checkpoint,omitempty"`
-	Scalars     []string     `json:"scalars"` // names of the figures in History
-	History     []step.Epoch `json:"history"`
-	ClassNames  []string     `json:"class_names,omitempty"` // of the rows and columns of the confusion matrices
-	Repeats     uint64       `json:"repeated_attempts"`
-	Phases      PhaseMillis  `json:"phases_ms"` // as in Status
+	Node        string          `json:"node"`
+	Finished    bool            `json:"finished"` // the run is complete; false if the node left before
+	Reason      string          `json:"reason"`
+	Error       string          `json:"error,omitempty"`
+	Transition  uint64          `json:"transition"`
+	Step        uint64          `json:"step"`
+	ModelSHA256 string          `json:"model_sha256"` // of model.safetensors
+	StateSHA256 string          `json:"state_sha256"` // of the whole state
+	Checkpoint  string          `json:"checkpoint,omitempty"`
+	Scalars     []string        `json:"scalars"` // names of the figures in History
+	History     []step.Epoch    `json:"history"`
+	ClassNames  []string        `json:"class_names,omitempty"` // of the rows and columns of the confusion matrices
+	Repeats     uint64          `json:"repeated_attempts"`
+	Phases      PhaseMillis     `json:"phases_ms"`         // as in Status
+	Speedup     *speedup.Report `json:"speedup,omitempty"` // as in Status, at the end
 
 	snapshot *checkpoint.Snapshot
 }
@@ -84,16 +86,17 @@ func (r Result) Snapshot() *checkpoint.Snapshot { return r.snapshot }
 type Status struct {
 	Ready
 	Job        string           `json:"job"`
-	State      string           `json:"state"` // starting, waiting, copying, training, evaluating or finished
+	State      string           `json:"state"` // starting, waiting, copying, training, evaluating, standby or finished
 	Progress   Progress         `json:"progress"`
 	View       string           `json:"view"` // name of the running view, in hex
 	Members    []MemberStatus   `json:"members"`
 	Others     []MemberStatus   `json:"others"` // live nodes outside the view
 	Rate       float64          `json:"samples_per_second"`
-	LR         step.Number      `json:"learning_rate"`   // of the last step
-	Phases     PhaseMillis      `json:"phases_ms"`       // mean of the steps in this process
-	Totals     PhaseTotals      `json:"phases_total_ms"` // their sum
-	Ahead      string           `json:"ahead"`           // always the same; kept for programs that read it
+	Speedup    *speedup.Report  `json:"speedup,omitempty"` // against the fastest node alone; absent for one node, and in the first second
+	LR         step.Number      `json:"learning_rate"`     // of the last step
+	Phases     PhaseMillis      `json:"phases_ms"`         // mean of the steps in this process
+	Totals     PhaseTotals      `json:"phases_total_ms"`   // their sum
+	Ahead      string           `json:"ahead"`             // always the same; kept for programs that read it
 	Counters   replica.Counters `json:"counters"`
 	CPUSeconds float64          `json:"cpu_seconds"` // of this process since its start; 0 if the system doesn't report it
 	Allocated  uint64           `json:"allocated"`   // number of heap objects allocated since the start of the process
@@ -115,12 +118,14 @@ type MemberStatus struct {
 	Addr        string  `json:"addr"`
 	Zone        string  `json:"zone,omitempty"`
 	Rank        int     `json:"rank"` // -1 outside the view
-	Role        string  `json:"role"` // coordinator, worker, joining, leaving, or finished: it has the final state
+	Role        string  `json:"role"` // coordinator, worker, standby, joining, leaving, or finished: it has the final state
 	Transition  uint64  `json:"transition"`
 	Entry       uint64  `json:"entry"` // generation in which it became a member; 0 if it has not
 	Speed       float64 `json:"samples_per_second"`
 	Self        bool    `json:"self,omitempty"`
 	Incarnation uint64  `json:"incarnation"`
+	Lag         float64 `json:"lag_seconds,omitempty"`     // on standby: since the members had its state; that much training is lost if all of them die
+	MaxLag      float64 `json:"max_lag_seconds,omitempty"` // on standby: the lag at which it expects a newer state
 }
 
 // PhaseMillis is the mean time of a step and of its parts, in milliseconds. The step is the sum of Compute, Reduce and Update.

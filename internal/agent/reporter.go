@@ -34,12 +34,11 @@ type epochTime struct {
 // maxEvents is the number of events in Status.
 const maxEvents = 200
 
-// event reports an event everywhere. How many microbatches each node computes may change several times a second, so the log has
-// these events at debug level only.
+// event reports an event everywhere. The log has those that recur at debug level only.
 func (r *reporter) event(e replica.Event) {
 	level := slog.LevelInfo
 	switch e.Kind {
-	case "pace":
+	case "pace", "recent":
 		level = slog.LevelDebug
 	case "damaged", "unreachable":
 		level = slog.LevelWarn
@@ -51,8 +50,8 @@ func (r *reporter) event(e replica.Event) {
 
 // record reports an event in journal and status only.
 func (r *reporter) record(e replica.Event) {
-	if e.Kind == "pace" { // the newest says all, and many would push the other events out
-		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old replica.Event) bool { return old.Kind == "pace" })
+	if e.Kind == "pace" || e.Kind == "recent" { // the newest says all, and many would push the other events out
+		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old replica.Event) bool { return old.Kind == e.Kind })
 	}
 	r.events = append(r.events, e)
 	if n := len(r.events); n > maxEvents {

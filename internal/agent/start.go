@@ -92,7 +92,7 @@ func (a *agent) start(s *step.State) error {
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: a.cfg.Expect, ExpectFor: a.cfg.ExpectFor,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay,
-		EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient,
+		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host.Pong(), a.group) // from now on, the server handles calls

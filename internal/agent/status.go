@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"encoding/hex"
+	"math"
 	"runtime"
 	"runtime/metrics"
 	"slices"
@@ -24,9 +25,17 @@ const (
 func (a *agent) updateStatus(now time.Time) {
 	s, events := a.host.Node().State(), a.report.events
 	a.speed.measure(now, samplesTrained(s))
+	if a.host.Node().OnStandby() { // it sees the steps in leaps
+		a.speed.skip()
+		a.speed.rate = 0
+		for _, f := range a.host.Node().Views().Peers() {
+			a.speed.rate += float64(f.Speed)
+		}
+	}
 	status := &Status{
 		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: a.progress(now), Rate: a.speed.rate,
-		LR: step.Number(step.LearningRate(a.task, s)), Phases: a.phaseTotals().means(), Totals: a.phaseTotals(),
+		Speedup: a.host.Node().Speedup(),
+		LR:      step.Number(step.LearningRate(a.task, s)), Phases: a.phaseTotals().means(), Totals: a.phaseTotals(),
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
 		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
@@ -67,6 +76,9 @@ func (a *agent) progress(now time.Time) Progress {
 		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,
 		Step: s.Step, Epochs: a.task.Job.Epochs, Samples: samplesTrained(s), Values: currentValues(a.task, s),
 		Waiting: cmp.Or(waiting, a.peers.waiting()),
+	}
+	if n.OnStandby() {
+		p.Waiting = "work, on standby"
 	}
 	p.Epoch, p.Steps = step.Progress(a.task, s)
 	if v, _ := n.View(); v != nil {
@@ -117,6 +129,8 @@ func stateName(n *replica.Node) string {
 	switch {
 	case n.State().Next == step.Done:
 		return "finished"
+	case n.OnStandby():
+		return "standby"
 	case v == nil:
 		return "waiting"
 	case n.Copying():
@@ -140,6 +154,7 @@ func (a *agent) addMembers(now time.Time, status *Status) {
 		m := MemberStatus{
 			Node: f.ID, Addr: f.Addr, Zone: f.Zone, Rank: -1, Transition: f.Transition, Entry: f.Entry,
 			Speed: float64(f.Speed), Self: f.Node() == a.self.Node(), Incarnation: f.Incarnation,
+			Lag: tenths(f.Reserve.Lag), MaxLag: tenths(f.Reserve.MaxLag),
 		}
 		if v != nil {
 			m.Rank = v.Rank(f.Node())
@@ -154,12 +169,16 @@ func (a *agent) addMembers(now time.Time, status *Status) {
 	}
 }
 
+func tenths(x float32) float64 { return math.Round(10*float64(x)) / 10 }
+
 func role(f view.Fact, coordinator view.Node, rank int) string {
 	switch {
 	case f.Leaving:
 		return "leaving"
 	case f.Finished:
 		return "finished"
+	case f.Standby && rank < 0:
+		return "standby"
 	case f.Node() == coordinator:
 		return "coordinator"
 	case rank < 0:

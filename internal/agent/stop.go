@@ -63,7 +63,7 @@ func (a *agent) result(exit replica.Exit) Result {
 		Node: a.self.ID, Finished: exit.Finished, Reason: exit.Reason, Transition: s.Transition, Step: s.Step,
 		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
-		Phases: a.phaseTotals().means(), ClassNames: a.task.ClassNames(),
+		Phases: a.phaseTotals().means(), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
 		snapshot: step.Snapshot(a.task, s),
 	}
 	if exit.Err != nil {

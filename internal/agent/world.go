@@ -126,6 +126,9 @@ func (a *agent) Report(e replica.Event) {
 	if e.Kind == "copied" {
 		a.speed.skip()
 	}
+	if e.Kind == "recent" {
+		a.catchUpOnStandby(e.Time)
+	}
 	if e.Kind == "view" || e.Kind == "lost" || e.Kind == "joined" || e.Kind == "left" {
 		a.sendProgress(e.Time)
 	}
@@ -152,6 +155,18 @@ func (a *agent) Committed(c replica.Committed) {
 		}
 		a.reportEpoch(now, c.Generation, *c.Epoch, 0)
 	}
+}
+
+// catchUpOnStandby reports the epochs that a newly copied state has, and gets the losses of its steps.
+func (a *agent) catchUpOnStandby(now time.Time) {
+	s := a.host.Node().State()
+	for _, e := range step.CompleteEpochs(s) {
+		if !a.report.epochs[e.Epoch] {
+			a.report.epochTime = epochTime{} // other nodes ended it
+			a.reportEpoch(now, 0, e, 0)
+		}
+	}
+	a.losses.miss(s.Step)
 }
 
 // reportEpoch reports an epoch that is complete. So many later ones have ended with the same round.

@@ -63,7 +63,7 @@ var (
 )
 
 // states are the values of train.Status.State.
-var states = []string{"starting", "waiting", "copying", "training", "evaluating", "finished"}
+var states = []string{"starting", "waiting", "copying", "training", "evaluating", "standby", "finished"}
 
 // ownSpeed returns the speed of the node that has answered.
 func ownSpeed(s *train.Status) float64 {

@@ -53,6 +53,7 @@ func runChanges(from, to observe.Run) runLine {
 	replace(&c.Result, from.Result, to.Result)
 	replace(&c.Scalars, from.Scalars, to.Scalars)
 	replace(&c.Nodes, from.Nodes, to.Nodes)
+	replace(&c.Speedup, from.Speedup, to.Speedup)
 	replace(&c.Classes, from.Classes, to.Classes)
 	replace(&c.Confused, from.Confused, to.Confused)
 	replace(&c.Layers, from.Layers, to.Layers)

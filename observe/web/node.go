@@ -20,6 +20,7 @@ type Node struct {
 	status  atomic.Pointer[train.Status]
 	past    atomic.Pointer[past]
 	joined  chan struct{} // has an element if there may be a node to get the past from
+	read    chan struct{} // has an element if the page was read while the node is on standby
 
 	mu    sync.Mutex
 	about observe.Run // what doesn't change: Job, Layers, Settings
@@ -45,7 +46,7 @@ const pastTimeout = time.Minute
 
 // NewNode returns the Source of a node.
 func NewNode(cfg NodeConfig) *Node {
-	n := &Node{cfg: cfg, journal: newFollower(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, journal: newFollower(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1), read: make(chan struct{}, 1)}
 	p, err := loadPast(cfg.Dir)
 	if err != nil {
 		cfg.Log.Warn("the live page lacks the beginning of the run", "error", err)
@@ -78,7 +79,7 @@ func (n *Node) Status() *train.Status { return n.status.Load() }
 // Run learns of other nodes until ctx ends: of each once when it appears, and more only while the page is read.
 func (n *Node) Run(ctx context.Context) {
 	var work sync.WaitGroup
-	for _, f := range []func(context.Context){n.peers.run, n.journal.follow, n.inherit} {
+	for _, f := range []func(context.Context){n.peers.run, n.journal.follow, n.inherit, n.inheritOnStandby} {
 		work.Go(func() { f(ctx) })
 	}
 	work.Wait()
@@ -94,6 +95,12 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 		return observe.Update{}
 	}
 	n.peers.refresh()
+	if s.State == "standby" {
+		select {
+		case n.read <- struct{}{}:
+		default:
+		}
+	}
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.mu.Lock()
 	r.Job, r.Layers, r.Settings = n.about.Job, n.about.Layers, n.about.Settings
@@ -114,6 +121,15 @@ func (n *Node) addSamples(r *observe.Run) {
 func describe(r *observe.Run, s *train.Status) {
 	r.ID, r.Name, r.State, r.Waiting, r.Scalars, r.Classes = s.Trajectory, s.Job, s.State, s.Progress.Waiting, s.Scalars, s.ClassNames
 	r.Progress = progressOf(s, r.Progress)
+	if r.Speedup = (&observe.Speedup{}); s.Speedup != nil {
+		r.Speedup.Summary, r.Speedup.Advice = s.Speedup.Summary(), s.Speedup.Advice()
+	}
+	if s.State == "standby" { // the page is about the run
+		r.State, r.Waiting = "training", ""
+		if s.Speedup != nil {
+			r.Progress.World = s.Speedup.Training
+		}
+	}
 	r.Epochs = allEpochs(r.Epochs, s)
 	for _, e := range s.History {
 		if e.Confusion != nil {

@@ -70,6 +70,22 @@ func (n *Node) inherit(ctx context.Context) {
 	}
 }
 
+// inheritOnStandby copies the past while the node is on standby and its page is read: once for each state that the node has copied,
+// which bounds the cost to a slow link.
+func (n *Node) inheritOnStandby(ctx context.Context) {
+	for known := uint64(0); ; {
+		select {
+		case <-n.read:
+		case <-ctx.Done():
+			return
+		}
+		if version := n.status.Load().Progress.Transition; version != known {
+			known = version
+			n.askForPast(ctx)
+		}
+	}
+}
+
 // settled is how long it takes until nodes that have begun together know the state from which they go on.
 const settled = 5 * time.Second
 

@@ -187,7 +187,7 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 		if m.Self {
 			said.state, said.phases = s.State, &s.Phases
 		}
-		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: said.state, Phases: said.phases}
+		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: said.state, Phases: said.phases, Lag: m.Lag}
 		if m.Rank >= 0 && total > 0 {
 			n.Share = m.Speed / total
 		}

@@ -54,6 +54,7 @@ func stacked(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
 // none, and leaves a gap.
 var states = []struct{ name, color string }{
 	{"starting", "light-blue"}, {"waiting", "orange"}, {"copying", "yellow"}, {"training", "green"}, {"evaluating", "blue"}, {"finished", "purple"},
+	{"standby", "light-purple"},
 }
 
 // timeline shows the state of each node over time.

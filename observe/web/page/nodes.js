@@ -1,4 +1,4 @@
-// The nodes: each one's share of the work and speed, and where the time of its steps goes.
+// The nodes: each one's share of the work and speed, where the time of its steps goes, and what they gain together.
 import { byId, h, write, show, list } from './dom.js';
 import { si, percent, millis } from './format.js';
 
@@ -11,12 +11,14 @@ const parts = [
 
 export function showNodes(run) {
   const place = byId('nodes');
-  show(
-    place,
-    run.nodes.some((n) => n.role !== 'finished'),
-  );
+  const { summary = '', advice = '' } = run.speedup ?? {};
+  show(place, !!summary || run.nodes.some((n) => n.role !== 'finished'));
   if (!place.firstChild) build(place);
-  const [, rows, key] = place.children;
+  const [, rows, key, speedup, hint] = place.children;
+  write(speedup, summary && `Speedup: ${summary}.`);
+  write(hint, advice && `Advice: ${advice}.`);
+  show(speedup, !!summary);
+  show(hint, !!advice);
   const nodes = [...run.nodes].sort(
     (a, b) => (a.role === 'lost') - (b.role === 'lost') || a.name.localeCompare(b.name, 'en', { numeric: true }),
   );
@@ -36,6 +38,8 @@ function build(place) {
       { class: 'phases-key', 'aria-label': 'Parts of a step' },
       parts.map(([kind, name]) => h('li', {}, h('i', { class: 'phase ' + kind }), name)),
     ),
+    h('p', { class: 'note speedup' }),
+    h('p', { class: 'note speedup' }),
   );
 }
 
@@ -60,11 +64,12 @@ function updateNode(e, n) {
   const isLost = n.role === 'lost';
   e.classList.toggle('gone', isLost);
   write(who.firstChild, n.name);
-  write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, n.zone].filter(Boolean).join(', '));
+  const lag = n.role === 'standby' && `${Math.round(n.lag_seconds ?? 0)} s behind`;
+  write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, lag, n.zone].filter(Boolean).join(', '));
   e.title = n.self ? 'This node serves the page.' : '';
   write(share, isLost || n.rank < 0 ? '' : percent(n.share));
   write(speed, isLost || n.rank < 0 ? '' : si(n.samples_per_second));
-  const p = isLost ? null : n.phases_ms;
+  const p = isLost || lag ? null : n.phases_ms;
   for (const part of [phases, step]) show(part, !!p);
   write(step, p ? millis(p.compute + p.reduce + p.update) : '');
   if (p) showPhases(phases, p);

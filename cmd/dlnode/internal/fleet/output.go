@@ -147,7 +147,7 @@ func (o *Output) event(now time.Time, id string, e train.Event) {
 		e.Node, e.Text = id, id+": "+e.Text
 	}
 	key := keyOf(e)
-	if o.seen[key] || e.Kind == "refused" { // part of the protocol
+	if o.seen[key] || e.Kind == "refused" || e.Kind == "recent" { // parts of the protocol
 		return
 	}
 	o.seen[key] = true

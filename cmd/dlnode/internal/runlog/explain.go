@@ -191,6 +191,9 @@ func keyOf(r Record, g generation) eventKey {
 	if r.Kind == "checkpoint" {
 		k.generation.number = 0
 	}
+	if r.Kind == "standby" && r.Generation > 0 { // the members hear of it in different steps
+		k.step = 0
+	}
 	return k
 }
 
@@ -203,7 +206,7 @@ type eventList struct {
 }
 
 // uncounted are the kinds of events that are no line: a part of the protocol, and what happens all the time.
-var uncounted = []string{"refused", "epoch", "pace"}
+var uncounted = []string{"refused", "epoch", "pace", "recent"}
 
 func eventsOf(l *Log, processes []*process, sessions []session) []Event {
 	t := &eventList{}
@@ -388,6 +391,8 @@ func (c *Change) describe(why Record, g generation) {
 			c.What = "a link broke"
 		}
 		c.Noticed = max(0, why.Time.Add(-time.Duration(why.Millis*float64(time.Millisecond))).Sub(c.At))
+	case why.Kind == "view" && why.About != "":
+		c.What = why.About + " on standby"
 	case why.About != "":
 		c.What = why.About + " " + why.Kind
 	default:
