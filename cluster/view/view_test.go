@@ -19,6 +19,12 @@ func drawFact(t *rapid.T) Fact {
 		Leaving: rapid.Bool().Draw(t, "leaving"), Finished: rapid.Bool().Draw(t, "finished"),
 	}
 	copy(f.Trajectory[:], rapid.SliceOfN(rapid.Byte(), 32, 32).Draw(t, "trajectory"))
+	if f.MayStandBy, f.Standby = rapid.Bool().Draw(t, "may stand by"), rapid.Bool().Draw(t, "standby"); f.Standby {
+		f.Reserve = Reserve{Threads: rapid.Uint16().Draw(t, "threads"), Ready: rapid.Bool().Draw(t, "ready")}
+		for _, seconds := range f.Reserve.times() {
+			*seconds = rapid.Float32Range(0, 1e9).Draw(t, "time")
+		}
+	}
 	return f
 }
 

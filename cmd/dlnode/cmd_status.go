@@ -238,7 +238,7 @@ func writeMembers(w io.Writer, s *train.Status) {
 	t.Flush() // w is in memory
 	for _, m := range s.Others {
 		if m.Role == "standby" {
-			fmt.Fprintf(w, "%s is on standby: its state is %.1f s behind, and is renewed at about %.1f s\n", m.Node, m.Lag, m.MaxLag)
+			fmt.Fprintf(w, "%s is on standby: its state is %.1f s behind, and is renewed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
 		}
 	}
 }

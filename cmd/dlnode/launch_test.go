@@ -270,7 +270,14 @@ func TestStatusAsText(t *testing.T) {
 			{Node: "node-2", Role: "worker", Addr: "127.0.0.1:41", Rank: 1, Transition: 413, Entry: 1, Speed: 9150, Self: true},
 			{Node: "node-1", Role: "coordinator", Addr: "127.0.0.1:40", Zone: "a", Rank: 0, Transition: 413, Entry: 1},
 		},
-		Others: []train.MemberStatus{{Node: "node-3", Role: "joining", Addr: "127.0.0.1:42", Rank: -1}},
+		Others: []train.MemberStatus{
+			{Node: "node-3", Role: "joining", Addr: "127.0.0.1:42", Rank: -1},
+			{Node: "node-4", Role: "standby", Addr: "127.0.0.1:43", Rank: -1, Transition: 300, Lag: 2.5, MaxLag: 6},
+		},
+		Speedup: &train.Speedup{
+			Factor: 1.25, Fastest: "node-1", Training: 2, Standby: 1, Reason: "bound by the network",
+			Sync: "sync: {virtual_workers: 4, local_steps: 25}", SyncGain: 2.04,
+		},
 		Phases: train.PhaseMillis{Data: 0.09, Read: 0.4, Compute: 1.5, Reduce: 0.75, Update: 0.25, Stall: 2},
 		Counters: train.Counters{
 			Steps: 413, Views: 4, Lost: 1, Interrupted: 1, Repeats: 2, Checkpoints: 3, BytesIn: 1500, BytesOut: 2500000,
@@ -288,11 +295,15 @@ asked     node-2 at 127.0.0.1:41, process 77, up 1m05s
 run       fingerprint 0123456789abcdef
 view      generation 4, 2 nodes, coordinator node-1
 progress  epoch 1/5, step 412/2110, loss 0.2500, 18.3k samples/s
+speedup   1.25 times as fast as node-1 alone (2 of 3 nodes, the others on standby); bound by the network
+advice    a new run with "sync: {virtual_workers: 4, local_steps: 25}" in the job should train about 2 times as many samples a second
 
 NODE      ROLE         ADDRESS       ZONE  RANK  VERSION  SAMPLES/S  MEMBER SINCE
 node-1    coordinator  127.0.0.1:40  a     0     413      -          generation 1
 node-2 *  worker       127.0.0.1:41  -     1     413      9.15k      generation 1
 node-3    joining      127.0.0.1:42  -     -     0        -          -
+node-4    standby      127.0.0.1:43  -     -     300      -          -
+node-4 is on standby: its state is 2.5 s behind, and is renewed when it is about 6.0 s behind
 
 node-2, mean of a step: compute 1.50 ms, all-reduce 0.75 ms, update 0.25 ms
   data         waited 0.09 ms (3.6 % of the step), read for 0.40 ms
