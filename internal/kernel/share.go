@@ -1,5 +1,7 @@
 package kernel
 
+import "time"
+
 // Team is the threads that may help a goroutine with its loops. Package team implements it.
 //
 // Work is divided by the elements of its result, never along a sum. So the division, which depends on how many threads happen
@@ -20,6 +22,9 @@ func ProductCost(m, n, k int) Cost { return Cost(m) * Cost(n) * Cost(k) }
 
 // PassCost is the cost of a pass over n elements that does a few operations with each.
 func PassCost(n int) Cost { return 12 * Cost(n) }
+
+// TimeCost is the cost of work that takes a thread so long.
+func TimeCost(d time.Duration) Cost { return 40 * Cost(d) }
 
 // ShareWith has the kernels that get s share their work with a team. nil is none.
 func (s *Scratch) ShareWith(t Team) { s.team = t }
@@ -96,8 +101,9 @@ type patch struct{ i0, i1, j0, j1 int }
 func sharePatches[A any](s *Scratch, cost Cost, m, n int, args A, do func(args A, s *Scratch, p patch)) {
 	type loop struct {
 		patchwork
-		args A
-		do   func(A, *Scratch, patch)
+		slices int // of each patch
+		args   A
+		do     func(A, *Scratch, patch)
 	}
 	threads := s.Threads(cost)
 	if threads < 2 {
@@ -105,11 +111,41 @@ func sharePatches[A any](s *Scratch, cost Cost, m, n int, args A, do func(args A
 		return
 	}
 	w := patchworkOf(m, n, threads)
-	Share(s, Among(threads), w.down*w.across, loop{w, args, do}, func(l loop, s *Scratch, lo, hi int) {
+	patches, slices := w.down*w.across, 1
+	if cost >= Cost(patches)*worthSlicing {
+		slices = len(sliceEnds) - 1
+	}
+	Share(s, Division{patches, slices}, patches*slices, loop{w, slices, args, do}, func(l loop, s *Scratch, lo, hi int) {
 		for i := lo; i < hi; i++ {
-			l.do(l.args, s, l.patch(i))
+			p := l.patch(i / l.slices)
+			if l.slices > 1 {
+				p = p.slice(i%l.slices, l.unit)
+			}
+			if p.i0 < p.i1 && p.j0 < p.j1 {
+				l.do(l.args, s, p)
+			}
 		}
 	})
+}
+
+// A large patch is computed in slices, so that a thread that is done can take over from one that is slower. Each slice reads one of
+// the factors again, so there are few, and only the last ones are small.
+var sliceEnds = [...]int{0, 5, 7, 8} // in eighths
+
+const worthSlicing Cost = 1 << 22
+
+// slice returns slice i of a patch, which may be empty. Columns are cut at multiples of unit.
+func (p patch) slice(i, unit int) patch {
+	cut := func(lo, hi, unit int) (int, int) {
+		units := (hi - lo + unit - 1) / unit
+		return min(hi, lo+cutAt(units, sliceEnds[i], 8)*unit), min(hi, lo+cutAt(units, sliceEnds[i+1], 8)*unit)
+	}
+	if 2*(p.i1-p.i0) >= p.j1-p.j0 {
+		p.i0, p.i1 = cut(p.i0, p.i1, active.rows)
+	} else {
+		p.j0, p.j1 = cut(p.j0, p.j1, unit)
+	}
+	return p
 }
 
 // patchwork divides a matrix [m,n] into down × across patches. Their columns begin at multiples of unit.

@@ -2,51 +2,58 @@ package team
 
 import "time"
 
-// lookout polls for what another thread does within microseconds. Waking a sleeping thread takes up to 50 µs, which is longer than
-// many loops.
+// lookout polls for what another thread will do soon. Waking a sleeping thread takes 50 µs or more, which is longer than many loops,
+// and the system may then run it on another CPU, without its data in the cache.
 //
 // Where processes share the CPUs, the other thread may not be running, and polling keeps it from that. Under a CPU quota, polling uses
-// the quota up. So a search, from the first poll until something is found, ends after pollFor, and searches in vain may take only a small
-// part of the time.
+// the quota up. So a search, from the first poll until something is found, is free only if it succeeds within shortSearch. All other
+// polling is paid from a credit, which grows by a small part of the time.
 type lookout struct {
-	credit  time.Duration // that searches in vain may take
+	credit  time.Duration
 	counted time.Time     // up to when credit was given
 	begun   time.Time     // of the search; zero if there is none
+	limit   time.Duration // of the search
+	spent   time.Duration // by the search
 }
 
 const (
-	pollFor    = 150 * time.Microsecond // longer than most work between two loops
-	workShare  = 16                     // of the time awake, one part in so many may be spent in vain
-	sleepShare = 128                    // and of the time asleep
-	mostCredit = 2 * time.Millisecond
+	shortSearch = 150 * time.Microsecond // longer than most work between two loops
+	reserve     = 2 * time.Millisecond   // credit that only short searches may use
+	mostCredit  = 8 * time.Millisecond
+	workShare   = 8   // of the time awake, one part in so many becomes credit
+	sleepShare  = 128 // and of the time asleep
 )
 
 // poll begins or continues a search. It returns true as soon as ready does, and false if the search is given up.
 func (l *lookout) poll(ready func() bool) bool {
 	if l.begun.IsZero() {
-		if l.earn(workShare); l.credit < pollFor {
+		if l.earn(workShare); l.credit < shortSearch {
 			return false
 		}
-		l.begun = l.counted
+		l.begun, l.limit = l.counted, max(shortSearch, l.credit-reserve)
 	}
-	for time.Since(l.begun) < pollFor {
+	for l.spent = time.Since(l.begun); l.spent < l.limit; l.spent = time.Since(l.begun) {
 		for range 32 {
 			if ready() {
 				return true
 			}
 		}
 	}
-	l.credit -= pollFor
-	l.begun = time.Time{}
+	l.end(l.limit)
 	return false
 }
 
 // found ends a search with success.
-func (l *lookout) found() { l.begun = time.Time{} }
+func (l *lookout) found() { l.end(max(0, l.spent-shortSearch)) }
+
+// end ends the search, if there is one, at a price.
+func (l *lookout) end(price time.Duration) {
+	l.credit, l.begun, l.spent = l.credit-price, time.Time{}, 0
+}
 
 // sleep ends a search and waits for a channel.
 func (l *lookout) sleep(wake <-chan struct{}) {
-	l.begun = time.Time{}
+	l.found()
 	l.earn(workShare)
 	<-wake
 	l.earn(sleepShare)

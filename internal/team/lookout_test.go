@@ -17,12 +17,17 @@ func TestSearchesInVainTakeASmallPartOfTheTime(t *testing.T) {
 			searches++
 		}
 	}
-	if most := int((mostCredit + time.Since(begun)/workShare) / pollFor); searches > most {
+	if most := int((mostCredit + time.Since(begun)/workShare) / shortSearch); searches > most {
 		t.Errorf("%d searches in vain, want at most %d", searches, most)
 	}
-	l.counted = l.counted.Add(-time.Hour)
-	if l.poll(func() bool { return false }); l.credit != mostCredit-pollFor {
-		t.Errorf("after an hour, the credit is %v, want %v", l.credit+pollFor, mostCredit)
+}
+
+func TestOnlyShortSearchesAreFree(t *testing.T) {
+	for spent, price := range map[time.Duration]time.Duration{shortSearch: 0, shortSearch + time.Millisecond: time.Millisecond} {
+		l := lookout{credit: mostCredit, begun: time.Now(), spent: spent}
+		if l.found(); l.credit != mostCredit-price {
+			t.Errorf("a success after %v has cost %v, want %v", spent, mostCredit-l.credit, price)
+		}
 	}
 }
 
@@ -31,7 +36,7 @@ func TestASearchEndsUnlessSomethingIsFound(t *testing.T) {
 	var l lookout
 	for l.poll(func() bool { return true }) {
 	}
-	if l.credit != mostCredit-pollFor {
-		t.Errorf("the credit is %v after one search in vain, want %v", l.credit, mostCredit-pollFor)
+	if l.credit != reserve {
+		t.Errorf("the credit is %v after one search in vain, want %v", l.credit, reserve)
 	}
 }

@@ -31,7 +31,7 @@ func (s *Seat) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Sc
 	s.loop.open(threads, parts, do)
 	t.post(min(t.cpus, threads*t.busyThreads()))
 	s.loop.work(own, 0)
-	s.loop.close(&s.lookout, t.spare >= 0)
+	s.loop.close(&s.lookout, t.mayPoll)
 }
 
 // ParallelFor calls do(0) to do(n-1), each once, on the caller's thread and those that are free to help. It returns when all calls

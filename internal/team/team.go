@@ -27,6 +27,7 @@ type Config struct {
 	Threads   int         // at least 1, that of the caller included
 	CPUs      int         // how many threads can run at the same time; 0: as many as this process has, by affinity and cgroup quota
 	LeastCost kernel.Cost // of a thread's share of a loop; 0: leastCost
+	Sleepy    bool        // threads never poll, as if there were too few CPUs
 }
 
 const (
@@ -41,8 +42,9 @@ const (
 // Team is a set of threads. The first one is the goroutine that calls Tasks.
 type Team struct {
 	threads []*thread
-	cpus    int // at most len(threads)
-	spare   int // CPUs beyond the threads; negative if there are too few
+	cpus    int  // at most len(threads)
+	spare   bool // see HasSpareCPU
+	mayPoll bool // each thread has a CPU
 	least   kernel.Cost
 
 	tasks  *loop   // its parts are the tasks
@@ -74,7 +76,10 @@ type thread struct {
 // New starts a team. The caller closes it.
 func New(c Config) *Team {
 	cpus := cmp.Or(c.CPUs, min(runtime.GOMAXPROCS(0), runtime.NumCPU()))
-	t := &Team{cpus: min(cpus, c.Threads), spare: cpus - c.Threads, least: cmp.Or(c.LeastCost, leastCost), tasks: newLoop(c.Threads)}
+	t := &Team{
+		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.Sleepy,
+		least: cmp.Or(c.LeastCost, leastCost), tasks: newLoop(c.Threads),
+	}
 	for i := range c.Threads {
 		t.threads = append(t.threads, &thread{index: i, wake: make(chan struct{}, 1)})
 	}
@@ -95,7 +100,7 @@ func (t *Team) Close() {
 }
 
 // HasSpareCPU reports whether a CPU is left if all threads run.
-func (t *Team) HasSpareCPU() bool { return t.spare > 0 }
+func (t *Team) HasSpareCPU() bool { return t.spare }
 
 // Linger sets whether threads poll for work also while no task runs. That suits a caller who computes all the time. One who waits for
 // other goroutines between tasks needs the CPUs for these.
@@ -124,7 +129,7 @@ func (t *Team) Tasks(n int, do func(i int)) {
 	})
 	t.post(n)
 	t.serve(caller, func() bool { return t.busy.Load() == 0 })
-	t.tasks.close(&caller.lookout, t.spare >= 0)
+	t.tasks.close(&caller.lookout, t.mayPoll)
 }
 
 // ParallelFor is [Seat.ParallelFor] for goroutines without a seat. While one of them runs a loop, the others work alone.
@@ -167,7 +172,7 @@ func (t *Team) work(h *thread) (found bool) {
 }
 
 // polls reports whether threads without work may poll for it.
-func (t *Team) polls() bool { return t.spare >= 0 && (t.busy.Load() > 0 || t.linger.Load()) }
+func (t *Team) polls() bool { return t.mayPoll && (t.busy.Load() > 0 || t.linger.Load()) }
 
 // awake returns the number of threads that don't sleep.
 func (t *Team) awake() int { return len(t.threads) - int(t.asleep.Load()) }
