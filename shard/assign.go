@@ -14,11 +14,23 @@ func (r Range) Len() int { return r.Hi - r.Lo }
 // Speed is how fast a rank computes.
 type Speed struct {
 	Wave    float64 // time in which each thread computes one microbatch, in any unit; more than 0
-	Threads int     // number of microbatches that it computes at the same time; at least 1
+	Threads int     // at least 1
 }
 
-// takes returns the time for n microbatches.
-func (s Speed) takes(n int) float64 { return float64((n+s.Threads-1)/s.Threads) * s.Wave }
+// Takes returns the time for n microbatches. Each thread computes one at a time, in waves. If the last wave has fewer
+// microbatches than there are threads, these share them, but for the part unshared of the work.
+func (s Speed) Takes(n int) float64 {
+	waves := float64(n / s.Threads)
+	if rest := n % s.Threads; rest > 0 {
+		waves += unshared + float64((1-unshared)*float64(rest))/float64(s.Threads)
+	}
+	return float64(waves * s.Wave)
+}
+
+// unshared is the part of a microbatch's time that more threads don't shorten, as in Amdahl's law. It is a few percent for large
+// networks, and all for the smallest. It matters only for what a rank is expected to take with another number of microbatches than
+// it has been measured with.
+const unshared = 0.25
 
 // Assign distributes the microbatches of a step such that the slowest rank is done as early as possible. result[rank] is the range
 // of a rank. The ranges are contiguous, in the order of the ranks, and cover every microbatch once.
@@ -59,7 +71,7 @@ func counts(microbatches int, speeds []Speed) []int {
 		if !(s.Wave > 0) || s.Threads < 1 {
 			panic(fmt.Sprintf("shard: rank %d needs %v for a microbatch on each of %d threads", rank, s.Wave, s.Threads))
 		}
-		q[rank] = worker{speed: s, rank: rank, done: s.takes(1)}
+		q[rank] = worker{speed: s, rank: rank, done: s.Takes(1)}
 	}
 	heap.Init(&q)
 	n := make([]int, len(speeds))
@@ -67,7 +79,7 @@ func counts(microbatches int, speeds []Speed) []int {
 		w := &q[0]
 		n[w.rank]++
 		w.count++
-		w.done = w.speed.takes(w.count + 1)
+		w.done = w.speed.Takes(w.count + 1)
 		heap.Fix(&q, 0)
 	}
 	return n

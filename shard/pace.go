@@ -103,7 +103,7 @@ func (p *Pace) learn(rank, n int, w Work) {
 		return
 	}
 	p.threads[rank] = max(1, w.Threads)
-	waves := Speed{1, p.threads[rank]}.takes(n)
+	waves := Speed{1, p.threads[rank]}.Takes(n)
 	if len(seen) == paceMemory {
 		seen = append(seen[:0], seen[1:]...)
 	}
@@ -145,7 +145,7 @@ func median(values []float64) float64 {
 // slowest returns the time after which the last rank is done.
 func slowest(ranges []Range, speeds []Speed) (t float64) {
 	for rank, r := range ranges {
-		t = max(t, speeds[rank].takes(r.Len()))
+		t = max(t, speeds[rank].Takes(r.Len()))
 	}
 	return t
 }

@@ -15,7 +15,7 @@ func computed(p *Pace, m, steps int, threads []int, cost func(rank, step int) fl
 		ranges := p.Assign(m, 0)
 		work := make([]Work, len(ranges))
 		for rank, r := range ranges {
-			work[rank] = Work{uint64(Speed{cost(rank, step), threads[rank]}.takes(r.Len())), threads[rank]}
+			work[rank] = Work{uint64(Speed{cost(rank, step), threads[rank]}.Takes(r.Len())), threads[rank]}
 		}
 		p.Observe(ranges, work)
 	}

@@ -271,8 +271,8 @@ func checkFair(t *rapid.T, ranges []Range, speeds []Speed) {
 			if s == other && n-m > 1 {
 				t.Fatalf("ranks %d and %d are as fast, and have %v and %v", a, b, ranges[a], ranges[b])
 			}
-			if n > 0 && s.takes(n) > other.takes(m+1) {
-				t.Fatalf("rank %d is done at %v; rank %d with one more at %v", a, s.takes(n), b, other.takes(m+1))
+			if n > 0 && s.Takes(n) > other.Takes(m+1) {
+				t.Fatalf("rank %d is done at %v; rank %d with one more at %v", a, s.Takes(n), b, other.Takes(m+1))
 			}
 		}
 	}
@@ -292,6 +292,8 @@ func TestAssignByExample(t *testing.T) {
 		{12, []Speed{{2, 1}, {2, 2}, {2, 3}}, 0, "[{0 2} {2 6} {6 12}]"},
 		{8, []Speed{{1, 1}, {1, 1}, {3, 1}}, 0, "[{0 4} {4 7} {7 8}]"},
 		{3, []Speed{{1, 1}, {9, 8}}, 0, "[{0 3} {3 3}]"},
+		{1, []Speed{{1, 1}, {2, 8}}, 0, "[{0 0} {0 1}]"}, // threads share a microbatch
+		{5, []Speed{{1, 2}, {1, 16}}, 0, "[{0 0} {0 5}]"},
 		{2, []Speed{{1, 1}, {1, 1}, {1, 1}, {1, 1}}, 0, "[{0 1} {1 2} {2 2} {2 2}]"},
 		{2, []Speed{{1, 1}, {1, 1}, {1, 1}, {1, 1}}, -1, "[{2 2} {0 1} {1 2} {2 2}]"},
 		{0, []Speed{{7, 1}}, 0, "[{0 0}]"},
