@@ -14,7 +14,8 @@
 //  1. Task.Plan says which samples the step has, in microbatches. The caller gives each rank a
 //     share of these.
 //  2. samples loads a microbatch, augments and checks it; prefetcher does that in advance.
-//  3. A worker computes its loss and gradient. [Pool] runs the workers of an [Engine].
+//  3. A worker computes its loss and gradient. [Pool] runs the workers of an [Engine] on the
+//     threads of package team; those without a microbatch help the others.
 //  4. The Engine rounds each element of the gradient to a multiple of a power of two, the grid of
 //     its tensor, and adds these integers up.
 //  5. The all-reduce adds them up over all ranks, divides by the number of samples, and gives

@@ -19,7 +19,7 @@ type Contribution struct {
 	Grad    *exact.Sum
 	Scalars *exact.Scalars // loss and metrics
 	Mean    []float32      // memory for the mean gradient
-	Threads int            // microbatches that the rank computes at the same time
+	Threads int            // of the rank
 	Input   Input
 
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks

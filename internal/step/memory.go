@@ -9,7 +9,7 @@ package step
 //	Copy    as State    for writing checkpoints, from the first one on
 //	Sum     8·P         integers of the gradient's sum
 //	Mean    4·P         mean gradient, which arrives while workers still compute
-//	Worker  4·P         for each thread: a gradient, the activations of a microbatch, and the samples of two. With sync
+//	Worker  4·P         for each thread that gets microbatches: a gradient, the activations of a microbatch, and the samples of two. With sync
 //	                    8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
 //
 // While a node joins, the donor keeps one more Copy, and up to eight members keep log entries: at

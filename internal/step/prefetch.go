@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/team"
 )
 
 // prefetcher loads the next microbatch of a worker in a goroutine of its own (run). The worker
@@ -54,9 +56,6 @@ func (p *prefetcher) load(s *samples, mb microbatch) error {
 // pays reports whether the next microbatch should be requested. No request may be running.
 func (p *prefetcher) pays() bool { return p.lastCost >= p.minCost }
 
-// busy reports whether a request is running, or has been since the last await.
-func (p *prefetcher) busy() bool { return p.loading != (microbatch{}) }
-
 // request has a microbatch loaded, unless it is in the buffer already or is none.
 func (p *prefetcher) request(mb microbatch) {
 	if mb == (microbatch{}) || p.await(nil, mb) {
@@ -87,6 +86,13 @@ func (p *prefetcher) await(cancelled <-chan struct{}, mb microbatch) bool {
 	}
 	p.loading = microbatch{}
 	return p.buffer.loaded == mb
+}
+
+// hurry is await for a worker with a seat, at which the request gets the help of free threads meanwhile.
+func (p *prefetcher) hurry(seat *team.Seat, cancelled <-chan struct{}, mb microbatch) bool {
+	p.buffer.helpers.Store(seat)
+	defer p.buffer.helpers.Store(nil)
+	return p.await(cancelled, mb)
 }
 
 // close cancels the current request and ends run.

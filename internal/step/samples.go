@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -39,6 +41,11 @@ type samples struct {
 	front   *frontReader    // nil without a front
 	work    *atomic.Uint64  // incremented with each sample; may be nil
 	ctx     context.Context // cancels loading
+
+	// helpers is the seat of the worker while that loads the samples or waits for them, and so posts no loops itself; else nil.
+	helpers       atomic.Pointer[team.Seat]
+	scratch       kernel.Scratch // for loops at that seat
+	minSharedCost time.Duration  // minPrefetchCost, but for tests
 }
 
 func newSamples(t *Task) *samples {
@@ -46,6 +53,7 @@ func newSamples(t *Task) *samples {
 	s := &samples{
 		task: t, indices: make([]int, 0, micro), ids: make([]uint64, micro), weights: make([]float32, micro),
 		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
+		minSharedCost: minPrefetchCost,
 	}
 	if t.augmenter != nil {
 		s.raw = make([]float32, width)
@@ -91,49 +99,96 @@ func (s *samples) load(mb microbatch) error {
 	info, n := data.Info(), len(s.indices)
 	nx, ny := s.task.trained.InputLen(), info.Target
 	s.batch = nn.Batch{N: n, X: s.x[:n*nx], Y: s.y[:n*ny], IDs: s.ids[:n]}
-	s.idSum = 0
-	weights := dataset.Weights(data)
-	if weights != nil {
+	if dataset.Weights(data) != nil {
 		s.batch.W = s.weights[:n]
 	}
-	for j, i := range s.indices {
-		if s.ctx.Err() != nil {
-			return context.Cause(s.ctx)
-		}
-		if ahead := j + 2; ahead < len(s.places) {
-			kernel.PrefetchNow(s.places[ahead])
-		}
-		if weights != nil {
-			s.batch.W[j] = weights.Weight(i)
-		}
-		id, err := s.loadSample(data, i, mb, s.batch.X[j*nx:(j+1)*nx], s.batch.Y[j*ny:(j+1)*ny])
-		if err != nil {
-			return fmt.Errorf("data set %s: sample %d: %w", info.Name, i, err)
-		}
-		s.batch.IDs[j] = id
-		s.idSum += shard.Mix(id)
-		if s.work != nil {
-			s.work.Add(1)
-		}
+	if err := s.loadAll(mb); err != nil {
+		return err
 	}
-	if s.front != nil {
-		if err := s.front.flush(s.ctx); err != nil {
-			return err
-		}
+	s.idSum = 0
+	for _, id := range s.batch.IDs {
+		s.idSum += shard.Mix(id)
 	}
 	s.loaded = mb
 	return nil
 }
 
+// loadAll fills the batch, one sample after the other until threads can help. They then share the other samples if these take long
+// enough, or the layers of the front.
+func (s *samples) loadAll(mb microbatch) error {
+	n, asks := s.batch.N, true
+	var begun time.Time
+	if s.front != nil {
+		s.front.w.ShareWith(nil)
+	}
+	for j := range n {
+		switch seat := s.helpers.Load(); {
+		case seat == nil || !asks:
+		case s.front != nil:
+			s.front.w.ShareWith(seat)
+		case begun.IsZero():
+			begun = time.Now()
+		default:
+			asks = false
+			if rest := time.Since(begun) * time.Duration(n-j); rest >= s.minSharedCost {
+				s.scratch.ShareWith(seat)
+				return s.loadShared(mb, j, kernel.TimeCost(rest))
+			}
+		}
+		if err := s.loadOne(mb, j, s.raw); err != nil {
+			return err
+		}
+	}
+	if s.front != nil {
+		return s.front.flush(s.ctx)
+	}
+	return nil
+}
+
+// loadShared loads the samples from one on with the help of free threads. Of several errors it returns that of the first sample.
+func (s *samples) loadShared(mb microbatch, first int, cost kernel.Cost) error {
+	errs := make([]error, s.batch.N-first)
+	kernel.Share(&s.scratch, s.scratch.Finely(cost), len(errs), errs, func(errs []error, thread *kernel.Scratch, lo, hi int) {
+		for j := lo; j < hi; j++ {
+			if errs[j] = s.loadOne(mb, first+j, thread.Room(0, len(s.raw))); errs[j] != nil {
+				return
+			}
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+// loadOne loads sample j of the batch. raw is memory for it before augmentation.
+func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
+	if s.ctx.Err() != nil {
+		return context.Cause(s.ctx)
+	}
+	if ahead := j + 2; ahead < len(s.places) {
+		kernel.PrefetchNow(s.places[ahead])
+	}
+	b, i := &s.batch, s.indices[j]
+	if b.W != nil {
+		b.W[j] = dataset.Weights(s.data).Weight(i)
+	}
+	nx, ny := len(b.X)/b.N, len(b.Y)/b.N
+	if b.IDs[j], err = s.loadSample(i, mb, raw, b.X[j*nx:(j+1)*nx], b.Y[j*ny:(j+1)*ny]); err != nil {
+		return fmt.Errorf("data set %s: sample %d: %w", s.data.Info().Name, i, err)
+	}
+	if s.work != nil {
+		s.work.Add(1)
+	}
+	return nil
+}
+
 // loadSample reads sample i into x and y, and augments it if it is a training sample.
-func (s *samples) loadSample(data dataset.Dataset, i int, mb microbatch, x, y []float32) (id uint64, err error) {
+func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
+	data := s.data
 	if s.front != nil {
 		return s.front.read(s.ctx, data, place{mb.kind, i}, x, y, s.task.check)
 	}
 	t, augmented := s.task, s.task.augmenter != nil && mb.kind == Update
-	raw := x
-	if augmented {
-		raw = s.raw
+	if !augmented {
+		raw = x
 	}
 	if mb.kind == Update {
 		id, err = dataset.ReadIn(s.ctx, data, dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(mb.step)}, i, raw, y)

@@ -80,8 +80,14 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 			task := testTask(t, f)
 			fit := func(threads int, others kernel.Team) [32]byte {
 				e := NewEngine(task, min(threads, task.Plan.MaxMicrobatches()))
-				r := soloOn(newPool(e, team.Config{Threads: threads, CPUs: threads, LeastCost: 1}), task.Start())
+				r := soloOn(newPool(e, team.Config{Threads: threads, CPUs: threads, LeastCost: 1, Sleepy: threads > 2}), task.Start())
 				defer r.Close()
+				for _, w := range e.workers {
+					w.current.minSharedCost, w.prefetch.buffer.minSharedCost = 0, 0
+					if threads == 3 {
+						w.prefetch.minCost, w.prefetch.hasCPU = 0, true
+					}
+				}
 				if w := e.workers[0]; others != nil {
 					w.ws.ShareWith(others)
 					w.scratch.ShareWith(others)

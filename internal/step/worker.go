@@ -69,6 +69,7 @@ func (w *worker) takeSeat(s *team.Seat) {
 	w.seat, w.parallel = s, s.ParallelFor
 	w.ws.ShareWith(s)
 	w.scratch.ShareWith(s)
+	w.current.helpers.Store(s)
 }
 
 func (w *worker) begin(a *Attempt) {
@@ -90,8 +91,9 @@ func (w *worker) load(mb microbatch) (err error) {
 	switch {
 	case w.prefetch == nil:
 		err = w.current.load(mb)
-	case w.prefetch.await(w.ctx.Done(), mb):
+	case w.prefetch.hurry(w.seat, w.ctx.Done(), mb):
 		w.current, w.prefetch.buffer = w.prefetch.buffer, w.current
+		w.current.helpers.Store(w.prefetch.buffer.helpers.Swap(nil))
 	default:
 		err = w.prefetch.load(w.current, mb)
 	}
