@@ -16,7 +16,7 @@
 //	params [──kernel──|bias|──kernel──|bias]   │  x ─► ops ─► out ─► losses
 //	grads  [──────────|────|──────────|────] ◄─┘         ◄── ready(lo, hi)
 //
-// A [Workspace] allocates all memory that a batch needs; a step allocates nothing. Backward
+// A [Workspace] allocates all memory that a batch needs; a step on one thread allocates nothing. Backward
 // runs the chain in reverse, and reports each layer's part of the gradient as soon as it is
 // final.
 //
@@ -38,6 +38,13 @@
 //     Dropout, t, id, l). Initial weights are words of (seed, Init, tensor).
 //   - Products are written float32(x*y), so that no compiler fuses them with the addition that
 //     follows. exp, log, sin and cos are those of package fmath.
+//
+// # Threads
+//
+// In training, a workspace has a team of threads that may be free to help (share.go). Operations
+// divide their results among these: samples, rows, heads of attention. A sum over samples, such as
+// the gradient of weights, is divided by its elements, and each thread reads all samples. So every
+// element keeps its chain of operations.
 //
 // # Axes and branches
 //

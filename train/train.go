@@ -204,7 +204,7 @@ func ReadJournal(path string) (*Journal, error) { return journal.Read(path) }
 func NewLosses(path string) *Losses { return journal.NewLosses(path) }
 
 // NewRecomputer starts from a checkpoint of the task's run; nil is the starting state. It computes
-// threads microbatches at the same time; 0 is GOMAXPROCS. The caller closes it.
+// on so many threads; 0 is GOMAXPROCS. The caller closes it.
 func NewRecomputer(t *Task, from *checkpoint.Snapshot, threads int) (*Recomputer, error) {
 	return step.NewRecomputer(t, from, threads)
 }

@@ -79,7 +79,7 @@ func (m *Main) newLaunchCommand() *cobra.Command {
 }
 
 const (
-	threadsUsage = "`number` of microbatches that a node computes at the same time (default its share of the CPUs)"
+	threadsUsage = "`number` of threads that compute on each node (default its share of the CPUs)"
 	pinUsage     = "give each node CPUs of its own if the nodes have exactly as many threads as there are CPUs (Linux only)"
 )
 

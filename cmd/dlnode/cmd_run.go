@@ -82,7 +82,7 @@ func (m *Main) newRunCommand() *cobra.Command {
 	fl.StringVar(&f.zone, "zone", "", "`name` of this node's rack or region; nodes of one zone are neighbours in the all-reduce")
 	fl.StringVar(&f.dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME)")
 	fl.Var(&f.checkpoints, "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; may be given for both")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of microbatches computed at the same time (default the number of CPUs)")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of threads that compute (default the number of CPUs)")
 	fl.IntVar(&f.minNodes, "min-nodes", 0, "`number` of nodes below which training pauses (default the job's min_nodes)")
 	fl.IntVar(&f.expect, "expect", 0, "`number` of nodes to wait for before the first step")
 	fl.DurationVar(&f.expectFor, "expect-for", expectFor, "how long to wait for them; if set, also how long the first step waits for an answer from --join")

@@ -54,7 +54,7 @@ func (m *Main) newTuneCommand() *cobra.Command {
 	host, _ := os.Hostname() // without one, the gossip asks for --name
 	fl := c.Flags()
 	fl.IntVarP(&f.workers, "workers", "n", 0, "`number` of trials that are trained at the same time (default the number of CPUs)")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of microbatches that a trial computes at the same time (default its share of the CPUs)")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of threads that compute for each trial (default its share of the CPUs)")
 	fl.StringVar(&f.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, by the name of the job or else of the search file)")
 	fl.StringSliceVar(&f.join, "join", nil, "`host:port` of other machines that search the same, comma-separated")
 	fl.StringVar(&f.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, there are none")

@@ -60,7 +60,7 @@ func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	threads := min(supervise.Processors(), j.Batch.Microbatches())
+	threads := supervise.Processors()
 	r, err := train.NewRecomputer(t, nil, threads)
 	if err != nil {
 		return 0, err

@@ -33,7 +33,7 @@ func (f *recomputeFlags) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.jobFile, "job", "", jobUsage)
 	fl.StringVar(&f.fork, "fork", "", "checkpoint `directory` that the run was started from with --fork")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of microbatches computed at the same time (default the number of CPUs)")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of threads that compute (default the number of CPUs)")
 	fl.BoolVar(&f.json, "json", false, "print a JSON object")
 	f.data.add(c, "")
 }

@@ -46,7 +46,7 @@ type Config struct {
 	Dir         string // run directory of this node, for its journal; no other process may use it
 	Locked      bool   // the caller has locked Dir
 	Checkpoints string // directory for checkpoints; training resumes from the newest
-	Threads     int    // number of microbatches computed at the same time; 0 is GOMAXPROCS
+	Threads     int    // number of threads that compute; 0 is GOMAXPROCS
 	MinNodes    int    // with fewer nodes, training waits; 0 is the value of the job
 	Expect      int    // number of nodes to wait for before the first step of the run
 
