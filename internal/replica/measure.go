@@ -207,8 +207,8 @@ func (t *timing) observe(ranges []shard.Range, work []shard.Work, unitSamples fl
 	t.slowest += slowest
 }
 
-// waves returns how many units each of so many threads computes at most.
-func waves(units, threads int) float64 { return float64((units + threads - 1) / threads) }
+// waves returns the time for so many units on so many threads, as a multiple of shard.Speed.Wave.
+func waves(units, threads int) float64 { return shard.Speed{Wave: 1, Threads: threads}.Takes(units) }
 
 // add multiplies the sums by a weight, and adds others.
 func (t *timing) add(o timing, weight float64) {

@@ -102,9 +102,7 @@ func makespan(units int, nodes []Node) (t float64) {
 }
 
 // takes returns the node's time for so many units.
-func (n Node) takes(units int) float64 {
-	return float64((units+n.Speed.Threads-1)/n.Speed.Threads) * n.Speed.Wave
-}
+func (n Node) takes(units int) float64 { return n.Speed.Takes(units) }
 
 // training returns the nodes that train now.
 func (m *Model) training() []Node {

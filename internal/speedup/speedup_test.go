@@ -45,7 +45,7 @@ func TestTheTimeOfAnUpdate(t *testing.T) {
 		"alone, measured in a group":     {8, []Node{member("a", 10, 40)}, 70},
 		"alone, as measured before":      {8, []Node{with(member("a", 10, 40), func(n *Node) { n.Alone = 50 * ms })}, 50},
 		"alone, and faster than before":  {8, []Node{with(member("a", 10, 40), func(n *Node) { n.Alone = 500 * ms })}, 82},
-		"three threads":                  {8, []Node{with(member("a", 10, 0), func(n *Node) { n.Speed.Threads = 3 })}, 32},
+		"three threads":                  {8, []Node{with(member("a", 10, 0), func(n *Node) { n.Speed.Threads = 3 })}, 29.5},
 		"two nodes":                      {8, []Node{member("a", 10, 40), member("b", 10, 40)}, 40 + 20 + 2},
 		"the slowest link counts":        {8, []Node{member("a", 10, 4), member("b", 10, 40)}, 40 + 20 + 2},
 		"a node of a third of the speed": {8, []Node{member("a", 10, 0), member("b", 30, 0)}, 60 + 2},
