@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/replica"
@@ -182,6 +183,32 @@ func TestAFasterNodeOnStandbyReplacesALoadedOne(t *testing.T) {
 			c.keepsView(30 * time.Second)
 		})
 	})
+}
+
+// A node computes twice as fast when it trains alone, as if the two shared a processor; or no faster.
+func TestATrialAloneDecidesACloseCase(t *testing.T) {
+	for trainers, contention := range map[int]float64{1: 2, 2: 1} {
+		t.Run(fmt.Sprint(trainers), func(t *testing.T) {
+			t.Parallel()
+			r := mustRun(t, standbyOptions(5, standbyWorkload(t), 2), func(c *Cluster) {
+				c.slowLink("node-2", 15000/contention)
+				c.observe(func(p *process, e any) {
+					if group, is := e.(allreduce.GroupConfig); is {
+						p.slowdown = []float64{1, contention}[group.Config.World-1]
+					}
+				})
+				c.begin(1)
+				c.awaitTrainers(30*time.Second, 1)
+				c.run(20 * time.Second)
+				c.awaitTrainers(0, trainers)
+			})
+			if count(r.Trace, "close enough for a trial") == 0 || count(r.Trace, "ms before") != trainers-1 {
+				t.Errorf("no trial, or not %d returns from it:\n%s", trainers-1, strings.Join(slices.DeleteFunc(r.Trace, func(line string) bool {
+					return !strings.Contains(line, "standby: ")
+				}), "\n"))
+			}
+		})
+	}
 }
 
 // The link looks fast to a node that copies the state, and is slow in the all-reduce: each return is a mistake.

@@ -13,16 +13,19 @@ import (
 // meter measures the updates of a view, for the cost model of package speedup. Every member has one; that of the coordinator
 // decides which nodes train.
 type meter struct {
-	warm   bool   // the first update is over, which includes connecting and copying
-	window timing // the updates since the last choice
-	all    timing // those before, older ones with less weight
-	choice speedup.Choice
+	warm    bool   // the first update is over, which includes connecting and copying
+	window  timing // the updates since the last choice
+	all     timing // those before, older ones with less weight
+	choice  speedup.Choice
+	windows int     // that have ended
+	before  float64 // seconds for a sample in the view before, if that ended because members went on standby; else 0
 }
 
 // A window has at least windowUpdates updates and lasts at least windowTime. Two windows in a row must agree on a change.
 const (
 	windowTime    = time.Second
 	windowUpdates = 2
+	undoWindows   = 4   // for so long, a view is compared with the one whose members it has sent to standby
 	windowWeight  = 0.9 // of all earlier windows in a report, when another one is added
 )
 
@@ -75,6 +78,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 		return
 	}
 	n.measured.windows++
+	m.windows++
 	if coordinator, _ := n.views.Status(now); coordinator == n.views.Self() && !vd.Stop {
 		n.choose(now)
 	}
@@ -90,7 +94,7 @@ func (n *Node) assess(g *generation) {
 	m.all.add(m.window, windowWeight)
 	m.window = timing{}
 	if g.view.World() == 1 {
-		n.measured.alone = m.all.took / m.all.samples
+		n.measured.alone = m.all.sampleTime()
 	}
 	model, _ := n.model(g, &m.all)
 	own := model.Nodes[g.rank]
@@ -149,6 +153,9 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 			slowest = max(slowest, r.took/r.samples)
 		}
 	}
+	if g.meter.windows <= undoWindows {
+		m.Before = g.meter.before * t.samples / t.updates
+	}
 	m.Jitter = max(0, t.slowest-longest) / t.updates
 	nodes := map[string]view.Node{}
 	add := func(who view.Node, node speedup.Node, sampleTime float64, threads int) {
@@ -183,6 +190,9 @@ func jobCosts(t *step.Task) speedup.Job {
 	}
 	return j
 }
+
+// sampleTime returns the time of an update for each of its samples, 0 if there was none.
+func (t *timing) sampleTime() float64 { return t.took / max(t.samples, 1) }
 
 // unitSamples returns the mean number of samples in a unit of work.
 func (t *timing) unitSamples() float64 { return t.samples / t.updates / float64(t.units) }

@@ -34,6 +34,9 @@ func (n *Node) reportView(now time.Time) {
 			old.resting = append(old.resting, m.Node())
 		}
 	}
+	if old.resting != nil {
+		g.meter.before = old.meter.all.sampleTime()
+	}
 	n.changes.count(old, g.view)
 	kind, about, what := old.changeTo(g.view)
 	took := now.Sub(old.ended)

@@ -21,6 +21,9 @@ const (
 	swapGain = 0.25 // if called nodes replace others: an idle node's brief measurement flatters it
 )
 
+// A cluster that seems less than trialFactor times as fast as its fastest node may well be slower, so that node trains alone once.
+const trialFactor = 1.5
+
 // Choose returns the change that makes updates shortest. Nodes are called before others rest: the next choice then rests on
 // what they measure together.
 func (m *Model) Choose() Choice {
@@ -29,6 +32,10 @@ func (m *Model) Choose() Choice {
 	fewer, withFewer := m.fastestSubset(training)
 	usable := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return n.Standby && !n.Ready })
 	if len(usable) > len(training) {
+		if m.Before > 0 && m.Before < (1-callGain)*m.Took {
+			return Choice{Call: namesWithout(usable, training), Reason: fmt.Sprintf("%s takes %s on %s, and took %s before",
+				m.update(), duration(m.Took), describe(training), duration(m.Before))}
+		}
 		more, withMore := m.fastestSubset(usable)
 		gain := callGain
 		if namesWithout(fewer, more) != nil {
@@ -39,13 +46,18 @@ func (m *Model) Choose() Choice {
 				m.update(), duration(withMore.total()), describe(more), duration(now.total()), describe(training))}
 		}
 	}
-	if withFewer.total() >= (1-restGain)*now.total() {
-		return Choice{}
+	rest := func(but []Node, then string) Choice {
+		return Choice{Rest: namesWithout(training, but), Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and should take %s on %s; %s",
+			m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(m.cost(but).total()), describe(but), then)}
 	}
-	return Choice{Rest: namesWithout(training, fewer), Reason: fmt.Sprintf(
-		"%s takes %s on %s, %s of it in the all-reduce, and should take %s on %s; %s",
-		m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(withFewer.total()), describe(fewer),
-		m.remedy(training, now, withFewer))}
+	if withFewer.total() < (1-restGain)*now.total() {
+		return rest(fewer, m.remedy(training, now, withFewer))
+	}
+	fastest := m.bySpeed(training)[:1]
+	if _, tried := m.aloneShare(); !tried && now.exchange > minLoss*now.total() && m.cost(fastest).total() < trialFactor*now.total() {
+		return rest(fastest, "that is close enough for a trial, and all train again if it is slower")
+	}
+	return Choice{}
 }
 
 // remedy says what would put all nodes to work again.
@@ -56,7 +68,7 @@ func (m *Model) remedy(all []Node, now, withFewer cost) string {
 		text = fmt.Sprintf("all would train with a network %s times as fast, or with a larger batch", figure(now.exchange/room))
 	case m.Units < len(all):
 		text = fmt.Sprintf("all would train with more than %s", m.units())
-	case now.exchange > now.compute:
+	case now.exchange > minLoss*now.total():
 		text = "all would train with a faster network and a larger batch"
 	default:
 		text = "all would train with a larger batch, or if they computed equally fast"

@@ -7,7 +7,8 @@
 //	exchange  (n-1)/n of the slowest Link: each node of an all-reduce sends and receives that share of the vector
 //	update    the same on any number of nodes
 //
-// The model does not know that nodes share processors: it overestimates the time of one such node alone.
+// A node computes faster alone than its share in a group suggests, above all if members share processors. So a close case is decided by
+// a trial, and a change that turns out slower is taken back.
 package speedup
 
 import (
@@ -24,6 +25,7 @@ type Model struct {
 	Units  int     // of work in an update: microbatches or virtual workers
 	Steps  float64 // in an update
 	Took   float64 // time of an update on the nodes that train now
+	Before float64 // time of an update before nodes went on standby, if they just have; else 0
 	Update float64 // from the end of the all-reduce to the next computation
 	Jitter float64 // what waiting for the slowest node of each update adds to the slowest node's mean time
 }
@@ -76,18 +78,23 @@ func (m *Model) cost(nodes []Node) cost {
 		for _, node := range nodes {
 			c.exchange = max(c.exchange, node.Link*(n-1)/n)
 		}
-	case first.Standby || first.Link == 0: // its speed was measured without an all-reduce
-	case first.Alone > 0:
-		c.compute = max(0, min(c.compute, first.Alone-c.update))
-	default:
-		c.compute *= aloneShare
+	case !first.Standby && first.Link > 0: // its speed was measured in a group
+		share, _ := m.aloneShare()
+		c.compute *= share
 	}
 	return c
 }
 
-// aloneShare is what is left of a member's time for a unit when it trains alone: it then neither packs sums while it computes, nor
-// returns to cold caches after waiting.
-const aloneShare = 0.85
+// aloneShare returns what is left of a member's time for a unit when it trains alone, and whether a member has measured that. It then
+// neither packs sums while it computes, nor returns to cold caches after waiting, nor shares processors with other members.
+func (m *Model) aloneShare() (share float64, measured bool) {
+	for _, n := range m.Nodes {
+		if n.Alone > 0 {
+			return min(max(n.Alone-m.Update, 0)/n.takes(m.Units), 1), true
+		}
+	}
+	return 0.85, false
+}
 
 // makespan returns the time in which some nodes compute so many units.
 func makespan(units int, nodes []Node) (t float64) {

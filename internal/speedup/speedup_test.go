@@ -28,6 +28,17 @@ func with(n Node, change func(*Node)) Node {
 	return n
 }
 
+// tried returns a node that took so many milliseconds for an update alone.
+func tried(n Node, alone float64) Node {
+	n.Alone = alone * ms
+	return n
+}
+
+func before(m *Model, took float64) *Model {
+	m.Before = took * ms
+	return m
+}
+
 // model returns a model of steps whose update takes 2 ms, and which take as long as it predicts.
 func model(units int, nodes ...Node) *Model {
 	m := &Model{Job: Job{Params: 100_000, Rounds: true}, Nodes: nodes, Units: units, Steps: 1, Update: 2 * ms}
@@ -43,8 +54,8 @@ func TestTheTimeOfAnUpdate(t *testing.T) {
 	}{
 		"alone":                          {8, []Node{member("a", 10, 0)}, 82},
 		"alone, measured in a group":     {8, []Node{member("a", 10, 40)}, 70},
-		"alone, as measured before":      {8, []Node{with(member("a", 10, 40), func(n *Node) { n.Alone = 50 * ms })}, 50},
-		"alone, and faster than before":  {8, []Node{with(member("a", 10, 40), func(n *Node) { n.Alone = 500 * ms })}, 82},
+		"alone, as measured before":      {8, []Node{tried(member("a", 10, 40), 50)}, 50},
+		"alone, and faster than before":  {8, []Node{tried(member("a", 10, 40), 500)}, 82},
 		"three threads":                  {8, []Node{with(member("a", 10, 0), func(n *Node) { n.Speed.Threads = 3 })}, 29.5},
 		"two nodes":                      {8, []Node{member("a", 10, 40), member("b", 10, 40)}, 40 + 20 + 2},
 		"the slowest link counts":        {8, []Node{member("a", 10, 4), member("b", 10, 40)}, 40 + 20 + 2},
@@ -69,7 +80,11 @@ func TestWhichNodesTrain(t *testing.T) {
 			"a step takes 246 ms on 2 nodes, 200 ms of it in the all-reduce, and should take 70 ms on b alone; all would train with a network " +
 				"12 times as fast, or with a larger batch, or with sync: {virtual_workers: 2, local_steps: 25} in the job",
 		},
-		"a gain within the noise": {model: model(8, member("a", 10, 58), member("b", 10, 58))},
+		"a close case":                 {model(8, member("a", 10, 30), member("b", 11, 30)), []string{"b"}, nil, "close enough for a trial"},
+		"a close case after the trial": {model: model(8, tried(member("a", 10, 30), 70), member("b", 9, 30))},
+		"a gain within the noise":      {model: model(8, tried(member("a", 10, 58), 70), member("b", 10, 58))},
+		"a trial that was slower":      {before(model(8, member("a", 10, 0), standby("b", 10, 400)), 70), nil, []string{"b"}, "82 ms on a alone, and took 70 ms before"},
+		"a trial that was about equal": {model: before(model(8, member("a", 10, 0), standby("b", 10, 400)), 78)},
 		"nodes without work": {
 			model(2, member("a", 100, 80), member("b", 100, 80), member("c", 100, 80), member("d", 100, 80)), []string{"c", "d"}, nil,
 			"with a network",
@@ -83,7 +98,7 @@ func TestWhichNodesTrain(t *testing.T) {
 		"only the fast link returns":   {model(9, member("a", 10, 0), standby("b", 10, 400), standby("c", 10, 4)), nil, []string{"c"}, ""},
 		"a slightly faster standby":    {model: model(8, member("a", 10, 0), standby("b", 8, 400))},
 		"the member is under load":     {model(8, member("a", 30, 0), standby("b", 10, 400)), nil, []string{"b"}, "on b alone"},
-		"slower than it was alone":     {model(8, with(member("a", 10, 40), func(n *Node) { n.Alone = 50 * ms }), member("b", 10, 40)), []string{"b"}, nil, ""},
+		"slower than it was alone":     {model(8, tried(member("a", 10, 40), 50), member("b", 10, 40)), []string{"b"}, nil, ""},
 		"calling comes before resting": {model(8, member("a", 10, 400), member("b", 10, 400), standby("c", 2, 400)), nil, []string{"c"}, ""},
 	} {
 		got := c.model.Choose()
