@@ -276,3 +276,28 @@ func TestAJoiningNodeCopiesThePastAtOnceAndAgainAsAMember(t *testing.T) {
 		}
 	})
 }
+
+func TestThePageOfANodeOnStandbyFollowsTheRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{past: map[string]observe.Run{}}
+		n := startNode(t, c, observe.Run{})
+		for _, step := range []uint64{1, 7} {
+			c.past["node-2"] = observe.Run{Progress: &observe.Progress{At: 1}, Events: []observe.Event{{ID: "a", Step: step}}}
+			s := statusOf(nil)
+			s.State, s.Progress.Transition, s.Progress.Waiting = "standby", step, "work"
+			s.Others = []train.MemberStatus{{Node: "node-1", Role: "standby", Rank: -1, Self: true, Lag: 3}}
+			s.Speedup = &train.Speedup{Factor: 1, Fastest: "node-2", Training: 1, Standby: 1, Sync: "sync: {}", SyncGain: 2}
+			n.Report(s)
+			n.Read(t.Context())
+			synctest.Wait()
+			r := n.Read(t.Context()).Runs[0]
+			synctest.Wait()
+			if r.State != "training" || r.Waiting != "" || r.Progress.World != 1 || r.Nodes[0].Lag != 3 || len(r.Events) != 1 || r.Events[0].Step != step {
+				t.Errorf("with the state of step %d the page has %+v", step, r)
+			}
+			if want := (observe.Speedup{Summary: s.Speedup.Summary(), Advice: s.Speedup.Advice()}); *r.Speedup != want {
+				t.Errorf("speedup %+v, want %+v", *r.Speedup, want)
+			}
+		}
+	})
+}
