@@ -481,7 +481,7 @@ func (m *Machine) Receive(now time.Time, msg Msg) {
 	case msg.Rest != nil:
 		m.onRest(from, *msg.Rest)
 	case msg.Call != nil:
-		m.resume(msg.Call.Reason, m.cfg.Follow)
+		m.resume(msg.Call.Reason, m.cfg.Follow && !msg.Call.AtOnce)
 	}
 	m.react()
 }

@@ -22,7 +22,7 @@ type Msg struct {
 	Stop    *Stop   // coordinator → member: end the run
 	Expel   *Expel  `json:",omitempty"`
 	Rest    *Rest   `json:",omitempty"` // coordinator → member
-	Call    *Call   `json:",omitempty"` // coordinator → node on standby
+	Call    *Call   `json:",omitempty"` // coordinator, or another node on standby → node on standby
 }
 
 // Hello asks the coordinator for a view: from a joining node, which gossip may not have reported yet, or from a member whose
@@ -83,7 +83,10 @@ type Rest struct {
 }
 
 // Call asks a node on standby to join.
-type Call struct{ Reason string }
+type Call struct {
+	Reason string
+	AtOnce bool // with the state that it has; otherwise it first catches up as a learner
+}
 
 // startOnWire is a Start with donors as runs of ranks, [first, last]: mostly all members have the same state.
 type startOnWire struct {

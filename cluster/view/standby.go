@@ -37,7 +37,7 @@ func (m *Machine) Call(now time.Time, nodes []Node, reason string) {
 	m.advance(now)
 	for _, n := range nodes {
 		if p := m.peers[n]; p != nil {
-			m.send(n, p.fact.Addr, Msg{Call: &Call{reason}})
+			m.send(n, p.fact.Addr, Msg{Call: &Call{Reason: reason}})
 		}
 	}
 }
@@ -47,6 +47,14 @@ func (m *Machine) Resume(now time.Time, reason string) {
 	m.advance(now)
 	m.resume(reason, false)
 	m.react()
+}
+
+// ResumeAll is Resume for all nodes on standby.
+func (m *Machine) ResumeAll(now time.Time, reason string) {
+	for _, f := range m.Standbys() {
+		m.send(f.Node(), f.Addr, Msg{Call: &Call{Reason: reason, AtOnce: true}})
+	}
+	m.Resume(now, reason)
 }
 
 // Reserved sets what this node says about its standby. A new measurement is announced at once, the lag with the next

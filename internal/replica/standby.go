@@ -202,13 +202,13 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 		n.computeRehearsal(now)
 	default:
 		// No state outlives this rollback but those that descend from it, so the next view starts from this node's. Its audits
-		// then show which node is at fault, if the fault lasts.
+		// then show which node is at fault, if the fault lasts and there are enough nodes for a majority.
 		n.standby.rehearsal = nil
 		n.report(now, "fault", r.from, fmt.Sprintf("%s, which trains alone, computed %s with another result (%016x) than %s on standby (%016x): "+
 			"the processor or the memory of one of them is at fault", r.from, what, r.head.Claim.Digest, self, digest), 0)
 		n.rollBack(now, view.Rollback{Generation: n.views.Generation(), At: noVersion})
 		n.views.Moved(n.stateVersion())
-		n.views.Resume(now, fmt.Sprintf("the steps since %d are computed again", n.state.Step))
+		n.views.ResumeAll(now, fmt.Sprintf("all nodes compute the steps since %d again, to find the one at fault", n.state.Step))
 	}
 }
 
