@@ -141,20 +141,21 @@ func (a *affine) bandLen(rows int) int {
 	return (max(6*BandUnit, leastRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
 }
 
-// inBands hands dW over band by band, from its end; a band for each thread at a time. A row that two bands share is computed twice.
+// inBands hands dW over band by band, from its end, or a few bands for each thread at a time. A row that two bands share
+// is computed twice.
 func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
 	hi := a.kernel.Len
 	if end := a.kernel.Off + hi; end < w.low {
 		w.finalFrom(end)
 	}
 	for hi > 0 {
-		threads := w.scratch.Threads(kernel.ProductCost(hi, 1, rows))
-		lo := max(0, (hi-1)/a.band+1-threads) * a.band
-		if n := threads*a.band + 2*a.units; len(w.band) < n {
+		d := w.scratch.Finely(kernel.ProductCost(hi, 1, rows))
+		lo := max(0, (hi-1)/a.band+1-d.Parts()) * a.band
+		if n := d.Parts()*a.band + 2*a.units; len(w.band) < n {
 			w.band = make([]float32, n)
 		}
 		first, end := lo/a.units, (hi+a.units-1)/a.units
-		divide(w, kernel.Among(threads), end-first, affineBand{a, first}, w.band, dy, affineBand.compute)
+		divide(w, d, end-first, affineBand{a, first}, w.band, dy, affineBand.compute)
 		w.handOver(a.kernel.Off+lo, w.band[lo-first*a.units:][:hi-lo])
 		hi = lo
 	}

@@ -1,7 +1,5 @@
 package kernel
 
-import "time"
-
 // Team is the threads that may help a goroutine with its loops. Package team implements it.
 //
 // Work is divided by the elements of its result, never along a sum. So the division, which depends on how many threads happen
@@ -22,9 +20,6 @@ func ProductCost(m, n, k int) Cost { return Cost(m) * Cost(n) * Cost(k) }
 
 // PassCost is the cost of a pass over n elements that does a few operations with each.
 func PassCost(n int) Cost { return 12 * Cost(n) }
-
-// TimeCost is the cost of work that takes a thread so long.
-func TimeCost(d time.Duration) Cost { return 40 * Cost(d) }
 
 // ShareWith has the kernels that get s share their work with a team. nil is none.
 func (s *Scratch) ShareWith(t Team) { s.team = t }
@@ -53,6 +48,14 @@ func Among(threads int) Division { return Division{threads, 1} }
 // Divides reports whether a loop over n items has several parts.
 func (d Division) Divides(n int) bool { return d.threads > 1 && n > 1 }
 
+// Parts returns the number of parts of a loop that has enough items.
+func (d Division) Parts() int {
+	if d.threads < 2 {
+		return 1
+	}
+	return d.threads * d.each
+}
+
 // Coarse returns the division with one part for each thread.
 func (d Division) Coarse() Division { return Among(d.threads) }
 
@@ -65,7 +68,7 @@ func Share[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scra
 		do(args, s, 0, n)
 		return
 	}
-	team, parts, shared := s.team, min(n, d.threads*d.each), args
+	team, parts, shared := s.team, min(n, d.Parts()), args
 	s.team = nil
 	team.Run(s, min(d.threads, parts), parts, func(s *Scratch, i int) { do(shared, s, cutAt(n, i, parts), cutAt(n, i+1, parts)) })
 	s.team = team

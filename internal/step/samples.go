@@ -43,9 +43,9 @@ type samples struct {
 	ctx     context.Context // cancels loading
 
 	// helpers is the seat of the worker while that loads the samples or waits for them, and so posts no loops itself; else nil.
-	helpers       atomic.Pointer[team.Seat]
-	scratch       kernel.Scratch // for loops at that seat
-	minSharedCost time.Duration  // minPrefetchCost, but for tests
+	helpers    atomic.Pointer[team.Seat]
+	scratch    kernel.Scratch // for loops at that seat
+	shareAfter time.Duration  // the constant, but for tests
 }
 
 func newSamples(t *Task) *samples {
@@ -53,7 +53,7 @@ func newSamples(t *Task) *samples {
 	s := &samples{
 		task: t, indices: make([]int, 0, micro), ids: make([]uint64, micro), weights: make([]float32, micro),
 		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
-		minSharedCost: minPrefetchCost,
+		shareAfter: shareAfter,
 	}
 	if t.augmenter != nil {
 		s.raw = make([]float32, width)
@@ -113,27 +113,26 @@ func (s *samples) load(mb microbatch) error {
 	return nil
 }
 
-// loadAll fills the batch, one sample after the other until threads can help. They then share the other samples if these take long
-// enough, or the layers of the front.
+// shareAfter is for how long a thread loads samples before others help it: those in memory are there sooner, in its own cache.
+const shareAfter = 100 * time.Microsecond
+
+// loadAll fills the batch, one sample after the other until threads can help. They then share the other samples, or the layers of
+// the front.
 func (s *samples) loadAll(mb microbatch) error {
-	n, asks := s.batch.N, true
 	var begun time.Time
 	if s.front != nil {
 		s.front.w.ShareWith(nil)
 	}
-	for j := range n {
+	for j := range s.batch.N {
 		switch seat := s.helpers.Load(); {
-		case seat == nil || !asks:
+		case seat == nil:
 		case s.front != nil:
 			s.front.w.ShareWith(seat)
+		case seat.Free() == 1:
 		case begun.IsZero():
 			begun = time.Now()
-		default:
-			asks = false
-			if rest := time.Since(begun) * time.Duration(n-j); rest >= s.minSharedCost {
-				s.scratch.ShareWith(seat)
-				return s.loadShared(mb, j, kernel.TimeCost(rest))
-			}
+		case time.Since(begun) >= s.shareAfter:
+			return s.loadShared(seat, mb, j)
 		}
 		if err := s.loadOne(mb, j, s.raw); err != nil {
 			return err
@@ -146,13 +145,16 @@ func (s *samples) loadAll(mb microbatch) error {
 }
 
 // loadShared loads the samples from one on with the help of free threads. Of several errors it returns that of the first sample.
-func (s *samples) loadShared(mb microbatch, first int, cost kernel.Cost) error {
+func (s *samples) loadShared(seat *team.Seat, mb microbatch, first int) error {
 	errs := make([]error, s.batch.N-first)
-	kernel.Share(&s.scratch, s.scratch.Finely(cost), len(errs), errs, func(errs []error, thread *kernel.Scratch, lo, hi int) {
-		for j := lo; j < hi; j++ {
-			if errs[j] = s.loadOne(mb, first+j, thread.Room(0, len(s.raw))); errs[j] != nil {
-				return
-			}
+	var end atomic.Int64 // no sample after one that has failed is needed
+	end.Store(int64(len(errs)))
+	seat.Run(&s.scratch, min(len(errs), seat.Free()), len(errs), func(thread *kernel.Scratch, j int) {
+		if int64(j) > end.Load() {
+			return
+		}
+		if errs[j] = s.loadOne(mb, first+j, thread.Room(0, len(s.raw))); errs[j] != nil {
+			end.Store(int64(j))
 		}
 	})
 	return cmp.Or(errs...)

@@ -1,13 +1,19 @@
 package step
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/kernel"
 	"github.com/dlnode/dlnode/internal/team"
 	"github.com/dlnode/dlnode/internal/testjobs"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // wideJobs have one microbatch a step, and layers that are large enough for other code: gradients in bands, small images that are
@@ -83,7 +89,7 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 				r := soloOn(newPool(e, team.Config{Threads: threads, CPUs: threads, LeastCost: 1, Sleepy: threads > 2}), task.Start())
 				defer r.Close()
 				for _, w := range e.workers {
-					w.current.minSharedCost, w.prefetch.buffer.minSharedCost = 0, 0
+					w.current.shareAfter, w.prefetch.buffer.shareAfter = 0, 0
 					if threads == 3 {
 						w.prefetch.minCost, w.prefetch.hasCPU = 0, true
 					}
@@ -104,4 +110,33 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestThreadsThatShareLoadingReportTheFirstBrokenSample(t *testing.T) {
+	task := layerTask(t, []job.Section{nn.NewFlatten(), nn.NewDense(3, "softmax")})
+	threads := team.New(team.Config{Threads: 3, CPUs: 3, Sleepy: true})
+	defer threads.Close()
+	s, mb := newSamples(task), microbatch{Update, 0, 0}
+	s.shareAfter = 0
+	s.helpers.Store(threads.Seat(0))
+	s.plan(mb)
+	s.data = brokenSamples{s.data, s.indices[2:]}
+	for range 20 {
+		if err := s.load(mb); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("sample %d: ", s.indices[2])) {
+			t.Fatalf("samples %v are broken, and the error is %v", s.indices[2:], err)
+		}
+	}
+}
+
+// brokenSamples is a data set some of whose samples can't be read.
+type brokenSamples struct {
+	dataset.Dataset
+	broken []int
+}
+
+func (b brokenSamples) Read(i int, x, y []float32) (uint64, error) {
+	if slices.Contains(b.broken, i) {
+		return 0, errors.New("corrupt")
+	}
+	return b.Dataset.Read(i, x, y)
 }

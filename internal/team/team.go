@@ -33,10 +33,8 @@ type Config struct {
 const (
 	// leastCost is about 6 µs. To hand a part over, and its operands from one cache to another, takes 1 to 2 µs.
 	leastCost = 1 << 18
-	// worthWaking is the number of such shares from which on a loop lasts until a sleeping thread is there.
-	worthWaking = 16
-	// callCost is that of a call in ParallelFor, in such shares.
-	callCost = 2
+	// largeLoop is the number of such shares from which on a loop lasts until a sleeping thread is there.
+	largeLoop = 16
 )
 
 // Team is a set of threads. The first one is the goroutine that calls Tasks.
@@ -52,6 +50,7 @@ type Team struct {
 	guest  sync.Mutex
 	wg     sync.WaitGroup
 	linger atomic.Bool // see Linger
+	spread atomic.Bool // the last call of Tasks had several tasks, or a large loop
 	closed atomic.Bool
 
 	_      linePad
@@ -104,7 +103,14 @@ func (t *Team) HasSpareCPU() bool { return t.spare }
 
 // Linger sets whether threads poll for work also while no task runs. That suits a caller who computes all the time. One who waits for
 // other goroutines between tasks needs the CPUs for these.
-func (t *Team) Linger(on bool) { t.linger.Store(on) }
+func (t *Team) Linger(on bool) { update(&t.linger, on) }
+
+// update sets a flag that seldom changes. A store would take its cache line from the threads that read it.
+func update(flag *atomic.Bool, to bool) {
+	if flag.Load() != to {
+		flag.Store(to)
+	}
+}
 
 // Seat returns the seat of task i.
 func (t *Team) Seat(i int) *Seat { return t.seats[i] }
@@ -114,6 +120,7 @@ func (t *Team) Seat(i int) *Seat { return t.seats[i] }
 // Tasks at a time.
 func (t *Team) Tasks(n int, do func(i int)) {
 	caller := t.threads[0]
+	update(&t.spread, n > 1)
 	t.busy.Store(int32(n))
 	if n == 1 {
 		do(0)

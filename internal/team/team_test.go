@@ -99,23 +99,18 @@ func TestThreadsWhoseTasksHaveEndedHelp(t *testing.T) {
 }
 
 func TestALoopGetsNoMoreThreadsThanCPUsOrWork(t *testing.T) {
-	team := New(Config{Threads: 64, CPUs: 8})
+	team := New(Config{Threads: 32, CPUs: 32})
 	defer team.Close()
-	for team.awake() > 1 {
-		runtime.Gosched()
-	}
-	for cost, want := range map[kernel.Cost]int{leastCost: 1, 4 * leastCost: 1, worthWaking * leastCost: 8, 1 << 40: 8} {
-		if got := team.Seat(0).Threads(cost); got != want {
-			t.Errorf("%d sleeping threads for a cost of %d, want %d", got, cost, want)
+	team.Linger(true)
+	for i, c := range []struct{ shares, want int }{{largeLoop - 1, 1}, {largeLoop, largeLoop}, {1000, 32}, {3, 3}, {1, 1}} {
+		if got := team.Seat(0).Threads(kernel.Cost(c.shares) * leastCost); got != c.want {
+			t.Errorf("loop %d, of %d shares, gets %d threads, want %d", i, c.shares, got, c.want)
 		}
 	}
-	polling := New(Config{Threads: 8, CPUs: 8})
-	defer polling.Close()
-	polling.Linger(true)
-	for cost, want := range map[kernel.Cost]int{leastCost: 1, 4 * leastCost: 4} {
-		if got := polling.Seat(0).Threads(cost); got != want {
-			t.Errorf("%d polling threads for a cost of %d, want %d", got, cost, want)
-		}
+	crowded := New(Config{Threads: 64, CPUs: 2})
+	defer crowded.Close()
+	if got := crowded.Seat(0).Threads(1000 * leastCost); got != 2 {
+		t.Errorf("a loop gets %d threads on 2 CPUs", got)
 	}
 }
 
