@@ -42,7 +42,6 @@ type options struct {
 	job         string   // the job file; "": the fleet's
 	cache       string   // of data sets; "": the tests' own
 	alone       bool     // joins no other node
-	standby     bool     // it may go on standby, as is the default outside tests
 	env         []string // further environment variables
 }
 
@@ -157,11 +156,8 @@ func (f *fleet) start(id string, o options) *process {
 
 func (f *fleet) arguments(id string, o options) []string {
 	args := []string{
-		"run", "--name", id, "--dir", f.nodeDir(id), "--label", f.label, "--events", "--supervised",
+		"run", "--name", id, "--dir", f.nodeDir(id), "--label", f.label, "--events", "--supervised", "--no-standby",
 		"--threads", strconv.Itoa(max(1, o.threads)),
-	}
-	if !o.standby {
-		args = append(args, "--no-standby")
 	}
 	if o.expect > 0 {
 		args = append(args, "--expect", strconv.Itoa(o.expect), "--expect-for", "60s")
