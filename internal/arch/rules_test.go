@@ -15,7 +15,7 @@ var imports = map[string]string{
 	"internal/rng":      "",
 	"internal/fmath":    "",
 	"internal/kernel":   "internal/fmath internal/rng",
-	"internal/team":     "internal/kernel",
+	"internal/team":     "internal/cputime internal/kernel",
 	"internal/arch":     "",
 	"internal/field":    "",
 	"internal/numerics": "",

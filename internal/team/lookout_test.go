@@ -3,10 +3,12 @@ package team
 import (
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/cputime"
 )
 
 func TestSearchesInVainTakeASmallPartOfTheTime(t *testing.T) {
-	var l lookout
+	l := lookout{threads: 1}
 	searches, begun := 0, time.Now()
 	for range 10000 {
 		polled := false
@@ -17,7 +19,7 @@ func TestSearchesInVainTakeASmallPartOfTheTime(t *testing.T) {
 			searches++
 		}
 	}
-	if most := int((mostCredit + time.Since(begun)/workShare) / shortSearch); searches > most {
+	if most := int((mostCredit + max(time.Since(begun), cputime.Used())/creditShare) / shortSearch); searches > most {
 		t.Errorf("%d searches in vain, want at most %d", searches, most)
 	}
 }
@@ -33,7 +35,7 @@ func TestOnlyShortSearchesAreFree(t *testing.T) {
 
 // A thread that sees loops come and go, and gets no part of any, doesn't poll for ever.
 func TestASearchEndsUnlessSomethingIsFound(t *testing.T) {
-	var l lookout
+	l := lookout{threads: 1, credit: mostCredit}
 	for l.poll(func() bool { return true }) {
 	}
 	if l.credit != reserve {

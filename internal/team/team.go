@@ -80,10 +80,10 @@ func New(c Config) *Team {
 		least: cmp.Or(c.LeastCost, leastCost), tasks: newLoop(c.Threads),
 	}
 	for i := range c.Threads {
-		t.threads = append(t.threads, &thread{index: i, wake: make(chan struct{}, 1)})
+		t.threads = append(t.threads, &thread{index: i, lookout: lookout{threads: c.Threads}, wake: make(chan struct{}, 1)})
 	}
 	for range c.Threads + 1 {
-		t.seats = append(t.seats, &Seat{team: t, loop: newLoop(t.cpus)})
+		t.seats = append(t.seats, &Seat{team: t, lookout: lookout{threads: c.Threads}, loop: newLoop(t.cpus)})
 	}
 	for _, h := range t.threads[1:] {
 		t.wg.Go(func() { t.serve(h, t.closed.Load) })
