@@ -94,7 +94,10 @@ func New(c Config) *Team {
 // Close ends the threads. Loops that are posted later run on their callers alone.
 func (t *Team) Close() {
 	t.closed.Store(true)
-	t.post(len(t.threads))
+	t.posted.Add(1)
+	for _, h := range t.threads { // not by post, whose count of sleepers lacks one that is just falling asleep
+		t.rouse(h)
+	}
 	t.wg.Wait()
 }
 
