@@ -29,8 +29,9 @@ func (s Speed) Takes(n int) float64 {
 
 // unshared is the part of a microbatch's time that more threads don't shorten, as in Amdahl's law. It is a few percent for large
 // networks, and all for the smallest. It matters only for what a rank is expected to take with another number of microbatches than
-// it has been measured with.
-const unshared = 0.25
+// it has been measured with. A larger value would take work from a slightly slower rank with many threads, and give it back after the
+// next measurement.
+const unshared = 0.02
 
 // Assign distributes the microbatches of a step such that the slowest rank is done as early as possible. result[rank] is the range
 // of a rank. The ranges are contiguous, in the order of the ranks, and cover every microbatch once.

@@ -140,3 +140,18 @@ func TestTheDistributionSettlesWhereStepTimesVary(t *testing.T) {
 		t.Logf("%.2f changes in %d steps", mean, steps)
 	}
 }
+
+// Machines of many cores with one unit each: a second one takes twice as long, however many threads are idle.
+func TestASlightlySlowerRankWithManyThreadsKeepsItsUnit(t *testing.T) {
+	p := NewPace(8)
+	for step := range 10 * paceWindow {
+		ranges, work := p.Assign(8, 0), make([]Work, 8)
+		for rank, r := range ranges {
+			if r.Len() != 1 {
+				t.Fatalf("step %d: the ranks get %v", step, ranges)
+			}
+			work[rank] = Work{Nanos: uint64(1000 + 70*rank), Threads: 16}
+		}
+		p.Observe(ranges, work)
+	}
+}
