@@ -56,7 +56,7 @@ func TestTheTimeOfAnUpdate(t *testing.T) {
 		"alone, measured in a group":     {8, []Node{member("a", 10, 40)}, 70},
 		"alone, as measured before":      {8, []Node{tried(member("a", 10, 40), 50)}, 50},
 		"alone, and faster than before":  {8, []Node{tried(member("a", 10, 40), 500)}, 82},
-		"three threads":                  {8, []Node{with(member("a", 10, 0), func(n *Node) { n.Speed.Threads = 3 })}, 29.5},
+		"three threads":                  {9, []Node{with(member("a", 10, 0), func(n *Node) { n.Speed.Threads = 3 })}, 32},
 		"two nodes":                      {8, []Node{member("a", 10, 40), member("b", 10, 40)}, 40 + 20 + 2},
 		"the slowest link counts":        {8, []Node{member("a", 10, 4), member("b", 10, 40)}, 40 + 20 + 2},
 		"a node of a third of the speed": {8, []Node{member("a", 10, 0), member("b", 30, 0)}, 60 + 2},
