@@ -332,3 +332,14 @@ func TestAFaultyNodeOnStandbyDoesNoHarm(t *testing.T) {
 		t.Errorf("the node has not found its own fault, or the run was rolled back; %d nodes have the final state", r.Finished)
 	}
 }
+
+func TestALoneNodeThatHangsMakesWayForThoseOnStandby(t *testing.T) {
+	t.Parallel()
+	mustRun(t, standbyOptions(1, standbyWorkload(t), 2), func(c *Cluster) {
+		c.checks.expectedError = "it waits for a disk; this node ends, so that those on standby take over"
+		p := c.beginAlone()
+		p.hangNext = true
+		c.await(20*time.Second, "the exit of the hanging node", func() bool { return !p.alive })
+		c.awaitTrainers(5*time.Second, 1)
+	})
+}

@@ -170,6 +170,9 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	switch limit := n.stuckLimit(); {
 	case n.leaving && g != nil && !g.closing && o.work.since > HangLimit:
 		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it leaves, and makes no progress: " + doing})
+	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no member can give it up
+		n.exit(Exit{Err: fmt.Errorf("no progress for %s: %s; this node ends, so that those on standby take over", o.work.since.Round(time.Second), doing)})
+		return
 	case o.work.since > limit && !o.work.reported:
 		o.work.reported = true
 		n.report(now, "stuck", n.views.Self().ID, fmt.Sprintf("no progress for %s: %s", limit.Round(time.Second), doing), 0)
