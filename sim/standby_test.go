@@ -343,3 +343,27 @@ func TestALoneNodeThatHangsMakesWayForThoseOnStandby(t *testing.T) {
 		c.awaitTrainers(5*time.Second, 1)
 	})
 }
+
+// Both runs begin with the same short rounds, which the link slows down. Only in the longer one do they grow.
+func TestTheRoundsToComeDecideWhichNodesTrain(t *testing.T) {
+	for epochs, trainers := range map[int]int{16: 1, 1000: 2} {
+		t.Run(fmt.Sprint(epochs), func(t *testing.T) {
+			t.Parallel()
+			w, err := newWorkload(plain, func(j *job.Job) {
+				j.Name, j.Epochs, j.Checkpoint.EverySteps = fmt.Sprint("rounds-", epochs), epochs, 0
+				j.Sync = &job.Sync{VirtualWorkers: 6, LocalSteps: 100}
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			mustRun(t, standbyOptions(1, w, 2), func(c *Cluster) {
+				c.slowLink("node-2", 3*slowRate)
+				c.begin(1)
+				c.awaitTrainers(8*time.Second, trainers)
+				if trainers == 2 {
+					c.keepsView(10 * time.Second)
+				}
+			})
+		})
+	}
+}

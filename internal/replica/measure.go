@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -17,8 +18,8 @@ type meter struct {
 	window  timing // the updates since the last choice
 	all     timing // those before, older ones with less weight
 	choice  speedup.Choice
-	windows int     // that have ended
-	before  float64 // seconds for a sample in the view before, if that ended because members went on standby; else 0
+	windows int   // that have ended
+	before  price // of the view before, if that ended because members went on standby; else zero
 }
 
 // A window has at least windowUpdates updates and lasts at least windowTime. Two windows in a row must agree on a change.
@@ -50,7 +51,7 @@ type rankTiming struct {
 type measured struct {
 	report  *speedup.Report // nil before the first update, and for a single node
 	own     view.Reserve    // this node's speed and link in its last view
-	alone   float64         // seconds for a sample, all parts of an update included, when it last trained alone; 0 if it has not
+	alone   price           // when it last trained alone; zero if it has not
 	windows int             // since it last returned from standby
 }
 
@@ -94,7 +95,7 @@ func (n *Node) assess(g *generation) {
 	m.all.add(m.window, windowWeight)
 	m.window = timing{}
 	if g.view.World() == 1 {
-		n.measured.alone = m.all.sampleTime()
+		n.measured.alone = m.all.price()
 	}
 	model, _ := n.model(g, &m.all)
 	own := model.Nodes[g.rank]
@@ -115,8 +116,12 @@ func (n *Node) choose(now time.Time) {
 		n.views.Call(now, all, "a member wants all nodes to train (--no-standby)")
 		return
 	}
-	model, nodes := n.model(n.gen, &m.window)
+	steps := stepsAhead(n.task, n.state.Step)
+	model, nodes := n.model(n.gen, m.window.stretched(steps))
 	before, c := m.choice, model.Choose()
+	if steps*m.window.updates > m.window.steps {
+		c.Reason += fmt.Sprintf(" (times are for the rounds to come, of %.0f steps on average)", steps)
+	}
 	m.choice = c
 	named := func(names []string) (all []view.Node) {
 		for _, name := range names {
@@ -129,7 +134,7 @@ func (n *Node) choose(now time.Time) {
 		n.views.Rest(now, named(c.Rest), c.Reason)
 	case c.Call != nil && before.Call != nil && !n.views.Joining():
 		// A call costs copies and two changes of views if it is wrong, and is seldom urgent: the longer measurement must agree.
-		if longer, _ := n.model(n.gen, &m.all); longer.Choose().Call != nil {
+		if longer, _ := n.model(n.gen, m.all.stretched(steps)); longer.Choose().Call != nil {
 			n.views.Call(now, named(c.Call), c.Reason)
 		}
 	}
@@ -154,7 +159,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 		}
 	}
 	if g.meter.windows <= undoWindows {
-		m.Before = g.meter.before * t.samples / t.updates
+		m.Before = g.meter.before.of(t)
 	}
 	m.Jitter = max(0, t.slowest-longest) / t.updates
 	nodes := map[string]view.Node{}
@@ -174,7 +179,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 		}
 		add(g.view.Members[rank].Node(), speedup.Node{Link: link}, sampleTime, r.threads)
 	}
-	m.Nodes[g.rank].Alone = n.measured.alone * t.samples / t.updates
+	m.Nodes[g.rank].Alone = n.measured.alone.of(t)
 	for _, f := range n.views.Standbys() {
 		if r := f.Reserve; r.SampleTime > 0 && g.view.Rank(f.Node()) < 0 {
 			add(f.Node(), speedup.Node{Link: float64(r.LinkTime), Standby: true, Ready: r.Ready}, float64(r.SampleTime), int(r.Threads))
@@ -191,8 +196,38 @@ func jobCosts(t *step.Task) speedup.Job {
 	return j
 }
 
-// sampleTime returns the time of an update for each of its samples, 0 if there was none.
-func (t *timing) sampleTime() float64 { return t.took / max(t.samples, 1) }
+// stepsAhead returns the mean number of steps in the updates from a step on. The first rounds of a run are short, and their exchange
+// weighs more than that of those to come.
+func stepsAhead(t *step.Task, from uint64) float64 {
+	const horizon = 4096 // updates; far more than the short ones
+	at, updates := from, 0
+	for ; at < t.TotalSteps() && updates < horizon; updates++ {
+		at += step.UpdateSteps(t, at)
+	}
+	return float64(at-from) / float64(max(updates, 1))
+}
+
+// stretched returns what would have been measured if the updates had at least so many steps: more computing, and the same exchange.
+func (t *timing) stretched(steps float64) *timing {
+	s, k := *t, max(1, steps*t.updates/max(t.steps, 1))
+	s.steps, s.samples, s.slowest, s.took = k*t.steps, k*t.samples, k*t.slowest, t.took+float64((k-1)*t.slowest)
+	s.ranks = nil
+	for _, r := range t.ranks {
+		s.ranks = append(s.ranks, rankTiming{k * r.took, k * r.samples, r.threads})
+	}
+	return &s
+}
+
+// price is the time of an update in seconds, in a form that holds for updates of another length, too.
+type price struct{ fixed, perSample float64 }
+
+// price returns zero if there was no update.
+func (t *timing) price() price {
+	return price{(t.took - t.slowest) / max(t.updates, 1), t.slowest / max(t.samples, 1)}
+}
+
+// of returns the time of an update with as many samples as those of t.
+func (p price) of(t *timing) float64 { return p.fixed + p.perSample*t.samples/t.updates }
 
 // unitSamples returns the mean number of samples in a unit of work.
 func (t *timing) unitSamples() float64 { return t.samples / t.updates / float64(t.units) }

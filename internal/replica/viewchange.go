@@ -35,7 +35,7 @@ func (n *Node) reportView(now time.Time) {
 		}
 	}
 	if old.resting != nil {
-		g.meter.before = old.meter.all.sampleTime()
+		g.meter.before = old.meter.all.price()
 	}
 	n.changes.count(old, g.view)
 	kind, about, what := old.changeTo(g.view)
