@@ -367,3 +367,32 @@ func TestTheRoundsToComeDecideWhichNodesTrain(t *testing.T) {
 		})
 	}
 }
+
+func TestNodesOnStandbyTakeTurnsAndForetellTheirFirstCopy(t *testing.T) {
+	t.Parallel()
+	mustRun(t, standbyOptions(1, longWorkload(t), 4), func(c *Cluster) {
+		c.beginAlone()
+		foretold, had := map[*process]float32{}, map[*process]uint64{}
+		for _, p := range c.standbys() {
+			foretold[p], had[p] = p.host.Node().Views().Fact().Reserve.MaxLag, p.version
+		}
+		c.await(time.Minute, "a copy on each node", func() bool {
+			copying, lacking := 0, 0
+			for _, p := range c.standbys() {
+				if p.pieceRequests > 0 {
+					copying++
+				}
+				if p.version == had[p] {
+					lacking++
+					if lag := p.host.Node().Views().Fact().Reserve.Lag; lag > foretold[p] {
+						c.failf("%s lags by %.1f s, and has announced %.1f s at most", p.name(), lag, foretold[p])
+					}
+				}
+			}
+			if copying > 1 {
+				c.failf("%d nodes copy at the same time", copying)
+			}
+			return lacking == 0
+		})
+	})
+}

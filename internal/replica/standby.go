@@ -53,11 +53,12 @@ type rehearsal struct {
 }
 
 const (
-	// Between two copies a node waits restFactor times as long as a copy and its rehearsal take, and as long again for each other node on
-	// standby. So all of them together use a member's link, or processors that they share with it, for a twentieth of the time at most.
+	// Between two copies a node waits restFactor times as long as its rehearsal, and a copy for each node on standby, take. So all of
+	// them together use a member's link for a twentieth of the time at most, and each of them its processors.
 	restFactor      = 20
 	minCopyInterval = 5 * time.Second
 	retryCopyAfter  = time.Second
+	minCopyTurn     = 50 * time.Millisecond // between the first copies of two nodes
 
 	// rehearsalTime is longer than a time slice, so that other load on the machine shows.
 	rehearsalTime = 150 * time.Millisecond
@@ -90,8 +91,9 @@ func (n *Node) followStandby(now time.Time) {
 		}
 		return
 	}
+	n.planFirstCopy(now)
 	n.previous, n.donor.serving, n.donor.recent = nil, nil, recentCopy{}
-	s.stateAt, s.nextCopy, s.readyAt, s.last, s.before = now, now.Add(minCopyInterval), now, n.measured.own, n.measured.own
+	s.stateAt, s.readyAt, s.last, s.before = now, now, n.measured.own, n.measured.own
 	if !s.returned || n.measured.windows > trialWindows {
 		s.failures = 0
 	} else {
@@ -102,6 +104,21 @@ func (n *Node) followStandby(now time.Time) {
 	n.announceReserve(now)
 }
 
+// planFirstCopy gives each rank of the last view a turn of its own: nodes that copy at the same time would each measure a part of the
+// link. It estimates the cycle from that view, and generously, since the exchange says only roughly how fast the link is.
+func (n *Node) planFirstCopy(now time.Time) {
+	s, rank, world := &n.standby, 0, 1
+	if g := n.previous; g != nil {
+		rank, world = g.rank, g.view.World()
+	}
+	bytes := 4 * float64(step.Elements(step.Vectors(n.state)))
+	copying := float64(n.measured.own.LinkTime) * bytes / jobCosts(n.task).LinkTime(1)
+	turn := max(minCopyTurn, time.Duration(2*copying*float64(time.Second)))
+	s.nextCopy = now.Add(minCopyInterval + time.Duration(rank)*turn)
+	// The donor needs up to three updates to offer a state, and the rehearsal about one. Alone, each may take world times as long.
+	s.cycle = turn + 4*time.Duration(world)*n.health.stepTime + 2*rehearsalTime
+}
+
 // announceReserve renews what the node says about its standby.
 func (n *Node) announceReserve(now time.Time) {
 	s := &n.standby
@@ -110,7 +127,7 @@ func (n *Node) announceReserve(now time.Time) {
 	}
 	n.views.Reserved(view.Reserve{
 		SampleTime: max(s.last.SampleTime, s.before.SampleTime), Threads: s.last.Threads, LinkTime: max(s.last.LinkTime, s.before.LinkTime),
-		Lag: seconds(now.Sub(s.stateAt)), MaxLag: seconds(s.nextCopy.Sub(s.stateAt) + s.cycle), Ready: !now.Before(s.readyAt),
+		Lag: seconds(now.Sub(s.stateAt)), MaxLag: seconds(max(s.nextCopy.Sub(s.stateAt)+s.cycle, now.Sub(s.stateAt))), Ready: !now.Before(s.readyAt),
 	})
 }
 
@@ -145,6 +162,9 @@ func (n *Node) computeRehearsal(now time.Time) {
 	r := n.standby.rehearsal
 	if r.attempt.SpotChecks == nil {
 		r.units = (step.Microbatches(n.task, r.attempt) + r.head.World) / (r.head.World + 1)
+		if n.task.Job.Sync != nil { // a virtual worker takes long, and no less beside others
+			r.units = min(r.units, max(1, int(n.standby.last.Threads)))
+		}
 	}
 	r.started, n.standby.computing = now, true
 	n.emit(Compute{Attempt: r.attempt, Range: shard.Range{Hi: r.units}, Params: r.state.Params()})
@@ -238,7 +258,7 @@ func (n *Node) adopt(now time.Time, threads int, samples uint64) {
 		SampleTime: float32(r.took.Seconds() / float64(r.shares) / waves(r.units, threads) / (float64(max(samples, 1)) / float64(r.units))), Threads: uint16(threads),
 		LinkTime: float32(jobCosts(n.task).LinkTime(float64(r.bytes) / r.copying.Seconds())),
 	}
-	busy := now.Sub(r.headAt) * time.Duration(1+len(n.views.Standbys()))
+	busy := now.Sub(r.headAt) + r.copying*time.Duration(len(n.views.Standbys()))
 	s.rehearsal, s.stateAt, s.cycle, s.nextCopy = nil, r.headAt.Add(-r.head.Age), now.Sub(r.began), now.Add(max(minCopyInterval, restFactor*busy))
 	n.announceReserve(now)
 	n.report(now, "recent", r.from, fmt.Sprintf("copied the state of step %d from %s, on standby (%d bytes)", n.state.Step, r.from, r.bytes), r.copying)
