@@ -396,3 +396,34 @@ func TestNodesOnStandbyTakeTurnsAndForetellTheirFirstCopy(t *testing.T) {
 		})
 	})
 }
+
+func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
+	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+		mustRun(t, standbyOptions(seed, standbyWorkload(t), 2+int(seed%2)), func(c *Cluster) {
+			p := c.beginAlone()
+			c.run(c.between(2*time.Second, 10*time.Second))
+			had := p.version
+			p.leaving = true
+			p.handle(p.host.Leave)
+			c.await(10*time.Second, "its exit", func() bool { return !p.alive })
+			if !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version >= had }) {
+				c.failf("version %d has left with %s", had, p.name())
+			}
+		})
+	})
+}
+
+func TestAHandoverEndsInTimeForACheckpoint(t *testing.T) {
+	t.Parallel()
+	mustRun(t, standbyOptions(1, standbyWorkload(t), 2), func(c *Cluster) {
+		p := c.beginAlone()
+		c.slowLink(p.id, slowRate/100)
+		p.leaving = true
+		p.handle(p.host.Leave)
+		c.await(22*time.Second, "its exit", func() bool { return !p.alive })
+		if p.exit.Err != nil || p.disk.durable != p.version {
+			c.failf("%s ends at version %d with %v, and has written %d", p.name(), p.version, p.exit.Err, p.disk.durable)
+		}
+		clear(c.linkRates)
+	})
+}

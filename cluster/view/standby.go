@@ -42,6 +42,11 @@ func (m *Machine) Call(now time.Time, nodes []Node, reason string) {
 	}
 }
 
+// CallAtOnce asks a node on standby to join with the state that it has. It copies a newer one while the members wait.
+func (m *Machine) CallAtOnce(f Fact, reason string) {
+	m.send(f.Node(), f.Addr, Msg{Call: &Call{Reason: reason, AtOnce: true}})
+}
+
 // Resume ends the standby of this node. It joins with the state that it has.
 func (m *Machine) Resume(now time.Time, reason string) {
 	m.advance(now)
@@ -52,7 +57,7 @@ func (m *Machine) Resume(now time.Time, reason string) {
 // ResumeAll is Resume for all nodes on standby.
 func (m *Machine) ResumeAll(now time.Time, reason string) {
 	for _, f := range m.Standbys() {
-		m.send(f.Node(), f.Addr, Msg{Call: &Call{Reason: reason, AtOnce: true}})
+		m.CallAtOnce(f, reason)
 	}
 	m.Resume(now, reason)
 }

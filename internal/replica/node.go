@@ -30,6 +30,7 @@ type Node struct {
 	}
 
 	standby  standby  // this node's part while it is on standby
+	handover handover // of the state to a node on standby, before this one leaves
 	measured measured // how fast the cluster is
 
 	sums step.Sums // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
@@ -43,7 +44,7 @@ type Node struct {
 	copies   int
 	evenPace bool // see HostConfig.Even
 
-	leaving bool   // Leave was called
+	leaving bool   // it has announced its exit
 	stays   bool   // see HostConfig.Stay
 	ended   *ended // set once the run is finished and this node has the final state
 	exiting *Exit  // the process ends with it when the last checkpoint is written and no other node needs this one; nil before
@@ -188,16 +189,6 @@ func (n *Node) Readdressed(now time.Time, addr string) { n.views.Readdressed(now
 // Abort ends the node with an error.
 func (n *Node) Abort(err error) { n.exit(Exit{Err: err}) }
 
-// Leave starts an orderly exit: after the running step, and with a checkpoint.
-func (n *Node) Leave(now time.Time) {
-	if n.leaving || n.over {
-		return
-	}
-	n.leaving = true
-	n.views.Leave(now)
-	n.drain(now)
-}
-
 // Tick lets time pass. wires has the connections of the group by rank; it is nil if there is no group.
 func (n *Node) Tick(now time.Time, wires []Wire) {
 	if g := n.gen; g != nil && g.open {
@@ -225,6 +216,7 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 func (n *Node) drain(now time.Time) {
 	for {
 		n.followStandby(now)
+		n.handOver(now)
 		effects := n.views.Take()
 		if n.over {
 			return
