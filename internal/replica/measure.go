@@ -18,16 +18,18 @@ type meter struct {
 	window  timing // the updates since the last choice
 	all     timing // those before, older ones with less weight
 	choice  speedup.Choice
-	windows int   // that have ended
-	before  price // of the view before, if that ended because members went on standby; else zero
+	windows int         // that have ended
+	before  price       // of the view before, if that ended because members went on standby; else zero
+	rested  []view.Node // these members
 }
 
 // A window has at least windowUpdates updates and lasts at least windowTime. Two windows in a row must agree on a change.
 const (
-	windowTime    = time.Second
-	windowUpdates = 2
-	undoWindows   = 4   // for so long, a view is compared with the one whose members it has sent to standby
-	windowWeight  = 0.9 // of all earlier windows in a report, when another one is added
+	windowTime      = time.Second
+	windowUpdates   = 2
+	undoWindows     = 4   // for so long, a view is compared with the one whose members it has sent to standby
+	undoneDecisions = 200 // for the time of so many decisions, a choice that was taken back is not made again
+	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
 )
 
 // timing holds sums over updates. Times are seconds. It keeps sums, not medians, since stalls count for throughput: those of a
@@ -53,6 +55,14 @@ type measured struct {
 	own     view.Reserve    // this node's speed and link in its last view
 	alone   price           // when it last trained alone; zero if it has not
 	windows int             // since it last returned from standby
+	undone  undoneRest      // the last one of this node as the coordinator
+}
+
+// undoneRest is a choice that was taken back: the members were slower without some nodes.
+type undoneRest struct {
+	rested []view.Node
+	price  price     // without them
+	until  time.Time // for so long that counts
 }
 
 // Speedup compares the cluster with its fastest node. It returns nil if there is only one node, or nothing is measured yet.
@@ -118,6 +128,11 @@ func (n *Node) choose(now time.Time) {
 	}
 	steps := stepsAhead(n.task, n.state.Step)
 	model, nodes := n.model(n.gen, m.window.stretched(steps))
+	for i, node := range model.Nodes {
+		if u := n.measured.undone; now.Before(u.until) && slices.Contains(u.rested, nodes[node.Name]) {
+			model.Nodes[i].Without = u.price.of(m.window.stretched(steps))
+		}
+	}
 	before, c := m.choice, model.Choose()
 	if steps*m.window.updates > m.window.steps {
 		c.Reason += fmt.Sprintf(" (times are for the rounds to come, of %.0f steps on average)", steps)
@@ -136,8 +151,16 @@ func (n *Node) choose(now time.Time) {
 		// A call costs copies and two changes of views if it is wrong, and is seldom urgent: the longer measurement must agree.
 		if longer, _ := n.model(n.gen, m.all.stretched(steps)); longer.Choose().Call != nil {
 			n.views.Call(now, named(c.Call), c.Reason)
+			if c.Undo {
+				n.measured.undone = undoneRest{m.rested, m.window.price(), now.Add(min(undoneDecisions*n.decisionTime(), maxHold))}
+			}
 		}
 	}
+}
+
+// decisionTime returns about how long a view takes to come to a choice.
+func (n *Node) decisionTime() time.Duration {
+	return min(max(3*windowTime, 3*windowUpdates*n.health.stepTime), maxHold)
 }
 
 // model returns the cost model of the members, by rank, and of the nodes on standby; and the process of each name.
@@ -182,7 +205,8 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 	m.Nodes[g.rank].Alone = n.measured.alone.of(t)
 	for _, f := range n.views.Standbys() {
 		if r := f.Reserve; r.SampleTime > 0 && g.view.Rank(f.Node()) < 0 {
-			add(f.Node(), speedup.Node{Link: float64(r.LinkTime), Standby: true, Ready: r.Ready}, float64(r.SampleTime), int(r.Threads))
+			node := speedup.Node{Link: float64(r.LinkTime), Standby: true, Ready: r.Ready, JustRested: slices.Contains(g.meter.rested, f.Node())}
+			add(f.Node(), node, float64(r.SampleTime), int(r.Threads))
 		}
 	}
 	return m, nodes

@@ -97,8 +97,7 @@ func (n *Node) followStandby(now time.Time) {
 	if !s.returned || n.measured.windows > trialWindows {
 		s.failures = 0
 	} else {
-		decision := min(max(3*windowTime, 3*windowUpdates*n.health.stepTime), maxHold)
-		s.readyAt = now.Add(min(restFactor*decision<<min(s.failures, 10), maxHold))
+		s.readyAt = now.Add(min(restFactor*n.decisionTime()<<min(s.failures, 10), maxHold))
 		s.failures++
 	}
 	n.announceReserve(now)

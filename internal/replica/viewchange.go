@@ -35,7 +35,7 @@ func (n *Node) reportView(now time.Time) {
 		}
 	}
 	if old.resting != nil {
-		g.meter.before = old.meter.all.price()
+		g.meter.before, g.meter.rested = old.meter.all.price(), old.resting
 	}
 	n.changes.count(old, g.view)
 	kind, about, what := old.changeTo(g.view)

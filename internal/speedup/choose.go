@@ -11,6 +11,7 @@ import (
 type Choice struct {
 	Rest   []string // nodes that should go on standby
 	Call   []string // nodes on standby that should train
+	Undo   bool     // Call takes the last Rest back
 	Reason string
 }
 
@@ -28,14 +29,15 @@ const trialFactor = 1.5
 // what they measure together.
 func (m *Model) Choose() Choice {
 	training := m.training()
+	wereMembers := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return !n.JustRested })
+	if len(wereMembers) > 0 && m.Before > 0 && m.Before < (1-callGain)*m.Took {
+		return Choice{Call: namesWithout(wereMembers, nil), Undo: true, Reason: fmt.Sprintf("%s takes %s on %s, and took %s before",
+			m.update(), duration(m.Took), describe(training), duration(m.Before))}
+	}
 	now := m.cost(training)
 	fewer, withFewer := m.fastestSubset(training)
 	usable := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return n.Standby && !n.Ready })
 	if len(usable) > len(training) {
-		if m.Before > 0 && m.Before < (1-callGain)*m.Took {
-			return Choice{Call: namesWithout(usable, training), Reason: fmt.Sprintf("%s takes %s on %s, and took %s before",
-				m.update(), duration(m.Took), describe(training), duration(m.Before))}
-		}
 		more, withMore := m.fastestSubset(usable)
 		gain := callGain
 		if namesWithout(fewer, more) != nil {
@@ -47,7 +49,11 @@ func (m *Model) Choose() Choice {
 		}
 	}
 	rest := func(but []Node, then string) Choice {
-		return Choice{Rest: namesWithout(training, but), Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and should take %s on %s; %s",
+		names := namesWithout(training, but)
+		if slices.ContainsFunc(training, func(n Node) bool { return n.Without >= (1-restGain)*m.Took && slices.Contains(names, n.Name) }) {
+			return Choice{} // that was tried, and no faster than the nodes are now
+		}
+		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and should take %s on %s; %s",
 			m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(m.cost(but).total()), describe(but), then)}
 	}
 	if withFewer.total() < (1-restGain)*now.total() {

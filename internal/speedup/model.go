@@ -32,12 +32,14 @@ type Model struct {
 
 // Node is a node's speed and link.
 type Node struct {
-	Name    string
-	Speed   shard.Speed // Wave in seconds
-	Link    float64     // time of the exchange over its link, in a very large group; 0 if it trains alone
-	Alone   float64     // time of an update when it last trained alone; 0 if it has not
-	Standby bool        // it does not train now
-	Ready   bool        // on standby: its measurements may put it to work
+	Name       string
+	Speed      shard.Speed // Wave in seconds
+	Link       float64     // time of the exchange over its link, in a very large group; 0 if it trains alone
+	Alone      float64     // time of an update when it last trained alone; 0 if it has not
+	Without    float64     // time of an update without it, if it was lately called back because that was slower; else 0
+	Standby    bool        // it does not train now
+	Ready      bool        // on standby: its measurements may put it to work
+	JustRested bool        // on standby: it trained in the updates of Model.Before
 }
 
 // Job is what the model needs to know of a job.

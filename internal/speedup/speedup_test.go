@@ -36,6 +36,12 @@ func tried(n Node, alone float64) Node {
 
 func before(m *Model, took float64) *Model {
 	m.Before = took * ms
+	m.Nodes[len(m.Nodes)-1].JustRested = true
+	return m
+}
+
+func undone(m *Model, took float64) *Model {
+	m.Nodes[0].Without = took * ms
 	return m
 }
 
@@ -85,6 +91,12 @@ func TestWhichNodesTrain(t *testing.T) {
 		"a gain within the noise":      {model: model(8, tried(member("a", 10, 58), 70), member("b", 10, 58))},
 		"a trial that was slower":      {before(model(8, member("a", 10, 0), standby("b", 10, 400)), 70), nil, []string{"b"}, "82 ms on a alone, and took 70 ms before"},
 		"a trial that was about equal": {model: before(model(8, member("a", 10, 0), standby("b", 10, 400)), 78)},
+		"an undo calls who has just rested, ready or not": {
+			before(model(8, member("a", 10, 0), standby("b", 10, 400), with(standby("c", 10, 400), func(n *Node) { n.Ready = false })), 70), nil, []string{"c"}, "before",
+		},
+		"a rest that was undone":           {model: undone(model(8, member("a", 11, 400), member("b", 10, 400)), 300)},
+		"slower now than after that rest":  {undone(model(8, member("a", 11, 400), member("b", 10, 400)), 200), []string{"a"}, nil, ""},
+		"another rest than the undone one": {undone(model(8, member("a", 10, 400), member("b", 11, 400)), 300), []string{"b"}, nil, ""},
 		"nodes without work": {
 			model(2, member("a", 100, 80), member("b", 100, 80), member("c", 100, 80), member("d", 100, 80)), []string{"c", "d"}, nil,
 			"with a network",
