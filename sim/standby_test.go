@@ -149,6 +149,11 @@ func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
 			if count(c.trace.lines, "no node that trains is left") != nodes-1 {
 				c.failf("not all nodes say why they take over")
 			}
+			for _, o := range c.running() {
+				if lost := o.host.Counters().NodesLost; lost != 1 {
+					c.failf("%s counts %d nodes as lost", o.name(), lost)
+				}
+			}
 			c.await(10*time.Second, "a step from the newest state", func() bool {
 				return !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version <= newest })
 			})
@@ -408,6 +413,10 @@ func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
 			c.await(10*time.Second, "its exit", func() bool { return !p.alive })
 			if !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version >= had }) {
 				c.failf("version %d has left with %s", had, p.name())
+			}
+			c.run(3 * time.Second)
+			if count(c.trace.lines, "lost: ") > 0 {
+				c.failf("a node that has left is reported as lost")
 			}
 		})
 	})

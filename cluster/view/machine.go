@@ -167,6 +167,7 @@ type Machine struct {
 	unannounced int // calls of Measured since the last announcement
 	leaving     bool
 	stoodBy     bool // this node has been on standby
+	watched     Node // on standby: the coordinator that it pings
 }
 
 // New returns the machine of a node that has the given state.

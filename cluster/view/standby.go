@@ -140,13 +140,24 @@ func (m *Machine) standBy() {
 	m.waiting = m.now // for no view
 	switch p := m.peers[m.coordinator()]; {
 	case p == nil || p.fact.Entry == 0:
+		m.noteLastLoss()
 		m.resume("no node that trains is left", false)
 		m.react()
+	case m.watched != p.fact.Node():
+		m.watched = p.fact.Node()
+		m.standBy()
 	case p.pinging || m.since(p.pinged) < m.watchEvery():
 	case p.heard.Before(p.pinged): // the last ping is not answered yet
 		m.suspect(p.fact.Node(), Node{})
 	default:
 		m.ping(p)
+	}
+}
+
+// noteLastLoss reports the loss of the last member, since no member is left to do that.
+func (m *Machine) noteLastLoss() {
+	if p := m.peers[m.watched]; !m.watched.IsZero() && (p == nil || p.gone) && !m.Leaves(m.watched) {
+		m.emit(Note{"lost", m.watched, fmt.Sprintf("%s lost: it was the last node that trained", m.watched.ID)})
 	}
 }
 
@@ -172,7 +183,7 @@ func (m *Machine) resume(reason string, follow bool) {
 		return
 	}
 	m.self.Standby, m.self.Reserve, m.self.Following = false, Reserve{}, follow
-	m.coordKnown, m.waiting, m.joinsSince = false, m.now, time.Time{}
+	m.coordKnown, m.waiting, m.joinsSince, m.watched = false, m.now, time.Time{}, Node{}
 	m.emit(Note{"standby", m.Self(), fmt.Sprintf("%s ends its standby: %s", m.self.ID, reason)})
 	m.emit(Announce{m.self})
 }

@@ -249,6 +249,9 @@ func (n *Node) perform(now time.Time, e view.Effect) {
 	case view.Expelled:
 		n.exit(Exit{Err: &ExpelledError{n.views.Self().ID, e.Reason, e.Final}})
 	case view.Note:
+		if e.Kind == "lost" {
+			n.changes.lost++
+		}
 		n.report(now, e.Kind, e.Node.ID, e.Text, 0)
 	default:
 		n.emit(e)
