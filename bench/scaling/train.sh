@@ -32,7 +32,7 @@ IFS=, read -ra places <<<"$PLACES"
 all=${#places[@]}
 start() { # program, number of the node, how many to wait for, other flags
 	local addr=${places[$2]##*=}
-	${places[$2]%=*} "$dir/$1" run --insecure --threads 1 --name "$2" --dir "$dir/runs/$2" --bind "$addr:7946" --grpc "$addr:7947" \
+	${places[$2]%=*} "$dir/$1" run --insecure --no-standby --threads 1 --name "$2" --dir "$dir/runs/$2" --bind "$addr:7946" --grpc "$addr:7947" \
 		--join "${places[0]##*=}" --expect "$3" --expect-for 1m "${@:4}" "$dir/job.yaml" >>"$dir/log" 2>&1 &
 	nodes+=($!)
 }
