@@ -16,7 +16,8 @@ groups:
 
       - alert: DlnodeNodeLost
         expr: |
-          max by (run) (dlnode_run_nodes) < max by (run) (max_over_time(dlnode_run_nodes[1h]))
+          max by (run) (dlnode_run_nodes + dlnode_run_standby_nodes)
+          < max by (run) (max_over_time((dlnode_run_nodes + dlnode_run_standby_nodes)[1h:1m]))
           and max by (run) (increase(dlnode_node_members_lost_total[1h])) > 0
           unless max by (run) (dlnode_node_state{state="finished"}) == 1
         for: 10m

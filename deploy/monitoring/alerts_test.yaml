@@ -38,9 +38,11 @@ tests:
   # Run a loses a node at the 5th minute, which comes back after 20 minutes. In run b, a node leaves in order.
   - interval: 1m
     input_series:
-      - {series: 'dlnode_run_nodes{run="a", node_name="n1"}', values: "3x4 2x19 3x30"}
+      - {series: 'dlnode_run_nodes{run="a", node_name="n1"}', values: "1x54"}
+      - {series: 'dlnode_run_standby_nodes{run="a", node_name="n1"}', values: "2x4 1x19 2x30"}
       - {series: 'dlnode_node_members_lost_total{run="a", node_name="n1"}', values: "0x4 1x50"}
       - {series: 'dlnode_run_nodes{run="b", node_name="n1"}', values: "3x4 2x50"}
+      - {series: 'dlnode_run_standby_nodes{run="b", node_name="n1"}', values: "0x55"}
       - {series: 'dlnode_node_members_lost_total{run="b", node_name="n1"}', values: "0x55"}
     alert_rule_test:
       - {eval_time: 10m, alertname: DlnodeNodeLost}
@@ -57,6 +59,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'dlnode_run_nodes{run="a", node_name="n1"}', values: "3x4 2x4 0x50"}
+      - {series: 'dlnode_run_standby_nodes{run="a", node_name="n1"}', values: "0x60"}
       - {series: 'dlnode_node_members_lost_total{run="a", node_name="n1"}', values: "0x4 1x50"}
       - {series: 'dlnode_node_state{run="a", node_name="n1", state="finished"}', values: "0x9 1x50"}
     alert_rule_test:

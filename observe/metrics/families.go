@@ -36,6 +36,7 @@ var numbers = []number{
 	gauge("run_samples_per_second", "Samples that all nodes together train on in a second.", func(s *train.Status) float64 { return s.Rate }),
 	gauge("run_learning_rate", "Learning rate of the last step.", func(s *train.Status) float64 { return float64(s.LR) }),
 	gauge("run_nodes", "Nodes that train together; 0 while this node is not one of them.", func(s *train.Status) float64 { return float64(s.Progress.World) }),
+	gauge("run_standby_nodes", "Nodes on standby.", standbyNodes),
 	gauge("run_repeated_attempts", "Steps that were computed again with larger exponents.", func(s *train.Status) float64 { return float64(s.Counters.Repeats) }),
 
 	gauge("node_samples_per_second", "Samples that this node computes in a second.", ownSpeed),
@@ -64,6 +65,13 @@ var (
 
 // states are the values of train.Status.State.
 var states = []string{"starting", "waiting", "copying", "training", "evaluating", "standby", "finished"}
+
+func standbyNodes(s *train.Status) (n float64) {
+	for _, m := range s.Others {
+		n += truth(m.Role == "standby")
+	}
+	return n
+}
 
 // ownSpeed returns the speed of the node that has answered.
 func ownSpeed(s *train.Status) float64 {
