@@ -1,0 +1,33 @@
+//go:build unix
+
+package e2e
+
+import (
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/proc"
+)
+
+// With one microbatch in a step, the second node has no work.
+func TestANodeOnStandbyFinishesTheRunOfOneThatIsKilled(t *testing.T) {
+	j := network{samples: 400, features: 16, units: 16, epochs: 10, global: 8, micro: 8, every: 50}.job("standby")
+	want := j.oracle(t)
+	f := newFleet(t, j)
+	f.brake(want)
+	nodes := f.launch(2, options{more: []string{"--no-standby=false"}})
+	var trainer, spare *process
+	f.until("a node that trains alone", func() bool {
+		for i, p := range nodes {
+			if _, chosen := p.Output().Event("standby"); chosen && p.progress().World == 1 {
+				trainer, spare = p, nodes[1-i]
+			}
+		}
+		return trainer != nil
+	})
+	trainer.kill()
+	if lost := spare.event("lost"); lost.Node != trainer.ID {
+		t.Errorf("%s was killed, and %s reports: %s", trainer.ID, spare.ID, lost.Text)
+	}
+	spare.await("a view of its own", func(o proc.Output) bool { return o.Progress.World == 1 })
+	f.finish(want)
+}
