@@ -11,7 +11,7 @@ import (
 // The parts of a step add up to it, and none is negative, so that their sums never decrease.
 func TestPartsOfAStepAddUpToIt(t *testing.T) {
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
-	n := &Node{gen: &generation{
+	n := &Node{task: simTask(t), gen: &generation{
 		attempt: &step.Attempt{Kind: step.Update}, begun: at(0), updated: at(1), computed: at(4),
 		input: step.Input{Waited: 5 * time.Millisecond, Read: 7 * time.Millisecond},
 	}}
