@@ -1,0 +1,27 @@
+# shakespeare.yaml for eight machines: eight times the batch, a fifth of the steps, and rounds of local steps. Validation loss 1.81.
+name: shakespeare
+seed: 1
+data:
+  tiny_shakespeare: {sequence_length: 64} # for texts of your own: corpus: {path: books/*.txt, sequence_length: 64}
+model:
+  - token_and_position_embedding: {vocabulary_size: 65, sequence_length: 64, embedding_dim: 128, name: embedding}
+  - transformer_decoder: {intermediate_dim: 512, num_heads: 4, activation: gelu, normalize_first: true, use_bias: false}
+  - transformer_decoder: {intermediate_dim: 512, num_heads: 4, activation: gelu, normalize_first: true, use_bias: false}
+  - transformer_decoder: {intermediate_dim: 512, num_heads: 4, activation: gelu, normalize_first: true, use_bias: false}
+  - transformer_decoder: {intermediate_dim: 512, num_heads: 4, activation: gelu, normalize_first: true, use_bias: false}
+  - layer_normalization
+  - shared: {layer: embedding, reverse: true} # a token's logit is the product with its embedding
+  - activation: softmax
+loss: sparse_categorical_crossentropy
+metrics: [accuracy, perplexity]
+optimizer:
+  adamw:
+    learning_rate: {initial: 0.003, schedule: cosine, warmup_steps: 50, alpha: 0.1}
+    beta_2: 0.99
+    weight_decay: 0.1
+clip_norm: 1
+batch: {global: 96, microbatch: 12}
+sync: {virtual_workers: 8, local_steps: 25}
+epochs: 1
+steps_per_epoch: 400
+validation: {split: 0.1} # the end of the text
