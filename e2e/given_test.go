@@ -14,7 +14,7 @@ import (
 	parser "github.com/dlnode/dlnode/job"
 )
 
-// The jobs of the flag -jobs end in the same SHA-256 on 1, 2, 3 and 5 nodes with different kernels, of which two are killed and return:
+// The jobs of the flag -jobs end in the same SHA-256 on 1, 2, 3, 8 and 11 nodes with different kernels, of which two are killed and return:
 //
 //	go test ./e2e -v -timeout 0 -run GivenJobs -jobs ../examples/shakespeare.yaml -wait 1h
 func TestGivenJobsAreTheSameEverywhere(t *testing.T) {
@@ -26,7 +26,7 @@ func TestGivenJobsAreTheSameEverywhere(t *testing.T) {
 			j := readJob(t, file)
 			want := j.oracle(t)
 			t.Logf("one node:                        %s", want.model)
-			for _, n := range []int{2, 3, 5} {
+			for _, n := range []int{2, 3, 8, 11} {
 				t.Run(fmt.Sprintf("nodes=%d", n), func(t *testing.T) { j.trainWithKills(t, n, want) })
 			}
 		})
@@ -49,7 +49,7 @@ func readJob(t *testing.T, file string) job {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return job{name: "given", yaml: string(text), file: path, micro: parsed.Batch.Microbatches()}
+	return job{name: "given", yaml: string(text), file: path, micro: parsed.Units()}
 }
 
 // trainWithKills trains on nodes with different kernels. A worker and then the coordinator die and return.
