@@ -41,7 +41,7 @@ var traps = []trap{
 	{"NaN of any pattern", "internal/kernel/kernel.go", "\t\treturn math.Float32frombits(nanBits32)\n\t}\n\treturn x", "\t\treturn x\n\t}\n\treturn x", "./internal/kernel", "TestVectorFunctionsMatchTheirLoops"},
 	{"frexp's exponent", "allreduce/exact/sum.go", "return int16(field) - 126", "return int16(field) - 127", "./allreduce/exact", "TestSeenIsTheExponentFieldOfTheLargest"},
 	{"an exponent for subnormals", "allreduce/exact/sum.go", "\tif field == 0 {\n\t\treturn None\n\t}\n", "", "./allreduce/exact", "TestSubnormalGradientsAreExactOnTheFinestGrid"},
-	{"stopping at the first overflow", "allreduce/exact/sum.go", "\tints, field := s.add(b, g)\n", "\tif e := s.bits - int(math.Float64bits(s.scale[b.tensor])>>52) + 1023; int(b.seen) > e {\n\t\treturn\n\t}\n\tints, field := s.add(b, g)\n", "./allreduce/exact", "TestOneRetryGivesTheSameBitsAsRightExponents"},
+	{"stopping at the first overflow", "allreduce/exact/sum.go", "\tints, field := s.add(b, g, room)\n", "\tif e := s.bits - int(math.Float64bits(s.scale[b.tensor])>>52) + 1023; int(b.seen) > e {\n\t\treturn\n\t}\n\tints, field := s.add(b, g, room)\n", "./allreduce/exact", "TestOneRetryGivesTheSameBitsAsRightExponents"},
 	{"one grid for all losses", "internal/step/judge.go", ", exact.Overflow(a.ScalarExps, vd.scalar):", ":", "./internal/step", "TestSumsOfRawSquaredErrorsAreExact"},
 	{"flushed subnormals", "internal/kernel/kernel.go", "got != 2 {", "got > 2 {", "./internal/kernel", "TestASpoiledFloatingPointUnitIsRefused"},
 	{"rounding towards somewhere", "internal/kernel/kernel.go", "up != 1+0x1p-23 || down != 1", "up < 1 || down > 1", "./internal/kernel", "TestASpoiledFloatingPointUnitIsRefused"},
