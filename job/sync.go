@@ -60,7 +60,7 @@ func (c *checker) sync(j *Job) {
 	}
 	switch b := j.Batch; {
 	case s.VirtualWorkers == 0:
-		c.check("sync", field.Missing("virtual_workers", "at least 1, usually the number of machines"))
+		c.check("sync", field.Missing("virtual_workers", "at least 1, usually the number of machines, as in sync: {virtual_workers: 8}"))
 	case s.VirtualWorkers < 0:
 		c.check("sync", field.AtLeast("virtual_workers", s.VirtualWorkers, 1))
 	case b.Microbatch >= 1 && b.Microbatch <= b.Global && !c.skip("batch"):

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
+	"github.com/dlnode/dlnode/internal/step"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -67,5 +68,9 @@ func stoppedEarly(j *job.Job, r train.Result) string {
 	if e == nil || !r.Finished || len(r.History) >= j.Epochs {
 		return ""
 	}
-	return fmt.Sprintf("after epoch %d of %d: %s did not improve in %d epochs (early_stopping.patience)", len(r.History), j.Epochs, e.Monitor, max(1, e.Patience))
+	text := fmt.Sprintf("after epoch %d of %d: %s did not improve in %d epochs (early_stopping.patience)", len(r.History), j.Epochs, e.Monitor, max(1, e.Patience))
+	if within := len(step.EpochsWithin(r.History)); within > 0 {
+		text += fmt.Sprintf("; the last %d epochs were one round of local steps, with one validation", within+1)
+	}
+	return text
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"math"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/job"
@@ -49,6 +51,12 @@ func TestTheBestEpochIsThatOfTheMonitor(t *testing.T) {
 func TestARunThatStoppedEarlySaysWhy(t *testing.T) {
 	j := &job.Job{Maths: job.Maths{Epochs: 9, EarlyStopping: &job.EarlyStopping{Monitor: "val_loss", Patience: 2}}}
 	r := train.Result{Finished: true, History: make([]train.Epoch, 4)}
+	rounds := r
+	rounds.History = slices.Clone(r.History)
+	rounds.History[2].WithinRound = true
+	if got, want := stoppedEarly(j, rounds), "the last 2 epochs were one round of local steps, with one validation"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want %q at its end", got, want)
+	}
 	if got, want := stoppedEarly(j, r), "after epoch 4 of 9: val_loss did not improve in 2 epochs (early_stopping.patience)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

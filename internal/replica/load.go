@@ -153,7 +153,11 @@ type OtherTrajectoryError struct {
 
 func (e *OtherTrajectoryError) Error() string {
 	differences := strings.Join(e.Differences, "\n  ")
-	fork := "for a new run with these weights and the state of the optimizer, add --fork " + e.Dir + " and use another directory"
+	kept := "these weights and the state of the optimizer"
+	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have another one
+		kept = "these weights"
+	}
+	fork := "for a new run with " + kept + ", add --fork " + e.Dir + " and use another directory"
 	if e.Reason != "" {
 		return fmt.Sprintf("the run in %s can't go on with a changed end:\n  %s\nThe reason: %s\nWhat works: another directory, in which the job is trained from the start; or, %s", e.Dir, differences, e.Reason, fork)
 	}
