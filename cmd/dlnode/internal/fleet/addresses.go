@@ -31,7 +31,7 @@ func newAddresses(host string) *addresses {
 
 // newPages returns addresses for live pages, host:port. If the port is not 0, the nodes get the free ones from there on.
 func newPages(first string) *addresses {
-	a := &addresses{of: map[string]string{}, any: first, free: freePort}
+	a := &addresses{of: map[string]string{}, any: first, free: freePagePort}
 	host, text, _ := net.SplitHostPort(first) // the node reports an error
 	next, _ := strconv.Atoi(text)
 	if next == 0 {
@@ -45,7 +45,7 @@ func newPages(first string) *addresses {
 				return at, nil
 			}
 		}
-		return freePort(addr)
+		return freePagePort(addr)
 	}
 	return a
 }
@@ -81,14 +81,20 @@ func (a *addresses) start(id string) (bind string, join []string) {
 // Ports from firstPort on, up to lastPort, lie below those that Linux, Windows and macOS choose for connections.
 const firstPort, lastPort = 20000, 29999
 
-// freePort returns an address that is free for TCP and UDP, as gossip uses both. Port 0 stands for any port.
-func freePort(addr string) (string, error) {
+// freePort returns an address that is free for TCP and UDP, as gossip uses both. Port 0 stands for any even port.
+func freePort(addr string) (string, error) { return findPort(addr, 0) }
+
+// freePagePort is freePort with odd ports. A node that got one port for both its page and its gossip would fail at every start,
+// although that port is free before.
+func freePagePort(addr string) (string, error) { return findPort(addr, 1) }
+
+func findPort(addr string, parity int) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || port != "0" {
 		return addr, cmp.Or(err, tryPort(addr))
 	}
 	for range 32 {
-		addr = net.JoinHostPort(host, strconv.Itoa(firstPort+rand.IntN(lastPort-firstPort+1)))
+		addr = net.JoinHostPort(host, strconv.Itoa((firstPort+rand.IntN(lastPort-firstPort+1))&^1|parity))
 		if err = tryPort(addr); err == nil {
 			return addr, nil
 		}

@@ -89,3 +89,16 @@ func portOf(l net.Listener) string {
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	return port
 }
+
+func TestPagesAndGossipNeverGetTheSamePort(t *testing.T) {
+	for parity, a := range []*addresses{newAddresses("127.0.0.1"), newPages("127.0.0.1:0")} {
+		for range 20 {
+			if err := a.assign("n"); err != nil {
+				t.Fatal(err)
+			}
+			if at := a.of["n"]; int(at[len(at)-1]-'0')%2 != parity {
+				t.Fatalf("got %s, want a port that is %d modulo 2", at, parity)
+			}
+		}
+	}
+}
