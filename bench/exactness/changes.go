@@ -9,13 +9,14 @@ const whole = ""
 var changes = []change{
 	// Ranks add and send float32.
 	{"allreduce/reducer.go", "[]float64", "[]float32"},
-	{"allreduce/reducer.go", "r.cfg.SegmentBytes / 8}", "r.cfg.SegmentBytes / 4}"},
+	{"allreduce/reducer.go", "r.cfg.SegmentBytes / 8 / align}", "r.cfg.SegmentBytes / 4 / align}"},
 	{"allreduce/finish.go", "[]float64", "[]float32"},
 	{"allreduce/finish.go", "r.cfg.SegmentBytes/8))", "r.cfg.SegmentBytes/4))"},
 	{"allreduce/finish.go", "packing.DecodeInts(acc, ", "packing.DecodeFloats(acc, "},
 	{"allreduce/finish.go", "packing.AddInts(acc, ", "addPacked(acc, "},
 	{"allreduce/finish.go", "kernel.Lengthen(", "kernel.AddBias("}, // never called: no summand is short
 	{"allreduce/frame.go", "packing.AppendInts(", "packing.AppendFloats("},
+	{"allreduce/frame.go", "c.AppendInts(", "c.AppendFloats("},
 	{"allreduce/frame.go", "packing.MaxInts(len(f.Payload)/8)", "packing.MaxFloats(len(f.Payload)/4)"},
 	{"allreduce/frame.go", "kernel.Lengthen(", "kernel.AddBias("},
 	{"allreduce/frame.go", "\treturn 8\n", "\treturn 4\n"},
@@ -51,6 +52,7 @@ func addPacked(acc []float32, src []byte) error {
 	// A sum holds float32 and does not round. A process that is alone makes the mean at once, from one or two terms.
 	{"allreduce/exact/sum.go", "acc    []float64 //", "acc    []float32 //"},
 	{"allreduce/exact/sum.go", "pages.Float64s(", "pages.Float32s("},
+	{"allreduce/exact/sum.go", "AddBlockWith(s.acc,", "AddBlockWith(nil,"},
 	{"allreduce/exact/sum.go", "() []float64", "() []float32"},
 	{"allreduce/exact/sum.go", "kernel.RoundNew(s.acc[b.Lo:b.Hi], g, s.scale[b.tensor])", "0 * uint64(copy(s.acc[b.Lo:b.Hi], g)), 0"},
 	{"allreduce/exact/sum.go", "return kernel.RoundAdd(s.acc[b.Lo:b.Hi], g, s.scale[b.tensor])", "kernel.AddBias(s.acc[b.Lo:b.Hi], g)\nreturn 0, 0"},
@@ -82,7 +84,7 @@ func (s *Sum) ResetDirect(exps []int16, terms int, denom float64, spare []float3
 func (s *Sum) Direct() bool    { return s.direct > 0 }
 func (s *Sum) Mean() []float32 { return s.mean }
 
-func (s *Sum) addDirect(b *block, g []float32) (uint64, uint8) {
+func (s *Sum) addDirect(b *block, g []float32, _ []float64) (uint64, uint8) {
 	if mean, by := s.mean[b.Lo:b.Hi], float32(1/s.denom); b.added == 1 {
 		kernel.Scale(mean, g, by)
 	} else {
@@ -94,4 +96,5 @@ func (s *Sum) addDirect(b *block, g []float32) (uint64, uint8) {
 
 	// The totals are float32.
 	{"internal/step/header.go", "[]float64, _ [][]byte", "[]float32, _ [][]byte"},
+	{"internal/step/header.go", "[]float64, headers [][]byte", "[]float32, headers [][]byte"},
 }
