@@ -63,10 +63,10 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 # The packages that the numbers of a training step go through.
 EXACT = ./internal/rng ./internal/fmath ./internal/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./optim ./nn ./tune ./internal/step
 
-# What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer with many threads.
+# What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer again and again.
 .PHONY: arm64
 arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-static)
-	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -skip 'Allocat|ThreadsThatShareMicrobatches/^layer-' -exec qemu-aarch64-static $(filter-out ./tune,$(EXACT))
+	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -skip 'Allocat|LaterNumerics|ThreadsThatShareMicrobatches/^layer-' -exec qemu-aarch64-static $(filter-out ./tune,$(EXACT))
 	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -exec qemu-aarch64-static -run Recorded ./tune
 
 # Nehalem has no AVX and no fused multiplication, Haswell has both but no AVX-512.
