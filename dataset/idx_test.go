@@ -185,7 +185,7 @@ func TestIDXFilesAreADataSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Info{Name: "idx", Input: []int{2, 2}, Target: 1, Classes: 3, Preprocess: imageSteps([]int{2, 2})}
-	want.Preprocess.Image.Numerics = numerics.NewestReading // by which predictions read pictures
+	want.Preprocess.Image.Numerics = numerics.NewestReading // by which predictions read images
 	if diff := cmp.Diff(want, train.Info()); diff != "" {
 		t.Error(diff)
 	}

@@ -246,7 +246,7 @@ func findBest(dir string) (*checkpoints, error) {
 	return findCheckpoints(string(trial))
 }
 
-// drawSearch draws the pictures of a search into its directory.
+// drawSearch draws the charts of a search into its directory.
 func (m *Main) drawSearch(s *tune.Search, results []tune.Result, dir string) {
 	m.drawOptional("the pictures of the search", func() error {
 		_, err := chart.SaveSearch(dir, s, results)

@@ -207,7 +207,7 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 }
 
 // gemmAlone cuts the rows of c, and k, into blocks that are about equal. Within each, columns as wide as a tile are handed down
-// as a few calls. The first block of k starts the chains, the others go on from c.
+// as a few calls. The first block of k starts the chains, the others continue from c.
 func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accumulate bool, end epilogue) {
 	if m == 0 || n == 0 {
 		return
