@@ -166,6 +166,31 @@ func TestPrefetchCanBeCancelled(t *testing.T) {
 	}
 }
 
+// A node whose data hang names the cause, whichever read it is that hangs.
+func TestEngineReportsThatItWaitsForSamples(t *testing.T) {
+	for name, compute := range map[string]func(*worker, *Attempt, []float32) error{
+		"unit of work": func(w *worker, a *Attempt, params []float32) error { return w.computeUnit(a, 0, params, microbatch{}) },
+		"spot check":   func(w *worker, a *Attempt, params []float32) error { return w.spotCheck(t.Context(), a, 0, params) },
+	} {
+		task, data := picturesTask(t, "")
+		data.gate, data.open = make(chan struct{}), make(chan struct{})
+		data.broken.Store(true) // the first read is the last
+		e, s, done := NewEngine(task, 1), task.Start(), make(chan error)
+		a := NextAttempt(task, s)
+		e.begin(a, 1, nil)
+		e.workers[0].ctx = t.Context()
+		go func() { done <- compute(e.workers[0], a, s.Params()) }()
+		<-data.gate
+		if got := e.WaitingFor(); !strings.Contains(got, "waits for samples") {
+			t.Errorf("%s: during a read, the engine reports %q", name, got)
+		}
+		close(data.open)
+		if err := <-done; err == nil || e.WaitingFor() != "" {
+			t.Errorf("%s: after a failed read, the error is %v and the engine reports %q", name, err, e.WaitingFor())
+		}
+	}
+}
+
 // Workers claim each microbatch once, including those reserved for others.
 func TestEveryMicrobatchIsClaimedOnce(t *testing.T) {
 	task, _ := picturesTask(t, "")

@@ -82,8 +82,6 @@ func (w *worker) begin(a *Attempt) {
 // load gets the samples of a microbatch, from the prefetcher if it has them.
 func (w *worker) load(mb microbatch) (err error) {
 	w.current.ctx = w.ctx
-	w.loading.Store(true)
-	defer w.loading.Store(false)
 	var begun time.Duration
 	if w.now != nil {
 		begun = w.now()
@@ -117,6 +115,8 @@ func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 
 // fetch loads microbatch mb, and has the one after it loaded meanwhile if that pays.
 func (w *worker) fetch(mb, then microbatch) error {
+	w.loading.Store(true)
+	defer w.loading.Store(false)
 	if w.checking {
 		w.current.ctx = w.ctx
 		return w.current.loadAnew(mb)
