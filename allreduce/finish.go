@@ -2,7 +2,7 @@ package allreduce
 
 import (
 	"github.com/dlnode/dlnode/allreduce/packing"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // finishBlock is the number of elements that are finished at a time, so that they stay in a first-level cache.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/allreduce/packing"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Fence is the name of a view, cut to 16 bytes. A frame with another fence is refused.

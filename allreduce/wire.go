@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // sumWire sets dst to the sum of x and as many elements in wire form, of 8 bytes or, as float32, of 4. dst may be x.

@@ -5,7 +5,7 @@ package allreduce
 import (
 	"unsafe"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // These machines have the wire's byte order, so elements are sent, added and stored without conversion.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // limits limits the CPU, the memory and the disk for checkpoints of each node.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // Played is a fault that was injected.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // sockets are three namespaces with a UDP socket in each.

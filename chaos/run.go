@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 	"github.com/dlnode/dlnode/train"
 )
 

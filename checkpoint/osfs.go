@@ -12,7 +12,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/dlnode/dlnode/internal/files"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // OS returns the file system of the machine.

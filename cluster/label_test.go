@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testlog"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 func TestBothNodesSayWhichReleaseIsOlder(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/dlnode/dlnode/internal/strangers"
+	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // logBridge turns the lines that memberlist writes, "[WARN] memberlist: text", into records of a *slog.Logger.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testlog"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 // Streams of a stranger fill the memory for those whose senders have not shown the secret yet.

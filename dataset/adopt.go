@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // ownName is the file in the cache that describes an archive of the user's own.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Corpus reads texts for a language model, which learns to continue them: a sample is a window of tokens, and

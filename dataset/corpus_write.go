@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // corpusWriter packs the tokens of a corpus. It reads the texts two or three times, a piece at a time, since they may be

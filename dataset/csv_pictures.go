@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // rowsWithPictures is the number of rows that one goroutine works on at a time if they name pictures.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // recordsInMemory is about how many bytes of encoded samples are in memory together, if that is not more than a share of what

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
-	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // TestATableToPredictShowsItsDecimals reads a number in tables for models that were trained on others.

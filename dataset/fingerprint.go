@@ -6,7 +6,7 @@ import (
 	"hash"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 // fingerprinter hashes a data set: first the description of the samples, then each record.

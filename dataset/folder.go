@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Folder has the fields of the kinds that read a folder for each class:

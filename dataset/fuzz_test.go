@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // filled calls fill with a writer into a directory of the test, and reads back what

@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Guess is what a file or folder seems to hold.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // isArrays reports whether a path is that of arrays of NumPy, as the kind npz reads them.

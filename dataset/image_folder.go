@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // ImageFolder reads pictures (JPEG, PNG, WebP, GIF, BMP and TIFF files) from a folder for each class,

@@ -10,8 +10,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/files"
-	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Every node reads a published data set when it starts. To inflate the images of MNIST takes longer than everything else until its

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/files"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func TestACompressedFileIsInflatedOnce(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Memory is a data set of float32 values held in memory.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 func npz(x, y string) *NPZ {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/pack"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // RowOrder has the field that keeps the samples of a file in their order.

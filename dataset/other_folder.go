@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // openFolder reads the files in folders that are called like the model's classes, wherever they are.

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset/pack"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // encoding is how x is stored in a record. y comes before it, as float32.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/pack"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Packed reads what dlnode data pack has written, from a directory, a web server or a bucket.

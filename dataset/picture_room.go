@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 const (

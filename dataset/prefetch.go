@@ -1,6 +1,6 @@
 package dataset
 
-import "github.com/dlnode/dlnode/internal/pages"
+import "github.com/dlnode/dlnode/internal/compute/pages"
 
 // Prefetcher is a data set that can load samples before they are read.
 type Prefetcher interface {

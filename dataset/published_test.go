@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // realFile returns a file of $DLNODE_TEST_DATA for a long test.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // Rows reads the rows of a table once, in order, for predictions.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // stream describes a pack whose records make up one text. A sample is a window of its tokens, wherever that begins:

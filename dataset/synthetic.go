@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Synthetic makes samples that need no files: random inputs in [-1, 1), and what a fixed

@@ -15,9 +15,9 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/column"
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/memlimit"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // Table has the fields of the kinds that read a sample from each row of a table: a file of text with a separator between

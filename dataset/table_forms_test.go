@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // TestATableMeansTheSameInEveryForm writes a table as people and programs save it. Each form gives the same samples, or is

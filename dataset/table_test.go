@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // tableFiles writes files and returns a function that gives their paths.

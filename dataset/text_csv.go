@@ -9,8 +9,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // TextCSV reads a table with a column of texts and a column of classes. Texts become

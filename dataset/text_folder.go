@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // TextFolder reads .txt files from a folder for each class. Each text becomes a row of

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Windows is how a text becomes the samples of a language model.

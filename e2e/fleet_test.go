@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/brake"
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 	"github.com/dlnode/dlnode/train"
 )
 

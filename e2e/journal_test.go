@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // journals reads the journals of all nodes.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/testjobs"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
 // wholeJob is a job of package testjobs with another number of epochs. Its training samples and microbatches a step are

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // language is a small transformer that learns to continue a text, in 200 steps of six microbatches.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // monitoring has the configuration of Prometheus, the alerts and the dashboard.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // prometheus is one that scrapes the nodes of a fleet.

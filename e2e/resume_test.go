@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // killAll kills all running processes.

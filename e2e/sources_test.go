@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // study is the job of an example on the first samples of its data.

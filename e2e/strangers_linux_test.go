@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/proc"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // withSecret makes a node use a secret.

@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/optim"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 

@@ -35,7 +35,7 @@ package job
 
 import (
 	"github.com/dlnode/dlnode/dataset/augment"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/nn"
 )
 

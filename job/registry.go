@@ -3,7 +3,7 @@ package job
 import (
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Family is all kinds of layers, of optimizers or of data sets.

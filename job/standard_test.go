@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
 	"github.com/google/go-cmp/cmp"

@@ -1,8 +1,8 @@
 package job
 
 import (
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Sync divides each batch among a fixed number of virtual workers, which quantize their results to four bits before these are

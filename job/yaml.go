@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/dlnode/dlnode/dataset/charset"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // document parses the only YAML document of a file. It returns nil after an error.

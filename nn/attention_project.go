@@ -3,7 +3,7 @@ package nn
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // projection is a part of attention's projections: x·W + b, whose columns are those of all heads.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 	"pgregory.net/rapid"
 )
 

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/dlnode/dlnode/internal/kernel"
+import "github.com/dlnode/dlnode/internal/compute/kernel"
 
 // batchNorm: see [BatchNormalization]. With m rows of c values in the batch,
 //

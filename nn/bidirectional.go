@@ -3,8 +3,8 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Bidirectional runs a recurrent layer over each sequence, and another one with weights of

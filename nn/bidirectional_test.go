@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // A run that began with the first release keeps its rules: there, padding had the outputs of the step before.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Residual is a residual block (He et al. 2016): the sum of the output of Layers and of the

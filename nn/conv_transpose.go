@@ -3,8 +3,8 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Conv2DTranspose makes images larger: each pixel adds its values, times the kernel, to a window of the output. That

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Dense is y = activation(x·W + b) over the last axis of samples: each step of a sequence is computed alone, with the same

@@ -3,7 +3,7 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // DepthwiseConv2D is a convolution in which each channel has filters of its own, and sees no other channel. Windows lie

@@ -3,8 +3,8 @@ package nn
 import (
 	"math"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // Dropout sets a random share of its inputs to 0 in training, and divides the others by

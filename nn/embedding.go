@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Embedding returns a vector of weights for each whole number of a sample. It has to be the

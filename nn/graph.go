@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Input is a part of a sample that a layer can take by its name.

@@ -3,7 +3,7 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // GRU is a layer of gated recurrent units (Cho et al. 2014) over sequences of shape time ×

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Output is an output of a model that has several, each with a loss of its own.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"pgregory.net/rapid"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/fmath"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // Init writes the parameters that a model starts with: all of params, which has

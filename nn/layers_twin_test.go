@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 	"pgregory.net/rapid"
 )
 

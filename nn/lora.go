@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Lora fine-tunes a model by adapters of low rank (Hu et al. 2022), as Keras Hub's enable_lora does: all weights stay as they

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/fmath"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // lossKind is an entry of losses.

@@ -3,8 +3,8 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // LSTM is a layer of long short-term memory (Hochreiter and Schmidhuber 1997, with the

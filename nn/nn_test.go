@@ -11,9 +11,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"pgregory.net/rapid"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // BatchNormalization normalizes each value of the last axis (Ioffe and Szegedy 2015):

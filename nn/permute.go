@@ -3,8 +3,8 @@ package nn
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Permute changes the order of a sample's axes.

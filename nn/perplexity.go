@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/dlnode/dlnode/internal/fmath"
+import "github.com/dlnode/dlnode/internal/compute/fmath"
 
 // surprise counts the cross-entropy of each label and how many there are: sums [2]. Its value is exp of their
 // quotient, the perplexity. Each step of a sequence counts the same, as in Keras Hub's Perplexity.

@@ -3,7 +3,7 @@ package nn
 import (
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Place is where a layer stands in a model that is a graph. A layer takes the output of the layer before it

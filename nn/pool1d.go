@@ -3,7 +3,7 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Pooling1D is how pooling layers cut a sequence into windows.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // PositionEmbedding adds a vector of weights to each step of a sequence, one for each position. Its tensor is NAME/embeddings

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // LeakyReLU returns x above 0, and NegativeSlope·x below. The activation function of this name has a slope of 0.2.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // The tables below are the vocabulary of a job file: what it can name, and the code behind

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Numbers are one number for all values of the last axis, or one for each. In a job file, a number stands for a list of

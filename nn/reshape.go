@@ -3,7 +3,7 @@ package nn
 import (
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Flatten turns all axes of a sample into one.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // reverse appends an embedding applied the other way round (Press and Wolf 2017): each vector becomes its products with all vectors

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/dlnode/dlnode/internal/pages"
+import "github.com/dlnode/dlnode/internal/compute/pages"
 
 // rooms are the memory for outputs of operations in a workspace for predictions. A room is used again as soon as nobody needs
 // what is in it, so a few are enough, and they stay in the cache.

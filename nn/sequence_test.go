@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // words is how many steps the models below see: more than a block of any batch here.

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/dlnode/dlnode/internal/kernel"
+import "github.com/dlnode/dlnode/internal/compute/kernel"
 
 // ShareWith has the workspace share large operations with the threads of a team; nil is none. That changes no bit of any result.
 // Teams are internal to dlnode, whose training calls this.

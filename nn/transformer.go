@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // TransformerEncoder is a block of a transformer (Vaswani et al. 2017): self-attention, then two dense layers, each with dropout,

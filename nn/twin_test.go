@@ -4,8 +4,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/formula"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/internal/testutil/formula"
 	"pgregory.net/rapid"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // UpSampling2D makes images larger by whole factors.

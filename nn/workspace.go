@@ -3,9 +3,9 @@ package nn
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/pages"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // Batch is the input of one Forward. The workspace reads X and IDs until the Backward after it

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/journal"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/journal"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 )
 

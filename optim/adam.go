@@ -3,8 +3,8 @@ package optim
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/fmath"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Adam is the optimizer of Kingma and Ba (2015).

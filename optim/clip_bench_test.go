@@ -3,7 +3,7 @@ package optim
 import (
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // BenchmarkClip is what clipping adds to a step: the norm, and the factor on a gradient that is too long.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // excluded says which tensors don't decay: those whose names have one of its words in them, as with Keras'

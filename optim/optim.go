@@ -38,8 +38,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // Optimizer updates one flat parameter vector. It is an immutable value and may be shared by

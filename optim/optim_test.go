@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 	"pgregory.net/rapid"
 )
 

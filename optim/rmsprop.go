@@ -3,7 +3,7 @@ package optim
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // RMSprop divides gradients by the root of a moving mean of their squares (Tieleman and

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/fmath"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Schedule is the learning rate of each step. A job file has a number for a constant rate,

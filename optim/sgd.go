@@ -3,8 +3,8 @@ package optim
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/field"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // SGD is stochastic gradient descent, with momentum if that is not 0.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Spec describes an optimizer and its numbers: a *SGD, *Adam, *AdamW, *RMSprop, *Adagrad or

@@ -1,6 +1,6 @@
 package optim
 
-import "github.com/dlnode/dlnode/internal/kernel"
+import "github.com/dlnode/dlnode/internal/compute/kernel"
 
 // Update is one step of an Optimizer, cut into pieces that read and write different elements.
 // They can be done in any order, and on several threads.

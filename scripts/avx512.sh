@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of a package on an emulated processor with AVX-512, Skylake-X, for machines that have none:
 #
-#   scripts/avx512.sh ./internal/kernel -test.run /avx512
+#   scripts/avx512.sh ./internal/compute/kernel -test.run /avx512
 #
 # Bochs starts a Linux kernel whose first program runs the tests. It needs packages of Debian, and a kernel with a driver for serial ports
 # in KERNEL or /boot. Without them it says so, and succeeds. Expect a hundredth of the speed of a real processor.

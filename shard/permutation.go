@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // rounds of the Feistel network. Four are enough for wide halves (Luby and Rackoff, 1988); small data sets have narrow halves, so

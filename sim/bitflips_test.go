@@ -10,9 +10,9 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/replica"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // Invariant I9: replicas compare digests. The node at fault is named, starts again without its state, and finishes with

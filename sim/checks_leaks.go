@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // openResources checks a process that has just exited: its groups are closed, and all requests for its state are

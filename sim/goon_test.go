@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/numerics"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/job"
 )
 

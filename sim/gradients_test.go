@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/optim"
 )

@@ -3,9 +3,9 @@ package sim
 import (
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/testjobs"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -36,7 +36,7 @@ func finishesOn(t *testing.T, w *Workload, n int) {
 	}
 }
 
-// Package internal/step compares the result of one process with recorded values, for each instruction set and number of
+// Package internal/engine/step compares the result of one process with recorded values, for each instruction set and number of
 // threads.
 func TestEveryTestJobEndsTheSameOnAnyNumberOfNodes(t *testing.T) {
 	for _, f := range testjobs.Layers() {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/replica"
+	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // All disks are full, or fail now and then, from the start to the end. Training continues, and when the disks work again,

@@ -20,7 +20,7 @@ var mutants = []mutant{
 		`if r.waiting == 0 {`,
 		`if r.waiting == 0 || r.waiting == 1 && r.missingHeaders == 0 && len(r.totals) == 0 {`,
 	}}},
-	{"lost-overflow", "internal/step/judge.go", []edit{{
+	{"lost-overflow", "internal/engine/step/judge.go", []edit{{
 		`case a.Kind == Update && exact.Overflow(a.GradExps, vd.grad), exact.Overflow(a.ScalarExps, vd.scalar):`,
 		`case false:`,
 	}}},
@@ -35,15 +35,15 @@ var mutants = []mutant{
 		`start.Transition = max(start.Transition, r.ack.Transition)`,
 		`start.Transition = min(start.Transition, r.ack.Transition)`,
 	}}},
-	{"quiet-too-early", "internal/replica/generation.go", []edit{{
+	{"quiet-too-early", "internal/node/replica/generation.go", []edit{{
 		`if g.open || g.computing {`,
 		`if g.open {`,
 	}}},
-	{"believe-any-copy", "internal/replica/learner.go", []edit{{
+	{"believe-any-copy", "internal/node/replica/learner.go", []edit{{
 		`} else if n.digest() != n.gen.start.Digest {`,
 		`} else if n.state.Transition != n.gen.start.Transition {`,
 	}}},
-	{"early-stopping-forgotten", "internal/step/snapshot.go", []edit{{
+	{"early-stopping-forgotten", "internal/engine/step/snapshot.go", []edit{{
 		`	s := stateFor(t, m)`,
 		`	m.Stopping.Wait = 0
 	s := stateFor(t, m)`,
@@ -57,7 +57,7 @@ var mutants = []mutant{
 		`	if c := v.cached(); c != nil && n.ID == "" {
 		if rank, ok`,
 	}}},
-	{"one-sided-farewell", "internal/replica/generation.go", []edit{{
+	{"one-sided-farewell", "internal/node/replica/generation.go", []edit{{
 		`n.begin(now, &step.Attempt{Transition: n.state.Transition, Kind: step.Farewell, Step: n.state.Step})`,
 		`g.closing = true
 	n.emit(CloseGroup{View: g.name})`,
@@ -82,11 +82,11 @@ var mutants = []mutant{
 		`b.added, b.ints, b.seen = 0, 0, None`,
 		`b.added, b.ints = 0, 0`,
 	}}},
-	{"seen-of-the-last-rank", "internal/step/judge.go", []edit{{
+	{"seen-of-the-last-rank", "internal/engine/step/judge.go", []edit{{
 		`exact.MergeSeen(vd.grad, h.GradSeen)`,
 		`copy(vd.grad, h.GradSeen)`,
 	}}},
-	{"best-is-an-alias", "internal/step/callbacks.go", []edit{{
+	{"best-is-an-alias", "internal/engine/step/callbacks.go", []edit{{
 		`s.best = append(s.best[:0], s.params...)`,
 		`s.best = s.params`,
 	}}},
@@ -94,24 +94,24 @@ var mutants = []mutant{
 		`return step / uint64(p.StepsPerEpoch())`,
 		`return (step + 1) / uint64(p.StepsPerEpoch())`,
 	}}},
-	{"stale-blob", "internal/replica/generation.go", []edit{{
+	{"stale-blob", "internal/node/replica/generation.go", []edit{{
 		`	n.donor.current = nil
 `,
 		``,
 	}}},
-	{"snapshot-not-copied", "internal/replica/snapshots.go", []edit{{
+	{"snapshot-not-copied", "internal/node/replica/snapshots.go", []edit{{
 		`step.Snapshot(n.task, n.snapshots.spare)`,
 		`step.Snapshot(n.task, n.state)`,
 	}}},
-	{"final-save-skipped", "internal/replica/snapshots.go", []edit{{
+	{"final-save-skipped", "internal/node/replica/snapshots.go", []edit{{
 		`(final || n.snapshots.policy.Writes(n.gen.rank) && !n.snapshots.writing) {`,
 		`(final || n.snapshots.policy.Writes(n.gen.rank)) && !n.snapshots.writing {`,
 	}}},
-	{"leaves-without-saving", "internal/replica/end.go", []edit{{
+	{"leaves-without-saving", "internal/node/replica/end.go", []edit{{
 		`checkpoint.Moment{Step: n.state.Step, Stopping: true}`,
 		`checkpoint.Moment{Step: n.state.Step}`,
 	}}},
-	{"watch-stands-still", "internal/step/checksums.go", []edit{{
+	{"watch-stands-still", "internal/engine/step/checksums.go", []edit{{
 		`block := int(s.Transition % watchBlocks)`,
 		`block := 0`,
 	}, {
@@ -136,7 +136,7 @@ var mutants = []mutant{
 		`if p.fact.Finished {`,
 		`if p.fact.Finished && p.fact.Entry == 0 {`,
 	}}},
-	{"reports-its-memory", "internal/replica/host.go", []edit{{
+	{"reports-its-memory", "internal/node/replica/host.go", []edit{{
 		`if s.Transition > 0 && h.savedVersion == s.Transition {`,
 		`if s.Transition > 0 && h.savedVersion > s.Transition {`,
 	}}},
@@ -152,20 +152,20 @@ var mutants = []mutant{
 		`if got := Hash(h.Sum(nil)); got != f.SHA256 {`,
 		`if got := Hash(h.Sum(nil)); got == (Hash{}) {`,
 	}}},
-	{"moves-though-bound", "internal/replica/learner.go", []edit{{
+	{"moves-though-bound", "internal/node/replica/learner.go", []edit{{
 		`return !n.views.Bound() && !n.leaving && n.exiting == nil
 }`,
 		`return !n.leaving && n.exiting == nil
 }`,
 	}}},
-	{"record-applied-twice", "internal/step/logentry.go", []edit{{
+	{"record-applied-twice", "internal/engine/step/logentry.go", []edit{{
 		`	Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 		`	Commit(t, s, a, vd, mean, parallel)
 	Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 	}}},
-	{"record-skipped", "internal/step/logentry.go", []edit{{
+	{"record-skipped", "internal/engine/step/logentry.go", []edit{{
 		`	Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 		`	if e.Elements == 0 {
@@ -175,11 +175,11 @@ var mutants = []mutant{
 	Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 	}}},
-	{"caught-up-too-early", "internal/replica/learner.go", []edit{{
+	{"caught-up-too-early", "internal/node/replica/learner.go", []edit{{
 		`n.gen == nil && n.state.Transition >= l.newest`,
 		`n.gen == nil`,
 	}}},
-	{"piece-of-another-record", "internal/replica/learner_requests.go", []edit{{
+	{"piece-of-another-record", "internal/node/replica/learner_requests.go", []edit{{
 		`step.Window(t.body, uint64(r.span.lo)`,
 		`step.Window(l.transfers[0].body, uint64(r.span.lo)`,
 	}}},
@@ -187,21 +187,21 @@ var mutants = []mutant{
 		`if string(d) != major {`,
 		`if string(d) == major && len(count) > 1 {`,
 	}}},
-	{"second-opinion-ignored", "internal/step/attempt.go", []edit{{
+	{"second-opinion-ignored", "internal/engine/step/attempt.go", []edit{{
 		`return c.Digest != claims[0].Digest })`,
 		`return c.Rank < 0 })`,
 	}}},
-	{"goes-on-from-a-state-in-doubt", "internal/replica/expel.go", []edit{{
+	{"goes-on-from-a-state-in-doubt", "internal/node/replica/expel.go", []edit{{
 		`step.CopyState(n.state, k.spare, n.parallel)
 `,
 		`k.version = n.state.Transition
 `,
 	}}},
-	{"piece-of-a-repeated-attempt", "internal/replica/transfer.go", []edit{{
+	{"piece-of-a-repeated-attempt", "internal/node/replica/transfer.go", []edit{{
 		`		if p.attempt != e.ID {`,
 		`		if p.attempt == 0 {`,
 	}}},
-	{"lends-what-it-leapt-over", "internal/replica/donor.go", []edit{{
+	{"lends-what-it-leapt-over", "internal/node/replica/donor.go", []edit{{
 		`	s.forgetSilent(now)
 	s.alignTo(n.state.Transition)
 `,

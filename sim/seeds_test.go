@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/longtest"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // watched runs a schedule in which only the hook interferes.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // change is a change of view.

@@ -2,9 +2,9 @@ package train
 
 import (
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/journal"
-	"github.com/dlnode/dlnode/internal/replica"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // Names of the first release that programs do not need. They stay so that programs that use them still compile.

@@ -23,6 +23,6 @@
 //
 // Most types are aliases of types in internal packages. This shows their fields and methods:
 //
-//	go doc github.com/dlnode/dlnode/internal/step.Task
-//	go doc github.com/dlnode/dlnode/internal/agent.Config
+//	go doc github.com/dlnode/dlnode/internal/engine/step.Task
+//	go doc github.com/dlnode/dlnode/internal/node/agent.Config
 package train

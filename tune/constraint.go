@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // A constraint is an expression of Go: numbers, texts, names of parameters, + − * /, comparisons, && and ||. `parameters` is the

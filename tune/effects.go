@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // Effect says how the score depends on a parameter, all others varied over the whole space.

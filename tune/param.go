@@ -4,7 +4,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/dlnode/dlnode/internal/fmath"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // Samplers see a parameter as a number from 0 to 1, in which equal distances are equally likely to matter: the logarithm

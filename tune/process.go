@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/fmath"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // model is a Gaussian process over the trials that have a score: the scores are a smooth function of the parameters plus

@@ -3,7 +3,7 @@ package tune
 import (
 	"math"
 
-	"github.com/dlnode/dlnode/internal/fmath"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // The lengths and variances of a process are those of the greatest probability, given the scores. They are found as

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // gp proposes what has the greatest expected improvement under a Gaussian process (Jones et al.: "Efficient global

@@ -3,7 +3,7 @@ package tune
 import (
 	"math"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // halton returns point t of a scrambled Halton sequence. Its points fill the space more evenly than random ones, in each

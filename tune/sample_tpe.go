@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/fmath"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // The tree-structured Parzen estimator (Bergstra et al.: "Algorithms for hyper-parameter optimization", 2011) splits the

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // The simulator plays searches in virtual time: many workers that are killed, join late and lose messages, on a network that is

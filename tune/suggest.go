@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // Methods returns the names that the field method may have.

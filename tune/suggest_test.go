@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/dlnode/dlnode/internal/fmath"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // mixed has a parameter of each kind, and conditional ones.

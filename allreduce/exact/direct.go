@@ -3,7 +3,7 @@ package exact
 import (
 	"unsafe"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // ResetDirect is Reset for a sum of which this process adds all terms. If it returns true, AddBlock makes the mean of each

@@ -3,7 +3,7 @@ package exact
 import (
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // ResetShort is Reset for a sum to which this process adds a single term, while others may have more. AddBlock writes that

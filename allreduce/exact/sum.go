@@ -5,8 +5,8 @@ import (
 	"math"
 	"sort"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 // Sum adds microbatch gradients of one flat parameter vector, each tensor on

@@ -9,7 +9,7 @@ import (
 
 	"github.com/klauspost/compress/huff0"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Quantized vectors consist of blocks of small integers times a power of two, and most of these integers are near 0. A Huffman code

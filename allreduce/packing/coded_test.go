@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/kernel"
-	"github.com/dlnode/dlnode/internal/rng"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // quantizedNormal returns n quantized numbers, whose size changes now and then.

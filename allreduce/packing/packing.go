@@ -51,7 +51,7 @@ package packing
 import (
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // MaxInts returns the greatest number of bytes that AppendInts adds for n elements.

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/experimental"
 
-	"github.com/dlnode/dlnode/internal/strangers"
+	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // Sizes for links and bulk connections. Windows are static: gRPC's estimate starts at 64 KiB and grows by pings, which would

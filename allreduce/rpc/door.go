@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/strangers"
+	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // door is the listener of a server with TLS. It keeps connections from gRPC until their callers have begun a handshake, so a

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 func TestMain(m *testing.M) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/mutualtls"
-	"github.com/dlnode/dlnode/internal/testlog"
+	"github.com/dlnode/dlnode/internal/net/mutualtls"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 func withSecret(t testing.TB, secrets ...string) *tls.Config {

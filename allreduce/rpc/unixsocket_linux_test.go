@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testlog"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 // listenAsNobody takes a socket's name as another user.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/journal"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 const ms = time.Millisecond

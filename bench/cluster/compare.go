@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
 // bench holds what all measurements share.

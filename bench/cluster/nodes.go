@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/dlnode/dlnode/internal/journal"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // trial is one start of `dlnode run` on all machines of a model.

@@ -20,14 +20,14 @@ var overlayFiles embed.FS
 
 // additions maps the files that are added to dlnode's sources to their text in overlayFiles.
 var additions = map[string]string{
-	"cmd/dlnode/bench_clock_amd64.go": "overlay/clock.go.txt",
-	"cmd/dlnode/bench_clock_amd64.s":  "overlay/clock_amd64.s.txt",
-	"internal/step/bench_ramp.go":     "overlay/ramp.go.txt",
+	"cmd/dlnode/bench_clock_amd64.go":    "overlay/clock.go.txt",
+	"cmd/dlnode/bench_clock_amd64.s":     "overlay/clock_amd64.s.txt",
+	"internal/engine/step/bench_ramp.go": "overlay/ramp.go.txt",
 }
 
 // The one expression of dlnode that is changed.
 const (
-	roundsFile  = "internal/step/rounds.go"
+	roundsFile  = "internal/engine/step/rounds.go"
 	usualRamp   = "first/rampSteps"
 	changedRamp = "benchRamp(first)/rampSteps"
 )

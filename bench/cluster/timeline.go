@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/journal"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // change is a change of the run's state, at the time of the first node that made it.

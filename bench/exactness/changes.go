@@ -33,7 +33,7 @@ var changes = []change{
 
 import (
 	"github.com/dlnode/dlnode/allreduce/packing"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 func sumWire(dst, x []float32, src []byte, _ int)      { kernel.Blend(dst, x, read32(src), 1, 1) }
@@ -72,7 +72,7 @@ func (s *Sum) addShort(*block, []float32) (uint64, uint8) { panic("no sum is sho
 `},
 	{"allreduce/exact/direct.go", whole, `package exact
 
-import "github.com/dlnode/dlnode/internal/kernel"
+import "github.com/dlnode/dlnode/internal/compute/kernel"
 
 func (s *Sum) ResetDirect(exps []int16, terms int, denom float64, spare []float32) bool {
 	if s.Reset(exps); terms == 1 || terms == 2 {
@@ -95,6 +95,6 @@ func (s *Sum) addDirect(b *block, g []float32, _ []float64) (uint64, uint8) {
 `},
 
 	// The totals are float32.
-	{"internal/step/header.go", "[]float64, _ [][]byte", "[]float32, _ [][]byte"},
-	{"internal/step/header.go", "[]float64, headers [][]byte", "[]float32, headers [][]byte"},
+	{"internal/engine/step/header.go", "[]float64, _ [][]byte", "[]float32, _ [][]byte"},
+	{"internal/engine/step/header.go", "[]float64, headers [][]byte", "[]float32, headers [][]byte"},
 }

@@ -16,7 +16,7 @@ stop() {
 	nodes=()
 }
 trap 'stop; rm -rf "$dir"' EXIT
-learner=$(cd .. && pwd)/internal/replica/learner.go
+learner=$(cd .. && pwd)/internal/node/replica/learner.go
 sed 's/\(maxDonors  *=\) 8/\1 1/' "$learner" >"$dir/learner.go"
 echo "{\"Replace\": {\"$learner\": \"$dir/learner.go\"}}" >"$dir/overlay.json"
 (cd .. && go build -o "$dir/several" ./cmd/dlnode && go build -overlay "$dir/overlay.json" -o "$dir/one" ./cmd/dlnode)

@@ -24,8 +24,8 @@ import (
 	"gonum.org/v1/gonum/blas"
 
 	"github.com/dlnode/dlnode/gonumblas"
-	"github.com/dlnode/dlnode/internal/cputime"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
 )
 
 func main() {

@@ -21,7 +21,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
 )
 
 type options struct {

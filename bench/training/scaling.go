@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/train"
 )
 

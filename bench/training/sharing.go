@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // With -sharing, a step is one microbatch. N threads that share it are compared with N independent runs of one thread at the same
@@ -103,7 +103,7 @@ func serialShare(p *profile.Profile) float64 {
 			continue
 		}
 		all += cpu
-		if !slices.ContainsFunc(stack, func(f string) bool { return strings.HasSuffix(f, "/internal/team.(*loop).work") }) {
+		if !slices.ContainsFunc(stack, func(f string) bool { return strings.HasSuffix(f, "/internal/compute/team.(*loop).work") }) {
 			serial += cpu
 		}
 	}

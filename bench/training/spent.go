@@ -31,13 +31,13 @@ var kinds = []struct {
 	part
 	functions *regexp.Regexp
 }{
-	{products, regexp.MustCompile(`/internal/kernel\.(product|filter)`)},
-	{sums, regexp.MustCompile(`/internal/kernel\.(round|narrow|regrid)|/allreduce[/.]`)},
-	{optimizer, regexp.MustCompile(`/internal/kernel\.(adam|momentum|nesterov|rmsprop)|/optim\.`)},
-	{digests, regexp.MustCompile(`/internal/kernel\.(foldCRC|CRC32C)|^hash/crc32\.|^crypto/|/internal/step\.(\w*[cC]hecksum|WatchSum|AuditSum|FastDigest)`)},
+	{products, regexp.MustCompile(`/internal/compute/kernel\.(product|filter)`)},
+	{sums, regexp.MustCompile(`/internal/compute/kernel\.(round|narrow|regrid)|/allreduce[/.]`)},
+	{optimizer, regexp.MustCompile(`/internal/compute/kernel\.(adam|momentum|nesterov|rmsprop)|/optim\.`)},
+	{digests, regexp.MustCompile(`/internal/compute/kernel\.(foldCRC|CRC32C)|^hash/crc32\.|^crypto/|/internal/engine/step\.(\w*[cC]hecksum|WatchSum|AuditSum|FastDigest)`)},
 	{layers, regexp.MustCompile(`/nn\.`)},
-	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/step\.\(\*samples\)|/internal/kernel\.\(\*Scratch\)\.Prefetch|^main\.\(\*watch\)`)},
-	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/team\.\(\*lookout\)`)},
+	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/engine/step\.\(\*samples\)|/internal/compute/kernel\.\(\*Scratch\)\.Prefetch|^main\.\(\*watch\)`)},
+	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/compute/team\.\(\*lookout\)`)},
 }
 
 // partOf returns the part that a stack belongs to; the function that was running comes first.

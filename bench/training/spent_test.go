@@ -14,16 +14,16 @@ func TestTimeBelongsToTheInnermostKnownFunction(t *testing.T) {
 		want  part
 		stack []string
 	}{
-		{products, []string{module + "internal/kernel.productAVX2", module + "internal/kernel.Gemm", module + "nn.(*dense).forward"}},
-		{layers, []string{module + "internal/kernel.reluAVX2", module + "internal/kernel.ReLU", module + "nn.(*Workspace).Forward", module + "internal/step.(*worker).compute"}},
+		{products, []string{module + "internal/compute/kernel.productAVX2", module + "internal/compute/kernel.Gemm", module + "nn.(*dense).forward"}},
+		{layers, []string{module + "internal/compute/kernel.reluAVX2", module + "internal/compute/kernel.ReLU", module + "nn.(*Workspace).Forward", module + "internal/engine/step.(*worker).compute"}},
 		{layers, []string{"runtime.memmove", module + "nn.(*Workspace).Forward"}},
-		{reading, []string{"runtime.memmove", module + "dataset.(*Memory).Read", "main.(*watch).Read", module + "internal/step.(*worker).load"}},
-		{sums, []string{module + "internal/kernel.sumF64AVX2", module + "allreduce/exact.(*Sum).AddBlock", module + "internal/step.(*Engine).add"}},
-		{optimizer, []string{module + "internal/kernel.adamAVX2", module + "internal/step.Commit"}},
-		{digests, []string{module + "internal/kernel.foldCRCAVX2", module + "internal/kernel.CRC32C", module + "internal/step.checksum.func1"}},
-		{waiting, []string{"runtime.futex", "runtime.futexwakeup", "runtime.chansend", module + "internal/step.(*Pool).computeAndWait"}},
-		{waiting, []string{"time.Since", module + "internal/team.(*lookout).poll", module + "internal/team.(*loop).close", module + "nn.(*conv).forward"}},
-		{rest, []string{"runtime.mallocgc", module + "internal/step.(*Solo).try"}},
+		{reading, []string{"runtime.memmove", module + "dataset.(*Memory).Read", "main.(*watch).Read", module + "internal/engine/step.(*worker).load"}},
+		{sums, []string{module + "internal/compute/kernel.sumF64AVX2", module + "allreduce/exact.(*Sum).AddBlock", module + "internal/engine/step.(*Engine).add"}},
+		{optimizer, []string{module + "internal/compute/kernel.adamAVX2", module + "internal/engine/step.Commit"}},
+		{digests, []string{module + "internal/compute/kernel.foldCRCAVX2", module + "internal/compute/kernel.CRC32C", module + "internal/engine/step.checksum.func1"}},
+		{waiting, []string{"runtime.futex", "runtime.futexwakeup", "runtime.chansend", module + "internal/engine/step.(*Pool).computeAndWait"}},
+		{waiting, []string{"time.Since", module + "internal/compute/team.(*lookout).poll", module + "internal/compute/team.(*loop).close", module + "nn.(*conv).forward"}},
+		{rest, []string{"runtime.mallocgc", module + "internal/engine/step.(*Solo).try"}},
 		{rest, nil},
 	} {
 		if got := partOf(c.stack); got != c.want {
@@ -44,7 +44,7 @@ func TestSharesOfAStepAddUpToItsTime(t *testing.T) {
 		{"two threads, of which one waits half of the time", 1.5, 2, 0.75 * 0.75, 0.25},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := profileOf(map[string]int64{module + "internal/kernel.productAVX2": 30, module + "optim.step": 10})
+			p := profileOf(map[string]int64{module + "internal/compute/kernel.productAVX2": 30, module + "optim.step": 10})
 			got, err := spent(p, c.busy, c.threads)
 			if err != nil {
 				t.Fatal(err)
@@ -61,7 +61,7 @@ func TestSharesOfAStepAddUpToItsTime(t *testing.T) {
 }
 
 func TestSerialWorkIsOutsideOfLoopsAndNoWaiting(t *testing.T) {
-	p := profileOf(map[string]int64{module + "internal/team.(*loop).work": 90, module + "optim.step": 10, "runtime.futex": 50})
+	p := profileOf(map[string]int64{module + "internal/compute/team.(*loop).work": 90, module + "optim.step": 10, "runtime.futex": 50})
 	if got := serialShare(p); !near(got, 0.1) {
 		t.Errorf("the serial share is %v, want 0.1", got)
 	}

@@ -21,7 +21,7 @@ import (
 	"os"
 	"os/signal"
 
-	"github.com/dlnode/dlnode/internal/cputime"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/tune"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
-	"github.com/dlnode/dlnode/internal/testlog"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 // service is an object storage in memory. Each user has a client of it.

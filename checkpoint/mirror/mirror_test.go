@@ -14,7 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
-	"github.com/dlnode/dlnode/internal/testlog"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
 func require(t testing.TB, got, want []uint64) {

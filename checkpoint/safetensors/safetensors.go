@@ -26,7 +26,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/dlnode/dlnode/internal/pages"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 // MaxHeader is the greatest size of a header in bytes, for reading and writing. A tensor takes about 100 bytes of it.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/cputime"
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 var scale = flag.Bool("scale", false, "measure changes of view with 1000 and 4000 nodes; takes minutes and 10 GB of memory")

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
-	"github.com/dlnode/dlnode/internal/mutualtls"
+	"github.com/dlnode/dlnode/internal/net/mutualtls"
 )
 
 // accessFlags are the flags of a command that calls nodes.

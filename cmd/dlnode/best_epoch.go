@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/bucket"
+	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/job"
 )
 

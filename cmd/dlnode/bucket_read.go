@@ -11,7 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
-	"github.com/dlnode/dlnode/internal/bucket"
+	"github.com/dlnode/dlnode/internal/net/bucket"
 )
 
 // below matches what an address has after that of a store, if it names one run or one checkpoint in it.

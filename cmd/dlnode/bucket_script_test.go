@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/dlnode/dlnode/internal/bucket/fakes3"
+	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
 )
 
 // bucket NAME [DIR] starts an object storage with a bucket, which has the files of a directory, and sets the variables by which

@@ -21,7 +21,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/supervise"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 )
 
 func (m *Main) newBenchCommand() *cobra.Command {

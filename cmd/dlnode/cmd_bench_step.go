@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/job"
 )
 

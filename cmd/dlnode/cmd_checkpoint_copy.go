@@ -16,7 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/pull"
+	"github.com/dlnode/dlnode/internal/node/pull"
 )
 
 func (m *Main) newCheckpointPullCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/runlog"
+	"github.com/dlnode/dlnode/internal/node/runlog"
 )
 
 func (m *Main) newExplainCommand() *cobra.Command {

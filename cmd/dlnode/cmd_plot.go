@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/observe"
 )
 

@@ -19,10 +19,10 @@ import (
 	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/supervise"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
-	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/tune"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/samples"
 	"github.com/dlnode/dlnode/observe/web"

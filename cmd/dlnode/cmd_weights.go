@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/exchange/weights/fit"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
 func (m *Main) newWeightsCommand() *cobra.Command {

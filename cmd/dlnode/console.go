@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train"
 )
 

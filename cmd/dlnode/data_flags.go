@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
 )
 
 // dataFlags say where a node reads its data. They don't change the result.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/observe/metrics"
 	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"

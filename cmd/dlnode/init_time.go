@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/supervise"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/cputime"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )

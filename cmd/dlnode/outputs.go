@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dlnode/dlnode/internal/files"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // makeFolderOf makes the directory of a file that the user wants, and those above it, if they are missing.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/tune"
 )

@@ -18,7 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/train"
 )
 

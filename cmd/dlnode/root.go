@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/ui"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
 // newRootCommand returns the tree of commands. Each command has a file of its own, cmd_NAME.go.

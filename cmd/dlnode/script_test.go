@@ -19,8 +19,8 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset/charset"
-	"github.com/dlnode/dlnode/internal/brake"
-	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/testutil/brake"
 )
 
 // update rewrites the expected output of the scripts, and adds new names to the lists of

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"

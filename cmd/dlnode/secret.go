@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/mutualtls"
+	"github.com/dlnode/dlnode/internal/net/mutualtls"
 )
 
 const secretFileUsage = "`file` with the secret of the cluster, which protects gossip and calls (default the environment variable DLNODE_SECRET)"

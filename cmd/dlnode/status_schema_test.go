@@ -59,7 +59,7 @@ type comments map[string]string
 func commentsIn(t *testing.T, packages ...string) comments {
 	all, names := comments{}, map[string]string{}
 	for _, name := range packages {
-		files, err := filepath.Glob(filepath.Join("..", "..", "internal", name, "*.go"))
+		files, err := filepath.Glob(filepath.Join("..", "..", "internal", "*", name, "*.go"))
 		if err != nil {
 			t.Fatal(err)
 		}

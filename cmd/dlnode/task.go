@@ -7,9 +7,9 @@ import (
 	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/interrupt"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/bucket"
+	"github.com/dlnode/dlnode/internal/launch/interrupt"
+	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )

@@ -7,9 +7,9 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"

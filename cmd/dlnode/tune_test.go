@@ -15,10 +15,10 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/tuner"
-	"github.com/dlnode/dlnode/internal/brake"
-	"github.com/dlnode/dlnode/internal/longtest"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // TestTuneScripts runs searches with several workers, in which processes are killed.

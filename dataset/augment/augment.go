@@ -29,7 +29,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Spec says how much training images are changed. The fields are those of Keras'

@@ -1,6 +1,6 @@
 package augment
 
-import "github.com/dlnode/dlnode/internal/rng"
+import "github.com/dlnode/dlnode/internal/compute/rng"
 
 // Key identifies a sample in an epoch.
 type Key struct {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/dlnode/dlnode/internal/fmath"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // point is the number of fractional bits of a position.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/files"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Source has the files of a pack, or some of them. Callers pass a check of the content, so a

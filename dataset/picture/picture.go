@@ -12,7 +12,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // MaxPixels is the limit of the images that are decoded.

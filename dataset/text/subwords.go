@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // checkTokenizer returns an error for options of Keras' Tokenizer that were set although a file says how texts become ids.

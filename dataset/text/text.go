@@ -17,7 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // DefaultFilters are the characters that Keras replaces by spaces.

@@ -1,7 +1,7 @@
 package onnx
 
 import (
-	"github.com/dlnode/dlnode/internal/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/nn"
 )
 

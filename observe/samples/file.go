@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dlnode/dlnode/internal/files"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // FileName is the name of the file with a node's Results in its directory.

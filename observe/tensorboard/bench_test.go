@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/cputime"
-	"github.com/dlnode/dlnode/internal/journal"
-	"github.com/dlnode/dlnode/internal/step"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -5,7 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 
-	"github.com/dlnode/dlnode/internal/strangers"
+	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // gated is a listener that bounds the connections of those who have shown no token.

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/files"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )

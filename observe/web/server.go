@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/strangers"
+	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // Config says what a Server shows, and to whom.

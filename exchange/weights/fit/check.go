@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/exchange/weights"
-	"github.com/dlnode/dlnode/internal/field"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 )
 

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/supervise"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 )
 
 // Ready is the line of JSON that a worker prints once it listens.

@@ -11,7 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/fleet"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/train"
 )
 

@@ -1,0 +1,23 @@
+// Package fmath holds the scalar functions that training uses. They give the same bits on every
+// machine, for every compiler setting.
+//
+// Package math can't give that. Its Exp is hand-written assembly on some
+// architectures and Go on others, and its Log, Pow, Sin and Cos are Go
+// whose products the compiler may fuse into the following addition (it does on
+// arm64, ppc64le, riscv64, s390x, and on amd64 with GOAMD64=v3). A fused
+// product is rounded once instead of twice, so the last bit may differ, and with it
+// the whole model.
+//
+// Here every product that feeds an addition is written float64(x*y): the
+// conversion is a rounding the language promises to keep. Where one rounding is
+// wanted, the code calls math.FMA, which is specified exactly, in hardware or
+// not. The other functions that it takes from package math are exact, too: Sqrt,
+// Abs, Floor and the conversions of bits.
+//
+// The functions are for schedules, bias corrections, initialisers and rotations,
+// a few calls for each step. Functions of vectors are in internal/compute/kernel.
+//
+// Accuracy, measured against 320-bit arithmetic by the tests:
+//
+//	Exp, Log, Sin, Cos  < 1 ulp        Pow  < 1 ulp
+package fmath

@@ -1,0 +1,380 @@
+package kernel
+
+import (
+	"math"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/rng"
+)
+
+// Attention is scaled dot-product attention (Vaswani et al. 2017) between the steps of one sample, for all heads:
+//
+//	for h in 0..Heads, i in 0..queries:
+//		g := h / (Heads/Groups)
+//		for j in 0..n(i):                          // the keys that i sees, see Span
+//			s[j] = Σ q[i,h,c]*k[j,g,c]             // one chain, like an element of GemmNN
+//		top := the greatest s[j]
+//		p[j] = 2^((s[j]-top)*scale·log₂e)          // see power
+//		o[i,h,:] = Σ p[j]*v[j,g,:] * (1/Σ p[j])    // a chain, and a sum in 16 lanes, like Sum
+//
+// where scale is 1/sqrt(Dim). A key that is masked has p[j] = +0, and a query without any key o = 0.
+//
+// There is no matrix of all pairs: some queries at a time are compared with all their keys. Their weights stay in a cache,
+// and Backward computes them again from the greatest s and the sum of each row. No bit depends on how many
+// queries that are. A key that a query doesn't see changes nothing, so one query alone, with the keys up to its
+// own step, gives the bits that the whole sequence gives.
+type Attention struct {
+	Heads, Groups int // of queries, and of keys and values; each group of keys is for Heads/Groups heads
+	Dim, ValueDim int // of a head's queries and keys, and of its values
+	Causal        bool
+}
+
+// Span says which steps of a sample meet.
+type Span struct {
+	Queries, Keys int
+	// Of causal attention, query i sees the keys up to Past+i, Queries+Past is Keys. Else each sees all.
+	Past int
+	// Mask is 0 for each key that no query sees, or nil.
+	Mask []float32
+	// Drop is dropout of the weights after their division by the sum.
+	Drop *WeightDrop
+	// With Groups, only so many groups of heads are computed, from group First on. Groups share no element of a result.
+	First, Groups int
+
+	there int // how many keys there are up to the last one that isn't masked
+}
+
+// measured returns the span with the number of its keys but for the padding at its end, which costs no time.
+func (at Span) measured() Span {
+	at.there = at.Keys
+	for at.Mask != nil && at.there > 0 && at.Mask[at.there-1] == 0 {
+		at.there--
+	}
+	return at
+}
+
+// WeightDrop drops weights as [Drop] does. Those of a row, which is one of a query and a head, begin at the next block of four words.
+type WeightDrop struct {
+	Stream    rng.Stream
+	Threshold uint32
+	Scale     float32
+}
+
+// Steps is a vector for each step: rows that lie Stride elements apart. That of head h begins with element h times its length.
+type Steps struct {
+	X      []float32
+	Stride int
+}
+
+// After returns the steps after the first n.
+func (s Steps) After(n int) Steps { return Steps{s.X[n*s.Stride:], s.Stride} }
+
+// Right returns the steps without the first n elements of each. Steps without elements stay so.
+func (s Steps) Right(n int) Steps {
+	if s.X != nil {
+		s.X = s.X[n:]
+	}
+	return s
+}
+
+// from returns what begins at a step and at an element of it.
+func (s Steps) from(step, at int) []float32 { return s.X[step*s.Stride+at:] }
+
+func (s Steps) matrix(at int) matrix { return matrix{s.X[at:], s.Stride, 1} }
+
+// attentionRows is how many queries are compared with their keys at a time.
+const (
+	attentionRows = 64
+	causalRows    = 32 // fewer, since they are compared with the keys between them, too
+)
+
+func (a Attention) rows() int {
+	if a.Causal {
+		return causalRows
+	}
+	return attentionRows
+}
+
+// AttentionStats is how many numbers Forward keeps for each query of each head.
+const AttentionStats = 2
+
+// Room returns how many elements of scratch memory Forward and Backward need for sequences of so many keys.
+func (a Attention) Room(keys int) int {
+	return (a.Dim + a.ValueDim + 2*a.rows()) * padded(keys)
+}
+
+// padded is a length of rows that begin at cache lines.
+func padded(n int) int { return (n + 15) &^ 15 }
+
+// Forward computes the output o from queries, keys and values. It keeps what Backward needs in stats, which has AttentionStats elements for each
+// query of each head.
+func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []float32) {
+	at = at.measured()
+	width, some := padded(at.Keys), a.rows()
+	keysT, p := room[:a.Dim*width], room[a.Dim*width:][:some*width]
+	for h, end := a.heads(at); h < end; h++ {
+		g := h / (a.Heads / a.Groups)
+		if h%(a.Heads/a.Groups) == 0 {
+			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
+		}
+		for i := 0; i < at.Queries; i += some {
+			rows := min(some, at.Queries-i)
+			keys := a.seen(at, i+rows)
+			s.gemm(rows, keys, a.Dim, matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{keysT, width, 1}, p, width, false, epilogue{})
+			at.hide(p, rows, keys, width)
+			own := stats[(h*at.Queries+i)*AttentionStats:][:rows*AttentionStats]
+			a.eachRows(at, i, rows, keys, func(r, rows, seen int) {
+				softmaxKernel.run(p[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(keys), a.log2Scale())
+			})
+			at.Drop.apply(p, at, h, i, rows, keys, width)
+			s.gemm(rows, a.ValueDim, keys, matrix{p, width, 1}, v.matrix(g*a.ValueDim), o.from(i, h*a.ValueDim), o.Stride, false, epilogue{})
+			for r := range rows {
+				y := o.from(i+r, h*a.ValueDim)[:a.ValueDim]
+				scaleKernel.run(y, y, own[r*AttentionStats+1])
+			}
+		}
+	}
+}
+
+// Backward computes the gradients dq, dk and dv from that of the output, do. Those that are not wanted have no elements.
+func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, stats, room []float32) {
+	at = at.measured()
+	width, some := padded(at.Keys), a.rows()
+	keysT, valuesT := room[:a.Dim*width], room[a.Dim*width:][:a.ValueDim*width]
+	p := room[(a.Dim+a.ValueDim)*width:][:some*width]
+	dp := room[(a.Dim+a.ValueDim+some)*width:][:some*width]
+	for h, end := a.heads(at); h < end; h++ {
+		g := h / (a.Heads / a.Groups)
+		if h%(a.Heads/a.Groups) == 0 {
+			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
+			transposeSteps(valuesT, v.from(0, g*a.ValueDim), at.Keys, a.ValueDim, width, v.Stride)
+			clearSteps(dk, g*a.Dim, at.Keys, a.Dim)
+			clearSteps(dv, g*a.ValueDim, at.Keys, a.ValueDim)
+		}
+		for i := 0; i < at.Queries; i += some {
+			rows := min(some, at.Queries-i)
+			keys := a.seen(at, i+rows)
+			queries, out := matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{do.from(i, h*a.ValueDim), do.Stride, 1}
+			s.gemm(rows, keys, a.Dim, queries, matrix{keysT, width, 1}, p, width, false, epilogue{})
+			s.gemm(rows, keys, a.ValueDim, out, matrix{valuesT, width, 1}, dp, width, false, epilogue{})
+			at.hide(p, rows, keys, width)
+			at.Drop.apply(dp, at, h, i, rows, keys, width)
+			own := stats[(h*at.Queries+i)*AttentionStats:][:rows*AttentionStats]
+			a.eachRows(at, i, rows, keys, func(r, rows, seen int) {
+				softmaxGradKernel.run(p[r*width:], dp[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(keys), a.log2Scale(), a.scale())
+			})
+			if dq.X != nil {
+				s.gemm(rows, a.Dim, keys, matrix{dp, width, 1}, k.matrix(g*a.Dim), dq.from(i, h*a.Dim), dq.Stride, false, epilogue{})
+			}
+			if dv.X != nil {
+				at.Drop.apply(p, at, h, i, rows, keys, width)
+				s.gemm(keys, a.ValueDim, rows, matrix{p, 1, width}, out, dv.from(0, g*a.ValueDim), dv.Stride, true, epilogue{})
+			}
+			if dk.X != nil {
+				s.gemm(keys, a.Dim, rows, matrix{dp, 1, width}, queries, dk.from(0, g*a.Dim), dk.Stride, true, epilogue{})
+			}
+		}
+	}
+}
+
+// heads returns the range of heads to compute.
+func (a Attention) heads(at Span) (first, end int) {
+	if at.Groups == 0 {
+		return 0, a.Heads
+	}
+	each := a.Heads / a.Groups
+	return at.First * each, (at.First + at.Groups) * each
+}
+
+// seen is how many keys the queries before one see together.
+func (a Attention) seen(at Span, queries int) int {
+	if a.Causal {
+		return at.Past + queries
+	}
+	return at.there
+}
+
+// eachRows calls do for some of the rows from query i on, as many as one call in assembly may have: see piece. The first of them sees so many keys.
+func (a Attention) eachRows(at Span, i, rows, keys int, do func(r, rows, seen int)) {
+	some := max(1, 8192/max(keys, 1))
+	for r := 0; r < rows; r += some {
+		do(r, min(some, rows-r), a.seen(at, i+r+1))
+	}
+}
+
+// slope is how many keys more each query sees than the one before it.
+func (a Attention) slope() int {
+	if a.Causal {
+		return 1
+	}
+	return 0
+}
+
+func (a Attention) scale() float32 { return float32(1 / math.Sqrt(float64(a.Dim))) }
+
+func (a Attention) log2Scale() float32 { return float32(log2e / math.Sqrt(float64(a.Dim))) }
+
+// AffineColumns is [Affine] for some columns of a wider matrix, whose rows lie ldc elements apart.
+func AffineColumns(s *Scratch, m, n, k int, a, b, bias, c []float32, ldc int) {
+	checkGemm(m, 0, k, a, b, nil)
+	if bias != nil {
+		same("AffineColumns: bias", len(bias), n)
+	}
+	if len(b) < k*n || ldc < n || m > 0 && len(c) < (m-1)*ldc+n {
+		panic("kernel: AffineColumns with matrices of other sizes")
+	}
+	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, n, 1}, c, ldc, false, epilogue{bias: bias})
+}
+
+// hide makes the products of masked keys less than all others.
+func (at Span) hide(p []float32, rows, keys, width int) {
+	if at.Mask == nil {
+		return
+	}
+	for j, there := range at.Mask[:keys] {
+		if there != 0 {
+			continue
+		}
+		for i := range rows {
+			p[i*width+j] = float32(math.Inf(-1))
+		}
+	}
+}
+
+// apply drops weights, or their gradients, of some rows from query i of head h on.
+func (d *WeightDrop) apply(p []float32, at Span, h, i, rows, keys, width int) {
+	if d == nil {
+		return
+	}
+	k0, k1 := d.Stream.Key()
+	for r := range rows {
+		first := (h*at.Queries + i + r) * ((at.Keys + 3) / 4)
+		for lo, hi := piece(0, keys); lo < hi; lo, hi = piece(hi, keys) {
+			x := p[r*width:][lo:hi]
+			dropKernel.run(x, x, k0, k1, uint64(first+lo/4), int32(d.Threshold)-1, d.Scale)
+		}
+	}
+}
+
+// transposeSteps sets dst, whose rows lie width apart, to the transpose of n steps of dim elements: blocks of 8 by 8 the fast way, if
+// there is one, the rest one by one.
+func transposeSteps(dst, src []float32, n, dim, width, stride int) {
+	var steps, fast int
+	if transposeKernel.run != nil {
+		steps, fast = n&^7, dim&^7
+	}
+	for j := 0; j < steps; j += 8 {
+		for c := 0; c < fast; c += 8 * callBlocks {
+			transposeKernel.run(&dst[c*width+j], &src[j*stride+c], min(callBlocks, (fast-c)/8), width, stride)
+		}
+	}
+	for j := range n {
+		first := 0
+		if j < steps {
+			first = fast
+		}
+		for c := first; c < dim; c++ {
+			dst[c*width+j] = src[j*stride+c]
+		}
+	}
+}
+
+func clearSteps(x Steps, at, n, dim int) {
+	if x.X == nil {
+		return
+	}
+	for j := range n {
+		clear(x.from(j, at)[:dim])
+	}
+}
+
+// The kernels of attention work on rows of s = q·k, which lie stride apart. The first has seen elements that count, and each slope more
+// than the one before. From there to end, a multiple of 16, a row is set to +0. stats has two numbers for each row: the
+// greatest element and 1/Σ p, or +0 if all are masked.
+var (
+	softmaxKernel     = define("softmaxRows", softmaxRowsGeneric)
+	softmaxGradKernel = define("softmaxRowsGrad", softmaxRowsGradGeneric)
+)
+
+// softmaxRowsGeneric replaces each s of a row by its power p, and sets stats.
+func softmaxRowsGeneric(s, stats []float32, rows, stride, seen, slope, end int, scale float32) {
+	for i := range rows {
+		row := s[i*stride:][:end]
+		n := seen + i*slope
+		top := float32(-math.MaxFloat32)
+		for _, x := range row[:n] {
+			if x > top {
+				top = x
+			}
+		}
+		top += 0 // no -0
+		var sum [lanes]float32
+		for j, x := range row[:n] {
+			row[j] = power(float32((x - top) * scale))
+			sum[j%lanes] += row[j]
+		}
+		clear(row[n:])
+		inverse := float32(0)
+		if total := tree32(&sum); total != 0 {
+			inverse = 1 / total
+		}
+		stats[2*i], stats[2*i+1] = top, inverse
+	}
+}
+
+// softmaxRowsGradGeneric replaces each s of a row by its weight w = p/Σ p, and the gradient d of a weight by that of q·k, which is
+//
+//	w * (d - Σ w*d) * factor
+//
+// where the sum has 16 lanes of fused multiply-adds.
+func softmaxRowsGradGeneric(s, d, stats []float32, rows, stride, seen, slope, end int, scale, factor float32) {
+	for i := range rows {
+		w, dw := s[i*stride:][:end], d[i*stride:][:end]
+		n := seen + i*slope
+		var sum [lanes]float32
+		for j, x := range w[:n] {
+			w[j] = float32(power(float32((x-stats[2*i])*scale)) * stats[2*i+1])
+			sum[j%lanes] = fmath.FMA32(w[j], dw[j], sum[j%lanes])
+		}
+		mean := tree32(&sum) + 0 // no -0
+		for j, x := range w[:n] {
+			dw[j] = float32(float32(x*(dw[j]-mean)) * factor)
+		}
+		clear(w[n:])
+		clear(dw[n:])
+	}
+}
+
+// tree32 adds 16 lanes, upper half onto lower half.
+func tree32(l *[lanes]float32) float32 {
+	for h := lanes / 2; h > 0; h /= 2 {
+		for j := range h {
+			l[j] += l[j+h]
+		}
+	}
+	return l[0]
+}
+
+// power returns 2^x for x ≤ 0, and +0 below -126.5. It rounds x to a whole number k and approximates 2^(x-k) by a polynomial
+// that is 1 at 0. The result has a relative error below 1.5·2^-23.
+func power(x float32) float32 {
+	if x < powerLimit {
+		x = powerLimit
+	}
+	t := x + powerMagic
+	f := x - (t - powerMagic)
+	y := float32(powerLast)
+	for _, c := range &powerCoeff {
+		y = fmath.FMA32(y, f, c)
+	}
+	return float32(y * math.Float32frombits((math.Float32bits(t)+127)<<23))
+}
+
+const (
+	powerLimit = -127     // the exponent of +0
+	powerMagic = 0x1.8p23 // adding it to |x| < 2^22 puts the nearest whole number into the lowest bits
+	powerLast  = 0x1.5bba18p-10
+)
+
+// powerCoeff are the other coefficients, from that of f⁴ down.
+var powerCoeff = [5]float32{0x1.3cea88p-7, 0x1.c6b752p-5, 0x1.ebf9bcp-3, 0x1.62e42ap-1, 1}

@@ -1,0 +1,16 @@
+module github.com/dlnode/dlnode/internal/compute/kernel/gen
+
+go 1.26.0
+
+require github.com/mmcloughlin/avo v0.6.0
+
+require (
+	golang.org/x/mod v0.42.0 // indirect
+	golang.org/x/sync v0.24.0 // indirect
+	golang.org/x/sys v0.49.0 // indirect
+	golang.org/x/tools v0.52.0 // indirect
+)
+
+require github.com/dlnode/dlnode v0.0.0
+
+replace github.com/dlnode/dlnode => ../../../..

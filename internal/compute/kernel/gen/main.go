@@ -1,0 +1,137 @@
+// Command gen writes the assembly of package kernel, a file for AVX2 with FMA and one for
+// AVX-512, and the Go files that declare it:
+//
+//	go generate ./internal/compute/kernel
+//
+// It lives in a module of its own, so that building dlnode needs no assembler library.
+//
+// To write a function of the kernels' table in assembly, add it to functions below. Its
+// parameters are those of the portable code: of expGeneric for "exp". The two instruction
+// sets share one description of every function; what differs between them (width, masks,
+// blends) is in isa.go.
+package main
+
+import (
+	"flag"
+	"log"
+
+	. "github.com/mmcloughlin/avo/build"
+)
+
+var (
+	set       = flag.String("set", "", "instruction set: avx2 or avx512")
+	tableFile = flag.String("table", "", "write the declarations of the functions to this `file`")
+)
+
+func main() {
+	flag.Parse()
+	Package("github.com/dlnode/dlnode/internal/compute/kernel")
+	switch *set {
+	case "avx2":
+		functions(avx2)
+		transpose()
+		quantize()
+	case "avx512":
+		functions(avx512)
+		foldCRC()
+	default:
+		log.Fatalf("-set %q: must be avx2 or avx512", *set)
+	}
+	Generate()
+	declare(*set, *tableFile)
+}
+
+// functions writes those that both instruction sets have.
+func functions(s isa) {
+	product(s)
+	copyTiles(s)
+	prefetch(s)
+	add(s)
+	sum(s, "sumF64", 8, 8)
+	sum(s, "sumShort", 8, 4)
+	sum(s, "sumShorts", 4, 4)
+	shorten(s)
+	lengthen(s)
+	round(s, "roundAdd", false)
+	round(s, "roundNew", true)
+	narrow(s, "narrow", false)
+	narrow(s, "narrowDiv", true)
+	regrid(s, "regrid", false)
+	regrid(s, "regridAdd", true)
+	maxOfBits(s, "maxBits", VANDPS)
+	maxOfBits(s, "minusZero", VXORPS)
+	unit(s)
+	relu(s)
+	reluGrad(s)
+	through(s, "exp", exp64)
+	through(s, "tanh", tanh64)
+	through(s, "sigmoid", sigmoid64)
+	through(s, "log", log64)
+	through(s, "elu", elu64)
+	through(s, "gelu", gelu64)
+	slopes(s, "geluGrad", "x", geluGrad64)
+	through(s, "swish", swish64)
+	slopes(s, "swishGrad", "x", swishGrad64)
+	sigmoidGrad(s)
+	tanhGrad(s)
+	times(s)
+	eluGrad(s)
+	relu6(s)
+	relu6Grad(s)
+	through(s, "hardSigmoid", hardSigmoid64)
+	hardSigmoidGrad(s)
+	through(s, "hardSwish", hardSwish64)
+	hardSwishGrad(s)
+	through(s, "softplus", softplus64)
+	slopes(s, "softplusGrad", "y", softplusGrad64)
+	leaky(s)
+	prelu(s)
+	preluGrad(s)
+	preluSlope(s)
+	blend(s)
+	byNumber(s, "scale", "factor", VMULPS)
+	byNumber(s, "less", "by", VSUBPS)
+	byNumber(s, "divide", "by", VDIVPS)
+	sumLanes(s)
+	squareLanes(s)
+	maxKey(s)
+	adam(s)
+	lstmForward(s)
+	lstmBackward(s)
+	gruForward(s)
+	gruBackward(s)
+	poolMax(s)
+	poolMaxGrad(s)
+	poolAverage(s)
+	poolAverageGrad(s)
+	filter(s)
+	filterGrad(s)
+	sumRows(s)
+	normSums(s)
+	normApply(s)
+	normGradSums(s)
+	normGrad(s)
+	rowSums(s)
+	rowApply(s)
+	rowGradSums(s)
+	rowGradColumns(s)
+	rowGrad(s)
+	gelu32(s)
+	gelu32Grad(s)
+	softmaxRows(s)
+	softmaxRowsGrad(s)
+	drop(s)
+	mulRows(s)
+	addRows(s)
+	maximum(s)
+	maximumGrad(s)
+	momentum(s, "momentum", false)
+	momentum(s, "nesterov", true)
+	rmsprop(s, "rmsprop", false)
+	rmsprop(s, "rmspropUnder", true)
+	pack(s, 8)
+	unpack(s, 8, false)
+	unpack(s, 8, true)
+	pack(s, 4)
+	unpack(s, 4, false)
+}

@@ -1,0 +1,61 @@
+package kernel
+
+import "github.com/dlnode/dlnode/internal/compute/fmath"
+
+// RotaryTable sets the angles of rotary position embeddings (Su et al. 2021) for vectors of dim elements, dim even: for position t
+// and i below dim/2,
+//
+//	turns[t,i], turns[t,dim/2+i] = cos(t*f), sin(t*f)    with f = wavelength^(-2i/dim)
+func RotaryTable(turns []float32, dim int, wavelength float64) {
+	half := dim / 2
+	for i := range half {
+		f := fmath.Pow(wavelength, -float64(2*i)/float64(dim))
+		for t := 0; t*dim < len(turns); t++ {
+			angle := float64(float64(t) * f)
+			turns[t*dim+i], turns[t*dim+half+i] = float32(fmath.Cos(angle)), float32(fmath.Sin(angle))
+		}
+	}
+}
+
+// SineTable sets the vectors of sinusoidal position encodings (Vaswani et al. 2017), of dim elements each: for position t
+//
+//	table[t,i] = sin(t*f) for even i, cos(t*f) for odd i    with f = wavelength^(-(i&^1)/dim)
+func SineTable(table []float32, dim int, wavelength float64) {
+	for i := range dim {
+		f := fmath.Pow(wavelength, -float64(i&^1)/float64(dim))
+		for t := 0; t*dim < len(table); t++ {
+			angle := float64(float64(t) * f)
+			if i%2 == 0 {
+				table[t*dim+i] = float32(fmath.Sin(angle))
+			} else {
+				table[t*dim+i] = float32(fmath.Cos(angle))
+			}
+		}
+	}
+}
+
+// Rotate turns the vectors of some heads in each of n steps, by the angles of its position:
+//
+//	x[i], x[dim/2+i] = x[i]*cos - x[dim/2+i]*sin, x[dim/2+i]*cos + x[i]*sin
+//
+// and back if reverse. That is also how the gradient turns.
+func Rotate(x Steps, turns []float32, n, heads, dim int, reverse bool) {
+	if x.X == nil {
+		return
+	}
+	half := dim / 2
+	for t := range n {
+		cos, sin := turns[t*dim:][:half], turns[t*dim+half:][:half]
+		for h := range heads {
+			lower, upper := x.from(t, h*dim)[:half], x.from(t, h*dim+half)[:half]
+			for i, a := range lower {
+				b, s := upper[i], sin[i]
+				if reverse {
+					s = -s
+				}
+				lower[i] = float32(a*cos[i]) - float32(b*s)
+				upper[i] = float32(b*cos[i]) + float32(a*s)
+			}
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package team
+
+import (
+	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/cputime"
+)
+
+// lookout polls for what another thread will do soon. Waking a sleeping thread takes 50 µs or more, which is longer than many loops,
+// and the system may then run it on another CPU, without its data in the cache.
+//
+// Where processes share the CPUs, the other thread may not be running, and polling keeps it from that. Under a CPU quota, polling uses
+// the quota up. So a search, from the first poll until something is found, is free only if it succeeds within shortSearch. All other
+// polling is paid from a credit, which grows by a small part of the CPU time that the process gets.
+type lookout struct {
+	threads int // that share the CPU time
+	credit  time.Duration
+	counted time.Time     // when credit was given last
+	used    time.Duration // CPU time of the process by then
+	begun   time.Time     // of the search; zero if there is none
+	limit   time.Duration // of the search
+	spent   time.Duration // by the search
+}
+
+const (
+	shortSearch = 150 * time.Microsecond // longer than most work between two loops
+	reserve     = 2 * time.Millisecond   // credit that only short searches may use
+	mostCredit  = 8 * time.Millisecond
+	creditShare = 8                // of a thread's CPU time, one part in so many becomes credit
+	countEvery  = time.Millisecond // asking for the CPU time is a system call
+)
+
+// poll begins or continues a search. It returns true as soon as ready does, and false if the search is given up.
+func (l *lookout) poll(ready func() bool) bool {
+	if l.begun.IsZero() {
+		now := time.Now()
+		if l.earn(now); l.credit < shortSearch {
+			return false
+		}
+		l.begun, l.limit = now, max(shortSearch, l.credit-reserve)
+	}
+	for l.spent = time.Since(l.begun); l.spent < l.limit; l.spent = time.Since(l.begun) {
+		for range 32 {
+			if ready() {
+				return true
+			}
+		}
+	}
+	l.end(l.limit)
+	return false
+}
+
+// found ends a search with success.
+func (l *lookout) found() { l.end(max(0, l.spent-shortSearch)) }
+
+// end ends the search, if there is one, at a price.
+func (l *lookout) end(price time.Duration) {
+	l.credit, l.begun, l.spent = l.credit-price, time.Time{}, 0
+}
+
+// sleep ends a search and waits for a channel.
+func (l *lookout) sleep(wake <-chan struct{}) {
+	l.found()
+	<-wake
+}
+
+// earn adds a share of the CPU time since the last time to the credit. Where the system doesn't report that, the wall clock serves.
+func (l *lookout) earn(now time.Time) {
+	passed := now.Sub(l.counted)
+	if passed < countEvery {
+		return
+	}
+	used := cputime.Used()
+	each := passed
+	if used > 0 {
+		each = (used - l.used) / time.Duration(l.threads)
+	}
+	l.credit, l.counted, l.used = min(l.credit+each/creditShare, mostCredit), now, used
+}

@@ -1,0 +1,219 @@
+// Package team runs tasks on a fixed number of threads, and has the threads without a task help the others.
+//
+// A task is long: it computes microbatches. A loop is short: a product, a pass over a vector. Each task has a [Seat], at which it
+// posts one loop after the other:
+//
+//	thread 0   task 0 ──┬─ loop ─┬──┬─ loop ─┬──────┬─ loop ─┬──┤
+//	thread 1   task 1 ──────────────────┤           ├─ part ─┤
+//	thread 2            └─ part ─┘  └─ part ─┘      └─ part ─┘
+//
+// Whoever posts a loop works on it, and takes the parts that nobody else has taken. So it never waits for a thread to wake up or to
+// get a CPU, only for parts that are being computed. A loop is not divided if no thread is free, or if it is too short.
+//
+// A thread without work polls for a moment before it sleeps: see lookout.
+package team
+
+import (
+	"cmp"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+)
+
+// Config describes a team.
+type Config struct {
+	Threads   int         // at least 1, that of the caller included
+	CPUs      int         // how many threads can run at the same time; 0: as many as this process has, by affinity and cgroup quota
+	LeastCost kernel.Cost // of a thread's share of a loop; 0: leastCost
+	Sleepy    bool        // threads never poll, as if there were too few CPUs
+}
+
+const (
+	// leastCost is about 6 µs. To hand a part over, and its operands from one cache to another, takes 1 to 2 µs.
+	leastCost = 1 << 18
+	// largeLoop is the number of such shares from which on a loop lasts until a sleeping thread is there.
+	largeLoop = 16
+)
+
+// Team is a set of threads. The first one is the goroutine that calls Tasks.
+type Team struct {
+	threads []*thread
+	cpus    int  // at most len(threads)
+	spare   bool // see HasSpareCPU
+	mayPoll bool // each thread has a CPU
+	least   kernel.Cost
+
+	tasks  *loop   // its parts are the tasks
+	seats  []*Seat // of the tasks, and last that of ParallelFor
+	guest  sync.Mutex
+	wg     sync.WaitGroup
+	linger atomic.Bool // see Linger
+	spread atomic.Bool // the last call of Tasks had several tasks, or a large loop
+	closed atomic.Bool
+
+	_      linePad
+	posted atomic.Uint64 // counts whatever a thread without work waits for
+	_      linePad
+	asleep atomic.Int32 // threads
+	busy   atomic.Int32 // tasks that have not ended
+}
+
+// linePad keeps what different threads write in different cache lines.
+type linePad [64]byte
+
+// thread is a member of a team.
+type thread struct {
+	index   int
+	scratch kernel.Scratch
+	lookout lookout
+	asleep  atomic.Bool   // whoever resets it sends to wake
+	wake    chan struct{} // has room for one
+}
+
+// New starts a team. The caller closes it.
+func New(c Config) *Team {
+	cpus := cmp.Or(c.CPUs, min(runtime.GOMAXPROCS(0), runtime.NumCPU()))
+	t := &Team{
+		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.Sleepy,
+		least: cmp.Or(c.LeastCost, leastCost), tasks: newLoop(c.Threads),
+	}
+	for i := range c.Threads {
+		t.threads = append(t.threads, &thread{index: i, lookout: lookout{threads: c.Threads}, wake: make(chan struct{}, 1)})
+	}
+	for range c.Threads + 1 {
+		t.seats = append(t.seats, &Seat{team: t, lookout: lookout{threads: c.Threads}, loop: newLoop(t.cpus)})
+	}
+	for _, h := range t.threads[1:] {
+		t.wg.Go(func() { t.serve(h, t.closed.Load) })
+	}
+	return t
+}
+
+// Close ends the threads. Loops that are posted later run on their callers alone.
+func (t *Team) Close() {
+	t.closed.Store(true)
+	t.posted.Add(1)
+	for _, h := range t.threads { // not by post, whose count of sleepers lacks one that is just falling asleep
+		t.rouse(h)
+	}
+	t.wg.Wait()
+}
+
+// HasSpareCPU reports whether a CPU is left if all threads run.
+func (t *Team) HasSpareCPU() bool { return t.spare }
+
+// Linger sets whether threads poll for work also while no task runs. That suits a caller who computes all the time. One who waits for
+// other goroutines between tasks needs the CPUs for these.
+func (t *Team) Linger(on bool) { update(&t.linger, on) }
+
+// update sets a flag that seldom changes. A store would take its cache line from the threads that read it.
+func update(flag *atomic.Bool, to bool) {
+	if flag.Load() != to {
+		flag.Store(to)
+	}
+}
+
+// Seat returns the seat of task i.
+func (t *Team) Seat(i int) *Seat { return t.seats[i] }
+
+// Tasks calls do(0) to do(n-1), each on a thread of its own, and returns when all have returned. n is at most the number of threads.
+// A task must not wait for another one to begin: a thread that is done takes over from one that is late. Only one goroutine may call
+// Tasks at a time.
+func (t *Team) Tasks(n int, do func(i int)) {
+	caller := t.threads[0]
+	update(&t.spread, n > 1)
+	t.busy.Store(int32(n))
+	if n == 1 {
+		do(0)
+		t.busy.Store(0)
+		return
+	}
+	t.tasks.open(n, n, func(_ *kernel.Scratch, i int) {
+		do(i)
+		if t.busy.Add(-1) == 0 {
+			t.posted.Add(1)
+			t.rouse(caller)
+		}
+	})
+	t.post(n)
+	t.serve(caller, func() bool { return t.busy.Load() == 0 })
+	t.tasks.close(&caller.lookout, t.mayPoll)
+}
+
+// ParallelFor is [Seat.ParallelFor] for goroutines without a seat. While one of them runs a loop, the others work alone.
+func (t *Team) ParallelFor(n int, do func(i int)) {
+	if !t.guest.TryLock() {
+		for i := range n {
+			do(i)
+		}
+		return
+	}
+	defer t.guest.Unlock()
+	t.seats[len(t.threads)].ParallelFor(n, do)
+}
+
+// serve has a thread work until done.
+func (t *Team) serve(h *thread, done func() bool) {
+	for {
+		seen := t.posted.Load()
+		if done() {
+			return
+		}
+		if t.work(h) {
+			h.lookout.found()
+		} else if !t.polls() || !h.lookout.poll(func() bool { return t.posted.Load() != seen || !t.polls() }) {
+			t.sleep(h, seen)
+		}
+	}
+}
+
+// work takes a task, or else parts of loops. It reports whether there were any.
+func (t *Team) work(h *thread) (found bool) {
+	if t.tasks.work(&h.scratch, h.index) {
+		return true
+	}
+	for i := range t.seats { // each thread begins with another seat
+		l := t.seats[(h.index+i)%len(t.seats)].loop
+		found = l.work(&h.scratch, h.index) || found
+	}
+	return found
+}
+
+// polls reports whether threads without work may poll for it.
+func (t *Team) polls() bool { return t.mayPoll && (t.busy.Load() > 0 || t.linger.Load()) }
+
+// awake returns the number of threads that don't sleep.
+func (t *Team) awake() int { return len(t.threads) - int(t.asleep.Load()) }
+
+// sleep returns when the thread is roused, or at once if something was posted since seen.
+func (t *Team) sleep(h *thread, seen uint64) {
+	h.asleep.Store(true)
+	t.asleep.Add(1)
+	if t.posted.Load() != seen {
+		t.rouse(h)
+	}
+	h.lookout.sleep(h.wake)
+}
+
+// post announces work for so many threads, and wakes those that are missing.
+func (t *Team) post(threads int) {
+	t.posted.Add(1)
+	missing := threads - t.awake()
+	for i := 0; missing > 0 && i < len(t.threads); i++ {
+		if t.rouse(t.threads[i]) {
+			missing--
+		}
+	}
+}
+
+// rouse wakes a thread, and reports whether it was asleep.
+func (t *Team) rouse(h *thread) bool {
+	if !h.asleep.CompareAndSwap(true, false) {
+		return false
+	}
+	t.asleep.Add(-1)
+	h.wake <- struct{}{}
+	return true
+}

@@ -1,0 +1,121 @@
+package step
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+	"unsafe"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+)
+
+// Checksums are what replicas compare in their headers: together they cover the whole state.
+// They find flipped bits, not malice.
+type Checksums struct {
+	Watch uint64 // WatchSum, in every header
+	Audit uint64 // AuditSum, before a checkpoint is written and in every audit; else 0
+}
+
+// ChecksumsOf returns both checksums of a state.
+func ChecksumsOf(s *State, parallel ParallelFor) Checksums {
+	return Checksums{WatchSum(s, parallel), AuditSum(s, parallel)}
+}
+
+// watchBlocks is the number of blocks that WatchSum takes slots and best weights in, one with each
+// state change.
+const watchBlocks = 16
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// WatchSum returns a checksum of all parameters, the small parts of the state, and one block of
+// the rest. It has all parameters because gradients are computed from them: a flipped bit is
+// found before such a gradient is applied. A flipped bit in a slot changes only the node's own
+// parameters, with the next update. That is not so for the second moment in rounds, so it has all of that, too.
+func WatchSum(s *State, parallel ParallelFor) uint64 {
+	block := int(s.Transition % watchBlocks)
+	vectors := [][]float32{s.params}
+	if s.inRounds {
+		vectors = append(vectors, s.slots[secondMoment])
+	}
+	for _, v := range append(s.slots[:len(s.slots):len(s.slots)], s.best) {
+		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])
+	}
+	crc := checksum(parallel, vectors)
+	small := uint32(0)
+	for _, e := range [][]int16{s.GradExps, s.TrainExps, s.EvalExps} {
+		small = crc32.Update(small, castagnoli, bytesOf(e))
+	}
+	small = crc32.Update(small, castagnoli, bytesOf(s.Running))
+	small = crc32.Update(small, castagnoli, bytesOf([]uint64{s.Transition, s.Step, s.Samples, s.Repeats, s.Skipped, uint64(len(s.History))}))
+	small = crc32.Update(small, castagnoli, []byte(s.Next))
+	small = crc32.Update(small, castagnoli, bytesOf([]Number{s.Stopping.Best}))
+	small = crc32.Update(small, castagnoli, bytesOf([]uint64{uint64(s.Stopping.BestEpoch), uint64(s.Stopping.Wait), uint64(s.Stopping.Stopped), uint64(len(s.best))}))
+	if p := s.Plateau; p != (plateau{}) {
+		small = crc32.Update(small, castagnoli, bytesOf([]Number{p.Best}))
+		small = crc32.Update(small, castagnoli, bytesOf([]uint64{uint64(p.Epoch), uint64(p.Wait), uint64(p.Cooldown), uint64(p.Count)}))
+	}
+	if block == 0 {
+		small = s.historyChecksum(small)
+	}
+	return uint64(crc) | uint64(small)<<32
+}
+
+// AuditSum returns a checksum of the slots, the best weights and the history. It is never 0.
+func AuditSum(s *State, parallel ParallelFor) uint64 {
+	crc := checksum(parallel, append(s.slots[:len(s.slots):len(s.slots)], s.best))
+	return uint64(crc) | uint64(s.historyChecksum(0)|1)<<32
+}
+
+// historyChecksum continues a checksum with the history.
+func (s *State) historyChecksum(crc uint32) uint32 {
+	for _, e := range s.History {
+		crc = crc32.Update(crc, castagnoli, bytesOf([]uint64{uint64(e.Epoch), e.Step, e.Samples}))
+		for _, v := range [][]Number{e.Train, e.Validation, {e.LR}} {
+			crc = crc32.Update(crc, castagnoli, bytesOf(v))
+		}
+		for _, row := range e.Confusion {
+			crc = crc32.Update(crc, castagnoli, bytesOf(row))
+		}
+	}
+	return crc
+}
+
+// FastDigest returns a digest of a state whose checksums are known. All nodes wait for it when
+// the view changes, and SHA-256 would take up to 200 ms for 100 MB.
+func FastDigest(s *State, w Checksums) (d [32]byte) {
+	for i, x := range [...]uint64{w.Watch, w.Audit, uint64(s.historyChecksum(0)), s.Transition} {
+		binary.LittleEndian.PutUint64(d[8*i:], x)
+	}
+	return d
+}
+
+// checksum returns the CRC of the CRCs of all pieces of the vectors.
+func checksum(parallel ParallelFor, vectors [][]float32) uint32 {
+	var pieces [][]float32
+	for _, v := range vectors {
+		pieces = slices.AppendSeq(pieces, slices.Chunk(v, pieceLen))
+	}
+	crcs := make([]uint32, len(pieces))
+	parallel(len(pieces), func(i int) { crcs[i] = kernel.CRC32C(0, bytesOf(pieces[i])) })
+	return crc32.Checksum(bytesOf(crcs), castagnoli)
+}
+
+// copyWithChecksum copies src to dst and returns checksum of it, in one pass.
+func copyWithChecksum(parallel ParallelFor, dst, src []float32) uint32 {
+	crcs := make([]uint32, (len(src)+pieceLen-1)/pieceLen)
+	parallel(len(crcs), func(i int) {
+		lo, hi := i*pieceLen, min((i+1)*pieceLen, len(src))
+		copy(dst[lo:hi], src[lo:hi])
+		crcs[i] = kernel.CRC32C(0, bytesOf(dst[lo:hi]))
+	})
+	return crc32.Checksum(bytesOf(crcs), castagnoli)
+}
+
+// bytesOf returns the memory of a slice of numbers, in the byte order of the machine:
+// CheckArithmetic has made sure that it is little-endian.
+func bytesOf[T int16 | uint32 | uint64 | float32 | float64 | Number](v []T) []byte {
+	if len(v) == 0 {
+		return nil
+	}
+	return unsafe.Slice((*byte)(unsafe.Pointer(&v[0])), len(v)*int(unsafe.Sizeof(v[0])))
+}

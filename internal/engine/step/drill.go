@@ -1,0 +1,146 @@
+package step
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Drill is one rank's part in the all-reduces of updates, without a model, for benchmarks of the
+// all-reduce. From a ready gradient to its mean, it runs the code of a step: rounding, header,
+// all-reduce, and the checks of headers and total. It doesn't compute gradients, apply the mean or
+// compute checksums of a state.
+//
+// The mean overwrites the gradient and is the gradient of the next op. So from the second op on
+// all ranks have the same one.
+type Drill struct {
+	task    *Task
+	world   int
+	team    *team.Team
+	attempt *Attempt
+	sum     *exact.Sum
+	scalars *exact.Scalars
+	grad    []float32
+}
+
+// drillTensor is the number of elements of each tensor in a drill; the last may have fewer.
+const drillTensor = 1 << 18
+
+// NewDrill returns the part of one of world ranks. Each rank has one microbatch of one sample, with
+// a gradient of so many elements, and works with so many threads. The caller closes the Drill.
+func NewDrill(rank, world, elements, threads int) *Drill {
+	t := &Task{scalarNames: []string{"loss", "accuracy"}}
+	for lo := 0; lo < elements; lo += drillTensor {
+		t.windows = append(t.windows, exact.Window{Lo: lo, Hi: min(lo+drillTensor, elements)})
+	}
+	for i, name := range t.scalarNames {
+		t.metrics = append(t.metrics, summedMetric{nn.Metric{Name: name, Width: 1, Mean: true}, i - 1, i, i + 1})
+	}
+	d := &Drill{
+		task: t, world: world, team: team.New(team.Config{Threads: threads}), sum: exact.NewSum(t.windows, world), scalars: t.newScalars(Update, world),
+		grad: pages.Float32s(elements), attempt: &Attempt{Kind: Update, GradExps: exact.StartExponents(len(t.windows)), ScalarExps: exact.StartExponents(len(t.metrics))},
+	}
+	d.inventGradient(rank)
+	return d
+}
+
+// inventGradient sets a random gradient, and the exponents that fit it after a step.
+func (d *Drill) inventGradient(rank int) {
+	seed := uint64(rank) + 1
+	for i := range d.grad {
+		seed = seed*6364136223846793005 + 1442695040888963407
+		d.grad[i] = float32(int64(seed)>>40) * (1.0 / (1 << 23)) // in [-1, 1)
+	}
+	clear(d.attempt.GradExps) // the exponent of 1/2 to 1
+	exact.Commit(d.attempt.GradExps, make([]int16, len(d.attempt.GradExps)))
+	d.scalars.Reset(d.attempt.ScalarExps)
+}
+
+// Round rounds the gradient to its grids, as the only term of the sum.
+func (d *Drill) Round() {
+	d.sum.Reset(d.attempt.GradExps)
+	d.roundBlocks(0, d.sum.Blocks())
+}
+
+func (d *Drill) roundBlocks(from, to int) {
+	d.team.ParallelFor(to-from, func(i int) {
+		w := d.sum.Block(from + i)
+		d.sum.AddBlock(from+i, d.grad[w.Lo:w.Hi])
+	})
+}
+
+// Op returns the all-reduce of the gradient. If this has several buckets, the op is Open, and the
+// caller calls Give after its start. Otherwise Op rounds the gradient.
+func (d *Drill) Op(seq uint64) allreduce.Op {
+	if d.sum.Blocks() > d.bucketLen() {
+		d.sum.ResetShort(d.attempt.GradExps, d.grad)
+		return d.op(allreduce.Op{Seq: seq, Open: true})
+	}
+	d.Round()
+	return d.op(allreduce.Op{Seq: seq, Header: d.header()})
+}
+
+// Give rounds the gradient from its end to its beginning, as backward does. It calls ready after
+// each bucket, and head at the end.
+func (d *Drill) Give(ready func(lo, hi int), head func(header []byte)) {
+	for to := d.sum.Blocks(); to > 0; {
+		from := max(to-d.bucketLen(), 0)
+		d.roundBlocks(from, to)
+		ready(d.sum.Block(from).Lo, d.sum.Block(to-1).Hi)
+		to = from
+	}
+	head(d.header())
+}
+
+// Bare returns the all-reduce of the rounded gradient without a header, for Ops that aren't judged.
+func (d *Drill) Bare(seq uint64) allreduce.Op { return d.op(allreduce.Op{Seq: seq}) }
+
+func (d *Drill) bucketLen() int { return bucketLen(d.sum.Blocks()) }
+
+func (d *Drill) header() []byte {
+	c := Contribution{Count: 1, Grad: d.sum, Scalars: d.scalars, Mean: d.grad}
+	return EncodeHeader(d.task, d.attempt, c, Checksums{}, 0, uint64(time.Millisecond), 0)
+}
+
+func (d *Drill) op(op allreduce.Op) allreduce.Op {
+	op.Each = d.team.ParallelFor
+	prepareMean(d.task, &op, d.attempt, Sums{d.sum, d.grad}, float64(d.world))
+	return op
+}
+
+// Judge returns an error unless each rank took part, every gradient fitted its grid and all
+// integers arrived.
+func (d *Drill) Judge(headers [][]byte, total uint64) error {
+	var sum, count uint64
+	seen := nothingSeen(len(d.task.windows))
+	for rank, b := range headers {
+		var h header
+		if err := h.parse(b, len(seen), len(d.task.metricsOf(Update)), d.task.numSums(Update)); err != nil {
+			return fmt.Errorf("rank %d sent %w", rank, err)
+		}
+		sum += h.GradSum
+		count += h.Count
+		exact.MergeSeen(seen, h.GradSeen)
+	}
+	switch {
+	case count != uint64(d.world):
+		return fmt.Errorf("%d samples from %d ranks, want one from each", count, d.world)
+	case exact.Overflow(d.attempt.GradExps, seen):
+		return errors.New("an invented gradient does not fit its grid")
+	case sum != total:
+		return errors.New("the sum of the gradients changed during the all-reduce: memory, processor or network card of one node is at fault")
+	}
+	return nil
+}
+
+// Mean returns the result of the last op. It is valid until the next one.
+func (d *Drill) Mean() []float32 { return d.grad }
+
+// Close ends the threads. No op may be running.
+func (d *Drill) Close() { d.team.Close() }

@@ -1,0 +1,262 @@
+package step
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Contribution is one rank's part of an attempt: exact sums over its microbatches.
+type Contribution struct {
+	Count   uint64 // samples, as loaded
+	IDSum   uint64 // of shard.Mix(id), mod 2^64
+	Grad    *exact.Sum
+	Scalars *exact.Scalars // loss and metrics
+	Mean    []float32      // memory for the mean gradient
+	Threads int            // of the rank
+	Input   Input
+
+	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
+	SpotCheckTime time.Duration // for microbatches that were computed for their digest alone
+
+	overflow overflow
+}
+
+// Input is the time that loading samples took. It is only displayed.
+type Input struct {
+	Waited time.Duration // by a worker, on average
+	Read   time.Duration // in all goroutines, since the contribution before
+}
+
+// Engine computes contributions. It allocates all memory in advance. Its workers may run at the
+// same time: each computes whole microbatches, and backward adds each layer's gradient to the
+// one sum of the engine as soon as it is final. Sums are integers, so their order doesn't matter.
+type Engine struct {
+	task         *Task
+	workers      []*worker
+	grad         *exact.Sum
+	mean         []float32        // memory for the mean gradient; nil: the first worker's gradient serves
+	locks        []sync.Mutex     // of the blocks of grad
+	buckets      []bucket         // of neighbouring blocks, from the first to the last
+	microbatches int              // that this rank computes for the attempt
+	ready        func(lo, hi int) // see begin
+	loadTime     time.Duration    // totalLoadTime at the last begin
+	readTime     time.Duration    // totalReadTime at the last collect
+
+	spotDigests   []uint64     // as in Contribution
+	spotCheckTime atomic.Int64 // likewise
+	overflowMu    sync.Mutex
+	overflow      overflow
+	fault         GradientFault // for tests
+}
+
+// bucket is a range of blocks that the all-reduce gets together.
+type bucket struct {
+	lo, hi  int // elements
+	blocks  int32
+	missing atomic.Int32 // blocks that lack a microbatch
+}
+
+// A bucket has at least minBucketBlocks blocks, so that frames are not too small, and there are
+// at most maxBuckets, so that large models don't cause too many calls. With fewer ones a bucket of
+// a large model would have left the second-level cache before it is sent.
+const (
+	minBucketBlocks = 4
+	maxBuckets      = 1024
+)
+
+// NewEngine returns an engine of n workers.
+func NewEngine(t *Task, n int) *Engine {
+	e := &Engine{task: t, grad: exact.NewSum(t.windows, UpdateUnits(t, 0))}
+	if t.Job.Sync != nil {
+		e.Sums()
+	}
+	e.locks = make([]sync.Mutex, e.grad.Blocks())
+	e.buckets = make([]bucket, (e.grad.Blocks()+e.bucketLen()-1)/e.bucketLen())
+	for i := range e.grad.Blocks() {
+		b, part := &e.buckets[i/e.bucketLen()], e.grad.Block(i)
+		if b.blocks++; b.blocks == 1 {
+			b.lo = part.Lo
+		}
+		b.hi = part.Hi
+	}
+	for i := range n {
+		e.workers = append(e.workers, newWorker(e, i))
+	}
+	return e
+}
+
+func (e *Engine) bucketLen() int { return bucketLen(e.grad.Blocks()) }
+
+// bucketLen returns the number of blocks in a bucket, for a gradient of so many blocks. The last
+// bucket may have fewer.
+func bucketLen(blocks int) int { return max(minBucketBlocks, (blocks+maxBuckets-1)/maxBuckets) }
+
+// Sums is the memory of an engine that an all-reduce uses while the attempt is still computed.
+type Sums struct {
+	Grad *exact.Sum
+	Mean []float32 // for the mean gradient
+}
+
+// Sums returns the engine's memory for sums. From the first call on, the mean gradient has
+// memory of its own, so that it can arrive before the workers have finished.
+func (e *Engine) Sums() Sums {
+	if e.mean == nil {
+		e.mean = pages.Float32s(SumLen(e.task))
+	}
+	return Sums{e.grad, e.mean}
+}
+
+// SetClock makes the engine measure its times, which are 0 without a clock.
+func (e *Engine) SetClock(now func() time.Duration) {
+	for _, w := range e.workers {
+		w.now = now
+	}
+}
+
+// WorkDone counts the operations that the workers have computed and the samples that they have
+// loaded. As long as it grows, the engine is not stuck.
+func (e *Engine) WorkDone() (sum uint64) {
+	for _, w := range e.workers {
+		sum += w.work.Load()
+	}
+	return sum
+}
+
+// WaitingFor returns what a worker is waiting for, as a sentence, "" if none is waiting.
+func (e *Engine) WaitingFor() string {
+	for _, w := range e.workers {
+		if w.loading.Load() {
+			return "it waits for samples of " + e.task.Train.Info().Name
+		}
+	}
+	return ""
+}
+
+// totalLoadTime returns the time that workers have waited for samples, summed over the workers.
+func (e *Engine) totalLoadTime() (sum time.Duration) {
+	for _, w := range e.workers {
+		sum += time.Duration(w.loadTime.Load())
+	}
+	return sum
+}
+
+// RoundTime returns the time spent rounding gradients to their grids and adding them, summed
+// over the workers.
+func (e *Engine) RoundTime() (sum time.Duration) {
+	for _, w := range e.workers {
+		sum += time.Duration(w.roundTime.Load())
+	}
+	return sum
+}
+
+// totalReadTime returns the time spent loading samples, by workers and prefetchers.
+func (e *Engine) totalReadTime() (sum time.Duration) {
+	for _, w := range e.workers {
+		if w.prefetch != nil {
+			sum += time.Duration(w.prefetch.totalCost.Load())
+		}
+	}
+	return sum
+}
+
+// begin empties the sums for an attempt, of which this rank computes so many microbatches. If
+// ready is not nil, a worker calls it with each range of the gradient's sum that is complete.
+func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
+	if a.Kind == Update {
+		switch {
+		case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
+		case microbatches == 1 && ready != nil && e.mean != nil:
+			e.grad.ResetShort(a.GradExps, e.mean)
+		default:
+			e.grad.Reset(a.GradExps)
+		}
+	}
+	e.microbatches, e.ready = microbatches, ready
+	for i := range e.buckets {
+		e.buckets[i].missing.Store(e.buckets[i].blocks)
+	}
+	for _, w := range e.workers {
+		w.begin(a)
+	}
+	e.loadTime = e.totalLoadTime()
+	e.spotDigests = make([]uint64, len(a.SpotChecks))
+	e.spotCheckTime.Store(0)
+	e.overflow = overflow{}
+}
+
+// add adds a block of a microbatch's gradient to the sum. It returns how far the block exceeds
+// its grid, 0 if it fits. room is as in exact.Sum.AddBlockWith.
+func (e *Engine) add(block int, g []float32, room []float64) (excess int) {
+	e.locks[block].Lock()
+	added, excess := e.grad.AddBlockWith(room, block, g)
+	e.locks[block].Unlock()
+	if e.ready == nil || added < e.microbatches {
+		return excess
+	}
+	if b := &e.buckets[block/e.bucketLen()]; b.missing.Add(-1) == 0 {
+		e.ready(b.lo, b.hi)
+		runtime.Gosched() // let the sender run while the bucket is in the cache
+	}
+	return excess
+}
+
+// collect merges what the workers have computed. The result is valid until the next begin.
+func (e *Engine) collect(a *Attempt) Contribution {
+	first := e.workers[0]
+	for _, w := range e.workers[1:] {
+		if first.count == 0 {
+			first = w
+		}
+	}
+	c := Contribution{
+		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: len(e.workers), Input: e.input(),
+		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow,
+	}
+	switch {
+	case a.Kind == Update && e.grad.Direct():
+		c.Mean = e.grad.Mean()
+	case c.Mean == nil:
+		c.Mean = first.grads
+	}
+	for _, w := range e.workers {
+		if w == first || w.count == 0 {
+			continue
+		}
+		c.Count += w.count
+		c.IDSum += w.idSum
+		c.Scalars.Merge(w.scalars[a.Kind])
+	}
+	return c
+}
+
+func (e *Engine) input() Input {
+	before := e.readTime
+	e.readTime = e.totalReadTime()
+	return Input{Waited: (e.totalLoadTime() - e.loadTime) / time.Duration(len(e.workers)), Read: e.readTime - before}
+}
+
+// Compute computes the microbatches in r with one worker, in the caller's goroutine. ready is as
+// in Pool.Compute.
+func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
+	e.begin(a, r.Len(), ready)
+	w := e.workers[0]
+	w.ctx = ctx
+	for unit := r.Lo; unit < r.Hi; unit++ {
+		if err := w.computeUnit(a, unit, params, microbatch{}); err != nil {
+			return Contribution{}, err
+		}
+	}
+	for _, mb := range a.extraSpotChecks(e.task, r) {
+		if err := w.spotCheck(ctx, a, mb, params); err != nil {
+			return Contribution{}, err
+		}
+	}
+	return e.collect(a), nil
+}

@@ -1,0 +1,185 @@
+package step
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
+)
+
+// frontTask returns a task whose first layers are frozen, and early stopping that restores the best weights.
+func frontTask(t *testing.T) *Task {
+	t.Helper()
+	j, train, test, err := testjobs.Stopping()
+	if err != nil {
+		t.Fatal(err)
+	}
+	frozen := nn.NewDense(200, "tanh")
+	frozen.Trainable = false
+	small := nn.NewDense(8, "relu")
+	small.Trainable = false
+	j.Numerics = numerics.Newest
+	j.Model = []job.Section{frozen, small, nn.NewDropout(0.2), nn.NewDense(16, "relu"), nn.NewDense(3, "softmax")}
+	task, err := NewTask(j, train, test)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if task.front == nil {
+		t.Fatal("the task has no front")
+	}
+	return task
+}
+
+// undividedRun returns the same job as a task that computes all layers in each step.
+func undividedRun(t *testing.T, task *Task) *Task {
+	t.Helper()
+	whole := *task
+	whole.front, whole.trained = nil, whole.Model
+	whole.setTrained(whole.Job.Optimizer.(optim.Spec))
+	if err := whole.initStart(nil); err != nil {
+		t.Fatal(err)
+	}
+	whole.identify()
+	return &whole
+}
+
+func TestKeptFeaturesChangeNoBit(t *testing.T) {
+	t.Parallel()
+	task := frontTask(t)
+	want, err := Fit(t.Context(), undividedRun(t, task), 2, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, room := range []int64{maxKept, 5000, 0} { // the second is full after some samples
+		task.front.room.Store(room)
+		for kind := range task.front.kept {
+			clear(task.front.kept[kind])
+		}
+		got, err := Fit(t.Context(), task, 3, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Model != want.Model || got.Steps != want.Steps || !slices.Equal(got.Params, want.Params) {
+			t.Errorf("with %d bytes for features: model %x after %d steps, want %x after %d", room, got.Model[:4], got.Steps, want.Model[:4], want.Steps)
+		}
+		kept := 0
+		for i := range task.front.kept[Update] {
+			if task.front.kept[Update][i].Load() != nil {
+				kept++
+			}
+		}
+		if n := task.Train.Len(); room == maxKept && kept != n || room == 5000 && (kept == 0 || kept == n) || room == 0 && kept != 0 {
+			t.Errorf("with %d bytes, the features of %d of %d samples are kept", room, kept, n)
+		}
+	}
+}
+
+func TestACheckpointHasTheFront(t *testing.T) {
+	t.Parallel()
+	task := frontTask(t)
+	fit, err := Fit(context.Background(), task, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := task.Start()
+	copy(s.params, fit.Params[task.front.model.NumParams():])
+	snap := Snapshot(task, s)
+	if got := checkpoint.ModelDigest(snap); got != fit.Model {
+		t.Errorf("the model of the last state is %x, want %x", got[:4], fit.Model[:4])
+	}
+	back, err := FromSnapshot(task, snap)
+	if err != nil || !slices.Equal(back.params, s.params) {
+		t.Errorf("the state comes back as another one (%v)", err)
+	}
+	p, err := NewPredictor(snap, task.Test.Info().Input)
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := make([]float32, p.Model.InputLen())
+	if _, err := task.Test.Read(0, x, make([]float32, 1)); err != nil {
+		t.Fatal(err)
+	}
+	params, err := task.LoadModel(snap)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one, err := p.Predict(t.Context(), x)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, err := task.Predict(t.Context(), params, x)
+	if err != nil || !slices.Equal(one, other) {
+		t.Errorf("the predictor says %v, the task %v (%v)", one, other, err)
+	}
+}
+
+func TestFeaturesOfOthersAreCheckedAndKept(t *testing.T) {
+	t.Parallel()
+	one, other := frontTask(t), frontTask(t)
+	want, err := Fit(t.Context(), one, 2, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := one.Train.Len() + one.Validation.Len()
+	var n int
+	for lots := 0; ; lots++ { // in lots of about twenty samples
+		b := one.FeaturesFrom(int64(n), 1000)
+		wrong := slices.Clone(b)
+		for i := entryHead; i < len(wrong); i++ {
+			wrong[i] ^= 1
+		}
+		if _, err := other.TakeFeatures(t.Context(), wrong); len(b) > 0 && err == nil {
+			t.Fatal("wrong features are taken")
+		}
+		took, err := other.TakeFeatures(t.Context(), b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n += took; took == 0 {
+			if n != all || lots < 3 {
+				t.Errorf("features of %d samples in %d lots, want %d", n, lots, all)
+			}
+			break
+		}
+	}
+	got, err := Fit(t.Context(), other, 2, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got.Model != want.Model || len(other.front.own) != 0 {
+		t.Errorf("with the features of another process: model %x, want %x; %d samples were computed again", got.Model[:4], want.Model[:4], len(other.front.own))
+	}
+	for _, b := range [][]byte{{1}, make([]byte, entryHead+4*(one.front.model.OutputLen()+1))} {
+		if _, err := other.TakeFeatures(t.Context(), b); err == nil {
+			t.Errorf("%d bytes of nothing are taken", len(b))
+		}
+	}
+}
+
+// The layers that don't learn are computed while samples are loaded. That is no waiting for data.
+func TestTheFrontIsNotWaitedFor(t *testing.T) {
+	t.Parallel()
+	task := frontTask(t)
+	e := NewEngine(task, 1)
+	ticks := 0
+	tick := func() time.Duration { ticks++; return time.Duration(ticks) * time.Second }
+	e.SetClock(tick)
+	task.front.now = func() time.Time { return time.Time{}.Add(tick()) }
+	w := e.workers[0]
+	if err := w.load(microbatch{Update, 0, 0}); err != nil {
+		t.Fatal(err)
+	}
+	if all, computed := time.Duration(ticks-1)*time.Second, w.current.computing(); computed <= 0 || time.Duration(w.loadTime.Load()) != all-computed {
+		t.Errorf("loading took %v, of which the front took %v: waited %v", all, computed, time.Duration(w.loadTime.Load()))
+	}
+	if err := w.load(microbatch{Update, 0, 0}); err != nil || w.current.computing() != 0 {
+		t.Errorf("features that are kept took %v to compute (%v)", w.current.computing(), err)
+	}
+}

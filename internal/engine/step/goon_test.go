@@ -1,0 +1,125 @@
+package step
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
+)
+
+// end is what may differ between a run and the one that continues it.
+type end struct{ epochs, patience int }
+
+func endingTask(t *testing.T, version int, validates bool, e end) *Task {
+	t.Helper()
+	j, train, test, err := testjobs.Stopping()
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.Numerics, j.Epochs = version, e.epochs
+	if !validates {
+		j.Validation, j.EarlyStopping.Monitor = nil, "loss"
+	}
+	if j.EarlyStopping.Patience = e.patience; e.patience == 0 {
+		j.EarlyStopping = nil
+	}
+	task, err := NewTask(j, train, test)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return task
+}
+
+// statesOf returns a snapshot of each state of a run, by version, as if read from a disk.
+func statesOf(t *testing.T, task *Task) (all []*checkpoint.Snapshot) {
+	t.Helper()
+	r := newSolo(task, task.Start(), 1)
+	defer r.Close()
+	for {
+		all = append(all, Snapshot(task, r.state.clone()))
+		if r.Done() {
+			return all
+		}
+		if err := r.next(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.Commit()
+	}
+}
+
+// Each state of a run is a state of the run with another end, as long as that has not ended.
+func TestARunGoesOnWithAnotherEnd(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		version   int
+		validates bool
+		was, is   end
+	}{
+		{numerics.Newest, true, end{5, 9}, end{8, 9}},
+		{numerics.Newest, true, end{8, 9}, end{5, 9}},
+		{numerics.Newest, true, end{14, 1}, end{14, 3}},
+		{numerics.Newest, true, end{14, 3}, end{14, 1}},
+		{numerics.Newest, false, end{3, 0}, end{5, 0}},
+		{numerics.Newest, false, end{5, 2}, end{6, 2}},
+		{numerics.Released, true, end{5, 9}, end{8, 9}},
+		{numerics.Released, true, end{14, 1}, end{14, 3}},
+		{numerics.Released, false, end{3, 0}, end{5, 0}},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			t.Parallel()
+			was, is := endingTask(t, c.version, c.validates, c.was), endingTask(t, c.version, c.validates, c.is)
+			earlier := is.Earlier(was.Trajectory, was.canonical)
+			if earlier == nil {
+				t.Fatal("the runs count as different")
+			}
+			want := statesOf(t, is)
+			at := -1 // the newest version that goes on
+			for _, snap := range statesOf(t, was) {
+				s, err := is.GoOn(earlier, snap)
+				var past *PastEndError
+				switch {
+				case errors.As(err, &past):
+					if snap.Epoch <= want[len(want)-1].Epoch && past.End != want[len(want)-1].Epoch {
+						t.Errorf("version %d: %v; the run ends after epoch %d", snap.Transition, err, want[len(want)-1].Epoch)
+					}
+				case errors.Is(err, ErrLastLost) && c.version == numerics.Released:
+				case err != nil:
+					t.Errorf("version %d: %v", snap.Transition, err)
+				case Digest(is, s) != checkpoint.Digest(want[s.Transition]):
+					t.Errorf("version %d: the state differs from that of version %d of the other run:\n%s\n%s", snap.Transition, s.Transition, Snapshot(is, s).Meta, want[s.Transition].Meta)
+				default:
+					at = int(s.Transition)
+				}
+			}
+			// All that both runs have is used, and a longer run goes on from the end of the shorter one.
+			if both := min(len(want), len(statesOf(t, was))) - 3; at < both {
+				t.Errorf("the newest version that goes on is %d, want %d", at, both)
+			}
+		})
+	}
+}
+
+func TestAnotherJobIsNoEarlierRun(t *testing.T) {
+	t.Parallel()
+	is := endingTask(t, numerics.Newest, true, end{8, 9})
+	for name, change := range map[string]func(*job.Job){
+		"seed":        func(j *job.Job) { j.Seed++ },
+		"batch":       func(j *job.Job) { j.Batch.Global /= 2 },
+		"numerics":    func(j *job.Job) { j.Numerics = numerics.Released },
+		"no stopping": func(j *job.Job) { j.EarlyStopping = nil },
+	} {
+		j := *is.Job
+		change(&j)
+		other, err := NewTask(&j, is.allData, is.Test)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if is.Earlier(other.Trajectory, other.canonical) != nil {
+			t.Errorf("another %s counts as the same run", name)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package step
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+)
+
+// header is what each rank sends to all others with every all-reduce: what they must know before
+// they may believe the total and apply it.
+type header struct {
+	Transition    uint64
+	Retries       uint8
+	Kind          byte // see kindCodes
+	Flags         byte
+	Count         uint64    // samples in the rank's sums, as loaded
+	IDSum         uint64    // of shard.Mix(id), mod 2^64
+	Watch         uint64    // Checksums of the state before the change
+	Audit         uint64    // likewise; 0 without an audit
+	Nanos         uint64    // time that the rank computed
+	Threads       uint64    // that it used
+	GradSum       uint64    // of the rank's integers, mod 2^64, before the all-reduce
+	AuditNanos    uint64    // time that the rank's last audit took
+	CheckedAt     [2]uint64 // microbatches whose digests follow, counted from 1; 0 is none
+	CheckedDigest [2]uint64
+	GradSeen      []int16   // largest exponent in the gradient of each tensor
+	ScalarSeen    []int16   // likewise of the loss and of each metric
+	Scalars       []float64 // sums of loss and metrics, as integers on their grids
+}
+
+const (
+	FlagStop     = 1 << iota // the group ends after this all-reduce
+	FlagLeave                // and the sender leaves
+	FlagAudit                // all ranks audit the state at the next all-reduce: the sender will write it
+	flagOverflow             // CheckedAt[0] is the microbatch of the attempt that exceeds its grids the most
+)
+
+var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Farewell: 5}
+
+// EncodeHeader returns the header of this rank's contribution to an attempt. nanos is the time
+// that the rank computed, auditNanos that of its last audit.
+func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, nanos, auditNanos uint64) []byte {
+	h := header{
+		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
+		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit, Nanos: nanos, Threads: uint64(c.Threads), AuditNanos: auditNanos,
+	}
+	if a.Kind == Update {
+		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()
+	} else {
+		h.GradSeen = nothingSeen(len(t.windows))
+	}
+	for i, mb := range a.SpotChecks {
+		h.CheckedAt[i], h.CheckedDigest[i] = uint64(mb)+1, c.SpotDigests[i]
+	}
+	if o := c.overflow; o.excess > 0 && a.Dispute == nil { // in a dispute, the digest is that of the disputed microbatch
+		h.Flags |= flagOverflow
+		h.CheckedAt[0], h.CheckedDigest[0] = uint64(o.unit)+1, o.digest
+	}
+	if a.Kind == Update || a.Kind == Evaluate {
+		h.ScalarSeen, h.Scalars = c.Scalars.Seen(), c.Scalars.Acc()
+	} else {
+		h.ScalarSeen, h.Scalars = nothingSeen(len(t.metricsOf(a.Kind))), make([]float64, t.numSums(a.Kind))
+	}
+	return h.append(make([]byte, 0, t.headerLen(a.Kind)))
+}
+
+// nothingSeen returns the exponents of n sums without terms.
+func nothingSeen(n int) []int16 { return slices.Repeat([]int16{exact.None}, n) }
+
+const headerFixed = 3 + 13*8
+
+// headerLen returns the length of the headers of attempts of a kind, in bytes.
+func (t *Task) headerLen(k Kind) int {
+	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + 8*t.numSums(k)
+}
+
+// fixed lists the numbers of 64 bits at the beginning of an encoded header.
+func (h *header) fixed() [13]*uint64 {
+	return [...]*uint64{
+		&h.Transition, &h.Count, &h.IDSum, &h.Watch, &h.Audit, &h.Nanos, &h.Threads, &h.GradSum, &h.AuditNanos,
+		&h.CheckedAt[0], &h.CheckedAt[1], &h.CheckedDigest[0], &h.CheckedDigest[1],
+	}
+}
+
+func (h *header) append(b []byte) []byte {
+	b = append(b, h.Kind, h.Retries, h.Flags)
+	for _, v := range h.fixed() {
+		b = binary.LittleEndian.AppendUint64(b, *v)
+	}
+	for _, exps := range [][]int16{h.GradSeen, h.ScalarSeen} {
+		for _, e := range exps {
+			b = binary.LittleEndian.AppendUint16(b, uint16(e))
+		}
+	}
+	for _, v := range h.Scalars {
+		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(v))
+	}
+	return b
+}
+
+// parse reads a header with so many tensors, metrics (the loss included) and sums of metrics.
+func (h *header) parse(b []byte, tensors, metrics, sums int) error {
+	if want := headerFixed + 2*tensors + 2*metrics + 8*sums; len(b) != want {
+		return fmt.Errorf("a header of %d bytes, want %d", len(b), want)
+	}
+	h.Kind, h.Retries, h.Flags = b[0], b[1], b[2]
+	b = b[3:]
+	for _, v := range h.fixed() {
+		*v, b = binary.LittleEndian.Uint64(b), b[8:]
+	}
+	h.GradSeen, b = parseExps(b, tensors)
+	h.ScalarSeen, b = parseExps(b, metrics)
+	h.Scalars = make([]float64, sums)
+	for i := range h.Scalars {
+		h.Scalars[i] = math.Float64frombits(binary.LittleEndian.Uint64(b[8*i:]))
+	}
+	return nil
+}
+
+func parseExps(b []byte, n int) (exps []int16, rest []byte) {
+	exps = make([]int16, n)
+	for i := range exps {
+		exps[i] = int16(binary.LittleEndian.Uint16(b[2*i:]))
+	}
+	return exps, b[2*n:]
+}
+
+// headerWatchSum returns header.Watch of a header that parse has accepted.
+func headerWatchSum(b []byte) uint64 { return binary.LittleEndian.Uint64(b[3+3*8:]) }
+
+// HeaderGradSum returns the sum of a rank's integers from a header that Judge has accepted.
+func HeaderGradSum(b []byte) uint64 { return binary.LittleEndian.Uint64(b[3+7*8:]) }
+
+// claims lists the digests that a rank reports.
+func (h *header) claims(rank int) (all []claim) {
+	for i, at := range h.CheckedAt {
+		if at > 0 {
+			all = append(all, claim{rank, int(min(at, math.MaxInt32)) - 1, h.CheckedDigest[i]})
+		}
+	}
+	return all
+}
+
+// overflowClaim returns the digest of the microbatch that exceeds its grids the most.
+func (h *header) overflowClaim(rank int) (c claim, reported bool) {
+	if h.Flags&flagOverflow == 0 || h.CheckedAt[0] == 0 {
+		return claim{}, false
+	}
+	return h.claims(rank)[0], true
+}
+
+// WithSizes returns c with the sizes of the largest all-reduce of a task. Evaluations have the
+// longest headers.
+func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
+	c.MaxElements, c.MaxHeader = SumLen(t), t.headerLen(Evaluate)
+	return c
+}
+
+// PrepareAllReduce sets the vectors of op for an update: it adds up s.Grad over all ranks and
+// leaves the mean in s.Mean, quantized if the job has sync. The divisor follows from the plan, so that a
+// total can be divided before all headers are there: if ranks loaded other samples, Judge ends the run.
+func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
+	prepareMean(t, op, a, s, t.scheme.divisor(t, a.Step))
+	if !t.hasVirtualWorkers(a) {
+		return
+	}
+	mean, noise := op.Finish, t.noise(a.Step, ofMean)
+	op.Align = kernel.QuantizeBlock
+	op.Finish = func(lo, hi int, total []float64, headers [][]byte, out []float32) uint64 {
+		sum := mean(lo, hi, total, headers, out)
+		t.quantize(out, lo, noise)
+		return sum
+	}
+}
+
+// prepareMean makes op add up s.Grad and divide the total. If the engine has made the mean already, which is in s.Mean then, the op
+// has nothing to do.
+func prepareMean(t *Task, op *allreduce.Op, a *Attempt, s Sums, divisor float64) {
+	op.Eager = true
+	op.Vec, op.Out = s.Grad.Memory(), s.Mean
+	if a.Alone && s.Grad.Direct() { // an Open op starts before the engine has emptied the sum of the last attempt
+		sum := s.Grad.Ints()
+		op.Finish = func(lo, _ int, _ []float64, _ [][]byte, _ []float32) uint64 {
+			if lo > 0 {
+				return 0
+			}
+			return sum // of all elements; no total was in memory that a flipped bit could have changed since
+		}
+		return
+	}
+	if !op.Open {
+		op.Vec = s.Grad.Acc()
+	}
+	op.Short = s.Grad.Short
+	bits := s.Grad.Bits()
+	op.Finish = func(lo, hi int, total []float64, _ [][]byte, out []float32) uint64 {
+		return exact.Finish(out, total, lo, t.windows, a.GradExps, bits, divisor)
+	}
+}

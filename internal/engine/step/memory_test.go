@@ -1,0 +1,138 @@
+package step
+
+import (
+	"context"
+	"math"
+	"runtime"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// engineBytes returns the memory that an engine holds.
+func engineBytes(e *Engine) int64 {
+	n := int64(8*len(e.grad.Memory()) + 4*len(e.mean))
+	for _, w := range e.workers {
+		n += int64(w.ws.Bytes()) + int64(4*len(w.grads)) + w.current.bytes() + w.prefetch.buffer.bytes()
+		if v := w.virtual; v != nil {
+			n += int64(4 * (len(v.result) + len(v.gradient) + len(v.second)))
+		}
+	}
+	return n
+}
+
+func TestMemoryOfATrainedTask(t *testing.T) {
+	task := simTask(t)
+	f := newSolo(task, task.Start(), 3)
+	defer f.pool.Close()
+	if _, err := f.fit(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	m := task.Memory()
+	if got, want := engineBytes(f.pool.engine), m.Sum+3*m.Worker; got != want {
+		t.Errorf("the engine holds %d bytes, want %d", got, want)
+	}
+	held := func(s *State) (n int64) {
+		for _, v := range append(s.slots[:len(s.slots):len(s.slots)], s.params, s.best) {
+			n += int64(4 * len(v))
+		}
+		return n
+	}
+	if got := held(f.state); got != m.State {
+		t.Errorf("the state holds %d bytes, want %d", got, m.State)
+	}
+	if got := int64(4 * len(task.start.params)); got != m.Start {
+		t.Errorf("the start holds %d bytes, want %d", got, m.Start)
+	}
+	if got := m.Total(2) - m.Total(1); got != m.Worker {
+		t.Errorf("a second thread takes %d bytes, want %d", got, m.Worker)
+	}
+}
+
+func TestMemoryOfEngines(t *testing.T) {
+	for _, f := range testJobs() {
+		task := testTask(t, f)
+		p := NewPool(NewEngine(task, 2))
+		p.Close()
+		need := task.Memory()
+		if got, want := engineBytes(p.engine), need.Sum+2*need.Worker; got != want && task.Job.Sync == nil { // with sync it always has Sums
+			t.Errorf("%s: the engine holds %d bytes, Memory returns %d", f.Name, got, want)
+		}
+		p.engine.Sums()
+		if got, want := engineBytes(p.engine), need.Sum+need.Mean+2*need.Worker; got != want {
+			t.Errorf("%s: with Sums the engine holds %d bytes, Memory returns %d", f.Name, got, want)
+		}
+	}
+}
+
+// The networks of bench/training, and a transformer.
+const (
+	bigMLP = `data: {synthetic: {samples: 130, test_samples: 1, features: 784, classes: 10}}
+model: [{dense: {units: 1024, activation: relu}}, {dense: {units: 1024, activation: relu}}, {dense: {units: 10, activation: softmax}}]
+batch: {global: 128, microbatch: 64}
+`
+	bigCNN = `data: {synthetic: {samples: 40, test_samples: 1, features: 784, classes: 10}}
+model:
+  - reshape: {target_shape: [28, 28, 1]}
+  - conv2d: {filters: 32, kernel_size: 3, activation: relu}
+  - conv2d: {filters: 64, kernel_size: 3, activation: relu}
+  - max_pooling2d
+  - batch_normalization
+  - flatten
+  - dropout: {rate: 0.25}
+  - dense: {units: 128, activation: relu}
+  - dense: {units: 10, activation: softmax}
+batch: {global: 32, microbatch: 32}
+`
+	bigTransformer = `data: {synthetic: {samples: 30, test_samples: 1, features: 64, classes: 2, vocabulary: 65}}
+model:
+  - token_and_position_embedding: {vocabulary_size: 65, sequence_length: 64, embedding_dim: 128}
+  - transformer_decoder: {intermediate_dim: 512, num_heads: 4, activation: gelu, normalize_first: true, use_bias: false}
+  - transformer_decoder: {intermediate_dim: 512, num_heads: 4, activation: gelu, normalize_first: true, use_bias: false}
+  - global_average_pooling1d
+  - dense: {units: 2, activation: softmax}
+batch: {global: 12, microbatch: 12}
+`
+	bigLSTM = `data: {synthetic: {samples: 20, test_samples: 1, features: 200, classes: 2, vocabulary: 10000}}
+model:
+  - embedding: {input_dim: 10000, output_dim: 128, mask_zero: true}
+  - lstm: {units: 128, dropout: 0.2, recurrent_dropout: 0.1}
+  - dense: {units: 2, activation: softmax}
+batch: {global: 16, microbatch: 16}
+`
+)
+
+// The process allocates what Memory returns, buffers of the kernels included, within 10 %.
+func TestMemoryIsWhatTheProcessAllocates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("an emulator takes a minute")
+	}
+	for name, text := range map[string]string{"mlp": bigMLP, "cnn": bigCNN, "lstm": bigLSTM, "transformer": bigTransformer} {
+		task := testTask(t, testjobs.File{Name: name, Text: []byte(text + "loss: sparse_categorical_crossentropy\n")})
+		s := task.Start()
+		a := NextAttempt(task, s)
+		before := heap()
+		e := NewEngine(task, 1)
+		if _, err := e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, s.params, nil); err != nil {
+			t.Fatal(err)
+		}
+		got := float64(heap() - before)
+		runtime.KeepAlive([]any{e, s})
+		need := task.Memory()
+		want := float64(need.Sum + need.Worker)
+		t.Logf("%s: %d parameters: Memory returns %.2f MB, allocated are %.2f MB (%+.1f %%)", name, task.Model.NumParams(), want/1e6, got/1e6, 100*(got/want-1))
+		if math.Abs(got-want) > 0.1*want {
+			t.Errorf("%s: %.0f bytes are allocated, Memory returns %.0f", name, got, want)
+		}
+	}
+}
+
+// heap returns the number of reachable bytes.
+func heap() int64 {
+	runtime.GC()
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}

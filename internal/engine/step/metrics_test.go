@@ -1,0 +1,471 @@
+package step
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// fitCase is a run of Keras' Model.fit, recorded by nn/testdata/metrics.py.
+type fitCase struct {
+	Name, Loss   string
+	Classes      int
+	Rate         float64
+	Epochs       int
+	Smoothing    float64
+	X            []float32
+	IDs          []float32
+	SampleWeight []float32 `json:"sample_weight"`
+	ClassWeight  []float64 `json:"class_weight"`
+	Regularizer  nn.Regularizer
+	Start, End   []float32
+	History      map[string][]float64
+}
+
+func readFits(t *testing.T) []fitCase {
+	t.Helper()
+	b, err := os.ReadFile("../../../nn/testdata/metrics.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all struct{ Fits []fitCase }
+	if err := json.Unmarshal(b, &all); err != nil {
+		t.Fatal(err)
+	}
+	return all.Fits
+}
+
+// task returns the same run as a task.
+func (c fitCase) task(t *testing.T) *Task {
+	t.Helper()
+	samples := len(c.IDs)
+	info := dataset.Info{Name: c.Name, Input: []int{len(c.X) / samples}, Target: 1, Classes: c.Classes}
+	m, err := dataset.NewMemory(info, nil, c.X, c.IDs)
+	if err == nil && c.SampleWeight != nil {
+		m, err = m.Weigh(c.SampleWeight)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	j := job.Default()
+	hidden, end := nn.NewDense(5, "tanh"), nn.NewDense(3, "softmax")
+	hidden.KernelRegularizer = c.Regularizer
+	if c.Loss == "binary_crossentropy" {
+		end = nn.NewDense(1, "sigmoid")
+	}
+	j.Model, j.Loss, j.ClassWeight, j.LabelSmoothing = []job.Section{hidden, end}, c.Loss, c.ClassWeight, c.Smoothing
+	for name := range c.History {
+		if !strings.HasPrefix(name, "val_") && name != "loss" {
+			j.Metrics = append(j.Metrics, name)
+		}
+	}
+	slices.Sort(j.Metrics)
+	j.Optimizer = &optim.SGD{LearningRate: optim.Constant(c.Rate)}
+	j.Batch, j.Epochs = job.Batch{Global: samples, Microbatch: 5}, c.Epochs
+	j.Validation = &job.Validation{Split: 1. / 3}
+	task, err := NewTask(j, m, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	copy(task.start.params, c.Start)
+	return task
+}
+
+// The figures of each epoch and the final weights are those of Keras, with sample weights, class
+// weights and regularizers.
+func TestHistoryMatchesKeras(t *testing.T) {
+	for _, c := range readFits(t) {
+		t.Run(c.Name, func(t *testing.T) {
+			task := c.task(t)
+			fit, err := Fit(t.Context(), task, 2, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for name, want := range c.History {
+				for i, e := range fit.History {
+					if got := float64(task.Monitored(e, name)); !(math.Abs(got-want[i]) <= 3e-6) {
+						t.Errorf("epoch %d: %s is %v, want %v", e.Epoch, name, got, want[i])
+					}
+				}
+			}
+			for i, want := range c.End {
+				if got := fit.Params[i]; !(math.Abs(float64(got-want)) <= 3e-6) {
+					t.Fatalf("parameter %d is %v, want %v", i, got, want)
+				}
+			}
+		})
+	}
+}
+
+// countsTask has metrics that count by class and by threshold, and sample weights.
+func countsTask(t *testing.T) *Task {
+	t.Helper()
+	for _, f := range testjobs.Whole() {
+		if f.Name != "counts" {
+			continue
+		}
+		j, err := job.Parse(f.Name, f.Text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		train, _, err := j.Data.(*dataset.Synthetic).Generate()
+		if err != nil {
+			t.Fatal(err)
+		}
+		weights := make([]float32, train.Len())
+		for i := range weights {
+			weights[i] = float32(i%7) / 3
+		}
+		if train, err = train.Weigh(weights); err != nil {
+			t.Fatal(err)
+		}
+		task, err := NewTask(j, train, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return task
+	}
+	t.Fatal("no test job is called counts")
+	return nil
+}
+
+func TestSumsOfMetricsDoNotDependOnTheSplit(t *testing.T) {
+	task := countsTask(t)
+	s := task.Start()
+	for _, kind := range []Kind{Update, Evaluate} {
+		a := NextAttempt(task, s)
+		if kind == Evaluate {
+			a = &Attempt{Kind: Evaluate, ScalarExps: task.startExponents(Evaluate)}
+		}
+		exact.Raise(a.ScalarExps, slices.Repeat([]int16{6}, len(a.ScalarExps)))
+		total := func(cuts []int) []float64 {
+			sums := make([]float64, task.numSums(kind))
+			for i := range len(cuts) - 1 {
+				e := NewEngine(task, 1)
+				c, err := e.Compute(context.Background(), a, shard.Range{Lo: cuts[i], Hi: cuts[i+1]}, s.params, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for j, x := range c.Scalars.Acc() {
+					sums[j] += x
+				}
+			}
+			return sums
+		}
+		n := Microbatches(task, a)
+		want := total([]int{0, n})
+		rapid.Check(t, func(t *rapid.T) {
+			cuts := append(rapid.SliceOf(rapid.IntRange(0, n)).Draw(t, "cuts"), 0, n)
+			slices.Sort(cuts)
+			if got := total(cuts); !slices.Equal(bitsOf(got), bitsOf(want)) {
+				t.Fatalf("%s cut at %v: %v, want %v", kind, cuts, got, want)
+			}
+		})
+	}
+}
+
+func TestEvaluationDoesNotDependOnTheMicrobatchSize(t *testing.T) {
+	task := countsTask(t)
+	params := task.Start().params
+	want, err := task.Evaluate(t.Context(), params, task.Train)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var counted uint64
+	for _, row := range want.Confusion {
+		for _, n := range row {
+			counted += n
+		}
+	}
+	if counted != uint64(task.Train.Len()) {
+		t.Errorf("the confusion matrix counts %d of %d samples", counted, task.Train.Len())
+	}
+	for _, micro := range []int{1, 4, 50} {
+		other := *task
+		other.Plan.Micro = micro
+		got, err := other.Evaluate(t.Context(), params, task.Train)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("batches of %d: got %v, want %v", micro, got, want)
+		}
+	}
+}
+
+func TestSampleWeightsChangeTheLossOnly(t *testing.T) {
+	with := countsTask(t)
+	without := func() *Task {
+		train, _, err := with.Job.Data.(*dataset.Synthetic).Generate()
+		if err != nil {
+			t.Fatal(err)
+		}
+		task, err := NewTask(with.Job, train, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return task
+	}()
+	if with.Trajectory == without.Trajectory {
+		t.Error("the run fingerprint does not depend on the sample weights")
+	}
+	params := with.Start().params
+	a, err := with.Evaluate(t.Context(), params, with.Validation)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := with.Evaluate(t.Context(), params, without.Validation)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a.Scalars[0] == b.Scalars[0] || !slices.Equal(a.Scalars[1:], b.Scalars[1:]) || !reflect.DeepEqual(a.Confusion, b.Confusion) {
+		t.Errorf("with weights %v, without %v", a, b)
+	}
+}
+
+// No attempt is retried because of a count.
+func TestCountsFitTheirFirstGrid(t *testing.T) {
+	task := countsTask(t)
+	e := NewEngine(task, 1)
+	for _, a := range []*Attempt{NextAttempt(task, task.Start()), {Kind: Evaluate, ScalarExps: task.startExponents(Evaluate)}} {
+		c, err := e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, task.Start().params, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, m := range task.metricsOf(a.Kind) {
+			if fits := c.Scalars.Seen()[i] <= a.ScalarExps[i]; fits == m.metric.Mean {
+				t.Errorf("%s, %s: fits its first grid is %v", a.Kind, m.metric.Name, fits)
+			}
+		}
+	}
+}
+
+func TestCountsOfAnEpochAreWholeNumbers(t *testing.T) {
+	task := countsTask(t)
+	f := newSolo(task, task.Start(), 1)
+	defer f.pool.Close()
+	s := f.state
+	checked := false
+	for !f.Done() {
+		if err := f.next(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		f.Commit()
+		for _, c := range task.metricsOf(Update) {
+			if c.metric.Mean || s.Samples == 0 {
+				continue
+			}
+			checked = true
+			for _, x := range s.Running[c.lo:c.hi] {
+				if x != Number(math.Trunc(float64(x))) || float64(x) > float64(s.Samples)*4 {
+					t.Fatalf("%s: a sum of %v over %d samples", c.metric.Name, x, s.Samples)
+				}
+			}
+		}
+	}
+	if !checked {
+		t.Error("no sum was checked")
+	}
+}
+
+func TestEarlyStoppingOnAUC(t *testing.T) {
+	task := countsTask(t)
+	f := newSolo(task, task.Start(), 2)
+	defer f.pool.Close()
+	fit, err := f.fit(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := f.state
+	best, at := math.Inf(-1), 0
+	for _, e := range fit.History {
+		if auc := float64(task.Monitored(e, "val_auc")); auc > best+0.02 {
+			best, at = auc, e.Epoch
+		}
+	}
+	if s.Stopping.BestEpoch != at || float64(s.Stopping.Best) != best || s.Stopping.Stopped != len(fit.History) || at == len(fit.History) {
+		t.Fatalf("stopped as %+v, the greatest AUC is %v in epoch %d of %d", s.Stopping, best, at, len(fit.History))
+	}
+	for _, e := range fit.History {
+		if kept := e.Epoch == at || e.Epoch == len(fit.History); kept != (e.Confusion != nil) {
+			t.Errorf("the confusion matrix of epoch %d is kept: %v", e.Epoch, e.Confusion != nil)
+		}
+	}
+	e, err := task.Evaluate(t.Context(), fit.Params, task.Validation)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !reflect.DeepEqual(e.Confusion, fit.History[at-1].Confusion) {
+		t.Errorf("the confusion matrix of the best weights is %v, in the history it is %v", e.Confusion, fit.History[at-1].Confusion)
+	}
+	for i, v := range fit.History[at-1].Validation {
+		if math.Abs(e.Scalars[i]-float64(v)) > 1e-12 {
+			t.Errorf("%s of the best weights is %v, in the history it is %v", task.Scalars()[i], e.Scalars[i], v)
+		}
+	}
+}
+
+func TestConfusionMatricesArePartOfTheState(t *testing.T) {
+	task := countsTask(t)
+	f := newSolo(task, task.Start(), 1)
+	defer f.pool.Close()
+	if _, err := f.fit(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	s := f.state
+	again, err := FromSnapshot(task, Snapshot(task, s))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if Digest(task, again) != Digest(task, s) || !reflect.DeepEqual(again.History, s.History) {
+		t.Error("the restored state differs")
+	}
+	s.Transition = 0 // WatchSum includes the history
+	before := WatchSum(s, Sequential)
+	s.History[len(s.History)-1].Confusion[1][2]++
+	if WatchSum(s, Sequential) == before {
+		t.Error("WatchSum misses a changed count")
+	}
+}
+
+func TestMetricsOfNaNOutputs(t *testing.T) {
+	task := countsTask(t)
+	params := task.Start().params
+	for i := range params {
+		params[i] = float32(math.NaN())
+	}
+	e, err := task.Evaluate(t.Context(), params, task.Train)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, name := range task.Scalars() {
+		switch got := e.Scalars[i]; name {
+		case "loss":
+			if !math.IsNaN(got) {
+				t.Errorf("the loss is %v, want NaN", got)
+			}
+		case "auc":
+			if got != 0.5 {
+				t.Errorf("auc is %v, want 0.5 for equal outputs", got)
+			}
+		case "accuracy": // class 0 is the first of equals
+		default:
+			if got != 0 {
+				t.Errorf("%s is %v, want 0", name, got)
+			}
+		}
+	}
+}
+
+func TestNewTaskNamesTheLineOfTheJob(t *testing.T) {
+	for text, want := range map[string]string{
+		"metrics: [accuracy, f1_score]": "j.yaml:8: metrics[1]: metric f1_score: got 3 units, want 1: for several, choose how to average: f1_score_macro, f1_score_micro or f1_score_weighted",
+		"class_weight: [1, 2, 3]":       "j.yaml:8: class_weight: the samples of data set synthetic have weights of their own (want one or the other, as in Keras)",
+	} {
+		j, err := job.Parse("j.yaml", []byte(fmt.Sprintf(`
+data: {synthetic: {samples: 40, features: 4, classes: 3}}
+model:
+  - dense: {units: 3, activation: softmax}
+optimizer: adam
+batch: {global: 8, microbatch: 4}
+loss: sparse_categorical_crossentropy
+%s
+`, text)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		train, _, err := j.Data.(*dataset.Synthetic).Generate()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if train, err = train.Weigh(make([]float32, train.Len())); err != nil {
+			t.Fatal(err)
+		}
+		if _, err = NewTask(j, train, nil); err == nil || err.Error() != want {
+			t.Errorf("got %v,\nwant %s", err, want)
+		}
+	}
+}
+
+// An embedding would leave out a token that it takes for padding.
+func TestPaddingOfAnEmbeddingIsThatOfTheTexts(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"texts/a/1.txt": "one two", "texts/b/1.txt": "two three", "corpus.txt": strings.Repeat("one, two\n", 9),
+		"vocab.txt": "[UNK]\n[CLS]\n[SEP]\n[PAD]\n[MASK]\none\ntwo\nthree\n",
+	} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const texts, corpus = "text_folder: {path: texts, maxlen: 4, tokenizer: vocab.txt}", "corpus: {path: corpus.txt, sequence_length: 4}"
+	for _, c := range []struct{ data, mask, want string }{
+		{texts, "mask_zero: true, padding_id: 3", ""},
+		{texts, "mask_zero: true", "id 0 is padding, but short texts are filled with id 3 (want padding_id: 3)"},
+		{"text_folder: {path: texts, maxlen: 4}", "mask_zero: true", ""},
+		{"text_folder: {path: texts, maxlen: 4}", "mask_zero: true, padding_id: 1", "(want padding_id: 0)"},
+		{corpus, "mask_zero: false", ""},
+		{corpus, "mask_zero: true", `the token "\n" is left out as padding`},
+		{"corpus: {path: corpus.txt, sequence_length: 4, tokenizer: vocab.txt}", "mask_zero: true, padding_id: 3", ""},
+	} {
+		end := "[global_average_pooling1d: {}, dense: {units: 2, activation: softmax}]"
+		if strings.HasPrefix(c.data, "corpus") {
+			end = "[dense: {units: 20, activation: softmax}]"
+		}
+		j, err := job.Parse("j.yaml", []byte(fmt.Sprintf(`
+data: {%s}
+model: [embedding: {input_dim: 20, output_dim: 2, %s}, %s
+loss: sparse_categorical_crossentropy
+`, c.data, c.mask, end[1:])))
+		if err != nil {
+			t.Fatal(err)
+		}
+		train, test, err := OpenData(t.Context(), j, dataset.Env{Dir: dir, CacheDir: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = NewTask(j, train, test)
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s with %s: got %v, want %q", c.data, c.mask, err, c.want)
+		}
+		if err := dataset.Close(train, test); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestPredictNamesTheInvalidSample(t *testing.T) {
+	for _, f := range testjobs.Whole() {
+		if f.Name != "gru" {
+			continue
+		}
+		task := testTask(t, f)
+		x := make([]float32, 3*task.Model.InputLen())
+		x[2*task.Model.InputLen()+1] = 16
+		_, err := task.Predict(t.Context(), task.Start().params, x)
+		if err == nil || !strings.HasPrefix(err.Error(), "sample 2: ") {
+			t.Errorf("got %v, want an error about sample 2", err)
+		}
+		return
+	}
+	t.Fatal("no test job is called gru")
+}

@@ -1,0 +1,70 @@
+package step
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// mnistDir returns $DLNODE_TEST_DATA if it has MNIST. CI looks for the text of the skip: it fails if
+// a test is skipped although the data are there.
+func mnistDir(tb testing.TB) string {
+	tb.Helper()
+	dir := os.Getenv("DLNODE_TEST_DATA")
+	if _, err := os.Stat(filepath.Join(dir, "mnist")); dir == "" || err != nil {
+		tb.Skip("needs data: mnist (a path in DLNODE_TEST_DATA)")
+	}
+	return dir
+}
+
+// Two epochs of 40000 samples give accuracies of 0.9716 and 0.9285. The limits are lower, so that a
+// change of the rounding doesn't fail the test.
+func TestConvolutionsAndLSTMsLearnMNIST(t *testing.T) {
+	longtest.Only(t)
+	dir := mnistDir(t)
+	train, test, err := dataset.Open(context.Background(), &dataset.MNIST{}, dataset.Env{CacheDir: dir, Offline: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	conv := nn.NewConv2D(8, nn.Pair{3, 3}, "linear")
+	conv.Strides, conv.UseBias = nn.Pair{2, 2}, false
+	for name, c := range map[string]struct {
+		model []job.Section
+		least float64
+	}{
+		"images": {[]job.Section{
+			nn.NewReshape(28, 28, 1), conv, nn.NewBatchNormalization(), nn.NewActivation("relu"), nn.NewConv2D(16, nn.Pair{3, 3}, "relu"),
+			nn.NewMaxPooling2D(nn.Pair{2, 2}), nn.NewFlatten(), nn.NewDropout(0.2), nn.NewDense(10, "softmax"),
+		}, 0.95},
+		"sequences": {[]job.Section{nn.NewLSTM(32), nn.NewDense(10, "softmax")}, 0.88},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := job.Default()
+			j.Data, j.Model, j.Loss, j.Metrics = &dataset.MNIST{}, c.model, "sparse_categorical_crossentropy", []string{"accuracy"}
+			j.Batch, j.Epochs = job.Batch{Global: 64, Microbatch: 32}, 2
+			task, err := NewTask(j, dataset.Slice(train, 0, 40000), test)
+			if err != nil {
+				t.Fatal(err)
+			}
+			f := newSolo(task, task.Start(), 2)
+			defer f.pool.Close()
+			if _, err := f.fit(t.Context(), nil); err != nil {
+				t.Fatal(err)
+			}
+			got, err := task.Evaluate(t.Context(), f.state.Params(), test)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("loss %.4f, accuracy %.4f", got.Scalars[0], got.Scalars[1])
+			if got.Scalars[1] < c.least {
+				t.Errorf("accuracy %v on the test samples, want at least %v", got.Scalars[1], c.least)
+			}
+		})
+	}
+}

@@ -1,0 +1,191 @@
+package step
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Pool runs the workers of an Engine on a team of as many threads. A worker that is free takes the
+// next unit of work: which worker computes which one doesn't change the sums. Threads without a unit
+// help the workers that have one, and between computations they run parallel loops (ParallelFor).
+//
+// Each worker has a goroutine that loads the samples of its next microbatch, if that
+// takes long enough: of this attempt or, after the last one, of the next step. For samples in memory
+// it does so only if there is a CPU for it.
+type Pool struct {
+	engine   *Engine
+	team     *team.Team
+	started  chan func()    // computations of Compute
+	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
+	wg       sync.WaitGroup
+}
+
+// none stands for no microbatch.
+const none = -1
+
+// computation is a contribution that is being computed.
+type computation struct {
+	ctx         context.Context
+	attempt     *Attempt
+	params      []float32
+	lo, hi      int64        // the microbatches of this rank
+	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
+	checks      []int        // spot checks beside them
+	checksBegun atomic.Int32
+	mu          sync.Mutex // of err
+	err         error
+	failed      atomic.Bool // err is set
+}
+
+// NewPool starts the threads of an engine. The caller closes the pool.
+func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: len(e.workers)}) }
+
+// newPool is NewPool with a team that has at least a thread for each worker.
+func newPool(e *Engine, c team.Config) *Pool {
+	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, len(e.workers))}
+	for i, w := range e.workers {
+		w.takeSeat(p.team.Seat(i))
+		w.prefetch = newPrefetcher(e.task)
+		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, p.team.HasSpareCPU()
+		p.wg.Go(w.prefetch.run)
+	}
+	p.wg.Go(func() {
+		for compute := range p.started {
+			compute()
+		}
+	})
+	return p
+}
+
+// ParallelFor is a [ParallelFor] on the caller's thread and those of the pool that are free.
+func (p *Pool) ParallelFor(n int, do func(i int)) { p.team.ParallelFor(n, do) }
+
+// Compute starts to compute the microbatches in r. It calls ready as Engine.begin says, and
+// done once, from another goroutine. Only then may the next computation start.
+func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) {
+	p.team.Linger(false) // the goroutine that waits for done needs a CPU, too
+	c, workers := p.begin(ctx, a, r, params, ready)
+	p.started <- func() { done(p.run(c, workers)) }
+}
+
+// computeAndWait is Compute, but returns the contribution. The caller's goroutine is the first thread.
+func (p *Pool) computeAndWait(ctx context.Context, a *Attempt, r shard.Range, params []float32) (Contribution, error) {
+	p.team.Linger(true)
+	return p.run(p.begin(ctx, a, r, params, nil))
+}
+
+// run has so many workers compute a contribution.
+func (p *Pool) run(c *computation, workers int) (Contribution, error) {
+	p.team.Tasks(workers, func(i int) { p.work(p.engine.workers[i], c) })
+	if c.err != nil {
+		return Contribution{}, c.err
+	}
+	return p.engine.collect(c.attempt), nil
+}
+
+// begin prepares a computation and returns how many workers it needs. Each has its first
+// microbatch reserved: worker i takes number i, so that it can be loaded before the step begins.
+func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (c *computation, workers int) {
+	p.engine.begin(a, r.Len(), ready)
+	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
+	workers = max(1, min(len(p.reserved), r.Len()+len(c.checks)))
+	for i := range p.reserved {
+		p.reserved[i].Store(none)
+		if first := c.lo + int64(i); i < workers && first < c.hi {
+			p.reserved[i].Store(first)
+		}
+	}
+	c.next.Store(c.lo + int64(workers))
+	return c, workers
+}
+
+// work is one worker's part of a computation.
+func (p *Pool) work(w *worker, c *computation) {
+	w.ctx = c.ctx
+	if !c.attempt.Alone {
+		yieldToSenders()
+	}
+	for mb := p.claim(w.index, c); mb != none && !c.failed.Load(); mb = p.claim(w.index, c) {
+		if err := w.computeUnit(c.attempt, int(mb), c.params, p.reserveNext(w.index, c)); err != nil {
+			c.fail(err)
+			break
+		}
+	}
+	for i := int(c.checksBegun.Add(1)) - 1; i < len(c.checks) && !c.failed.Load(); i = int(c.checksBegun.Add(1)) - 1 {
+		if err := w.spotCheck(c.ctx, c.attempt, c.checks[i], c.params); err != nil {
+			c.fail(err)
+		}
+	}
+}
+
+// yieldToSenders lets other goroutines run before this one occupies its processor for some
+// ten milliseconds: above all those that send the end of the last all-reduce, for which the
+// other nodes wait. One may wake another, hence several times.
+func yieldToSenders() {
+	for range 4 {
+		runtime.Gosched()
+	}
+}
+
+// claim returns the microbatch that worker i computes now, or none: the one reserved for it,
+// else the next free one, else one that is reserved for another worker.
+func (p *Pool) claim(i int, c *computation) int64 {
+	if mb := p.reserved[i].Swap(none); mb != none {
+		return mb
+	}
+	if mb := c.takeFree(); mb != none {
+		return mb
+	}
+	for k := range p.reserved {
+		if mb := p.reserved[k].Swap(none); mb != none {
+			return mb
+		}
+	}
+	return none
+}
+
+// takeFree returns a microbatch that is neither reserved nor computed, or none.
+func (c *computation) takeFree() int64 {
+	if mb := c.next.Add(1) - 1; mb < c.hi {
+		return mb
+	}
+	return none
+}
+
+// reserveNext reserves a microbatch for worker i, and returns the one to load now: that one,
+// or, if none is left, the one that the worker probably begins the next step with.
+func (p *Pool) reserveNext(i int, c *computation) microbatch {
+	a, t := c.attempt, p.engine.task
+	if mb := c.takeFree(); mb != none {
+		p.reserved[i].Store(mb)
+		return t.firstMicrobatch(a.Kind, a.Step, int(mb))
+	}
+	if a.Kind != Update {
+		return microbatch{}
+	}
+	return t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
+}
+
+func (c *computation) fail(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err == nil {
+		c.err = err
+	}
+	c.failed.Store(true)
+}
+
+// Close ends the workers. No computation may be running.
+func (p *Pool) Close() {
+	close(p.started)
+	for _, w := range p.engine.workers {
+		w.prefetch.close()
+	}
+	p.wg.Wait()
+	p.team.Close()
+}

@@ -1,0 +1,90 @@
+package step
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// The job has no section data, as one made in Go for data in memory.
+func TestModelsOfDataInMemoryPredictAndRefuseOtherLengths(t *testing.T) {
+	t.Parallel()
+	j, train, _, err := testjobs.Small()
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.Data = nil
+	task, err := NewTask(j, train, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in, params := task.Model.InputLen(), make([]float32, task.Model.NumParams())
+	for n, want := range map[int]string{0: "", 2 * in: "", in + 1: "want a multiple of"} {
+		x := make([]float32, n)
+		_, first := p.Predict(t.Context(), x)
+		_, second := task.Predict(t.Context(), params, x)
+		for _, err := range []error{first, second} {
+			if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+				t.Errorf("%d numbers: got %v, want %q", n, err, want)
+			}
+		}
+	}
+	if _, err := task.Predict(t.Context(), params[1:], nil); err == nil {
+		t.Error("parameters of another length are taken")
+	}
+}
+
+// Memory is used again from batch to batch, and from call to call.
+func TestSamplesArePredictedTogetherAsAlone(t *testing.T) {
+	t.Parallel()
+	j, train, _, err := testjobs.Small()
+	if err != nil {
+		t.Fatal(err)
+	}
+	task, err := NewTask(j, train, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in, n := task.Model.InputLen(), 3*p.micro+1
+	x := make([]float32, n*in)
+	for i := range x {
+		x[i] = float32(i%7) - 3
+	}
+	var alone []float32
+	for i := range n {
+		y, err := p.Predict(t.Context(), x[i*in:(i+1)*in])
+		if err != nil {
+			t.Fatal(err)
+		}
+		alone = append(alone, y...)
+	}
+	for range 2 {
+		if y, err := p.Predict(t.Context(), x); err != nil || !slices.Equal(y, alone) {
+			t.Fatalf("together %v, %v, alone %v", y, err, alone)
+		}
+	}
+}
+
+func TestLargeSamplesArePredictedFewAtATime(t *testing.T) {
+	for size, want := range map[int]int{8: 32, 1024: 4, 4000: 1} {
+		spec := nn.Spec{Loss: "mean_squared_error", Layers: []nn.LayerSpec{nn.NewConv2D(8, nn.Pair{3, 3}, "linear"), &nn.GlobalAveragePooling2D{}, nn.NewDense(1, "linear")}}
+		m, err := nn.Build(spec, []int{size, size, 1}, nn.Target{Len: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := samplesTogether(m, 32); got != want {
+			t.Errorf("images of %d pixels a side: %d at a time, want %d", size, got, want)
+		}
+	}
+}

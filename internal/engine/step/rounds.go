@@ -1,0 +1,169 @@
+package step
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
+)
+
+// rounds is the scheme of jobs with several local steps. In a round, each virtual worker
+//
+//  1. copies the parameters and Adam's second moment from the state,
+//  2. takes the round's steps on its share of each batch, with the job's Adam or AdamW but without a first moment,
+//  3. contributes its change of the parameters, and its second moment as sums of rows and columns.
+//
+// The outer step applies the mean change with Nesterov's momentum, as in DiLoCo (Douillard et al. 2023, arXiv 2311.08105), and
+// rebuilds the second moment. Unlike there, a virtual worker keeps nothing from one round to the next, so any node can compute it.
+type rounds struct {
+	virtualWorkers
+	inner   optim.Optimizer
+	moments moments
+}
+
+// The constants of rounds. They are part of the numerics version; docs/results.md has the measurements behind them.
+const (
+	outerMomentum = 0.8
+
+	// Weights change fastest at the beginning. So a round has at most one step for every rampSteps before it, but shortestRound.
+	rampSteps     = 16
+	shortestRound = 4
+)
+
+// The vectors of the optimizer state in rounds.
+const (
+	secondMoment = iota
+	outerVelocity
+)
+
+func (*rounds) slots(*Task) []string {
+	return []string{secondMoment: "v", outerVelocity: "outer_momentum"}
+}
+
+func newRounds(t *Task, o optim.Spec) (*rounds, error) {
+	switch adam := o.(type) {
+	case *optim.Adam:
+		inner := *adam
+		inner.Beta1, o = 0, &inner
+	case *optim.AdamW:
+		inner := *adam
+		inner.Beta1, o = 0, &inner
+	default:
+		return nil, fmt.Errorf("more than 1 is not allowed with the optimizer %s (want adam or adamw)", o.Kind())
+	}
+	inner := optim.OfVersion(numerics.Of(t.Job.Numerics), o, optimizerWindows(t.trained), t.Job.ClipNorm)
+	return &rounds{inner: inner, moments: momentsOf(t.trained)}, nil
+}
+
+// uncutSteps returns the number of steps of the round that begins with a step, if the run is long enough. A round is either a part
+// of an epoch, about as long as the other parts, or some whole epochs.
+func (*rounds) uncutSteps(t *Task, first uint64) uint64 {
+	most, epoch := min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps)), t.StepsPerEpoch()
+	left := epoch - first%epoch
+	if left == epoch && most >= epoch {
+		return most / epoch * epoch
+	}
+	parts := (left + most - 1) / most
+	return (left + parts - 1) / parts
+}
+
+func (r *rounds) steps(t *Task, first uint64) int {
+	return int(min(r.uncutSteps(t, first), t.TotalSteps()-min(first, t.TotalSteps())))
+}
+
+// ErrWithinRound is the error of GoOn for the final state of a run whose end cut a round short. The longer run has the states before
+// that round.
+var ErrWithinRound = errors.New("with this number of epochs, that step lies within a round of local steps")
+
+// checkBetweenUpdates returns an error unless the run has a state after so many steps.
+func (t *Task) checkBetweenUpdates(steps uint64) error {
+	if _, inRounds := t.scheme.(*rounds); !inRounds {
+		return nil
+	}
+	at := uint64(0)
+	for at < min(steps, t.TotalSteps()) {
+		at += UpdateSteps(t, at)
+	}
+	if at > steps {
+		return fmt.Errorf("its state is that of step %d: %w", steps, ErrWithinRound)
+	}
+	return nil
+}
+
+// roundStart is what virtual workers need of the state beside its parameters.
+type roundStart struct {
+	second []float32 // the state's own memory
+	rates  []float64 // learning rate of each step
+	age    uint64    // number of steps that the second moment remembers
+}
+
+func (r *rounds) start(t *Task, s *State) *roundStart {
+	start := &roundStart{second: s.slots[secondMoment], age: s.Inherited + s.Step}
+	for i := range UpdateSteps(t, s.Step) {
+		start.rates = append(start.rates, t.rate(s, s.Step+i))
+	}
+	return start
+}
+
+func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch) error {
+	t, v, start := w.task, w.virtual, w.attempt.round
+	local := v.result[:len(params)]
+	copyVectors(w.parallel, [][]float32{local, v.second}, [][]float32{params, start.second})
+	for i, rate := range start.rates {
+		step, next := w.attempt.Step+uint64(i), then
+		if i+1 < len(start.rates) {
+			next = t.firstMicrobatch(Update, step+1, unit)
+		}
+		share, gradient := r.share(t, step, unit), v.gradient
+		if share.Len() <= 1 {
+			gradient = w.grads
+		}
+		samples, err := w.shareGradient(step, share, next, local, gradient, nil)
+		if err != nil {
+			return err
+		}
+		if samples > 0 {
+			r.localStep(w.parallel, rate, local, gradient, v.second, samples, start.age+uint64(i))
+		}
+	}
+	inPieces(w.parallel, 0, len(local), func(lo, hi int) { kernel.Blend(local[lo:hi], local[lo:hi], params[lo:hi], 1, -1) })
+	r.moments.factor(v.result, v.second, w.parallel)
+	w.contribute(unit, 0, len(v.result))
+	return nil
+}
+
+// localStep updates a virtual worker's parameters by the gradient of so many samples, whose memory it uses up.
+func (r *rounds) localStep(parallel ParallelFor, rate float64, params, gradient, second []float32, samples int, age uint64) {
+	mean := func(lo, hi int) { kernel.Scale(gradient[lo:hi], gradient[lo:hi], 1/float32(samples)) }
+	byPieces := r.inner.ByPieces()
+	if !byPieces {
+		inPieces(parallel, 0, len(gradient), mean)
+	}
+	u := r.inner.Begin(rate, params, gradient, [][]float32{gradient, second}, age) // with beta_1 = 0, the first moment is the gradient
+	parallel(u.Len(), func(i int) {
+		if byPieces { // while the piece is in the cache
+			mean(u.Span(i))
+		}
+		u.Do(i)
+	})
+}
+
+func (*rounds) divisor(t *Task, _ uint64) float64 { return float64(t.Job.Sync.VirtualWorkers) }
+
+// apply is the outer step. Batch statistics are averaged without momentum.
+func (r *rounds) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
+	for _, w := range t.trained.Tensors() {
+		inPieces(parallel, w.Off, w.Off+w.Len, func(lo, hi int) {
+			switch params := s.params[lo:hi]; w.Use {
+			case nn.Weight:
+				kernel.Momentum(params, mean[lo:hi], s.slots[outerVelocity][lo:hi], -1, outerMomentum, true)
+			case nn.Statistic:
+				kernel.Blend(params, params, mean[lo:hi], 1, 1)
+			}
+		})
+	}
+	r.moments.rebuild(s.slots[secondMoment], mean, parallel)
+}

@@ -1,0 +1,241 @@
+package step
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/augment"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// microbatch names a microbatch of a step (Update) or of the validation data (Evaluate). The
+// zero value is none.
+type microbatch struct {
+	kind  Kind
+	step  uint64
+	index int
+}
+
+// samples holds one microbatch in memory, augmented and checked. What it holds is a function
+// of the job, the data and the microbatch's name.
+type samples struct {
+	task    *Task
+	loaded  microbatch      // what it holds
+	batch   nn.Batch        // parts of x, y, weights and ids
+	idSum   uint64          // of shard.Mix(id), mod 2^64
+	planned microbatch      // whose samples indices has
+	data    dataset.Dataset // that they are taken from
+	indices []int           // in it
+	places  [][]byte        // of the samples in memory; empty if they aren't there
+	x, y    []float32       // of Plan.Micro samples
+	weights []float32       // likewise; used if the data set has weights
+	ids     []uint64
+	raw     []float32       // a sample before augmentation; nil without
+	front   *frontReader    // nil without a front
+	work    *atomic.Uint64  // incremented with each sample; may be nil
+	ctx     context.Context // cancels loading
+
+	// helpers is the seat of the worker while that loads the samples or waits for them, and so posts no loops itself; else nil.
+	helpers    atomic.Pointer[team.Seat]
+	scratch    kernel.Scratch // for loops at that seat
+	shareAfter time.Duration  // the constant, but for tests
+}
+
+func newSamples(t *Task) *samples {
+	info, width, micro := t.Train.Info(), t.trained.InputLen(), t.Plan.Micro
+	s := &samples{
+		task: t, indices: make([]int, 0, micro), ids: make([]uint64, micro), weights: make([]float32, micro),
+		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
+		shareAfter: shareAfter,
+	}
+	if t.augmenter != nil {
+		s.raw = make([]float32, width)
+	}
+	s.front = t.front.newReader(micro)
+	return s
+}
+
+// bytes returns about how much memory s takes.
+func (s *samples) bytes() int64 {
+	return int64(4*(len(s.x)+len(s.y)+len(s.raw))) + s.front.bytes()
+}
+
+// computing returns how much of the last load was the time of the front's layers.
+func (s *samples) computing() time.Duration {
+	if s.front == nil {
+		return 0
+	}
+	return s.front.took
+}
+
+// plan sets data, indices and places for a microbatch, unless they are set for it already.
+func (s *samples) plan(mb microbatch) {
+	if s.planned == mb {
+		return
+	}
+	s.planned = mb
+	s.data, s.indices = s.task.samplesOf(mb, s.indices)
+	if s.front == nil { // which reads few of them
+		s.places = dataset.Places(s.places[:0], s.data, s.indices)
+	}
+}
+
+// load reads the samples of a microbatch from the data set.
+func (s *samples) load(mb microbatch) error {
+	s.loaded = microbatch{}
+	if s.front != nil {
+		s.front.waiting, s.front.took = s.front.waiting[:0], 0 // of a load that has failed
+	}
+	s.plan(mb)
+	data := s.data
+	dataset.Prefetch(data, s.task.front.missing(mb.kind, s.indices))
+	info, n := data.Info(), len(s.indices)
+	nx, ny := s.task.trained.InputLen(), info.Target
+	s.batch = nn.Batch{N: n, X: s.x[:n*nx], Y: s.y[:n*ny], IDs: s.ids[:n]}
+	if dataset.Weights(data) != nil {
+		s.batch.W = s.weights[:n]
+	}
+	if err := s.loadAll(mb); err != nil {
+		return err
+	}
+	s.idSum = 0
+	for _, id := range s.batch.IDs {
+		s.idSum += shard.Mix(id)
+	}
+	s.loaded = mb
+	return nil
+}
+
+// shareAfter is for how long a thread loads samples before others help it: those in memory are there sooner, in its own cache.
+const shareAfter = 100 * time.Microsecond
+
+// loadAll fills the batch, one sample after the other until threads can help. They then share the other samples, or the layers of
+// the front.
+func (s *samples) loadAll(mb microbatch) error {
+	var begun time.Time
+	if s.front != nil {
+		s.front.w.ShareWith(nil)
+	}
+	for j := range s.batch.N {
+		switch seat := s.helpers.Load(); {
+		case seat == nil:
+		case s.front != nil:
+			s.front.w.ShareWith(seat)
+		case seat.Free() == 1:
+		case begun.IsZero():
+			begun = time.Now()
+		case time.Since(begun) >= s.shareAfter:
+			return s.loadShared(seat, mb, j)
+		}
+		if err := s.loadOne(mb, j, s.raw); err != nil {
+			return err
+		}
+	}
+	if s.front != nil {
+		return s.front.flush(s.ctx)
+	}
+	return nil
+}
+
+// loadShared loads the samples from one on with the help of free threads. Of several errors it returns that of the first sample.
+func (s *samples) loadShared(seat *team.Seat, mb microbatch, first int) error {
+	errs := make([]error, s.batch.N-first)
+	var end atomic.Int64 // no sample after one that has failed is needed
+	end.Store(int64(len(errs)))
+	seat.Run(&s.scratch, min(len(errs), seat.Free()), len(errs), func(thread *kernel.Scratch, j int) {
+		if int64(j) > end.Load() {
+			return
+		}
+		if errs[j] = s.loadOne(mb, first+j, thread.Room(0, len(s.raw))); errs[j] != nil {
+			end.Store(int64(j))
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+// loadOne loads sample j of the batch. raw is memory for it before augmentation.
+func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
+	if s.ctx.Err() != nil {
+		return context.Cause(s.ctx)
+	}
+	if ahead := j + 2; ahead < len(s.places) {
+		kernel.PrefetchNow(s.places[ahead])
+	}
+	b, i := &s.batch, s.indices[j]
+	if b.W != nil {
+		b.W[j] = dataset.Weights(s.data).Weight(i)
+	}
+	nx, ny := len(b.X)/b.N, len(b.Y)/b.N
+	if b.IDs[j], err = s.loadSample(i, mb, raw, b.X[j*nx:(j+1)*nx], b.Y[j*ny:(j+1)*ny]); err != nil {
+		return fmt.Errorf("data set %s: sample %d: %w", s.data.Info().Name, i, err)
+	}
+	if s.work != nil {
+		s.work.Add(1)
+	}
+	return nil
+}
+
+// loadSample reads sample i into x and y, and augments it if it is a training sample.
+func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
+	data := s.data
+	if s.front != nil {
+		return s.front.read(s.ctx, data, place{mb.kind, i}, x, y, s.task.check)
+	}
+	t, augmented := s.task, s.task.augmenter != nil && mb.kind == Update
+	if !augmented {
+		raw = x
+	}
+	if mb.kind == Update {
+		id, err = dataset.ReadIn(s.ctx, data, dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(mb.step)}, i, raw, y)
+	} else {
+		id, err = dataset.ReadContext(s.ctx, data, i, raw, y)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if err := t.check(raw, y); err != nil {
+		return 0, err
+	}
+	if augmented {
+		t.augmenter.sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(mb.step), ID: id})
+	}
+	return id, nil
+}
+
+// loadAnew is load without features that are kept.
+func (s *samples) loadAnew(mb microbatch) error {
+	if s.front != nil {
+		s.front.anew = true
+		defer func() { s.front.anew = false }()
+	}
+	return s.load(mb)
+}
+
+// check returns an error if the model can't take a sample or its label.
+func (t *Task) check(x, y []float32) error {
+	if err := t.Model.CheckInput(x); err != nil {
+		return err
+	}
+	return t.Model.CheckTarget(y)
+}
+
+// samplesOf returns the data set that a microbatch is taken from, and the indices of its
+// samples. It reuses the memory of list.
+func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
+	if mb.kind == Update {
+		return t.Train, t.Plan.Samples(mb.step, mb.index, list)
+	}
+	lo, hi := t.EvalPlan.Range(mb.index)
+	list = list[:0]
+	for i := lo; i < hi; i++ {
+		list = append(list, i)
+	}
+	return t.Validation, list
+}

@@ -1,0 +1,161 @@
+package step
+
+import (
+	"context"
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Spot checks find ranks that compute wrong gradients. Digests of the state can't: the
+// all-reduce gives the wrong gradient to all ranks alike. So now and then each rank reports the
+// digest of one of its microbatches, and the next rank computes that microbatch as well:
+//
+//	rank 0   ▣ □ □   and ▣ of rank 1          ▣ its digest is reported
+//	rank 1   □ ▣ □   and ▣ of rank 2
+//	rank 2   □ □ ▣   and ▣ of rank 0
+//
+// If two digests of one microbatch differ, the attempt is retried, and all ranks report their
+// digest of it (Attempt.Dispute). A rank is at fault if the majority contradicts it, or if its
+// two digests differ.
+//
+// An overflow or a result that is not finite is checked in the same way: the rank reports the
+// microbatch that exceeds its grids the most, and in the retry all ranks compute that one. So
+// one faulty rank can't enlarge exponents, have an update skipped or end the run.
+//
+// With sync, spot checks are still single microbatches: those of an attempt's first step, whose parameters every rank has. Only
+// an overflow or a result that is not finite makes all ranks compute a whole virtual worker.
+
+// spotCheck computes number mb of the attempt's spot checks for its digest alone.
+func (w *worker) spotCheck(ctx context.Context, a *Attempt, mb int, params []float32) (err error) {
+	w.ctx, w.attempt, w.checking = ctx, a, true
+	defer func() { w.checking = false }()
+	w.timed(&w.engine.spotCheckTime, func() {
+		if a.Dispute.aboutVirtualWorker() {
+			err = w.computeUnit(a, mb, params, microbatch{})
+		} else {
+			err = w.pass(a.spotChecked(mb), microbatch{}, params, false, w.injectFault)
+		}
+	})
+	return err
+}
+
+// noteSpotCheck keeps the digest of the current microbatch if the attempt asks for it.
+func (w *worker) noteSpotCheck(a *Attempt) {
+	for i, mb := range a.SpotChecks {
+		if w.current.loaded == a.spotChecked(mb) && !a.Dispute.aboutVirtualWorker() {
+			w.engine.spotDigests[i] = w.digest()
+		}
+	}
+}
+
+// unitDigest returns the digest of the unit just computed.
+func (w *worker) unitDigest() uint64 {
+	if w.task.hasVirtualWorkers(w.attempt) {
+		return w.virtual.hash.with(w.virtual.result)
+	}
+	return w.digest()
+}
+
+// digest returns a checksum of all results of the current microbatch: gradient, losses and
+// metrics. It is notFinite if one of them is NaN or infinite.
+func (w *worker) digest() uint64 {
+	w.hash = sampleHash{}
+	w.hashSamples(&w.hash)
+	if w.current.loaded.kind != Update {
+		return w.hash.with(nil)
+	}
+	return w.hash.with(w.grads)
+}
+
+// hashSamples adds the losses and metrics of the current microbatch to h.
+func (w *worker) hashSamples(h *sampleHash) {
+	h.add(w.ws.Losses())
+	for _, m := range w.task.metricsOf(w.current.loaded.kind)[1:] {
+		h.add(w.ws.MetricValues(m.index))
+		for _, mark := range w.ws.Marks(m.index) {
+			h.mark = [2]float64{float64(mark.Sum), mark.Value}
+			h.add(h.mark[:])
+		}
+	}
+}
+
+// with returns the digest of the samples' losses and metrics together with a vector.
+func (h *sampleHash) with(v []float32) uint64 {
+	if h.bad {
+		return notFinite
+	}
+	sum := uint32(0)
+	for piece := range slices.Chunk(v, pieceLen) {
+		if kernel.MaxExponent(piece) == 0xff {
+			return notFinite
+		}
+		sum = kernel.CRC32C(sum, bytesOf(piece))
+	}
+	return uint64(sum) | uint64(h.sum)<<32
+}
+
+// notFinite is the digest of all results that contain NaN or an infinity: the bits of a NaN
+// depend on the processor.
+const notFinite = ^uint64(0)
+
+// sampleHash is a checksum of the losses and metrics of samples.
+type sampleHash struct {
+	sum  uint32
+	bad  bool       // some values are not finite
+	mark [2]float64 // memory for add
+}
+
+func (h *sampleHash) add(values []float64) {
+	h.sum = crc32.Update(h.sum, castagnoli, bytesOf(values))
+	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
+}
+
+// DrawMicrobatch returns one of the microbatches that some units have in the step that an attempt checks, or one of all if they
+// have none. All ranks draw the same one for a rank and an attempt.
+func DrawMicrobatch(t *Task, a *Attempt, rank int, units shard.Range) int {
+	r := t.microbatchesOf(a.SpotCheckStep(), units)
+	if r.Len() == 0 {
+		r = shard.Range{Hi: t.Plan.Microbatches(a.SpotCheckStep())}
+	}
+	x := shard.Mix(t.Job.Seed)
+	for _, y := range [...]uint64{a.Transition, uint64(a.Retries), uint64(rank)} {
+		x = shard.Mix(x ^ y)
+	}
+	return r.Lo + int(x%uint64(r.Len()))
+}
+
+// An audit compares the whole state of all ranks and makes spot checks. Any rank can request
+// one in its header (FlagAudit).
+const (
+	auditShare    = 0.008 // largest share of the training time that audits take
+	minAuditSteps = 8
+	maxAuditSteps = 256
+)
+
+// AuditInterval returns the number of updates from one audit to the next. step is the time that an
+// update takes, audit that of an audit on the slowest rank.
+func AuditInterval(step, audit time.Duration) uint64 {
+	if step <= 0 {
+		return minAuditSteps
+	}
+	steps := float64(audit) / float64(float64(step)*auditShare)
+	return uint64(min(max(steps, minAuditSteps), maxAuditSteps))
+}
+
+// A GradientFault changes elements [lo, lo+len(grads)) of a microbatch's gradient before they
+// are rounded, as a faulty processor would. Workers call it.
+type GradientFault func(a *Attempt, microbatch, lo int, grads []float32)
+
+// InjectFault makes the engine compute wrong gradients, for tests.
+func (e *Engine) InjectFault(f GradientFault) { e.fault = f }
+
+func (w *worker) injectFault(lo int, g []float32) {
+	if f := w.engine.fault; f != nil {
+		f(w.attempt, w.current.loaded.index, lo, g)
+	}
+}

@@ -1,0 +1,95 @@
+package step
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// adaptedTask returns a task in which adapters of some layers and the last layer learn.
+func adaptedTask(t *testing.T, layers ...string) *Task {
+	t.Helper()
+	j, train, test, err := testjobs.Stopping()
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.Numerics = numerics.Newest
+	j.Model = []job.Section{
+		nn.NewDense(200, "tanh"), nn.NewDense(12, "relu"), nn.NewReshape(3, 4), nn.NewMultiHeadAttention(2, 3), nn.NewFlatten(), nn.NewDense(3, "softmax"),
+	}
+	j.Lora = &nn.Lora{Rank: 2, Alpha: 3, Layers: layers, Trainable: []string{"dense_2"}}
+	task, err := NewTask(j, train, test)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return task
+}
+
+// States have nothing but what learns, and the model is that of a run whose states have all tensors.
+func TestStatesHaveOnlyAdapters(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		layers []string
+		front  bool
+		learn  int
+	}{
+		{nil, true, 2*(4*2+2*6) + 12*3 + 3},
+		{[]string{"dense", "value"}, false, 2*200 + 2*inputOf(t) + 4*2 + 2*6 + 12*3 + 3},
+	} {
+		task := adaptedTask(t, c.layers...)
+		if n := task.trained.NumParams(); n != c.learn || (task.front != nil) != c.front {
+			t.Errorf("adapters of %v: a state has %d parameters, want %d; there is a front: %v", c.layers, n, c.learn, task.front != nil)
+		}
+		got, err := Fit(t.Context(), task, 2, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, err := Fit(t.Context(), undividedRun(t, task), 2, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Model != want.Model || !slices.Equal(got.Params, want.Params) {
+			t.Errorf("adapters of %v: model %x, want %x", c.layers, got.Model[:4], want.Model[:4])
+		}
+		if slices.Equal(got.Params, task.wholeParams(task.Start().params)) {
+			t.Error("nothing has learned")
+		}
+	}
+}
+
+func inputOf(t *testing.T) int { return adaptedTask(t).Model.InputLen() }
+
+func TestACheckpointHasTheFrozenTensors(t *testing.T) {
+	t.Parallel()
+	task := adaptedTask(t)
+	s := task.Start()
+	for i := range s.params {
+		s.params[i] = float32(i)
+	}
+	snap := Snapshot(task, s)
+	names := func(all []checkpoint.Tensor) (names []string) {
+		for _, x := range all {
+			names = append(names, x.Name)
+		}
+		return names
+	}
+	if got, want := names(snap.Model), names(tensors(task.Model, "", make([]float32, task.Model.NumParams()))); !slices.Equal(got, want) {
+		t.Errorf("a checkpoint has %v, want %v", got, want)
+	}
+	back, err := FromSnapshot(task, snap)
+	if err != nil || !slices.Equal(back.params, s.params) {
+		t.Errorf("the state comes back as another one (%v)", err)
+	}
+	p, err := NewPredictor(snap, task.Train.Info().Input)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(p.params, task.wholeParams(s.params)) {
+		t.Error("a predictor has other parameters")
+	}
+}

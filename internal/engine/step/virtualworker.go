@@ -1,0 +1,164 @@
+package step
+
+import (
+	"sort"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/rng"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// A job with sync divides each step among a fixed number of virtual workers. One worker computes a virtual worker from beginning
+// to end, so it adds the gradients of its microbatches in float32, in their order. What the virtual worker contributes is
+// quantized, and so is the mean of all:
+//
+//	virtual worker 0 ──► quantize ──┐
+//	virtual worker 1 ──► quantize ──┼─► exact sum ──► mean ──► quantize ──► all nodes
+//	virtual worker 2 ──► quantize ──┘
+//
+// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing sends quantized vectors
+// in five bits an element.
+
+// virtualWorkers has the methods that the schemes with virtual workers share.
+type virtualWorkers struct{}
+
+func (virtualWorkers) units(t *Task, _ uint64) int { return t.Job.Sync.VirtualWorkers }
+
+// share divides the microbatches evenly. In the last step of an epoch, some virtual workers may get none.
+func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
+	n, all := int64(t.Plan.Microbatches(step)), int64(t.Job.Sync.VirtualWorkers)
+	return shard.Range{Lo: int(int64(unit) * n / all), Hi: int(int64(unit+1) * n / all)}
+}
+
+// virtualMemory is what a worker needs to compute virtual workers.
+type virtualMemory struct {
+	result   []float32 // the contribution; during a round, the virtual worker's parameters
+	gradient []float32 // of a local step with several microbatches
+	second   []float32 // Adam's second moment during a round
+	hash     sampleHash
+}
+
+// newVirtualMemory returns nil for a job without sync.
+func newVirtualMemory(t *Task) *virtualMemory {
+	if t.Job.Sync == nil {
+		return nil
+	}
+	result, gradient, second := t.virtualLengths()
+	return &virtualMemory{result: pages.Float32s(result), gradient: pages.Float32s(gradient), second: pages.Float32s(second)}
+}
+
+// virtualLengths returns the lengths of the vectors of a virtualMemory.
+func (t *Task) virtualLengths() (result, gradient, second int) {
+	switch s, params := t.Job.Sync, t.trained.NumParams(); {
+	case s == nil:
+		return 0, 0, 0
+	case s.LocalSteps <= 1:
+		return params, 0, 0
+	case t.Plan.MaxMicrobatches() == s.VirtualWorkers:
+		return SumLen(t), 0, params
+	default:
+		return SumLen(t), params, params
+	}
+}
+
+// shareGradient sets sum to the gradient of some microbatches of a step, and returns the number of their samples. If there is only
+// one, sum may be w.grads. complete, if not nil, gets each range of sum that is final: whole tensors, from the last to the first.
+func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, params, sum []float32, complete func(lo, hi int)) (samples int, err error) {
+	for mb := share.Lo; mb < share.Hi; mb++ {
+		next, last := microbatch{Update, step, mb + 1}, mb+1 == share.Hi
+		if last {
+			next = then
+		}
+		err := w.pass(microbatch{Update, step, mb}, next, params, false, func(lo int, g []float32) {
+			w.injectFault(lo, g)
+			if part := sum[lo : lo+len(g)]; len(g) > 0 && &part[0] != &g[0] {
+				accumulate(w.parallel, part, g, mb == share.Lo)
+			}
+			if last && complete != nil {
+				complete(lo, lo+len(g))
+			}
+		})
+		if err != nil {
+			return 0, err
+		}
+		w.hashSamples(&w.virtual.hash)
+		samples += w.current.batch.N
+	}
+	return samples, nil
+}
+
+// accumulate adds g to sum, or copies it there if it is the first term.
+func accumulate(parallel ParallelFor, sum, g []float32, first bool) {
+	inPieces(parallel, 0, len(g), func(lo, hi int) {
+		if first {
+			copy(sum[lo:hi], g[lo:hi])
+		} else {
+			kernel.Blend(sum[lo:hi], sum[lo:hi], g[lo:hi], 1, 1)
+		}
+	})
+}
+
+// inPieces calls do for all parts of [lo, hi) between multiples of pieceLen, which are multiples of kernel.QuantizeBlock.
+func inPieces(parallel ParallelFor, lo, hi int, do func(lo, hi int)) {
+	if lo >= hi {
+		return
+	}
+	first := lo / pieceLen
+	parallel((hi-1)/pieceLen+1-first, func(i int) { do(max(lo, (first+i)*pieceLen), min(hi, (first+i+1)*pieceLen)) })
+}
+
+// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All after them are there already.
+func (w *worker) contribute(unit, lo, hi int) {
+	t, result := w.task, w.virtual.result
+	w.timed(&w.roundTime, func() {
+		noise := t.noise(w.attempt.Step, unit)
+		inPieces(w.parallel, lo, hi, func(lo, hi int) { t.quantize(result[lo:hi], lo, noise) })
+		if !w.checking {
+			w.round(lo, result[lo:hi])
+		}
+	})
+}
+
+// ofMean stands for the mean of all virtual workers, in Task.noise.
+const ofMean = -1
+
+// noise returns the random numbers that quantize a virtual worker's contribution to the update that begins with a step.
+func (t *Task) noise(step uint64, unit int) rng.Stream {
+	return rng.New(t.Job.Seed, rng.Quantize, step, uint64(unit+1), 0)
+}
+
+// quantize quantizes those elements of a summed vector that belong to weights. x has the elements from lo on, and may cut a block
+// of kernel.Quantize only where a tensor ends. Batch statistics and second moments stay as they are: they are few, and must not
+// change their sign.
+func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
+	tensors, hi := t.trained.Tensors(), lo+len(x)
+	first := sort.Search(len(tensors), func(i int) bool { return tensors[i].Off+tensors[i].Len > lo })
+	for _, w := range tensors[first:] {
+		if w.Off >= hi {
+			break
+		}
+		if from, to := max(lo, w.Off), min(hi, w.Off+w.Len); w.Use == nn.Weight {
+			kernel.Quantize(x[from-lo:to-lo], from, noise)
+		}
+	}
+}
+
+// quantizedSteps is the scheme of local_steps: 1. It differs from exactSteps only in what is summed, so it suits any optimizer.
+type quantizedSteps struct {
+	virtualWorkers
+	everyStep
+}
+
+func (q quantizedSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
+	step, result := w.attempt.Step, w.virtual.result
+	share := q.share(w.task, step, unit)
+	if share.Len() == 0 {
+		clear(result)
+		w.contribute(unit, 0, len(result))
+		return nil
+	}
+	_, err := w.shareGradient(step, share, then, params, result, func(lo, hi int) { w.contribute(unit, lo, hi) })
+	return err
+}

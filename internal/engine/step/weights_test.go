@@ -1,0 +1,128 @@
+package step
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// pretrainedTask returns a small task whose job has weights, and a file with them: the second layer's are all 2.
+func pretrainedTask(t *testing.T, w job.Weights) (task *Task, path string) {
+	t.Helper()
+	j, train, test, err := testjobs.Small()
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.Batch, j.Epochs, j.Weights = job.Batch{Global: 100, Microbatch: 50}, 2, &w
+	if task, err = NewTask(j, train, test); err != nil {
+		t.Fatal(err)
+	}
+	return task, saveWeights(t, "dense_1/kernel", 16, 3)
+}
+
+// saveWeights writes a tensor that is all 2.
+func saveWeights(t *testing.T, name string, shape ...int) (path string) {
+	t.Helper()
+	w := checkpoint.Tensor{Name: name, Shape: shape, Data: make([]float32, shape[0]*shape[1])}
+	for i := range w.Data {
+		w.Data[i] = 2
+	}
+	path = filepath.Join(t.TempDir(), "w")
+	f, err := os.Create(path)
+	if err == nil {
+		_, err = safetensors.NewEncoder([]checkpoint.Tensor{w}).WriteTo(f)
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestARunStartsFromWeightsAndNeedsThemOnce(t *testing.T) {
+	t.Parallel()
+	task, path := pretrainedTask(t, job.Weights{From: "w"})
+	if _, err := Fit(t.Context(), task, 1, nil); !errors.Is(err, ErrNoWeights) {
+		t.Errorf("without the weights: %v", err)
+	}
+	loaded, err := task.LoadWeights(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	drawn := make([]float32, task.Model.NumParams())
+	task.Model.Init(task.Job.Seed, drawn)
+	was, is := tensors(task.Model, "", drawn), Snapshot(loaded, loaded.Start()).Model
+	for i, w := range is {
+		taken := w.Name == "dense_1/kernel"
+		if w.Data[0] == 2 != taken || (w.Data[0] == was[i].Data[0]) == taken {
+			t.Errorf("%s begins with %v; without the file with %v", w.Name, w.Data[0], was[i].Data[0])
+		}
+	}
+	again, err := task.WithStart(loaded.ForkStart())
+	if err != nil || again.Trajectory != loaded.Trajectory || again.Trajectory == task.Trajectory {
+		t.Errorf("the starting state alone is of run %x, the file of %x (%v)", again.Trajectory, loaded.Trajectory, err)
+	}
+	if diff := task.Identity().Differences("a", "b", loaded.Identity()); len(diff) != 1 || !strings.Contains(diff[0], "weights.from") {
+		t.Errorf("two nodes with different weights differ in %q", diff)
+	}
+	notes, err := loaded.Notes()
+	if err != nil || len(notes) < 2 || notes[1].Text != "weights: 1 of 2 layers take 48 of 163 parameters from the file" {
+		t.Errorf("the notes are %v (%v)", notes, err)
+	}
+}
+
+// Frozen layers are not in the state, but in the task.
+func TestFrozenLayersTakeWeights(t *testing.T) {
+	t.Parallel()
+	data := &dataset.Synthetic{Samples: 60, TestSamples: 1, Features: 300, Classes: 3, Seed: 5}
+	train, _, err := data.Generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	frozen := nn.NewDense(4, "relu")
+	frozen.Trainable = false
+	j := job.Default()
+	j.Data, j.Loss, j.Weights = data, "sparse_categorical_crossentropy", &job.Weights{From: "w"}
+	j.Model = []job.Section{frozen, nn.NewDense(3, "softmax")}
+	j.Batch = job.Batch{Global: 30, Microbatch: 15}
+	task, err := NewTask(j, train, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if task.front == nil {
+		t.Fatal("the model is not divided")
+	}
+	loaded, err := task.LoadWeights(saveWeights(t, "dense/kernel", 300, 4))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fit, err := Fit(t.Context(), loaded, 1, nil)
+	if err != nil || fit.Params[0] != 2 || fit.Params[1199] != 2 {
+		t.Errorf("the frozen layer ends with %v (%v)", fit.Params[:4], err)
+	}
+}
+
+func TestWeightsThatAreNotThoseOfTheJobAreRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		w    job.Weights
+		want string
+	}{
+		{job.Weights{SHA256: strings.Repeat("0", 64)}, "weights.sha256"},
+		{job.Weights{Rename: job.Renames{{From: "fc", To: "dense"}}}, "weights.rename: fc"},
+		{job.Weights{Layers: []string{"dense"}}, "the model takes nothing"},
+	} {
+		task, path := pretrainedTask(t, c.w)
+		if _, err := task.LoadWeights(path); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: got %v, want %q", c.w, err, c.want)
+		}
+	}
+}

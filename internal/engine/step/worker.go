@@ -1,0 +1,253 @@
+package step
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// worker computes one unit of work at a time and adds it to the engine's sums.
+type worker struct {
+	task     *Task
+	engine   *Engine
+	index    int // in Engine.workers
+	ws       *nn.Workspace
+	current  *samples       // the microbatch that is computed
+	prefetch *prefetcher    // of the next one; nil without a Pool
+	seat     *team.Seat     // where free threads help it; nil without a Pool
+	scratch  kernel.Scratch // for its loops outside the model
+	grads    []float32      // gradient of the current microbatch, but for parts that come in bands
+	unsummed int            // blocks of grads below this one are not in the engine's sum yet
+	excess   int            // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
+	hash     sampleHash
+	count    uint64                  // samples of the attempt so far
+	idSum    uint64                  // of their ids
+	scalars  map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
+	ctx      context.Context         // of the computation; the model checks it between layers
+	attempt  *Attempt
+	checking bool           // it computes for a digest alone, and adds nothing to the sums
+	virtual  *virtualMemory // nil without sync
+	parallel ParallelFor    // on the threads that are free to help it
+
+	gradReady func(lo int, g []float32) // backward calls it with each part of the gradient that is final
+	now       func() time.Duration      // nil: nothing is timed
+	loadTime  atomic.Int64              // waiting for samples, without the layers of a front
+	roundTime atomic.Int64
+	work      atomic.Uint64 // operations computed and samples loaded, ever
+	loading   atomic.Bool   // it waits for samples
+}
+
+func newWorker(e *Engine, index int) *worker {
+	t := e.task
+	w := &worker{
+		task: t, engine: e, index: index, ws: t.trained.NewWorkspace(t.Plan.Micro), current: newSamples(t),
+		grads:   pages.Float32s(t.trained.NumParams()),
+		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.maxUpdateSamples()), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
+		ctx:     context.Background(), virtual: newVirtualMemory(t), parallel: Sequential,
+	}
+	w.current.work = &w.work
+	w.ws.Cancelled = func() bool {
+		w.work.Add(1)
+		return w.ctx.Err() != nil
+	}
+	w.gradReady = func(lo int, g []float32) {
+		w.injectFault(lo, g)
+		w.timed(&w.roundTime, func() { w.round(lo, g) })
+	}
+	return w
+}
+
+// takeSeat has the free threads of a team help the worker.
+func (w *worker) takeSeat(s *team.Seat) {
+	w.seat, w.parallel = s, s.ParallelFor
+	w.ws.ShareWith(s)
+	w.scratch.ShareWith(s)
+	w.current.helpers.Store(s)
+}
+
+func (w *worker) begin(a *Attempt) {
+	w.count, w.idSum = 0, 0
+	if s := w.scalars[a.Kind]; s != nil {
+		s.Reset(a.ScalarExps)
+	}
+}
+
+// load gets the samples of a microbatch, from the prefetcher if it has them.
+func (w *worker) load(mb microbatch) (err error) {
+	w.current.ctx = w.ctx
+	var begun time.Duration
+	if w.now != nil {
+		begun = w.now()
+	}
+	switch {
+	case w.prefetch == nil:
+		err = w.current.load(mb)
+	case w.prefetch.hurry(w.seat, w.ctx.Done(), mb):
+		w.current, w.prefetch.buffer = w.prefetch.buffer, w.current
+		w.current.helpers.Store(w.prefetch.buffer.helpers.Swap(nil))
+	default:
+		err = w.prefetch.load(w.current, mb)
+	}
+	if w.now != nil { // the layers of the front are computed, not waited for
+		w.loadTime.Add(int64(max(0, w.now()-begun-w.current.computing())))
+	}
+	return err
+}
+
+// prefetchSamples has the products of the current microbatch bring the samples of mb into the caches. It reports whether
+// these are in memory; if not, it prefetches nothing.
+func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
+	if mb == (microbatch{}) {
+		w.ws.Prefetch(nil)
+		return false
+	}
+	w.current.plan(mb)
+	w.ws.Prefetch(w.current.places)
+	return len(w.current.places) > 0
+}
+
+// fetch loads microbatch mb, and has the one after it loaded meanwhile if that pays.
+func (w *worker) fetch(mb, then microbatch) error {
+	w.loading.Store(true)
+	defer w.loading.Store(false)
+	if w.checking {
+		w.current.ctx = w.ctx
+		return w.current.loadAnew(mb)
+	}
+	if err := w.load(mb); err != nil || w.prefetch == nil {
+		return err
+	}
+	if inMemory := w.prefetchSamples(then); w.prefetch.pays() && (w.prefetch.hasCPU || !inMemory) {
+		w.prefetch.request(then)
+	}
+	return nil
+}
+
+// computeUnit adds a unit of work to the sums of an attempt. then is the microbatch that the worker will probably need afterwards.
+func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microbatch) (err error) {
+	w.attempt, w.excess, w.unsummed = a, 0, w.engine.grad.Blocks()
+	if w.virtual != nil {
+		w.virtual.hash = sampleHash{}
+	}
+	if a.Kind == Update {
+		err = w.task.scheme.compute(w, unit, params, then)
+	} else {
+		err = w.pass(microbatch{a.Kind, a.Step, unit}, then, params, false, nil)
+	}
+	if err != nil {
+		return err
+	}
+	if i := slices.Index(a.SpotChecks, unit); i >= 0 && a.Dispute.aboutVirtualWorker() {
+		w.engine.spotDigests[i] = w.unitDigest()
+	}
+	w.noteOverflow(unit)
+	return nil
+}
+
+// pass computes a microbatch and adds its losses and metrics to the sums. If it is of an update, ready gets its gradient as in
+// nn.Workspace.BackwardInParts.
+func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready func(lo int, g []float32)) error {
+	if err := w.fetch(mb, then); err != nil {
+		return err
+	}
+	train := mb.kind == Update
+	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: mb.step}, train)
+	if train {
+		w.ws.BackwardInParts(params, w.grads, bands, ready)
+	}
+	if w.ws.Aborted() {
+		return context.Cause(w.ctx)
+	}
+	if !w.checking {
+		w.count += uint64(w.current.batch.N)
+		w.idSum += w.current.idSum
+		w.addScalars(w.attempt)
+	}
+	w.noteSpotCheck(w.attempt)
+	w.work.Add(1)
+	return nil
+}
+
+// round rounds g, the gradient from element lo on, to its grids and adds it to the engine's sum,
+// while it is in the cache. Workers get to the same layers at the same time, so each begins
+// with another block.
+func (w *worker) round(lo int, g []float32) {
+	e, end := w.engine, w.unsummed
+	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= lo {
+		w.unsummed--
+	}
+	kernel.Share(&w.scratch, w.scratch.Finely(2*kernel.PassCost(len(g))), end-w.unsummed, rounding{w, lo, g}, rounding.blocks)
+}
+
+// rounding has the arguments of worker.round.
+type rounding struct {
+	*worker
+	lo int
+	g  []float32
+}
+
+// blocks rounds some of the blocks, which count from worker.unsummed.
+func (r rounding) blocks(s *kernel.Scratch, first, end int) {
+	e, n, excess := r.engine, end-first, 0
+	for i := range n {
+		block := r.unsummed + first + (i+n*r.index/len(e.workers))%n
+		part := e.grad.Block(block)
+		excess = max(excess, e.add(block, r.g[part.Lo-r.lo:part.Hi-r.lo], s.WideRoom(part.Hi-part.Lo)))
+	}
+	if excess > 0 {
+		e.overflowMu.Lock()
+		defer e.overflowMu.Unlock()
+		r.excess = max(r.excess, excess)
+	}
+}
+
+// addScalars adds losses and metrics, rounded to their grids.
+func (w *worker) addScalars(a *Attempt) {
+	s := w.scalars[a.Kind]
+	w.excess = max(w.excess, s.Add(0, w.ws.Losses()))
+	for i, m := range w.task.metricsOf(a.Kind)[1:] {
+		w.excess = max(w.excess, s.Add(i+1, w.ws.MetricValues(m.index)))
+		for _, mark := range w.ws.Marks(m.index) {
+			w.excess = max(w.excess, s.Put(i+1, mark.Sum, mark.Value))
+		}
+	}
+}
+
+// noteOverflow keeps the digest of the unit just computed if it exceeds its grids the most, for
+// other ranks to compare.
+func (w *worker) noteOverflow(unit int) {
+	if w.excess == 0 || w.attempt.Alone {
+		return
+	}
+	e := w.engine
+	e.overflowMu.Lock()
+	defer e.overflowMu.Unlock()
+	if o := &e.overflow; w.excess > o.excess || w.excess == o.excess && unit < o.unit {
+		*o = overflow{unit, w.excess, w.unitDigest()}
+	}
+}
+
+// overflow names the unit of a rank that exceeds its grids the most; of equals the first.
+type overflow struct {
+	unit   int
+	excess int    // see exact.Beyond; 0 if all units fit
+	digest uint64 // see worker.unitDigest
+}
+
+// timed adds the time that f takes to sum, if the worker has a clock.
+func (w *worker) timed(sum *atomic.Int64, f func()) {
+	if w.now == nil {
+		f()
+		return
+	}
+	begun := w.now()
+	f()
+	sum.Add(int64(w.now() - begun))
+}

@@ -1,0 +1,407 @@
+// Package fleet trains a job with several nodes that are processes of this machine, and merges their
+// output.
+//
+//	node processes ── lines ──┐                ┌─► Output ─► display
+//	supervisor ────── events ─┼─► mail ─► loop ┼─► nodes.json
+//	clock ────────────────────┘                └─► Config.Watch
+//
+// Nodes find each other by gossip on loopback. Each fleet has a label of its own, so that two fleets
+// never mix. The gossip addresses are chosen before the start, and each node gets those of all others.
+//
+// A fleet ends when its job is finished. Run checks that all nodes have the same result.
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/train"
+)
+
+// Config describes a fleet. Pin, Args, ArgsOf, Env and Watch are optional.
+type Config struct {
+	Program string   // path of dlnode
+	Env     []string // "key=value", in addition to the environment of this process
+	Job     string   // path of the job file
+	JobName string
+	Dir     Layout
+	Nodes   int                      // number of nodes to start
+	Threads int                      // of each node
+	Pin     bool                     // give each node CPUs of its own, see supervise.CPUs
+	Args    []string                 // more flags for all nodes
+	ArgsOf  func(id string) []string // more flags for one node
+	Policy  supervise.Policy
+	Display Display
+	// Host is the IP address that the nodes use; empty: loopback. On another one, nodes of other machines can join them by the addresses in
+	// Join and by Label, which both have defaults.
+	Host  string
+	Label string
+	Join  []string
+	// HTTP is where the nodes serve their live pages, host:port. The first one gets this port and the others the next free ones; 0 stands
+	// for any. A node that is started again keeps its port. Empty: there are no pages.
+	HTTP string
+	// Machine is the name of this machine, if nodes of others join. Then the cluster knows node-1 as node-1@Machine.
+	Machine string
+	// Ready is called when a node listens. It must not block.
+	Ready func(train.Ready)
+	// Attended says that the caller handles Ctrl-C, and ends ctx.
+	Attended bool
+	// Watch is called with each progress that is shown. It may call the methods of Fleet, but must
+	// not block.
+	Watch func(*Fleet, train.Progress)
+}
+
+// Display shows what the nodes report. One is *ui.Display.
+type Display interface {
+	Progress(ui.Progress)
+	EndEpoch(ui.Epoch)
+	Event(text string)
+}
+
+// Outcome is the result of a fleet that did not fail.
+type Outcome struct {
+	Finished bool         // false if the nodes left before the end of the job
+	Result   train.Result // of all finished nodes; without one, that of the node with the newest state
+	Took     time.Duration
+	Nodes    map[string]*train.Result // that the last process of each node reported, if it did
+	// Unconfirmed says how the finished nodes ended if none of them exited with status 0. A node reports its result before its
+	// last checkpoint is in a bucket; only its exit status confirms that.
+	Unconfirmed error
+}
+
+// Fleet is a running fleet, as Config.Watch sees it.
+type Fleet struct {
+	cfg     Config
+	label   string
+	initial []string // ids of the nodes that are started first
+	out     *Output
+	roster  Roster
+	settled time.Time // when the first node finished, or failed as all of them do; zero before
+	sup     *supervise.Supervisor
+
+	mu    sync.Mutex // protects addrs and pages
+	addrs *addresses
+	pages *addresses // of the live pages; nil without them
+
+	mail  chan func(now time.Time)
+	ended chan struct{} // closed when all processes have ended
+	gone  chan struct{} // closed when the loop has ended
+}
+
+// Run starts a fleet and returns when all nodes have ended. Ctrl-C or the end of ctx makes the nodes
+// save their state and leave; the same call resumes the run. The error is a *Failure if no node
+// finished or left in order, or if the results of the nodes differ.
+func Run(ctx context.Context, cfg Config) (Outcome, error) {
+	begun := time.Now()
+	f, err := start(cfg)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if !cfg.Attended {
+		defer f.sup.ForwardInterrupts()()
+	}
+	defer context.AfterFunc(ctx, f.sup.Interrupt)()
+	reports := f.wait()
+	o, err := f.outcome(reports)
+	o.Took = time.Since(begun)
+	return o, err
+}
+
+// NodeID returns the name of node i, from 1.
+func NodeID(i int) string { return fmt.Sprintf("node-%d", i) }
+
+func start(cfg Config) (*Fleet, error) {
+	f := &Fleet{
+		cfg: cfg, label: cmp.Or(cfg.Label, rand.Text()), out: newOutput(), addrs: newAddresses(cfg.Host),
+		roster: Roster{PID: os.Getpid(), Job: cfg.JobName, Started: time.Now()},
+		mail:   make(chan func(time.Time), 256), ended: make(chan struct{}), gone: make(chan struct{}),
+	}
+	if cfg.HTTP != "" {
+		f.pages = newPages(cfg.HTTP)
+	}
+	for i := range cfg.Nodes {
+		f.initial = append(f.initial, NodeID(i+1))
+		if err := f.addrs.assign(f.initial[i]); err != nil {
+			return nil, fmt.Errorf("no free port on loopback: %w", err)
+		}
+	}
+	if err := os.MkdirAll(string(cfg.Dir), 0o755); err != nil {
+		return nil, fmt.Errorf("run directory: %w", err)
+	}
+	var err error
+	f.sup, err = supervise.Start(supervise.Config{
+		Policy: cfg.Policy, Command: f.command, LogDir: cfg.Dir.Logs(), Line: f.line, Event: f.event,
+	}, f.initial...)
+	if err != nil {
+		return nil, err
+	}
+	go f.loop()
+	return f, nil
+}
+
+// --- for Config.Watch ---
+
+// Kill kills a node with SIGKILL and shows why.
+func (f *Fleet) Kill(id, why string) error {
+	f.out.Print("%s", why)
+	f.out.Killed(id)
+	return f.sup.Kill(id)
+}
+
+// Add starts another node and shows why.
+func (f *Fleet) Add(id, why string) error {
+	f.mu.Lock()
+	err := f.addrs.assign(id)
+	f.mu.Unlock()
+	if err != nil {
+		return fmt.Errorf("no free port on loopback: %w", err)
+	}
+	f.out.Print("%s", why)
+	return f.sup.Add(id)
+}
+
+// Leave asks a node to leave. It is not started again.
+func (f *Fleet) Leave(id string) error { return f.sup.Leave(id) }
+
+// --- callbacks of the supervisor ---
+
+// command returns the command line of a node's process.
+func (f *Fleet) command(id string, attempt int) supervise.Command {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	expect := 1 // a node that starts later doesn't wait for others
+	if attempt == 1 && slices.Contains(f.initial, id) {
+		expect = len(f.initial)
+	}
+	bind, join := f.addrs.start(id)
+	argv := f.cfg.argv(id, f.label, expect, bind, join, f.page(id)...)
+	c := supervise.Command{Argv: argv, Env: append(supervise.Share(f.cfg.Nodes, f.cfg.Threads), f.cfg.Env...)}
+	c.CPUs = f.cfg.cpus(slices.Index(f.initial, id))
+	return c
+}
+
+// page returns the flag for the live page of a node that is about to start.
+func (f *Fleet) page(id string) []string {
+	if f.pages == nil {
+		return nil
+	}
+	at, _ := f.pages.start(id)
+	return []string{"--http", at}
+}
+
+// Pinned reports whether each node gets CPUs of its own.
+func (c Config) Pinned() bool { return c.cpus(0) != nil }
+
+func (c Config) cpus(node int) []int {
+	if !c.Pin {
+		return nil
+	}
+	return supervise.CPUs(node, c.Nodes, c.Threads)
+}
+
+// expectFor is how long a node waits for the others before it begins without them. Their addresses are right, so a node that
+// doesn't answer is dead.
+const expectFor = 10 * time.Second
+
+// argv returns a node's program and arguments.
+func (c Config) argv(id, label string, expect int, bind string, join []string, more ...string) []string {
+	name := id
+	if c.Machine != "" {
+		name += "@" + c.Machine
+	}
+	argv := []string{
+		c.Program, "run", "--name", name, "--label", label, "--bind", bind,
+		"--dir", c.Dir.Node(id), "--checkpoints", c.Dir.Checkpoints(),
+		"--threads", strconv.Itoa(c.Threads), "--expect", strconv.Itoa(expect), "--expect-for", expectFor.String(),
+		"--events", "--supervised",
+	}
+	if join = append(join, c.Join...); len(join) > 0 {
+		argv = append(argv, "--join", strings.Join(join, ","))
+	}
+	argv = slices.Concat(argv, more, c.Args)
+	if c.ArgsOf != nil {
+		argv = append(argv, c.ArgsOf(id)...)
+	}
+	return append(argv, "--", c.Job)
+}
+
+// line handles a line of a node's standard output. The supervisor calls it on that node's goroutine.
+func (f *Fleet) line(id string, line []byte) {
+	line = append([]byte(nil), line...)
+	f.post(func(now time.Time) {
+		if l := f.out.Line(now, id, line); l.Ready != nil {
+			ready := *l.Ready
+			ready.Node = id
+			f.roster.put(ready)
+			if f.cfg.Ready != nil {
+				f.cfg.Ready(ready)
+			}
+			f.saveRoster()
+		}
+	})
+}
+
+// event handles an event of a process, on the supervisor's goroutine.
+func (f *Fleet) event(e supervise.Event) {
+	f.post(func(now time.Time) {
+		if e.Kind == supervise.Exited && !e.Exit.OK() {
+			e.Cause = f.cause(e)
+		}
+		f.out.Process(now, e)
+		if e.Kind == supervise.Exited {
+			f.roster.drop(e.ID)
+			f.saveRoster()
+		}
+		if over := e.Outcome == supervise.Finished || e.Kind == supervise.Exited && e.Exit.Status == fatal; over && f.settled.IsZero() {
+			f.settled = now
+		}
+	})
+}
+
+// cause returns the first line of what a node reported or logged about its end.
+func (f *Fleet) cause(e supervise.Event) string {
+	said, err := lastWords(e.Exit, f.cfg.Dir.log(e.ID))
+	if r := f.out.Result(e.ID); r != nil && r.Error != "" {
+		said = r.Error
+	} else if err != nil {
+		said = err.Error()
+	}
+	line, _, _ := strings.Cut(said, "\n")
+	return strings.TrimSuffix(line, ":")
+}
+
+// post passes work to the loop, or drops it if the loop has ended.
+func (f *Fleet) post(work func(now time.Time)) {
+	select {
+	case f.mail <- work:
+	case <-f.gone:
+	}
+}
+
+// --- the loop ---
+
+// tickEvery is the interval of Output.Tick.
+const tickEvery = 100 * time.Millisecond
+
+// loop owns out, roster and display until all processes have ended and their output is shown.
+func (f *Fleet) loop() {
+	defer close(f.gone)
+	ticker := time.NewTicker(tickEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case work := <-f.mail:
+			work(time.Now())
+		case now := <-ticker.C:
+			f.out.Tick(now)
+			f.stopLate(now)
+		case <-f.ended:
+			f.drain()
+			return
+		}
+		f.show()
+	}
+}
+
+// finishWithin is how long after the first node the others may finish, or fail. All members of a view do so
+// together; a node that was not in it would train the rest of the job alone.
+const finishWithin = 3 * time.Second
+
+// stopLate asks the nodes to leave that have not ended in time.
+func (f *Fleet) stopLate(now time.Time) {
+	if f.settled.IsZero() || now.Sub(f.settled) < finishWithin {
+		return
+	}
+	f.settled = now // look again later: a node may be starting
+	for _, id := range f.out.Unfinished() {
+		if err := f.sup.Leave(id); err != nil && !errors.Is(err, supervise.ErrOver) {
+			f.out.Print("%v", err)
+		}
+	}
+}
+
+// drain handles the remaining work after the end of all processes.
+func (f *Fleet) drain() {
+	for {
+		select {
+		case work := <-f.mail:
+			work(time.Now())
+			f.show()
+		default:
+			f.out.Tick(time.Now().Add(holdFor))
+			f.show()
+			return
+		}
+	}
+}
+
+// show shows the new output, and what Watch adds to it.
+func (f *Fleet) show() {
+	for all := f.out.Take(); len(all) > 0; all = f.out.Take() {
+		for _, t := range all {
+			switch {
+			case t.Epoch != nil:
+				f.cfg.Display.EndEpoch(EpochForPeople(t.Epoch))
+			case t.Progress == nil:
+				f.cfg.Display.Event(t.Text)
+			default:
+				f.cfg.Display.Progress(ProgressForPeople(t.Progress))
+				if f.cfg.Watch != nil {
+					f.cfg.Watch(f, *t.Progress)
+				}
+			}
+		}
+	}
+}
+
+// saveRoster writes nodes.json, by which 'dlnode status' finds the nodes. Training goes on without it.
+func (f *Fleet) saveRoster() {
+	if err := f.roster.write(f.cfg.Dir); err != nil {
+		f.out.Print("%s: %v", rosterName, err)
+	}
+}
+
+// wait returns when all processes have ended and their output is shown.
+func (f *Fleet) wait() []supervise.Report {
+	reports := f.sup.Wait()
+	close(f.ended)
+	<-f.gone
+	if err := os.Remove(f.cfg.Dir.roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.cfg.Display.Event(err.Error())
+	}
+	return reports
+}
+
+// outcome returns the common result of the nodes, or a *Failure.
+func (f *Fleet) outcome(reports []supervise.Report) (Outcome, error) {
+	results := map[string]*train.Result{}
+	var farthest train.Result
+	for _, n := range reports {
+		if r := f.out.Result(n.ID); r != nil {
+			results[n.ID] = r
+			if r.Transition >= farthest.Transition {
+				farthest = *r
+			}
+		}
+	}
+	common, err := agree(results)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if common != nil {
+		return Outcome{Finished: true, Result: *common, Nodes: results, Unconfirmed: unconfirmed(reports, results)}, nil
+	}
+	return Outcome{Result: farthest, Nodes: results}, failure(reports, f.out.Result)
+}

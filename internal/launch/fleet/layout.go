@@ -1,0 +1,109 @@
+package fleet
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/train"
+)
+
+// Layout is the run directory of a fleet:
+//
+//	DIR/nodes.json     running nodes and their addresses; removed at the end
+//	DIR/checkpoints/   of all nodes, which write the same files
+//	DIR/logs/ID.log    standard error of a node
+//	DIR/ID/            run directory of a node, with its journal
+type Layout string
+
+// Checkpoints returns the directory of the checkpoints.
+func (l Layout) Checkpoints() string { return filepath.Join(string(l), "checkpoints") }
+
+// Logs returns the directory of the nodes' logs.
+func (l Layout) Logs() string { return filepath.Join(string(l), "logs") }
+
+func (l Layout) log(id string) string { return filepath.Join(l.Logs(), id+".log") }
+
+// Node returns the run directory of a node.
+func (l Layout) Node(id string) string { return filepath.Join(string(l), id) }
+
+func (l Layout) roster() string { return filepath.Join(string(l), rosterName) }
+
+const rosterName = "nodes.json"
+
+// Roster is the content of nodes.json.
+type Roster struct {
+	PID     int           `json:"pid"` // of the process that started the nodes
+	Job     string        `json:"job"` // the job's name
+	Started time.Time     `json:"started"`
+	Nodes   []train.Ready `json:"nodes"` // that are ready, by name
+}
+
+// put adds a node that is ready, or replaces it.
+func (r *Roster) put(ready train.Ready) {
+	r.drop(ready.Node)
+	i, _ := slices.BinarySearchFunc(r.Nodes, ready.Node, func(n train.Ready, id string) int { return cmp.Compare(n.Node, id) })
+	r.Nodes = slices.Insert(r.Nodes, i, ready)
+}
+
+// drop removes a node that has ended.
+func (r *Roster) drop(id string) {
+	r.Nodes = slices.DeleteFunc(r.Nodes, func(n train.Ready) bool { return n.Node == id })
+}
+
+// write replaces nodes.json atomically.
+func (r *Roster) write(l Layout) error {
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return files.Replace(l.roster(), append(b, '\n'))
+}
+
+// ReadRoster reads nodes.json of a run directory. The error is fs.ErrNotExist if no fleet is running.
+// A fleet that was killed leaves the file behind.
+func ReadRoster(l Layout) (*Roster, error) {
+	b, err := os.ReadFile(l.roster())
+	if err != nil {
+		return nil, err
+	}
+	r := &Roster{}
+	if err := json.Unmarshal(b, r); err != nil {
+		return nil, fmt.Errorf("%s: %w", l.roster(), err)
+	}
+	return r, nil
+}
+
+// Newest returns the directory below runs whose nodes.json was written last. The error is
+// fs.ErrNotExist if there is none.
+func Newest(runs string) (Layout, error) {
+	found, err := filepath.Glob(filepath.Join(runs, "*", rosterName))
+	if err != nil {
+		return "", err
+	}
+	var newest Layout
+	var at time.Time
+	for _, path := range found {
+		info, err := os.Stat(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // it has just ended
+		}
+		if err != nil {
+			return "", err
+		}
+		if info.ModTime().After(at) {
+			newest, at = Layout(filepath.Dir(path)), info.ModTime()
+		}
+	}
+	if newest == "" {
+		return "", fmt.Errorf("no launch is running in %s: %w", runs, fs.ErrNotExist)
+	}
+	return newest, nil
+}

@@ -1,0 +1,215 @@
+package tuner
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/observe/tensorboard"
+	"github.com/dlnode/dlnode/tune"
+)
+
+// Dir is the run directory of a search:
+//
+//	DIR/search.yaml             the search file with which it was begun or continued
+//	DIR/origin.json             what it depends on beside that file, see Origin
+//	DIR/trials/007/job.yaml     job of a trial
+//	DIR/trials/007/result.json  its result, once it has ended or is paused
+//	DIR/trials/007/...          run directory of its nodes, see fleet.Layout
+//
+// Each file appears whole or not at all, so the directory can be read while the search runs, and after a crash.
+type Dir string
+
+const searchName, originName, resultName = "search.yaml", "origin.json", "result.json"
+
+// JobName is the name of the job file in the directory of a trial.
+const JobName = "job.yaml"
+
+// Origin is what a search depends on beside its file.
+type Origin struct {
+	Numerics int    `json:"numerics"`    // version with which it began, and which it keeps
+	Data     string `json:"data_sha256"` // fingerprint of the data of its first trial
+}
+
+// Origin returns that of the search in the directory, and the zero value if there is none yet.
+func (d Dir) Origin() (o Origin, err error) {
+	b, err := os.ReadFile(filepath.Join(string(d), originName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return o, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &o)
+	}
+	return o, err
+}
+
+// SaveOrigin is called before the first trial.
+func (d Dir) SaveOrigin(o Origin) error {
+	b, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	return write(filepath.Join(string(d), originName), append(b, '\n'))
+}
+
+// Search returns the path of the search file.
+func (d Dir) Search() string { return filepath.Join(string(d), searchName) }
+
+func (d Dir) trials() string { return filepath.Join(string(d), "trials") }
+
+// Trial returns the run directory of a trial.
+func (d Dir) Trial(trial int) fleet.Layout {
+	return fleet.Layout(filepath.Join(d.trials(), fmt.Sprintf("%03d", trial)))
+}
+
+// Job returns the path of a trial's job file.
+func (d Dir) Job(trial int) string { return filepath.Join(string(d.Trial(trial)), JobName) }
+
+// Load reads the search file and the results of a directory. The error is fs.ErrNotExist if it has no search. It lists the results
+// that can't be read.
+func Load(d Dir) (*tune.Search, []tune.Result, error) {
+	text, err := os.ReadFile(d.Search())
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := tune.Parse(d.Search(), text)
+	if err != nil {
+		return nil, nil, err
+	}
+	results, damaged, err := d.results()
+	return s, results, errors.Join(append(damaged, err)...)
+}
+
+// results reads all results, by trial. Those that can't be read, which only a damaged disk leaves behind, are listed as damaged:
+// the trials are computed again.
+func (d Dir) results() (all []tune.Result, damaged []error, err error) {
+	entries, err := os.ReadDir(d.trials())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
+	}
+	for _, e := range entries {
+		trial, err := strconv.Atoi(e.Name())
+		if err != nil {
+			continue
+		}
+		path := filepath.Join(d.trials(), e.Name(), resultName)
+		r, err := readResult(path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case err == nil && r.Trial != trial:
+			damaged = append(damaged, fmt.Errorf("%s is of trial %d", path, r.Trial))
+		case err != nil:
+			damaged = append(damaged, fmt.Errorf("%s: %w", path, err))
+		default:
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, func(a, b tune.Result) int { return a.Trial - b.Trial })
+	return all, damaged, nil
+}
+
+func readResult(path string) (r tune.Result, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, err
+	}
+	return r, r.Check()
+}
+
+// save writes a result.
+func (d Dir) save(r tune.Result) error {
+	return write(filepath.Join(string(d.Trial(r.Trial)), resultName), append(r.Canonical(), '\n'))
+}
+
+// saveJob writes the job file of a trial. What the directory has of another job is removed.
+func (d Dir) saveJob(trial int, text []byte) error {
+	path := d.Job(trial)
+	old, err := os.ReadFile(path)
+	if err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	if err == nil { // without a job there can be the result of another machine
+		err = os.RemoveAll(string(d.Trial(trial)))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return write(path, text)
+}
+
+// prune removes all of a trial but its job file, its result, its logs and its event files for TensorBoard.
+func (d Dir) prune(trial int) error {
+	l := d.Trial(trial)
+	nodes, err := filepath.Glob(filepath.Join(string(l), "node-*"))
+	for _, node := range nodes {
+		err = errors.Join(err, pruneNode(node))
+	}
+	return errors.Join(err, os.RemoveAll(l.Checkpoints()))
+}
+
+func pruneNode(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	events := func(e fs.DirEntry) bool { return tensorboard.Wrote(e.Name()) }
+	if !slices.ContainsFunc(entries, events) {
+		return os.RemoveAll(dir)
+	}
+	for _, e := range entries {
+		if !events(e) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
+}
+
+// write replaces a file, and makes its directory.
+func write(path string, text []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return files.Replace(path, text)
+}
+
+// Has reports whether the directory has this search, perhaps with another number of trials.
+func (d Dir) Has(s *tune.Search) bool {
+	before, _, err := Load(d)
+	return err == nil && len(s.Changes(before)) == 0
+}
+
+// Begin begins a search in the directory or continues the one that is there. text is the search file. It returns an error that
+// names the differences if the directory has another search.
+func (d Dir) Begin(s *tune.Search, text []byte) error {
+	old, err := os.ReadFile(d.Search())
+	if errors.Is(err, fs.ErrNotExist) {
+		return write(d.Search(), text)
+	}
+	if err != nil {
+		return err
+	}
+	if bytes.Equal(old, text) {
+		return nil
+	}
+	before, err := tune.Parse(d.Search(), old)
+	if err != nil {
+		return fmt.Errorf("the search in %s can't be continued: %w", d, err)
+	}
+	if changes := s.Changes(before); len(changes) > 0 {
+		return fmt.Errorf("the search in %s has other trials (there) than %s (here); choose another directory with --dir, or undo:\n  %s",
+			d, s.File, strings.Join(changes, "\n  "))
+	}
+	return write(d.Search(), text)
+}

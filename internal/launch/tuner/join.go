@@ -1,0 +1,114 @@
+package tuner
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/tune"
+)
+
+// A worker without a trial of its own joins one that runs, with another node: dlnode's nodes come and go, and the result stays
+// the same. On the same machine, the trial's fleet gets the node. A trial of another machine is trained here as if it were this
+// one's, with nodes that join the others; so it goes on here if the other machine fails.
+
+// join trains a trial together with another machine, until it ends or there is a trial for this worker alone. If it can't, perhaps
+// because of a firewall, this machine goes on with trials of its own.
+func (t *Tuner) join(ctx context.Context, one *trial) error {
+	attending := make(chan struct{})
+	go func() {
+		defer close(attending)
+		t.attend(ctx, one)
+		one.yield()
+	}()
+	err := t.train(ctx, one)
+	<-attending
+	if err != nil && ctx.Err() == nil {
+		t.cfg.Warn(fmt.Errorf("this machine can't take part in the trials of others: %w", err))
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.apart = true
+		return nil
+	}
+	return err
+}
+
+// attend returns when a trial has ended, when there is work for a free worker, or with ctx.
+func (t *Tuner) attend(ctx context.Context, one *trial) {
+	for {
+		t.mu.Lock()
+		w, changed := t.look(), t.changed
+		t.mu.Unlock()
+		if w.Verb == tune.Train || w.Verb == tune.Add {
+			return
+		}
+		select {
+		case <-one.over:
+			return
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// help adds a node of this machine to the trial, until the trial ends or there is one for this worker alone.
+func (r *trial) help(ctx context.Context) {
+	defer r.pace.helped(-1)
+	r.mu.Lock()
+	f := r.nodes
+	r.helpers++
+	id := fleet.NodeID(1 + r.helpers)
+	r.mu.Unlock()
+	joined := f != nil && f.Add(id, id+" joins") == nil // else the trial is about to end, or its processes are started again
+	r.t.attend(ctx, r)
+	if joined {
+		_ = f.Leave(id) // the error says that it has ended
+	}
+}
+
+// helped counts the nodes of this machine.
+func (p *pace) helped(by int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.nodes += by
+}
+
+// yield makes the trial end here without a result.
+func (r *trial) yield() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.yielded = true
+	r.pause()
+}
+
+// watch is called by the fleet with each progress.
+func (r *trial) watch(f *fleet.Fleet, _ train.Progress) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.nodes = f
+}
+
+// reach lets the nodes of other machines join those of the trial, and these join others.
+func (r *trial) reach(c *fleet.Config) {
+	if c.Host = r.t.peers.host(); c.Host == "" {
+		return
+	}
+	c.Label, c.Machine = rand.Text(), r.t.cfg.Gossip.Name
+	if r.joins.Join != "" {
+		c.Label, c.Join = r.joins.Label, []string{r.joins.Join}
+	}
+	if secrets := r.t.cfg.Gossip.Secrets(); len(secrets) > 0 {
+		c.Env = append(c.Env, "DLNODE_SECRET="+string(bytes.Join(secrets, []byte("\n"))))
+	} else if r.t.cfg.Gossip.Insecure {
+		c.Args = append(c.Args, "--insecure")
+	}
+	c.Ready = func(ready train.Ready) {
+		r.pace.mu.Lock()
+		defer r.pace.mu.Unlock()
+		r.pace.address, r.pace.label = ready.Gossip, c.Label
+	}
+}

@@ -1,0 +1,342 @@
+package tuner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/tune"
+)
+
+// trial is a trial that this machine trains. It is the display of its fleet: that is how it sees the epochs.
+type trial struct {
+	t      *Tuner
+	number int
+	values tune.Values
+	joins  tune.Run // of another machine, whose nodes this one joins; zero if it doesn't
+	job    *job.Job
+	over   chan struct{} // closed when the trial has ended here
+
+	mu     sync.Mutex // taken before that of the Tuner
+	curve  []float64  // the objective after each epoch, as far as it is known
+	asked  int        // epochs after which the stopping rule has let the trial go on
+	paused int        // epoch after which it has not; 0 if there is none
+	pause  func()     // makes the nodes leave
+
+	yielded bool         // the trial ends here without a result
+	nodes   *fleet.Fleet // nil before the first progress
+	helpers int          // nodes that were added to it so far
+
+	pace pace
+}
+
+// pace is how fast a trial is.
+type pace struct {
+	mu          sync.Mutex // taken after that of the Tuner
+	nodes       int        // that train it here
+	width       int        // nodes that can have work
+	since       time.Time  // when this machine began with it
+	address     string     // by which nodes of other machines join; empty if they can't
+	label       string     // of the nodes' cluster
+	step, steps uint64     // the last step that was seen, and their number
+	began       time.Time  // when the first step of this process was seen
+	first       uint64     // its number
+}
+
+func (p *pace) at(step, steps uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.began.IsZero() || step < p.step {
+		p.began, p.first = time.Now(), step
+	}
+	p.step, p.steps = step, steps
+}
+
+func (p *pace) reached() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.step
+}
+
+// done returns the part of the steps that are done.
+func (p *pace) done() float64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return float64(p.step) / float64(max(1, p.steps))
+}
+
+// left returns the time until the end, 0 if it is not known yet.
+func (p *pace) left() time.Duration {
+	if p.step <= p.first {
+		return 0
+	}
+	return time.Duration(float64(time.Since(p.began)) / float64(p.step-p.first) * float64(p.steps-p.step))
+}
+
+func newTrial(t *Tuner, w tune.Work) *trial {
+	r := &trial{t: t, number: w.Trial, values: w.Values, joins: w.Run, over: make(chan struct{}), pause: func() {}}
+	r.pace.nodes, r.pace.since = 1, time.Now()
+	return r
+}
+
+// announcement is what others know of the trial while it runs.
+func (r *trial) announcement() tune.Run {
+	r.pace.mu.Lock()
+	defer r.pace.mu.Unlock()
+	return tune.Run{
+		Trial: r.number, Values: r.values, Nodes: r.pace.nodes, Width: max(1, r.pace.width), Age: time.Since(r.pace.since), Left: r.pace.left(),
+		Join: r.pace.address, Label: r.pace.label, Joined: r.joins.Join != "", Here: true,
+	}
+}
+
+// run trains the trial until it has a result. Without one and without an error, it was interrupted.
+func (r *trial) run(ctx context.Context) (*tune.Result, error) {
+	if failed, err := r.prepare(ctx); failed != nil || err != nil {
+		return failed, err
+	}
+	last := uint64(0)
+	for idle := 0; ; {
+		o, err := r.fleet(ctx)
+		paused, yielded := r.halted()
+		if err == nil && (o.Finished || paused) {
+			return r.result(o), nil
+		}
+		if err == nil || ctx.Err() != nil || yielded {
+			return nil, nil // it has saved its state
+		}
+		if reason := r.reason(o, err); reason != "" {
+			return r.failed(reason), nil
+		}
+		idle++
+		if step := r.pace.reached(); step > last {
+			last, idle = step, 0
+		}
+		died := (*fleet.Failure)(nil)
+		again := errors.As(err, &died) && (died.Status == 1 || died.Status == 2)
+		switch {
+		case again && idle < maxIdle:
+			continue
+		case again && strings.Contains(err.Error(), "ended by signal: killed"):
+			return r.failed("the system kills its process again and again: the memory may be too small"), nil
+		}
+		return nil, fmt.Errorf("trial %d: %w\nLogs: %s", r.number, err, r.t.cfg.Dir.Trial(r.number).Logs())
+	}
+}
+
+// failed returns the result of the trial if it fails.
+func (r *trial) failed(reason string) *tune.Result {
+	f := tune.Failure(r.number, r.values, reason)
+	return &f
+}
+
+// halted reports whether the stopping rule has paused the trial, and whether it is left to another machine.
+func (r *trial) halted() (paused, yielded bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.paused > 0, r.yielded
+}
+
+// maxRestarts is how often a fleet starts its node again, and maxIdle how many fleets in a row may die without a step forward.
+const maxRestarts, maxIdle = 3, 2
+
+// prepare writes the job file. The result is that of a trial that can't be built.
+func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
+	text, err := r.t.cfg.Search.JobFile(r.values)
+	if err == nil {
+		r.job, err = r.t.cfg.Search.Job(r.values)
+	}
+	if err != nil {
+		return r.failed(plain(err)), nil
+	}
+	task, err := r.t.cfg.Build(ctx, r.job)
+	if failed := (*BuildError)(nil); errors.As(err, &failed) {
+		return r.failed(plain(failed.Err)), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !strings.Contains("\n"+string(text), "\ncheckpoint:") {
+		text = fmt.Appendf(text, "checkpoint: {every_steps: %d, keep: 1}\n", checkpointEvery(task.StepsPerEpoch()))
+	}
+	r.t.mu.Lock() // nobody writes its result meanwhile
+	err = r.t.cfg.Dir.saveJob(r.number, text)
+	r.t.mu.Unlock()
+	if err != nil {
+		return nil, fmt.Errorf("the job of trial %d can't be saved: %w", r.number, err)
+	}
+	r.pace.mu.Lock()
+	r.pace.width = r.job.Units()
+	r.pace.mu.Unlock()
+	r.remember()
+	return nil, nil
+}
+
+// checkpointEvery returns the steps between two checkpoints, about an epoch: a trial is short, and there are many.
+func checkpointEvery(epoch uint64) uint64 { return min(max(epoch, 100), 2000) }
+
+// remember reads the epochs that earlier processes of the trial have completed.
+func (r *trial) remember() {
+	j, err := train.ReadJournal(filepath.Join(r.t.cfg.Dir.Trial(r.number).Node(fleet.NodeID(1)), train.JournalName))
+	if err != nil {
+		return // the trial has not begun, or its journal is damaged: its end has the whole curve in any case
+	}
+	for _, rec := range j.Records {
+		if rec.T == "epoch" && !rec.Flawed {
+			for _, v := range rec.Values {
+				r.epoch(rec.Epoch, v.Name, float64(v.Value))
+			}
+		}
+	}
+}
+
+// epoch notes a number after an epoch if it is the objective. Epochs that come before those that are known are repeated ones.
+func (r *trial) epoch(epoch int, name string, value float64) {
+	if name == r.t.cfg.Search.Objective.Name && epoch == len(r.curve)+1 {
+		r.curve = append(r.curve, value)
+	}
+}
+
+// fleet trains with a process of its own until the end, a pause, or the end of ctx.
+func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.mu.Lock()
+	r.pause = cancel
+	r.judge()
+	r.mu.Unlock()
+	if paused, yielded := r.halted(); paused || yielded {
+		return fleet.Outcome{}, nil
+	}
+	cfg := r.t.cfg
+	c := fleet.Config{
+		Program: cfg.Program, Env: append([]string{"GOMAXPROCS=" + strconv.Itoa(cfg.Threads)}, cfg.Env...),
+		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: cfg.Threads,
+		Args: append([]string{"--log-level", "warn"}, cfg.Args...), Display: r, Attended: true,
+		Policy: supervise.Policy{MaxRestarts: maxRestarts, Permanent: []int{3, 4, 5, 6}}, Watch: r.watch,
+	}
+	r.reach(&c)
+	return fleet.Run(ctx, c)
+}
+
+// result returns what the run has shown.
+func (r *trial) result(o fleet.Outcome) *tune.Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if o.Finished {
+		r.curve = curve(r.t.cfg.Search.Objective.Name, o.Result)
+	}
+	r.judge()
+	state, model, epochs := tune.Finished, o.Result.ModelSHA256, len(r.curve)
+	if r.paused > 0 {
+		state, model, epochs = tune.Paused, "", r.paused
+	}
+	out := r.t.cfg.Search.Outcome(r.number, r.values, slices.Clone(r.curve[:epochs]), state, model)
+	return &out
+}
+
+// curve returns the objective after each epoch of a run.
+func curve(objective string, r train.Result) []float64 {
+	name, validation := strings.CutPrefix(objective, "val_")
+	i := slices.Index(r.Scalars, name)
+	var out []float64
+	for _, e := range r.History {
+		of := e.Train
+		if validation {
+			of = e.Validation
+		}
+		if i < 0 || i >= len(of) {
+			return nil
+		}
+		out = append(out, float64(of[i]))
+	}
+	return out
+}
+
+// judge asks the stopping rule about all epochs that it has not been asked about. The caller holds mu.
+func (r *trial) judge() {
+	s := r.t.cfg.Search
+	for _, epoch := range s.Pauses(r.number) {
+		if epoch <= r.asked || r.paused > 0 || epoch > len(r.curve) {
+			continue
+		}
+		so := r.curve[:epoch]
+		if slices.ContainsFunc(so, func(x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) }) {
+			return // it fails by that
+		}
+		if !r.t.keeps(s.Outcome(r.number, r.values, so, tune.Paused, "")) {
+			r.paused = epoch
+			r.pause()
+			return
+		}
+		r.asked = epoch
+	}
+}
+
+// reason returns why the trial fails on every machine that has no more memory, and "" if it may go on.
+func (r *trial) reason(o fleet.Outcome, err error) string {
+	text := err.Error()
+	if failed := (*fleet.Failure)(nil); errors.As(err, &failed) && failed.Status == 5 {
+		if n := o.Nodes[fleet.NodeID(1)]; n != nil && n.Error != "" {
+			text = n.Error
+		}
+		line, _, _ := strings.Cut(text, "\n")
+		return line
+	}
+	for _, memory := range []string{"out of memory", "cannot allocate memory"} {
+		if strings.Contains(text, memory) {
+			return "out of memory"
+		}
+	}
+	return ""
+}
+
+// plain writes errors of a job without file and lines: they are the same for all who search.
+func plain(err error) string {
+	var all job.Errors
+	if one := (*job.Error)(nil); !errors.As(err, &all) && errors.As(err, &one) {
+		all = job.Errors{one}
+	}
+	if len(all) == 0 {
+		return err.Error()
+	}
+	lines := make([]string, len(all))
+	for i, e := range all {
+		lines[i] = (&job.Error{Field: e.Field, Problem: e.Problem}).Error()
+	}
+	return strings.Join(lines, "; ")
+}
+
+// --- fleet.Display ---
+
+// Progress notes how far the trial is.
+func (r *trial) Progress(p ui.Progress) {
+	r.pace.at(p.Step, p.Steps)
+	r.t.progress()
+}
+
+// EndEpoch notes the objective, and pauses the trial if the stopping rule says so.
+func (r *trial) EndEpoch(e ui.Epoch) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, v := range e.Values {
+		r.epoch(e.Epoch, v.Name, v.Value)
+	}
+	r.judge()
+}
+
+// Event does nothing: the log and the journal of the trial have it.
+func (r *trial) Event(string) {}
+
+var _ fleet.Display = (*trial)(nil)

@@ -1,0 +1,26 @@
+package agent
+
+import (
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// reportEnd reports once that the run is finished, if the node stays to give the final state to others. Otherwise the result of
+// Run says so.
+func (a *agent) reportEnd(now time.Time) {
+	n := a.host.Node()
+	if a.endReported || a.host.Exit() != nil || !n.Ended() || n.Saving() || !a.cfg.Stay && !n.Views().OthersLack() {
+		return
+	}
+	a.endReported = true
+	until := "until the nodes that lack the final state have copied it"
+	if a.cfg.Stay {
+		until = "until it is stopped"
+	}
+	model, _ := a.host.Digests()
+	a.Report(replica.Event{Time: now, Kind: "finished", Step: n.State().Step, Text: fmt.Sprintf(
+		"the run is finished, the model has SHA-256 %s; this node stays %s", hex.EncodeToString(model[:]), until)})
+}

@@ -1,0 +1,96 @@
+package agent
+
+import (
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// epochWatcher calls Config.Epoch with each epoch, in the background. The loop owns it. nil does nothing.
+type epochWatcher struct {
+	*background
+	task     *step.Task
+	watch    func(step.EpochState)
+	log      *slog.Logger
+	parallel step.ParallelFor
+	seen     int                    // number of the last epoch that was passed on
+	free     chan *step.EpochMemory // for copies of the parameters
+}
+
+// maxEpochCopies is the number of epochs whose parameters are kept at a time while Config.Epoch is busy.
+const maxEpochCopies = 2
+
+// watchEpochs starts the epochWatcher and returns HostConfig.EpochEnded. Without Config.Epoch it does neither.
+func (a *agent) watchEpochs() func(step.EpochState) {
+	if a.cfg.Epoch == nil {
+		return nil
+	}
+	w := &epochWatcher{background: newBackground(), task: a.task, watch: a.cfg.Epoch, log: a.log, parallel: a.pool.ParallelFor, free: make(chan *step.EpochMemory, maxEpochCopies)}
+	for range maxEpochCopies {
+		w.free <- &step.EpochMemory{}
+	}
+	a.epochs = w
+	return func(e step.EpochState) { w.ended(e, a.host.Node().State().History) }
+}
+
+// catchUp passes on the results of the epochs that have not been. all lists those of the run so far.
+func (w *epochWatcher) catchUp(all []step.Epoch) {
+	if w == nil {
+		return
+	}
+	w.seen = min(w.seen, len(all)) // after a rollback there are fewer
+	for _, e := range all[w.seen:] {
+		w.queue.post(func() { w.call(step.NewEpochState(w.task, e, nil, nil)) })
+	}
+	w.seen = len(all)
+}
+
+// ended passes on an epoch that has just ended, with a copy of the parameters if there is memory for it. all lists the epochs
+// of the run, this one included.
+func (w *epochWatcher) ended(e step.EpochState, all []step.Epoch) {
+	w.catchUp(all[:len(all)-1])
+	select {
+	case memory := <-w.free:
+		e = memory.Copy(e, w.parallel)
+		w.queue.post(func() {
+			w.call(e)
+			w.free <- memory
+		})
+		w.seen = len(all)
+	default:
+		w.catchUp(all)
+	}
+}
+
+// call calls Config.Epoch. A panic there must not end the node: all nodes would have it at the same epoch, and again after each restart.
+func (w *epochWatcher) call(e step.EpochState) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			w.log.Error("Config.Epoch has panicked; training continues", "epoch", e.Epoch.Epoch, "reason", fmt.Sprint(reason), "stack", string(debug.Stack()))
+		}
+	}()
+	w.watch(e)
+}
+
+// settle waits until Config.Epoch has got all epochs so far, but not longer than most.
+func (w *epochWatcher) settle(most time.Duration) {
+	if w == nil {
+		return
+	}
+	done := make(chan struct{})
+	w.queue.post(func() { close(done) })
+	select {
+	case <-done:
+	case <-time.After(most):
+	}
+}
+
+// close returns after the last call of Config.Epoch.
+func (w *epochWatcher) close() {
+	if w != nil {
+		w.background.close()
+	}
+}

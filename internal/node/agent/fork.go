@@ -1,0 +1,97 @@
+package agent
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// The starting state of a fork comes from a checkpoint that other machines may not have. A node that was started without it
+// gets the state from the node that it finds, and starts again as a node of the fork.
+
+// forkStart is the name under which the server sends the starting state. Names of data have a slash or an ending.
+const forkStart = "fork-start"
+
+// encodedStart returns the starting state of this node's run for another node.
+func (s *server) encodedStart() ([]byte, error) {
+	start := s.agent.task.ForkStart()
+	if start == nil {
+		return nil, fmt.Errorf("this run was not forked: %w", fs.ErrNotExist)
+	}
+	return checkpoint.Marshal(start), nil
+}
+
+// joinedFork is a fork that a node has to join.
+type joinedFork struct {
+	start *checkpoint.Snapshot // starting state
+	node  string               // that sent it
+	run   [32]byte             // fingerprint of the run that this node was started for
+}
+
+// adoptFork gets the starting state of the fork that another node trains, if that is why this node has ended.
+func (a *agent) adoptFork(ended error) {
+	other := (*replica.StrangerError)(nil)
+	if !errors.As(ended, &other) || !other.Fork {
+		return
+	}
+	ctx, cancel := context.WithTimeout(a.ctx, wholeTimeout)
+	defer cancel()
+	blob, err := a.client.Part(ctx, other.Addr, rpc.PartRequest{Name: forkStart}, maxSharedFile, wholeTimeout)
+	if err == nil {
+		var start *checkpoint.Snapshot
+		if start, err = checkpoint.Unmarshal(blob); err == nil {
+			a.fork = &joinedFork{start, other.Node, a.task.Trajectory}
+			return
+		}
+	}
+	a.log.Warn("the starting state of the fork could not be copied; give this node the same checkpoint with --fork", "from", other.Node, "error", err)
+}
+
+// event says where the starting state comes from. By Run, the journal of the node counts as that of one run.
+func (f *joinedFork) event() replica.Event {
+	return replica.Event{
+		Time: time.Now(), Kind: "fork", Node: f.node, Run: hex.EncodeToString(f.run[:]),
+		Text: f.node + " trains a fork of a checkpoint; this node takes part with the starting state from there",
+	}
+}
+
+// joining returns the configuration of the same node in a fork.
+func (cfg Config) joining(fork *joinedFork) (Config, error) {
+	cfg.fork = fork
+	if cfg.Task != nil {
+		t, err := cfg.Task.WithStart(fork.start)
+		cfg.Task = t
+		return cfg, err
+	}
+	from, open := *cfg.FromPeers, cfg.FromPeers.Open
+	from.Open = func(ctx context.Context, others dataset.Source) (*step.Task, error) {
+		t, err := open(ctx, others)
+		if err != nil {
+			return nil, err
+		}
+		return t.WithStart(fork.start)
+	}
+	cfg.FromPeers = &from
+	return cfg, nil
+}
+
+// copyStart gets the starting state of a task whose job starts from weights that this machine lacks, from a node of that run.
+func (a *agent) copyStart(ctx context.Context, t *step.Task) (started *step.Task, err error) {
+	_, err = a.peers.Whole(ctx, forkStart, maxSharedFile, func(blob []byte) error {
+		start, err := checkpoint.Unmarshal(blob)
+		if err == nil {
+			started, err = t.WithStart(start)
+		}
+		return err
+	})
+	return started, err
+}

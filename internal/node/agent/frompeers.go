@@ -1,0 +1,190 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/job"
+)
+
+// FromPeers makes the task of a node that has the job but not the data. The node announces itself without a run fingerprint, so
+// the others don't train with it, until it has found a node with the same job and has opened the data through it.
+type FromPeers struct {
+	Job  *job.Job
+	Kept bool // an earlier process has kept all that Open needs, so no other node has to be found first
+	// Open makes the task; others reads the data set from other nodes. It returns when ctx ends.
+	Open func(ctx context.Context, others dataset.Source) (*step.Task, error)
+	// Forget deletes what Open has kept, when that is not the data of the run. nil: nothing is kept.
+	Forget func() error
+	// OwnData says that Open reads data of this machine: only the starting state comes from other nodes.
+	OwnData bool
+}
+
+// errStopped says that the node was asked to leave while it was looking for data. That is no failure.
+var errStopped = errors.New("stopped before the data were found")
+
+// openPeerData finds a node with the data and makes the task.
+func (a *agent) openPeerData(ctx context.Context) error {
+	if err := a.listen(); err != nil {
+		return err
+	}
+	a.self = a.newFact()
+	if err := a.announce(); err != nil {
+		return err
+	}
+	from := a.cfg.FromPeers
+	var err error
+	if !from.Kept {
+		err = a.findData(ctx)
+	}
+	if err == nil {
+		opening, opened := context.WithCancel(ctx)
+		a.calls.Go(func() { a.followJob(opening) })
+		a.task, err = from.Open(ctx, a.peers)
+		if err == nil && a.task.LacksWeights() {
+			a.task, err = a.copyStart(ctx, a.task)
+		}
+		opened()
+	}
+	if err == nil && !from.OwnData {
+		err = a.checkData(a.task.Identity().Data)
+	}
+	if err != nil && ctx.Err() != nil {
+		return errStopped
+	}
+	return err
+}
+
+// checkData compares the data that were opened with those of the run to which the others belong: a node may have sent the index
+// of other data.
+func (a *agent) checkData(got [32]byte) error {
+	if a.runData == [32]byte{} || got == a.runData { // there is nothing to compare with if an earlier process has kept the index
+		return nil
+	}
+	err := errors.New("another node sent the index of other data than those of the run: start this node again, to ask anew")
+	if a.cfg.FromPeers.Forget != nil {
+		err = errors.Join(err, a.cfg.FromPeers.Forget())
+	}
+	return err
+}
+
+// findData waits for a node that trains the same job. It fails if all nodes that answer train another one.
+func (a *agent) findData(ctx context.Context) error {
+	begun, reportAfter := time.Now(), 3*time.Second
+	for {
+		changed := a.peers.change()
+		same, data, different := a.compareJobs(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case same != nil:
+			a.peers.restrict(same.Trajectory)
+			a.runData = data
+			has := " has the data"
+			if a.cfg.FromPeers.OwnData {
+				has = " has the starting state"
+			}
+			a.Report(replica.Event{Time: time.Now(), Kind: "data", Node: same.ID, Text: same.ID + has})
+			return nil
+		case different != nil:
+			return different
+		}
+		reason := a.noDataReason(ctx)
+		if hopeless(reason) {
+			return reason
+		}
+		a.server.status.Store(&Status{
+			Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
+			Progress: Progress{Node: a.self.ID, Waiting: "data: " + reason.Error()},
+		})
+		if waited := time.Since(begun); waited >= reportAfter {
+			reportAfter = min(2*reportAfter, waited+time.Minute)
+			a.Report(replica.Event{Time: time.Now(), Kind: "unreachable", Text: fmt.Sprintf("still looking for a node that has the data: %v", reason)})
+		}
+		select {
+		case <-changed:
+		case <-time.After(250 * time.Millisecond):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// followJob finds another node of the same job when none is left of the run that had the data: its nodes may have joined a fork.
+func (a *agent) followJob(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := a.peers.change()
+		var again <-chan time.Time
+		if a.peers.lost() {
+			if same, _, _ := a.compareJobs(ctx); same != nil {
+				a.peers.restrict(same.Trajectory)
+			}
+			again = time.After(250 * time.Millisecond)
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// noDataReason says why no node with the data is known.
+func (a *agent) noDataReason(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+	defer cancel()
+	if err := a.gossip.Joined(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return errors.New("no node that was found so far has them")
+}
+
+// compareJobs asks the nodes that train for their jobs. It returns a node with the job of this one and
+// the fingerprint of its data; if there is none, an error
+// about a node with another job; and nil if no node answers.
+func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte, different error) {
+	here := step.Identity{Numerics: numerics.Of(a.cfg.FromPeers.Job.Numerics), Job: a.cfg.FromPeers.Job.Canonical()}
+	for _, f := range a.peers.training() {
+		answer, err := a.client.Describe(ctx, f.Addr)
+		if err != nil {
+			continue // it is starting or has ended; the next round asks again
+		}
+		var there step.Identity
+		if err := json.Unmarshal(answer, &there); err != nil {
+			a.log.Warn("a node sent an unreadable description of its job", "peer", f.ID, "addr", f.Addr, "error", err)
+			continue
+		}
+		if there.Fingerprint() != f.Trajectory {
+			a.log.Debug("a node describes another run than gossip says", "peer", f.ID, "addr", f.Addr) // it may just have changed
+			continue
+		}
+		if there.Numerics == here.Numerics && bytes.Equal(there.Job, here.Job) {
+			return &f, there.Data, nil
+		}
+		here.Data, here.Outline, here.Meaning, here.Start = there.Data, there.Outline, there.Meaning, there.Start // unknown here, so no difference
+		different = &replica.StrangerError{Node: f.ID, Addr: f.Addr, Numerics: there.Numerics, Differences: here.Differences("this node", f.ID, there)}
+	}
+	return nil, data, different
+}
+
+// endWithoutData stops a node that has no task and returns how its run ended.
+func (a *agent) endWithoutData(err error) (Result, error) {
+	a.server.exited.Store(true)
+	a.stop()
+	r := Result{Node: a.cfg.Gossip.Name}
+	if errors.Is(err, errStopped) {
+		r.Reason, err = err.Error(), nil
+	} else {
+		r.Error = err.Error()
+	}
+	a.report.parent.send(Line{Result: &r})
+	return r, err
+}

@@ -1,0 +1,164 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/mutualtls"
+)
+
+// recorder passes TCP connections on and keeps what they carry.
+type recorder struct {
+	l     net.Listener
+	to    string
+	tasks sync.WaitGroup
+
+	mu    sync.Mutex
+	bytes bytes.Buffer
+}
+
+func record(t *testing.T, to string) *recorder {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &recorder{l: l, to: to}
+	r.tasks.Go(r.accept)
+	t.Cleanup(func() { l.Close(); r.tasks.Wait() })
+	return r
+}
+
+func (r *recorder) accept() {
+	for {
+		from, err := r.l.Accept()
+		if err != nil {
+			return
+		}
+		to, err := net.Dial("tcp", r.to)
+		if err != nil {
+			from.Close()
+			continue
+		}
+		for _, p := range [][2]net.Conn{{from, to}, {to, from}} {
+			r.tasks.Go(func() {
+				io.Copy(io.MultiWriter(p[1], r), p[0]) // an error means that a node has closed the connection
+				p[0].Close()
+				p[1].Close()
+			})
+		}
+	}
+}
+
+func (r *recorder) Write(b []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.bytes.Write(b)
+}
+
+// commonest returns the share of the byte value that is most frequent. It is 1/256 of random bytes. Numbers in clear have many
+// zeros, and many bytes with the sign and exponent of others.
+func commonest(b []byte) float64 {
+	var count [256]int
+	for _, x := range b {
+		count[x]++
+	}
+	return float64(slices.Max(count[:])) / float64(len(b))
+}
+
+func TestTrafficWithASecretShowsNoNameAndNoNumber(t *testing.T) {
+	t.Parallel()
+	task := smallTask(t)
+	want := fitted(t, task)
+	for _, secret := range []string{"", "a secret for a test"} {
+		f := newCluster(t, task)
+		grpc := fmt.Sprintf("127.%d.%d.1:7947", 1+rand.N(250), rand.N(250))
+		wire := record(t, grpc)
+		a := f.config("dromedary", "", 2)
+		a.GRPC, a.AdvertiseGRPC = grpc, wire.l.Addr().String() // there is no unix socket for that address
+		a.Gossip.Secret = []byte(secret)
+		f.start(context.Background(), a)
+		b := f.config("capercaillie", <-f.seed, 2)
+		b.Gossip.Secret = []byte(secret)
+		f.start(context.Background(), b)
+		f.wg.Wait()
+		for name, o := range f.out {
+			if o.err != nil || !o.Finished || o.StateSHA256 != want {
+				t.Errorf("secret %q, %s: finished %v, state %s, error %v; want state %s", secret, name, o.Finished, o.StateSHA256, o.err, want)
+			}
+		}
+		wire.mu.Lock()
+		all := wire.bytes.Bytes()
+		named := bytes.Contains(all, []byte("dromedary")) || bytes.Contains(all, []byte("capercaillie"))
+		if share := commonest(all); len(all) < 100_000 || named != (secret == "") || (share > 0.01) != (secret == "") {
+			t.Errorf("secret %q: %d bytes, names in them: %v, share of the commonest value %.4f", secret, len(all), named, share)
+		}
+		wire.mu.Unlock()
+	}
+}
+
+func TestStrangersAreRefusedByANodeThatTrains(t *testing.T) {
+	t.Parallel()
+	task := smallTask(t)
+	want := fitted(t, task)
+	f := newCluster(t, task)
+	grpc := fmt.Sprintf("127.%d.%d.1:7947", 1+rand.N(250), rand.N(250))
+	a := f.config("a", "", 1)
+	a.GRPC, a.Gossip.Secret = grpc, []byte("a secret for a test")
+	a.Stay = true // the run may end before the calls
+	running, stop := context.WithCancel(context.Background())
+	defer stop()
+	f.start(running, a)
+	<-f.seed
+	for _, secret := range []string{"", "another secret"} {
+		cfg := rpc.ClientConfig{CallTimeout: 10 * time.Second}
+		if secret != "" {
+			var err error
+			if cfg.TLS, err = mutualtls.Config([]byte(secret)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c := rpc.NewClient(cfg)
+		page, err := c.Status(t.Context(), grpc)
+		if rpc.KindOf(err) != rpc.Refused {
+			t.Errorf("secret %q: status %q, %v", secret, page, err)
+		}
+		c.Close()
+	}
+	for begun := time.Now(); !f.reported("the run is finished"); time.Sleep(10 * time.Millisecond) {
+		if time.Since(begun) > time.Minute {
+			t.Fatal("the run does not end")
+		}
+	}
+	stop()
+	f.wg.Wait()
+	if o := f.out["a"]; o.err != nil || o.StateSHA256 != want {
+		t.Errorf("state %s, error %v; want state %s", o.StateSHA256, o.err, want)
+	}
+}
+
+func TestWithoutASecretOtherMachinesCantReachTheServer(t *testing.T) {
+	f := newCluster(t, smallTask(t))
+	for _, grpc := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
+		c := f.config("a", "", 1)
+		c.GRPC = grpc
+		if _, err := Run(t.Context(), c); !errors.As(err, new(*ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
+			t.Errorf("gRPC server on %q without a secret: %v", grpc, err)
+		}
+		c.Gossip.Insecure = true
+		if _, err := c.withDefaults(); err != nil {
+			t.Errorf("gRPC server on %q, insecure: %v", grpc, err)
+		}
+	}
+}

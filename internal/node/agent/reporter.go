@@ -1,0 +1,146 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// reporter writes what happens on a node to its log, its journal, its status and the parent process. The loop owns it.
+type reporter struct {
+	node    string
+	log     *slog.Logger
+	journal *journal.Writer
+	parent  *lineSender
+
+	events        []replica.Event // the last maxEvents, oldest first
+	epochs        map[int]bool    // numbers of the epochs in the journal
+	epochTime     epochTime
+	journalFailed bool // and the error is in the log
+}
+
+// epochTime is the time that the steps of an epoch took on this node, as far as it took part.
+type epochTime struct {
+	steps time.Duration
+	input step.Input
+}
+
+// maxEvents is the number of events in Status.
+const maxEvents = 200
+
+// event reports an event everywhere. The log has those that recur at debug level only.
+func (r *reporter) event(e replica.Event) {
+	level := slog.LevelInfo
+	switch e.Kind {
+	case "pace", "recent":
+		level = slog.LevelDebug
+	case "damaged", "unreachable":
+		level = slog.LevelWarn
+	}
+	r.log.Log(context.Background(), level, e.Text, "event", e.Kind, "generation", e.Generation, "step", e.Step)
+	r.record(e)
+	r.parent.send(Line{Event: &e})
+}
+
+// record reports an event in journal and status only.
+func (r *reporter) record(e replica.Event) {
+	if e.Kind == "pace" || e.Kind == "recent" { // the newest says all, and many would push the other events out
+		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old replica.Event) bool { return old.Kind == e.Kind })
+	}
+	r.events = append(r.events, e)
+	if n := len(r.events); n > maxEvents {
+		r.events = r.events[n-maxEvents:]
+	}
+	r.journal.Write(journal.Record{
+		T: "event", Time: e.Time, Node: r.node, Kind: e.Kind, About: e.Node, Text: e.Text, Generation: e.Generation, View: e.View,
+		Step: e.Step, Millis: e.Millis, Run: e.Run,
+	})
+}
+
+func (r *reporter) committed(now time.Time, c replica.Committed) {
+	line := journal.Record{
+		T: "step", Time: now, Transition: c.Transition, Kind: string(c.Kind), Step: c.Step, Generation: c.Generation, World: c.World,
+		Lo: c.Range.Lo, Hi: c.Range.Hi, Repeat: c.Repeat, Nonfinite: c.Nonfinite, Doubted: c.Doubted, Samples: c.Samples,
+		Millis: replica.Millis(c.Took), Watch: fmt.Sprintf("%016x", c.Digest),
+		Waited: replica.Millis(c.Input.Waited), Read: replica.Millis(c.Input.Read),
+	}
+	if c.Virtual {
+		line.Round = c.Steps
+	}
+	if c.Applied {
+		line.Gradient, line.Own = fmt.Sprintf("%016x", c.Total), fmt.Sprintf("%016x", c.Own)
+	}
+	if len(c.Means) > 0 {
+		loss := step.Number(c.Means[0])
+		line.Loss = &loss
+	}
+	r.journal.Write(line)
+	if c.Kind == step.Update {
+		r.epochTime.steps += c.Took
+		r.epochTime.input.Waited += c.Input.Waited
+		r.epochTime.input.Read += c.Input.Read
+	}
+}
+
+// take removes one of n equal parts from the time, and returns it.
+func (t *epochTime) take(n int) epochTime {
+	part := epochTime{t.steps / time.Duration(n), step.Input{Waited: t.input.Waited / time.Duration(n), Read: t.input.Read / time.Duration(n)}}
+	*t = epochTime{t.steps - part.steps, step.Input{Waited: t.input.Waited - part.input.Waited, Read: t.input.Read - part.input.Read}}
+	return part
+}
+
+// epoch writes an epoch that has ended, and the time that its steps took here. It shares that time with so many later epochs of
+// its round.
+func (r *reporter) epoch(now time.Time, t *step.Task, e step.Epoch, later int) {
+	took := r.epochTime.take(1 + later)
+	r.epochs[e.Epoch] = true
+	r.journal.Write(journal.Record{
+		T: "epoch", Time: now, Epoch: e.Epoch, Step: e.Step, Samples: e.Samples, LR: &e.LR, Values: epochValues(t, e),
+		Millis: replica.Millis(took.steps), Waited: replica.Millis(took.input.Waited), Read: replica.Millis(took.input.Read), WithinRound: e.WithinRound,
+	})
+}
+
+// history writes the epochs of the run that this process has not seen end.
+func (r *reporter) history(now time.Time, t *step.Task, all []step.Epoch) {
+	for _, e := range all {
+		if !r.epochs[e.Epoch] {
+			r.epochTime = epochTime{} // other nodes ended this epoch
+			r.epoch(now, t, e, 0)
+		}
+	}
+}
+
+func (r *reporter) flushJournal() {
+	if err := r.journal.Flush(); err != nil && !r.journalFailed {
+		r.journalFailed = true
+		r.log.Error("the journal cannot be written; training continues without it", "error", err)
+	}
+}
+
+// close returns when the parent has all lines and the journal is written.
+func (r *reporter) close() {
+	r.parent.close()
+	if err := r.journal.Close(); err != nil && !r.journalFailed {
+		r.log.Error("the last lines of the journal may be missing", "error", err)
+	}
+}
+
+// lineSender calls Config.Line in the background.
+type lineSender struct {
+	*background
+	line func(Line) // nil if no lines are wanted
+}
+
+func newLineSender(line func(Line)) *lineSender { return &lineSender{newBackground(), line} }
+
+func (s *lineSender) send(l Line) {
+	if s.line != nil {
+		s.queue.post(func() { s.line(l) })
+	}
+}

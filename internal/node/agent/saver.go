@@ -1,0 +1,103 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/checkpoint/mirror"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// saver writes checkpoints in the background, one at a time. The loop owns it.
+type saver struct {
+	store   *checkpoint.Store
+	writer  *checkpoint.Writer
+	disk    *atomic.Uint64 // grows while operations on the files of checkpoints make progress
+	queue   *queue
+	journal *journal.Writer
+	mirror  *mirror.Mirror // nil if checkpoints are not copied elsewhere
+	log     *slog.Logger
+
+	done   func(checkpoint.Result) // for the snapshot that is being written
+	newest string                  // path of the newest checkpoint that this process wrote; "" if there is none
+	saved  time.Time               // when it was complete
+}
+
+func newSaver(a *agent) (*saver, error) {
+	fsys := a.cfg.fs
+	if fsys == nil {
+		fsys = checkpoint.OS()
+	}
+	s := &saver{queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}
+	fsys, s.disk = checkpoint.Watch(fsys)
+	var err error
+	s.store, err = checkpoint.Open(fsys, a.cfg.Checkpoints)
+	return s, err
+}
+
+// restore gets newer checkpoints of the run, or of one that it continues, from Config.Mirror.
+func (a *agent) restore(ctx context.Context) error {
+	if a.cfg.Mirror == nil {
+		return nil
+	}
+	t := a.task
+	skipped, err := a.cfg.Mirror.Restore(ctx, a.saver.store, t.Trajectory, func(r checkpoint.Run) bool { return t.Earlier(r.ID, r.Job) != nil })
+	for _, s := range skipped {
+		a.Report(replica.Event{Time: time.Now(), Kind: "damaged", Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
+	}
+	return err
+}
+
+// start starts the writer's goroutine. keep is the number of checkpoints that are not deleted.
+func (s *saver) start(keep int) {
+	s.writer = checkpoint.NewWriter(checkpoint.WriterConfig{Store: s.store, Keep: keep, Done: s.written})
+}
+
+// save writes a snapshot after the journal's lines about the steps in it, so a checkpoint never has steps that the journal
+// lacks, even if the process is killed.
+func (s *saver) save(snap *checkpoint.Snapshot, done func(checkpoint.Result)) {
+	s.done = done
+	s.journal.Then(func() {
+		if back := s.writer.Submit(snap); back != nil {
+			s.written(checkpoint.Result{Snapshot: back, Err: errors.New("the writer is closed")})
+		}
+	})
+}
+
+// written runs on the goroutine of the writer or of the journal.
+func (s *saver) written(r checkpoint.Result) {
+	if s.mirror != nil && r.Err == nil { // before the writer can remove the checkpoint
+		s.mirror.Offer(s.store, r.Snapshot.Trajectory, r.Snapshot.Transition)
+	}
+	s.queue.post(func() {
+		if r.Err != nil {
+			s.log.Error("the checkpoint could not be written; training continues", "step", r.Snapshot.Step, "error", r.Err)
+		} else {
+			s.newest, s.saved = r.Saved.Path, time.Now()
+		}
+		if r.PruneErr != nil {
+			s.log.Warn("old checkpoints could not be deleted", "error", r.PruneErr)
+		}
+		s.done(r)
+	})
+}
+
+// stop waits for the writer as long as the disk makes any progress within replica.HangLimit.
+func (s *saver) stop() {
+	for before := s.disk.Load() + 1; before != s.disk.Load(); {
+		before = s.disk.Load()
+		ctx, cancel := context.WithTimeout(context.Background(), replica.HangLimit)
+		err := s.writer.Close(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		s.log.Error("the last checkpoint may be missing", "error", err)
+	}
+}

@@ -1,0 +1,195 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// server handles the calls of other nodes and of "dlnode status". Each handler runs on a goroutine of its own. Handlers may use
+// the fields of agent that start sets, but only if running returns nil.
+type server struct {
+	agent  *agent
+	rpc    *rpc.Server            // nil before serve
+	pong   atomic.Pointer[pong]   // nil before there is a Host
+	status atomic.Pointer[Status] // nil before there is anything to report
+	exited atomic.Bool            // the Host has exited, or the node gave up looking for data
+	data   sharedData
+}
+
+// pong is what pings are answered with, as of the last event.
+type pong struct {
+	view.Pong
+	group *rpc.Group // of the running view, whose progress belongs to the answer; nil if there is none
+}
+
+// errStarting answers calls that come too early. Callers try again.
+var errStarting = errors.New("starting")
+
+func newServer(a *agent) *server {
+	open := func() (*dataset.Share, error) { return a.task.Share(a.ctx) }
+	return &server{agent: a, data: sharedData{open: open, busy: make(chan struct{}, 1)}}
+}
+
+func (s *server) serve(l net.Listener, protection *tls.Config, log *slog.Logger) {
+	s.rpc = rpc.Serve(rpc.ServerConfig{Listener: l, TLS: protection, TrustUser: true, Generation: s.generation, Log: log, Handlers: rpc.Handlers{
+		Deliver: s.onDeliver, Ping: s.onPing, Describe: s.onDescribe, Status: s.onStatus, Part: s.onPart, Follow: s.onFollow,
+	}})
+}
+
+// setPong renews the answer to pings. The first call makes the server accept all other calls, too.
+func (s *server) setPong(p view.Pong, group *rpc.Group) { s.pong.Store(&pong{p, group}) }
+
+func (s *server) running() error {
+	if s.pong.Load() == nil {
+		return errStarting
+	}
+	return nil
+}
+
+// generation is sent with each refusal.
+func (s *server) generation() uint64 {
+	if p := s.pong.Load(); p != nil {
+		return p.Generation
+	}
+	return 0
+}
+
+func (s *server) onDeliver(_ context.Context, e rpc.Envelope) ([]byte, error) {
+	if err := s.running(); err != nil {
+		return nil, err
+	}
+	m, err := replica.Admit(s.agent.task, e)
+	if err != nil {
+		return nil, err
+	}
+	s.agent.queue.post(func() { s.agent.host.Receive(m) })
+	return nil, nil
+}
+
+func (s *server) onPing(_ context.Context, incarnation uint64) ([]byte, error) {
+	p := s.pong.Load()
+	switch {
+	case p == nil:
+		return nil, errStarting
+	case s.exited.Load():
+		return nil, replica.ErrGone
+	}
+	var link rpc.GroupProgress
+	if p.group != nil {
+		link = p.group.Progress()
+	}
+	pong := p.Pong
+	pong.Named = s.agent.named.Load()
+	return replica.AnswerPing(pong, incarnation, s.agent.Signs(), link)
+}
+
+func (s *server) onDescribe(context.Context) ([]byte, error) {
+	if err := s.running(); err != nil {
+		return nil, err
+	}
+	return json.Marshal(s.agent.task.Identity())
+}
+
+func (s *server) onStatus(context.Context) ([]byte, error) {
+	status := s.status.Load()
+	if status == nil {
+		return nil, errStarting
+	}
+	return json.Marshal(status)
+}
+
+// onFollow gives a learner a piece of the state. The Host may answer later, when there is something new.
+func (s *server) onFollow(ctx context.Context, r rpc.FollowRequest) (rpc.Piece, error) {
+	if err := s.running(); err != nil {
+		return rpc.Piece{}, err
+	}
+	type reply struct {
+		piece rpc.Piece
+		err   error
+	}
+	replies := make(chan reply, 1)
+	s.agent.queue.post(func() {
+		s.agent.host.ServeLearner(r, func(p rpc.Piece, err error) { replies <- reply{p, err} })
+	})
+	select {
+	case r := <-replies:
+		return r.piece, r.err
+	case <-ctx.Done():
+		return rpc.Piece{}, context.Cause(ctx)
+	case <-s.agent.ctx.Done():
+		return rpc.Piece{}, replica.ErrGone
+	}
+}
+
+// maxSharedFile limits the size in bytes of a file that is sent whole, such as the index of a data set.
+const maxSharedFile = 1 << 30
+
+// onPart gives a node without data a part of a file of the data set, or the whole file if Length is 0. The starting state of a
+// fork, the checkpoints and what a Past tells are such files, too.
+func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
+	if err := s.running(); err != nil {
+		return nil, err
+	}
+	if strings.HasPrefix(r.Name, pastPrefix) {
+		return s.agent.cfg.Past.answer(ctx, r)
+	}
+	if s.exited.Load() {
+		return nil, replica.ErrGone
+	}
+	if r.Name == forkStart {
+		return s.encodedStart()
+	}
+	if r.Name == featuresFile {
+		return s.agent.task.FeaturesFrom(r.Offset, r.Length), nil
+	}
+	if blob, ok, err := pull.Answer(s.agent.cfg.Checkpoints, r); ok {
+		return blob, err
+	}
+	data, err := s.data.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r.Length == 0 {
+		return data.Whole(ctx, r.Name, maxSharedFile, func([]byte) error { return nil })
+	}
+	blob := make([]byte, r.Length)
+	n, err := data.Part(ctx, r.Name, r.Offset, blob, func(int) error { return nil })
+	return blob[:n], err
+}
+
+// sharedData is this node's data set in the form in which other nodes read it. The first request prepares it, which may read
+// all of the data once. After an error, the next request tries again.
+type sharedData struct {
+	open func() (*dataset.Share, error)
+	busy chan struct{} // holds a token while a request uses the next field
+	data *dataset.Share
+}
+
+func (s *sharedData) get(ctx context.Context) (*dataset.Share, error) {
+	select {
+	case s.busy <- struct{}{}:
+		defer func() { <-s.busy }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if s.data == nil {
+		data, err := s.open()
+		if err != nil {
+			return nil, err
+		}
+		s.data = data
+	}
+	return s.data, nil
+}

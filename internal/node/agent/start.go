@@ -1,0 +1,365 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/job"
+)
+
+// load opens the directory for checkpoints and returns the newest valid state, or the starting state of the task.
+func (a *agent) load(ctx context.Context) (*step.State, error) {
+	saver, err := newSaver(a)
+	if err != nil {
+		return nil, err
+	}
+	a.saver = saver
+	if err := a.resumeNumerics(); err != nil {
+		return nil, err
+	}
+	if a.cfg.fork != nil {
+		a.Report(a.cfg.fork.event())
+	}
+	if err := a.restore(ctx); err != nil {
+		return nil, err
+	}
+	state, err := replica.LoadState(a.task, saver.store, func(e replica.Event) {
+		e.Time = time.Now()
+		if e.Kind == "damaged" {
+			a.Report(e)
+		} else {
+			a.Record(e)
+		}
+	})
+	if start := a.task.ForkStart(); start != nil && err == nil {
+		if err := saver.store.KeepStart(start); err != nil {
+			a.log.Warn("the starting state of the fork could not be written; to resume, repeat --fork", "error", err)
+		}
+	}
+	return state, err
+}
+
+// resumeNumerics gives the task the numerics version of a run in the directory, if it is the same run but for that.
+func (a *agent) resumeNumerics() error {
+	runs, err := a.saver.store.Trajectories()
+	if err != nil || slices.ContainsFunc(runs, func(r checkpoint.Run) bool { return r.ID == a.task.Trajectory }) {
+		return err
+	}
+	for _, r := range runs {
+		version := job.NumericsOf(r.Job)
+		if version == numerics.Of(a.task.Job.Numerics) {
+			continue
+		}
+		if t, err := a.task.WithNumerics(version); err == nil && (t.Trajectory == r.ID || t.Earlier(r.ID, r.Job) != nil) {
+			a.task = t
+			return nil
+		}
+	}
+	return nil
+}
+
+// start begins to take part in the cluster with state s. After an error the caller calls stop.
+func (a *agent) start(s *step.State) error {
+	if err := a.listen(); err != nil {
+		return err
+	}
+	a.engine = step.NewEngine(a.task, a.cfg.Threads)
+	a.engine.SetClock(func() time.Duration { return time.Since(a.started) })
+	if f := a.cfg.Flip; f.ActiveIn(a.returns) && f.InGradients() {
+		a.engine.InjectFault(f.GradientFault(&a.faultInjected))
+	}
+	a.pool = step.NewPool(a.engine)
+	a.saver.start(a.task.Job.Checkpoint.Keep)
+	a.self = a.newFact()
+	a.self.Trajectory, a.self.Transition = a.task.Trajectory, s.Transition
+	a.host = replica.NewHost(replica.HostConfig{
+		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: a.cfg.Expect, ExpectFor: a.cfg.ExpectFor,
+		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay,
+		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient,
+	}, s, a)
+	a.self.Finished = a.host.Node().Ended()
+	a.server.setPong(a.host.Pong(), a.group) // from now on, the server handles calls
+	if err := a.announce(); err != nil {
+		return err
+	}
+	a.updateStatus(time.Now())
+	a.cfg.Past.runs(a)
+	a.calls.Go(a.awaitJoined)
+	if a.cfg.AllLosses {
+		a.calls.Go(func() { a.copyLosses(a.ctx) })
+	}
+	if a.task.SharesFeatures() {
+		a.calls.Go(func() { a.takeFeatures(a.ctx) })
+	}
+	a.report.journal.Write(journal.Record{
+		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
+		Text: hex.EncodeToString(a.task.Trajectory[:]), Job: a.task.Job.Name, Epochs: a.task.Job.Epochs, Steps: a.task.TotalSteps(),
+	})
+	a.sendReady()
+	return nil
+}
+
+// waitsForOthers reports whether the first step waits until another node has answered, however long that takes: a run that has
+// not begun would otherwise be trained alone from its start because of a wrong address.
+func (a *agent) waitsForOthers(s *step.State) bool {
+	return len(a.cfg.Gossip.Join) > 0 && a.cfg.ExpectFor == 0 && s.Transition == 0
+}
+
+// listen starts the server, if it is not running yet.
+func (a *agent) listen() error {
+	if a.server.rpc != nil {
+		return nil
+	}
+	addr, err := a.serverAddr()
+	if err != nil {
+		return err
+	}
+	l, err := listenOn(addr)
+	if err != nil {
+		return fmt.Errorf("the gRPC server cannot listen on %s: %w", addr, err)
+	}
+	if at, ok := l.Addr().(*net.TCPAddr); ok && !at.IP.IsLoopback() {
+		if err := a.cfg.mayExpose(l.Addr().String()); err != nil {
+			return errors.Join(err, l.Close())
+		}
+	}
+	a.server.serve(l, a.cfg.TLS, a.log)
+	a.client = rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil, Log: a.log})
+	a.peers = newPeerData(a.client, a.log)
+	return nil
+}
+
+// listenOn is net.Listen, which however listens on 0.0.0.0 for [::], and so not at all on a machine with IPv6 alone.
+func listenOn(addr string) (net.Listener, error) {
+	if at, err := netip.ParseAddrPort(addr); err == nil {
+		return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at))
+	}
+	return net.Listen("tcp", addr)
+}
+
+// serverAddr returns the address to listen on.
+func (a *agent) serverAddr() (string, error) {
+	if a.cfg.GRPC == "" {
+		ip, err := a.cfg.Gossip.BindIP()
+		return net.JoinHostPort(ip.String(), "0"), err
+	}
+	return anyAddr(a.cfg.GRPC)
+}
+
+// anyAddr replaces an empty or unspecified host by the one that stands for all addresses of this machine.
+func anyAddr(addr string) (string, error) {
+	host, port, err := net.SplitHostPort(addr)
+	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		host = cluster.AnyIP().String()
+	}
+	return net.JoinHostPort(host, port), err
+}
+
+// newFact describes this node without a run.
+func (a *agent) newFact() view.Fact {
+	return view.Fact{ID: a.cfg.Gossip.Name, Incarnation: a.cfg.Gossip.Incarnation, Addr: a.advertisedAddr(), Zone: a.cfg.Zone}
+}
+
+// advertisedAddr returns the address under which other nodes reach the server.
+func (a *agent) advertisedAddr() string {
+	if a.cfg.AdvertiseGRPC != "" {
+		return a.cfg.AdvertiseGRPC
+	}
+	addr := a.server.rpc.Addr()
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr
+	}
+	if ip := net.ParseIP(host); ip == nil || !ip.IsUnspecified() {
+		return addr
+	}
+	if ip := a.ip.Load(); ip != nil {
+		host = ip.String()
+	} else if ip, err := a.cfg.Gossip.AdvertiseIP(); err == nil {
+		host = ip.String()
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// reached is called by gossip when it knows under which address others reach this node. It returns that of the server.
+func (a *agent) reached(ip netip.Addr) string {
+	a.ip.Store(&ip)
+	addr := a.advertisedAddr()
+	a.queue.post(func() {
+		if a.self.Addr != addr {
+			a.self.Addr = addr
+			a.host.Readdressed(addr)
+			a.sendReady()
+		}
+	})
+	return addr
+}
+
+// announce sends self to the other nodes by gossip, which it starts if it is not running yet.
+func (a *agent) announce() (err error) {
+	if a.gossip != nil {
+		a.gossip.Update(a.self)
+		return nil
+	}
+	cfg := a.cfg.Gossip
+	cfg.Reached = a.reached
+	a.gossip, err = cluster.Start(cfg, a.self, a.onGossip)
+	return err
+}
+
+// onGossip runs on a goroutine of gossip.
+func (a *agent) onGossip(e cluster.Event) {
+	up := e.Kind == cluster.Up || e.Kind == cluster.Update
+	if up {
+		a.peers.up(e.Fact)
+	} else {
+		a.peers.down(e.Fact)
+	}
+	switch {
+	case e.Fact.Trajectory == ([32]byte{}):
+		return // that node has no data yet and can't train
+	case up && e.Fact.ID == a.cfg.Gossip.Name:
+		return // an earlier process of this node, or one that checkName will end: neither counts as a node to train with
+	}
+	a.queue.post(func() {
+		if up {
+			a.host.Up(e.Fact)
+		} else {
+			a.host.Down(e.Fact, e.Kind == cluster.Left)
+		}
+	})
+}
+
+// awaitJoined waits until gossip has found another node or there is none to find, and then lets the Host begin. From time to
+// time it reports which addresses were tried.
+func (a *agent) awaitJoined() {
+	for wait := time.Second; ; wait = min(3*wait, time.Minute) {
+		ctx, cancel := context.WithTimeout(a.ctx, wait)
+		err := a.gossip.Joined(ctx)
+		cancel()
+		switch {
+		case a.ctx.Err() != nil:
+			return
+		case err == nil:
+			if err := a.checkName(); err != nil {
+				a.queue.post(func() { a.host.Abort(err) })
+				return
+			}
+			a.losses.miss(allSteps) // that others have done before
+			a.queue.post(func() {
+				a.unanswered = ""
+				a.host.Joined()
+			})
+			return
+		case hopeless(err):
+			a.queue.post(func() { a.host.Abort(err) })
+			return
+		}
+		a.queue.post(func() { a.reportUnanswered(err) })
+	}
+}
+
+// hopeless reports whether another try to join would fail in the same way.
+func hopeless(err error) bool {
+	return errors.Is(err, cluster.ErrSecret) || errors.Is(err, cluster.ErrLoopback)
+}
+
+// reportUnanswered reports that no other node answers, and what this one does about it.
+func (a *agent) reportUnanswered(err error) {
+	if a.host.Node().Ended() {
+		return // it needs no others
+	}
+	text := err.Error()
+	if failed := (*cluster.JoinError)(nil); errors.As(err, &failed) {
+		a.unanswered = failed.Tried()
+		v, _ := a.host.Node().View()
+		text = unansweredText(failed, v != nil, a.waitsForOthers(a.host.Node().State()), cmp.Or(a.cfg.MinNodes, a.task.Job.MinNodes))
+	}
+	a.Report(replica.Event{Time: time.Now(), Kind: "unreachable", Text: text})
+}
+
+// unansweredText says which addresses were tried, and what a node does that trains already, or that waits without a limit, or until there are
+// minNodes.
+func unansweredText(failed *cluster.JoinError, trains, waits bool, minNodes int) string {
+	waiting := "waiting for another node, since none answers at the addresses of --join: " + failed.Tried() + ". "
+	switch {
+	case trains:
+		return "no other node answers at the addresses of --join: " + failed.Tried() + ". This node trains without them; they can join it later"
+	case !waits && minNodes > 1:
+		return waiting + fmt.Sprintf("Training goes on when there are %d nodes (min_nodes). If the others have finished the run, start this node with "+
+			"--min-nodes 1: it computes the rest alone, and the model is the same", minNodes)
+	case !waits:
+		return waiting + "After --expect-for, this node trains without them; they can join it later"
+	case failed.FoundItself():
+		return waiting + "Training begins without them soon, since others can find this node there; they join it later"
+	}
+	return waiting + "Training begins when one does; to train alone, leave --join out"
+}
+
+// sendReady sends the addresses of this node to the parent process.
+func (a *agent) sendReady() {
+	r := a.ready()
+	a.report.parent.send(Line{Ready: &r})
+}
+
+func (a *agent) ready() Ready {
+	r := Ready{Node: a.self.ID, Incarnation: a.self.Incarnation, PID: os.Getpid(), GRPC: a.self.Addr, Gossip: a.gossip.Addr(), HTTP: pageAddr(a.cfg.HTTP, a.self.Addr)}
+	if a.task != nil {
+		r.Trajectory = hex.EncodeToString(a.task.Trajectory[:])
+	}
+	return r
+}
+
+// pageAddr returns the address of the live page for others. If it stands for all addresses, they reach it at that of the gRPC server.
+func pageAddr(page, grpc string) string {
+	host, _, err := net.SplitHostPort(grpc)
+	if err != nil {
+		return page
+	}
+	return pageAt(page, func() string { return host })
+}
+
+// pageAt replaces a host that stands for all addresses.
+func pageAt(page string, host func() string) string {
+	at, err := url.Parse(page)
+	if err != nil {
+		return page
+	}
+	if ip := net.ParseIP(at.Hostname()); ip != nil && ip.IsUnspecified() {
+		at.Host = net.JoinHostPort(host(), at.Port())
+	}
+	return at.String()
+}
+
+// pageOutside returns Config.HTTP, with the address of this machine if the page is for others and the nodes call each other on loopback.
+func (cfg Config) pageOutside() string {
+	if ip, err := cfg.Gossip.BindIP(); err != nil || !ip.IsLoopback() {
+		return cfg.HTTP
+	}
+	return pageAt(cfg.HTTP, func() string {
+		outside := cfg.Gossip
+		outside.Bind, outside.Insecure = netip.AddrPortFrom(cluster.AnyIP(), 0).String(), true
+		ip, err := outside.AdvertiseIP()
+		if err != nil {
+			return cluster.AnyIP().String() // the configuration has an error, which ends the node
+		}
+		return ip.String()
+	})
+}

@@ -1,0 +1,248 @@
+package agent
+
+import (
+	"cmp"
+	"encoding/hex"
+	"math"
+	"runtime"
+	"runtime/metrics"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/cputime"
+)
+
+const (
+	progressInterval = 200 * time.Millisecond // between two Progress lines
+	maxBacklog       = 1000                   // lines that the parent has not read; with more, Progress lines are dropped
+	rateWindow       = 3 * time.Second        // over which Status.Rate is measured
+)
+
+// updateStatus replaces the Status that the server returns.
+func (a *agent) updateStatus(now time.Time) {
+	s, events := a.host.Node().State(), a.report.events
+	a.speed.measure(now, samplesTrained(s))
+	if a.host.Node().OnStandby() { // it sees the steps in leaps
+		a.speed.skip()
+		a.speed.rate = 0
+		for _, f := range a.host.Node().Views().Peers() {
+			a.speed.rate += float64(f.Speed)
+		}
+	}
+	status := &Status{
+		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: a.progress(now), Rate: a.speed.rate,
+		Speedup: a.host.Node().Speedup(),
+		LR:      step.Number(step.LearningRate(a.task, s)), Phases: a.phaseTotals().means(), Totals: a.phaseTotals(),
+		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
+		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
+		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
+		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(),
+	}
+	if n := a.host.Node(); n.Ended() && !n.Saving() {
+		model, _ := a.host.Digests()
+		status.Model = hex.EncodeToString(model[:])
+	}
+	if a.cfg.Mirror != nil {
+		if err := a.cfg.Mirror.Trouble(); err != nil {
+			status.CopyError = err.Error()
+		}
+	}
+	a.addMembers(now, status)
+	a.server.status.Store(status)
+	if a.cfg.Status != nil {
+		a.cfg.Status(status)
+	}
+}
+
+func (a *agent) sendProgress(now time.Time) {
+	a.progressAt = now
+	if a.report.parent.queue.len() <= maxBacklog {
+		p := a.progress(now)
+		a.report.parent.send(Line{Progress: &p})
+	}
+}
+
+func (a *agent) progress(now time.Time) Progress {
+	n := a.host.Node()
+	s := n.State()
+	coordinator, waiting := n.Views().Status(now)
+	if waiting == view.ForOthers && a.unanswered != "" {
+		waiting += " at " + a.unanswered
+	}
+	p := Progress{
+		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,
+		Step: s.Step, Epochs: a.task.Job.Epochs, Samples: samplesTrained(s), Values: currentValues(a.task, s),
+		Waiting: cmp.Or(waiting, a.peers.waiting()),
+	}
+	if n.OnStandby() {
+		p.Waiting = "work, on standby"
+	}
+	p.Epoch, p.Steps = step.Progress(a.task, s)
+	if v, _ := n.View(); v != nil {
+		p.World = v.World()
+	}
+	return p
+}
+
+// samplesTrained counts the samples of all steps of the run.
+func samplesTrained(s *step.State) uint64 {
+	n := s.Samples
+	for _, e := range s.History {
+		n += e.Samples
+	}
+	return n
+}
+
+// currentValues returns loss and metrics of the current epoch, or of the last one if it has no step yet, and those of the last
+// validation.
+func currentValues(t *step.Task, s *step.State) (all []step.Value) {
+	if s.Samples > 0 {
+		all = epochValues(t, step.Epoch{Train: step.EpochMeans(t, s)})
+	} else if len(s.History) > 0 {
+		all = epochValues(t, step.Epoch{Train: s.History[len(s.History)-1].Train})
+	}
+	for _, e := range slices.Backward(s.History) {
+		if e.Validation != nil {
+			return append(all, epochValues(t, step.Epoch{Validation: e.Validation})...)
+		}
+	}
+	return all
+}
+
+// epochValues gives the figures of an epoch their names.
+func epochValues(t *step.Task, e step.Epoch) (all []step.Value) {
+	for i, v := range e.Train {
+		all = append(all, step.Value{Name: t.Scalars()[i], Value: v})
+	}
+	for i, v := range e.Validation {
+		all = append(all, step.Value{Name: "val_" + t.Scalars()[i], Value: v})
+	}
+	return all
+}
+
+// stateName returns Status.State.
+func stateName(n *replica.Node) string {
+	v, _ := n.View()
+	switch {
+	case n.State().Next == step.Done:
+		return "finished"
+	case n.OnStandby():
+		return "standby"
+	case v == nil:
+		return "waiting"
+	case n.Copying():
+		return "copying"
+	case n.State().Next == step.Evaluate:
+		return "evaluating"
+	}
+	return "training"
+}
+
+// addMembers sets the fields of a Status about the view and other nodes.
+func (a *agent) addMembers(now time.Time, status *Status) {
+	n := a.host.Node()
+	coordinator, _ := n.Views().Status(now)
+	v, _ := n.View()
+	if v != nil {
+		name := v.Name()
+		status.View = hex.EncodeToString(name[:])
+	}
+	for _, f := range append(n.Views().Peers(), n.Views().Fact()) {
+		m := MemberStatus{
+			Node: f.ID, Addr: f.Addr, Zone: f.Zone, Rank: -1, Transition: f.Transition, Entry: f.Entry,
+			Speed: float64(f.Speed), Self: f.Node() == a.self.Node(), Incarnation: f.Incarnation,
+			Lag: tenths(f.Reserve.Lag), MaxLag: tenths(f.Reserve.MaxLag),
+		}
+		if v != nil {
+			m.Rank = v.Rank(f.Node())
+		}
+		m.Role = role(f, coordinator, m.Rank)
+		if m.Rank >= 0 {
+			m.Transition = max(m.Transition, n.State().Transition)
+			status.Members = append(status.Members, m)
+		} else {
+			status.Others = append(status.Others, m)
+		}
+	}
+}
+
+func tenths(x float32) float64 { return math.Round(10*float64(x)) / 10 }
+
+func role(f view.Fact, coordinator view.Node, rank int) string {
+	switch {
+	case f.Leaving:
+		return "leaving"
+	case f.Finished:
+		return "finished"
+	case f.Standby && rank < 0:
+		return "standby"
+	case f.Node() == coordinator:
+		return "coordinator"
+	case rank < 0:
+		return "joining"
+	}
+	return "worker"
+}
+
+// allocatedObjects returns Status.Allocated.
+func allocatedObjects() uint64 {
+	sample := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}
+
+// phaseTotals returns the times of all steps in this process.
+func (a *agent) phaseTotals() PhaseTotals {
+	p, cost := a.host.Node().Phases(), a.host.Costs()
+	return PhaseTotals{Steps: p.Steps, Copies: uint64(cost.Copies), PhaseMillis: PhaseMillis{
+		Data: replica.Millis(p.Input.Waited), Read: replica.Millis(p.Input.Read), Round: replica.Millis(a.engine.RoundTime()),
+		Compute: replica.Millis(p.Compute), Reduce: replica.Millis(p.Reduce), Update: replica.Millis(p.Update),
+		Stall: replica.Millis(cost.Stall),
+	}}
+}
+
+// speed measures samples per second: of the run, for people, and of this node, by which the microbatches are divided.
+type speed struct {
+	points []ratePoint // of the last rateWindow
+	rate   float64     // of the run
+
+	computed   uint64 // samples that this node has computed
+	measured   uint64 // value of computed at the last call of ofNode
+	measuredAt time.Time
+}
+
+// ratePoint is the number of samples that the run had at some time.
+type ratePoint struct {
+	at      time.Time
+	samples uint64
+}
+
+// measure updates rate.
+func (s *speed) measure(now time.Time, samples uint64) {
+	s.points = append(s.points, ratePoint{now, samples})
+	for len(s.points) > 2 && now.Sub(s.points[1].at) > rateWindow {
+		s.points = s.points[1:]
+	}
+	first := s.points[0]
+	if took := now.Sub(first.at).Seconds(); took > 0 && samples >= first.samples {
+		s.rate = float64(samples-first.samples) / took
+	}
+}
+
+// skip leaves out the samples since the last call of measure: the node has not seen how they were trained, but copied the state after them.
+func (s *speed) skip() { s.points = nil }
+
+// due reports whether the last call of ofNode was a second ago.
+func (s *speed) due() bool { return time.Since(s.measuredAt) >= time.Second }
+
+// ofNode returns the samples per second that this node has computed since the last call. All units of work of an update
+// count alike.
+func (s *speed) ofNode() float64 {
+	now := time.Now()
+	rate := float64(s.computed-s.measured) / now.Sub(s.measuredAt).Seconds()
+	s.measured, s.measuredAt = s.computed, now
+	return rate
+}

@@ -1,0 +1,120 @@
+package agent
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// end stops a node whose Host has exited and returns how the run ended.
+func (a *agent) end() (Result, error) {
+	a.server.exited.Store(true)
+	exit := *a.host.Exit()
+	if err := (*replica.ExpelledError)(nil); errors.As(exit.Err, &err) {
+		exit.Err = a.reportExpelled(err)
+	}
+	a.adoptFork(exit.Err)
+	a.updateStatus(time.Now()) // the last one, for those who watch
+	r := a.result(exit)
+	a.lastPeers = a.gossip.Others()
+	a.copyLastLosses(r.Step)
+	a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
+	a.epochs.settle(partSilence) // Config.Epoch may ask other nodes
+	a.stop()
+	a.report.history(time.Now(), a.task, r.History)
+	end := journal.Record{T: "end", Time: time.Now(), Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
+	if r.Finished {
+		end.Model = r.ModelSHA256
+		if e := a.task.Job.EarlyStopping; e != nil && e.RestoreBest {
+			end.Epoch = a.host.Node().State().Stopping.BestEpoch
+		}
+	}
+	a.report.journal.Write(end)
+	if !replica.Returns(exit.Err, a.returns) && a.fork == nil {
+		a.report.parent.send(Line{Result: &r})
+	}
+	return r, exit.Err
+}
+
+// reportExpelled reports why the other nodes expelled this one, and whether it returns. The error it returns says so in Final.
+func (a *agent) reportExpelled(err *replica.ExpelledError) error {
+	e := *err
+	e.Final = !replica.Returns(err, a.returns)
+	text := e.Error()
+	if !e.Final {
+		text += fmt.Sprintf("; it copies the state and joins again (%d of %d)", a.returns+1, view.MaxReturns)
+	}
+	a.Report(replica.Event{Time: time.Now(), Kind: "expelled", Step: a.host.Node().State().Step, Node: e.Node, Text: text})
+	return &e
+}
+
+func (a *agent) result(exit replica.Exit) Result {
+	s := a.host.Node().State()
+	model, state := a.host.Digests()
+	r := Result{
+		Node: a.self.ID, Finished: exit.Finished, Reason: exit.Reason, Transition: s.Transition, Step: s.Step,
+		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
+		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
+		Phases: a.phaseTotals().means(), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
+		snapshot: step.Snapshot(a.task, s),
+	}
+	if exit.Err != nil {
+		r.Error = exit.Err.Error()
+	}
+	return r
+}
+
+// stop ends all that start and listen have begun, whether they succeeded or not. An operation that hangs in the operating
+// system can't be interrupted; stop gives up waiting for it after replica.HangLimit.
+func (a *agent) stop() {
+	a.cfg.Past.runs(nil)
+	if a.gossip != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		if err := a.gossip.Leave(ctx); err != nil {
+			a.log.Debug("no node has confirmed that this one leaves", "error", err)
+		}
+		cancel()
+	}
+	a.cancel()
+	if a.group != nil {
+		a.group.Close(allreduce.Broken, "", replica.ErrGone.Error())
+		a.group.Wait() // until the other members have the closing note
+	}
+	a.await("calls of other nodes", func() {
+		if a.server.rpc != nil {
+			a.server.rpc.Close()
+			a.client.Close()
+		}
+		a.calls.Wait()
+	})
+	if a.gossip != nil {
+		a.gossip.Close()
+	}
+	if a.pool != nil {
+		a.await("the computation", a.pool.Close)
+		a.saver.stop()
+	}
+	a.queue.close()
+}
+
+// await calls wait and returns when wait does, but after replica.HangLimit in any case.
+func (a *agent) await(what string, wait func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		wait()
+	}()
+	select {
+	case <-done:
+	case <-time.After(replica.HangLimit):
+		a.log.Error("stopping without waiting any longer for "+what+": reading data or a disk hangs", "waited", replica.HangLimit)
+	}
+}

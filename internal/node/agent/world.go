@@ -1,0 +1,185 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// The methods of replica.World, which the Host calls from the loop. What takes time runs on another goroutine and puts its
+// result into the queue.
+var _ replica.World = (*agent)(nil)
+
+// Now implements World.
+func (a *agent) Now() time.Time { return time.Now() }
+
+// Signs implements World. After start, any goroutine may call it.
+func (a *agent) Signs() replica.Signs {
+	return replica.Signs{
+		Work: a.engine.WorkDone() + a.client.Received(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()), Disk: a.saver.disk.Load(),
+	}
+}
+
+// Soon implements World.
+func (a *agent) Soon(do func()) { a.queue.post(do) }
+
+// Announce implements World.
+func (a *agent) Announce(f view.Fact) { a.gossip.Update(f) }
+
+// Save implements World.
+func (a *agent) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) { a.saver.save(s, done) }
+
+// Deliver implements World.
+func (a *agent) Deliver(addr string, e rpc.Envelope, failed func(error)) {
+	a.calls.Go(func() {
+		if _, err := a.client.Deliver(a.ctx, addr, e); err != nil && a.ctx.Err() == nil {
+			a.log.Debug("a message was not delivered", "to", addr, "error", err)
+			a.queue.post(func() { failed(err) })
+		}
+	})
+}
+
+// Ping implements World.
+func (a *agent) Ping(addr string, incarnation uint64, timeout time.Duration, done func([]byte, error)) {
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
+	call(a, done, func() ([]byte, error) {
+		defer cancel()
+		return a.client.Ping(ctx, addr, incarnation)
+	})
+}
+
+// Describe implements World.
+func (a *agent) Describe(addr string, done func([]byte, error)) {
+	call(a, done, func() ([]byte, error) { return a.client.Describe(a.ctx, addr) })
+}
+
+// Follow implements World.
+func (a *agent) Follow(addr string, r rpc.FollowRequest, silence time.Duration, done func(rpc.Piece, error)) func() {
+	ctx, cancel := context.WithCancel(a.ctx)
+	call(a, done, func() (rpc.Piece, error) {
+		defer cancel()
+		return a.client.Follow(ctx, addr, r, silence)
+	})
+	return cancel
+}
+
+// call runs f on a goroutine and passes its result to done, on the loop.
+func call[T any](a *agent, done func(T, error), f func() (T, error)) {
+	a.calls.Go(func() {
+		answer, err := f()
+		a.queue.post(func() { done(answer, err) })
+	})
+}
+
+// setupTimeout is the time in which the members of a view must connect to each other.
+const setupTimeout = 3 * time.Second
+
+// OpenGroup implements World.
+func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.GroupHandlers) replica.Link {
+	var g *rpc.Group
+	g = rpc.StartGroup(a.server.rpc, rpc.GroupConfig{
+		Group: cfg, Addrs: addrs, SetupTimeout: setupTimeout, TLS: a.cfg.TLS,
+		Done: func(seq uint64, headers [][]byte, total uint64, _ []float32) {
+			a.queue.post(func() { h.Done(seq, headers, total) })
+		},
+		Down: func(note allreduce.ClosingNote) {
+			a.queue.post(func() {
+				if a.group == g {
+					a.group = nil
+				}
+				h.Down(note)
+			})
+		},
+	})
+	a.group = g
+	return g
+}
+
+// Compute implements World.
+func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
+	ctx, cancel := context.WithCancel(a.ctx)
+	a.pool.Compute(ctx, t, r, params, ready, func(c step.Contribution, err error) {
+		if a.cfg.brake != nil {
+			a.cfg.brake(ctx, t.Step)
+		}
+		cancel()
+		a.queue.post(func() { done(c, err) })
+	})
+	return cancel
+}
+
+// Record implements World.
+func (a *agent) Record(e replica.Event) { a.report.record(e) }
+
+// Report implements World.
+func (a *agent) Report(e replica.Event) {
+	a.report.event(e)
+	if e.Kind == "copied" {
+		a.speed.skip()
+	}
+	if e.Kind == "recent" {
+		a.catchUpOnStandby(e.Time)
+	}
+	if e.Kind == "view" || e.Kind == "lost" || e.Kind == "joined" || e.Kind == "left" {
+		a.sendProgress(e.Time)
+	}
+}
+
+// Committed implements World.
+func (a *agent) Committed(c replica.Committed) {
+	now := time.Now()
+	a.trained = true
+	a.report.committed(now, c)
+	if c.Kind == step.Update {
+		a.losses.committed(c.Step-c.Steps, c.Step)
+		a.speed.computed += c.Samples * uint64(c.Range.Len()) / uint64(step.UpdateUnits(a.task, c.Step-c.Steps))
+		if f := a.cfg.Flip; f.ActiveIn(a.returns) && !f.InGradients() && c.Step >= f.Step && !a.faultInjected.Swap(true) {
+			f.Apply(a.host.Node().State())
+		}
+	} else {
+		a.sendProgress(now)
+	}
+	if c.Epoch != nil && (c.Kind == step.Evaluate || a.task.Validation == nil) {
+		within := step.EpochsWithin(a.host.Node().State().History)
+		for i, e := range within {
+			a.reportEpoch(now, c.Generation, e, len(within)-i)
+		}
+		a.reportEpoch(now, c.Generation, *c.Epoch, 0)
+	}
+}
+
+// catchUpOnStandby reports the epochs that a newly copied state has, and gets the losses of its steps.
+func (a *agent) catchUpOnStandby(now time.Time) {
+	s := a.host.Node().State()
+	for _, e := range step.CompleteEpochs(s) {
+		if !a.report.epochs[e.Epoch] {
+			a.report.epochTime = epochTime{} // other nodes ended it
+			a.reportEpoch(now, 0, e, 0)
+		}
+	}
+	a.losses.miss(s.Step)
+}
+
+// reportEpoch reports an epoch that is complete. So many later ones have ended with the same round.
+func (a *agent) reportEpoch(now time.Time, generation uint64, e step.Epoch, later int) {
+	a.report.epoch(now, a.task, e, later)
+	values := epochValues(a.task, e)
+	_, steps := step.Progress(a.task, a.host.Node().State())
+	a.report.parent.send(Line{Epoch: &EpochEnd{
+		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values,
+	}})
+	text := fmt.Sprintf("epoch %d:", e.Epoch)
+	for _, v := range values {
+		text += fmt.Sprintf(" %s %.4f", v.Name, float64(v.Value))
+	}
+	a.Record(replica.Event{Time: now, Kind: "epoch", Generation: generation, Step: e.Step, Text: text})
+}

@@ -1,0 +1,110 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Effect is something that a Node wants done: one of the types below or an effect of package view.
+type Effect any
+
+// The effects. Those with a View belong to it, and so do the events that answer them.
+type (
+	// OpenGroup opens the group of a view. GroupDown reports its end.
+	OpenGroup struct {
+		View *view.View
+		Rank int
+	}
+	// CloseGroup closes the group. A zero cause is an orderly end.
+	CloseGroup struct {
+		View  view.Name
+		Cause view.Cause
+	}
+	// Compute computes this rank's share of an attempt. Computed answers it. On standby, View is zero.
+	Compute struct {
+		View    view.Name
+		Attempt *step.Attempt
+		Range   shard.Range // of microbatches
+		Params  []float32   // only valid until the answer
+		Open    bool        // the all-reduce has started and takes parts of the sum as they are complete
+	}
+	// CancelCompute makes a Compute end early. It is answered all the same.
+	CancelCompute struct{ View view.Name }
+	// Reduce starts an all-reduce. Reduced or GroupDown answers it.
+	Reduce struct {
+		View   view.Name
+		Op     allreduce.Op
+		Served bool // joining nodes copy the gradient: Final must report which elements are complete
+	}
+	// Head gives the header to an all-reduce that was started without one.
+	Head struct {
+		View   view.Name
+		Header []byte
+	}
+	// Follow asks a donor for a piece of its state or of a log entry. Followed answers it, unless CancelFollow comes
+	// first. Several are under way at a time.
+	Follow struct {
+		Donor   view.Fact
+		Number  uint64
+		Request rpc.FollowRequest
+		Silence time.Duration // time limit between two packets of the answer
+	}
+	// CancelFollow cancels a Follow.
+	CancelFollow struct{ Number uint64 }
+	// Save writes a snapshot. Saved answers it.
+	Save struct{ Snapshot *checkpoint.Snapshot }
+	// Committed reports a state change.
+	Committed struct {
+		Transition uint64 // version of the state after it
+		Kind       step.Kind
+		Step       uint64 // after it
+		Steps      uint64 // of an update: 1, or those of a round; 0 for other kinds
+		Virtual    bool   // its units of work are virtual workers
+		Generation uint64
+		World      int
+		Range      shard.Range // units of work that this rank computed
+		Repeat     int         // retries before it
+		Nonfinite  int         // of these, see Attempt.NonfiniteRetries
+		Doubted    int         // of these, see Attempt.FaultRetries
+		Samples    uint64      // of all ranks
+		Means      []float64   // metrics of the step, in the order of Task.Scalars; nil for other kinds
+		Epoch      *step.Epoch // set if it ended or evaluated an epoch
+		Took       time.Duration
+		Input      step.Input // of this rank
+		Digest     uint64     // checksum of the watched block of the state before it
+		Applied    bool       // it was an update and was not skipped
+		Total, Own uint64     // sums modulo 2^64 of the gradient's integers, of all ranks and of this one
+	}
+	// EpochEnded reports the state after an epoch, if HostConfig.EpochEnded is set. Its vectors are valid until the next event.
+	EpochEnded struct{ State step.EpochState }
+	// Report reports an event.
+	Report struct{ Event Event }
+	// Exit ends the node. It is the last effect.
+	Exit struct {
+		Err      error
+		Finished bool   // the state is final
+		Reason   string // in words
+	}
+)
+
+// Event is something that happened in a run, for log, journal and status.
+type Event struct {
+	Time       time.Time `json:"time"`
+	Kind       string    `json:"kind"` // such as "lost" or "checkpoint": docs/monitoring.md lists all
+	Generation uint64    `json:"generation"`
+	Step       uint64    `json:"step"`
+	Node       string    `json:"node,omitempty"` // the node that it is about
+	Text       string    `json:"text"`
+	Millis     float64   `json:"ms,omitempty"`   // how long it took
+	View       string    `json:"view,omitempty"` // first 8 bytes of the running view's name, in hex; "" between views
+	Run        string    `json:"run,omitempty"`  // fingerprint of the earlier run that this one continues or replaces, in hex
+}
+
+// Millis returns a duration in milliseconds, as Event has it.
+func Millis(t time.Duration) float64 { return float64(t.Microseconds()) / 1000 }

@@ -1,0 +1,93 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// ExpelledError ends a node that was proved to be faulty. The others continue without it. Its process may start the node
+// again with a new incarnation, see Returns.
+type ExpelledError struct {
+	Node     string
+	Evidence string
+	Final    bool // it may not return
+}
+
+func (e *ExpelledError) Error() string {
+	if e.Final {
+		return fmt.Sprintf("%s was expelled for good: %s; test the memory and the processor of this machine", e.Node, e.Evidence)
+	}
+	return fmt.Sprintf("%s was expelled: %s", e.Node, e.Evidence)
+}
+
+// Returns reports whether a node that ended with err may start again after so many returns before.
+func Returns(err error, before int) bool {
+	e := (*ExpelledError)(nil)
+	return errors.As(err, &e) && !e.Final && before < view.MaxReturns
+}
+
+// atFault reports whether a rank will be expelled.
+func (g *generation) atFault(rank int) bool {
+	return slices.ContainsFunc(g.faults, func(f step.Fault) bool { return f.Rank == rank })
+}
+
+// hasNewFaults reports whether a verdict names ranks that no earlier one of this generation did.
+func (g *generation) hasNewFaults(vd *step.Verdict) bool {
+	return slices.ContainsFunc(vd.Faults, func(f step.Fault) bool { return !g.atFault(f.Rank) })
+}
+
+// accuse ends the generation because a verdict names faulty ranks. All members learn of it in the closing all-reduce.
+func (n *Node) accuse(now time.Time, vd *step.Verdict) {
+	g := n.gen
+	g.rollback = g.rollback || vd.Rollback
+	for _, f := range vd.Faults {
+		if !g.atFault(f.Rank) {
+			g.faults = append(g.faults, f)
+			n.report(now, "fault", g.view.Members[f.Rank].ID, f.Evidence, 0)
+		}
+	}
+	n.beginClosing(now, vd)
+}
+
+// expel removes the faulty members after the end of their group, and rolls back if a gradient was wrong. It reports
+// whether this node is one of them; then the node has ended.
+func (n *Node) expel(now time.Time, g *generation) (self bool) {
+	for _, f := range g.faults {
+		if f.Rank == g.rank {
+			n.exit(Exit{Err: &ExpelledError{Node: n.views.Self().ID, Evidence: f.Evidence}})
+			return true
+		}
+	}
+	if g.rollback {
+		n.rollBack(now, view.Rollback{Generation: g.view.Generation, At: n.state.Transition})
+	}
+	for _, f := range g.faults {
+		member := g.view.Members[f.Rank].Node()
+		g.leaving = append(g.leaving, member)
+		n.views.Expel(now, member, f.Evidence)
+	}
+	return false
+}
+
+// rollBack returns to the last sound state. A node that doesn't have one returns to the start, and copies the state from
+// another member in the next view.
+func (n *Node) rollBack(now time.Time, r view.Rollback) {
+	from := n.state.Step
+	n.proof.rollback, n.donor.recent = r, recentCopy{}
+	if k := &n.snapshots; k.version != noVersion && step.ChecksumsOf(k.spare, n.parallel) == k.sums {
+		k.due, n.donor.current, n.donor.serving = false, nil, nil
+		step.CopyState(n.state, k.spare, n.parallel)
+		n.proof.compared, n.proof.sound, n.proof.proved = k.version, k.version, k.version
+		n.proof.sums, n.proof.auditStep = k.sums, n.state.Step
+		n.views.Finished(false)
+	} else {
+		n.replaceState(n.task.Start())
+	}
+	text := fmt.Sprintf("rolled back from step %d to step %d, the last state with verified gradients", from, n.state.Step)
+	n.emit(Report{Event{Time: now, Kind: "recall", Generation: r.Generation, Step: n.state.Step, Text: text}})
+}

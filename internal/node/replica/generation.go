@@ -1,0 +1,470 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// generation is a node's part in one view.
+type generation struct {
+	view  *view.View
+	name  view.Name
+	rank  int
+	start view.Start // the state that the view starts from, and which members have it
+
+	pace    *shard.Pace // how many microbatches each rank gets
+	members []memberHealth
+	meter   meter // how long updates take
+
+	// The running attempt.
+	attempt  *step.Attempt // nil while the node still copies the state
+	ranges   []shard.Range // microbatches by rank; nil if there are none to compute
+	seq      uint64        // number of its all-reduce
+	reducing bool          // its all-reduce has started and waits for sums and header
+	begun    time.Time
+	updated  time.Time  // when the state was updated for the step before, and computing began
+	computed time.Time  // when this rank's share was complete
+	input    step.Input // of this rank's share
+	digests  []uint64   // of its spot checks
+
+	// The generation has ended when neither is set.
+	open      bool // the group
+	computing bool
+
+	alone         bool         // the only member, and the state has no unconfirmed gradient of others
+	audit         bool         // the headers of this attempt compare the whole state
+	spotCheckedAt uint64       // step at which spot checks last found all gradients correct; noVersion before
+	failedDonors  int          // how many of start.Donors could not give the state
+	stop          bool         // this node wants the view to end after the step
+	fatal         error        // ends the run once all ranks know of it
+	faults        []step.Fault // members to expel when the generation has ended
+	rollback      bool         // a gradient is wrong or disputed: all members roll back when the generation has ended
+
+	closing  bool // the group is being closed; no attempt begins
+	cause    view.Cause
+	leaving  []view.Node // members that announced their exit
+	resting  []view.Node // members that went on standby; known when the next view starts
+	ended    time.Time   // when the end was known
+	lastStep uint64      // the step at the end, before a rollback
+}
+
+// --- the beginning ---
+
+// install begins this node's part in a new view. A member that doesn't have the state that the view starts from copies it
+// first, or applies the last log entries if it has followed the others.
+func (n *Node) install(now time.Time, in view.Install) {
+	g := &generation{
+		view: in.View, name: in.View.Name(), rank: in.Rank, start: in.Start, open: true, stop: n.leaving,
+		pace: shard.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion,
+	}
+	for i, m := range in.View.Members {
+		g.members[i].pingedAt = now
+		if n.health.stuck[m.Node()] {
+			delete(n.health.stuck, m.Node())
+			n.health.falseAlarms++
+		}
+	}
+	n.gen = g
+	n.emit(OpenGroup{in.View, in.Rank})
+	n.reportView(now)
+	if n.standby.computing { // the engine is busy until Computed
+		n.stopLearning()
+		n.cancelRehearsal()
+		g.computing = true
+		return
+	}
+	n.getStartState(now)
+}
+
+// getStartState begins to train, or to copy the state that the view starts from.
+func (n *Node) getStartState(now time.Time) {
+	switch {
+	case n.hasStartState():
+		n.stopLearning()
+		n.enter(now)
+	case n.catchUpInView():
+	default:
+		n.stopLearning()
+		n.copyInView(now)
+	}
+}
+
+// hasStartState reports whether the state is the one that the view starts from.
+func (n *Node) hasStartState() bool {
+	g := n.gen
+	return n.state.Transition == g.start.Transition &&
+		(len(g.start.Donors) == g.view.World() || slices.Contains(g.start.Donors, g.rank) || n.digest() == g.start.Digest)
+}
+
+// enter begins to train from the state that the view starts from.
+func (n *Node) enter(now time.Time) {
+	g := n.gen
+	n.proof.rollback = g.start.Recall
+	g.alone = g.view.World() == 1 && n.proof.proved == n.state.Transition
+	n.begin(now, step.NextAttempt(n.task, n.state))
+}
+
+// --- an attempt ---
+
+func (n *Node) begin(now time.Time, a *step.Attempt) {
+	g := n.gen
+	n.donor.partial.end()
+	g.attempt, g.begun, g.updated, g.ranges = a, now, now, nil
+	a.SpotChecks, a.Alone = nil, g.view.World() == 1
+	if g.wantsSpotChecks(a) {
+		a.SpotChecks = g.drawSpotChecks(n.task, a)
+	} else if a.Alone && a.Kind == step.Update && g.audits() && n.donor.recent.wanted { // a node on standby will check it
+		a.SpotChecks, a.Alone = g.drawSpotChecks(n.task, a), false
+	}
+	micro := step.Microbatches(n.task, a)
+	if micro == 0 && len(a.SpotChecks) == 0 {
+		n.reduce(now, step.Contribution{})
+		return
+	}
+	var r shard.Range
+	if micro > 0 {
+		g.ranges = g.assign(a, micro)
+		r = g.ranges[g.rank]
+	}
+	if a.Kind == step.Update && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
+		n.startReduce(nil, n.sums)
+	}
+	g.computing = true
+	n.emit(Compute{g.name, a, r, n.state.Params(), g.reducing})
+}
+
+// assign returns the microbatches of each rank. In the first step of a view, members that have to copy the state get none: the
+// others compute meanwhile.
+func (g *generation) assign(a *step.Attempt, micro int) []shard.Range {
+	donors := g.start.Donors
+	if a.Transition > g.start.Transition || len(donors) == g.view.World() {
+		return g.pace.Assign(micro, a.NonfiniteRetries)
+	}
+	ranges := make([]shard.Range, g.view.World())
+	for i, r := range shard.NewPace(len(donors)).Assign(micro, a.NonfiniteRetries) {
+		ranges[donors[i]] = r
+	}
+	return ranges
+}
+
+// Computing reports that the share of the running attempt is about to be computed. Since the attempt began, the state was updated.
+func (n *Node) Computing(now time.Time, v view.Name) {
+	if g := n.gen; g != nil && g.name == v {
+		g.updated = now
+	}
+}
+
+// Computed takes this rank's share of the running attempt.
+func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err error) {
+	g := n.gen
+	if v == (view.Name{}) && !n.over {
+		n.rehearsed(now, c, err)
+		return
+	}
+	if g == nil || g.name != v || !g.computing || n.over {
+		return
+	}
+	g.computing = false
+	switch {
+	case g.closing:
+		n.settle(now)
+	case err != nil:
+		n.exit(Exit{Err: err})
+	default:
+		n.reduce(now, c)
+	}
+}
+
+// reduce gives this rank's share and header to the all-reduce.
+func (n *Node) reduce(now time.Time, c step.Contribution) {
+	g := n.gen
+	g.computed, g.input, g.digests = now, c.Input, c.SpotDigests
+	var flags byte
+	if g.stop || n.leaving {
+		flags |= step.FlagStop
+	}
+	if n.leaving {
+		flags |= step.FlagLeave
+	}
+	if n.willSave() || n.auditDue() {
+		flags |= step.FlagAudit
+	}
+	n.proof.sent = step.Checksums{Watch: step.WatchSum(n.state, n.parallel)}
+	if g.audits() {
+		n.timeAudit(func() { n.proof.sent.Audit = step.AuditSum(n.state, n.parallel) })
+	}
+	n.proof.auditSpent += c.SpotCheckTime
+	head := step.EncodeHeader(n.task, g.attempt, c, n.proof.sent, flags, uint64(now.Sub(g.updated)), uint64(n.proof.auditSpent))
+	n.mean = c.Mean
+	if g.reducing {
+		g.reducing = false
+		n.emit(Head{g.name, head})
+		return
+	}
+	n.startReduce(head, step.Sums{Grad: c.Grad, Mean: c.Mean})
+}
+
+// startReduce starts the all-reduce of the running attempt. Without a header it starts before the sums are complete.
+func (n *Node) startReduce(head []byte, s step.Sums) {
+	g := n.gen
+	g.reducing = head == nil
+	g.seq++
+	op := allreduce.Op{Seq: g.seq, Header: head, Open: g.reducing, Each: n.parallel}
+	if g.attempt.Kind == step.Update {
+		step.PrepareAllReduce(n.task, &op, g.attempt, s)
+	}
+	served := g.attempt.Kind == step.Update && n.donor.serving != nil
+	if served {
+		n.donor.partial.begin(attemptID(g.name, g.attempt), s.Mean)
+	}
+	n.emit(Reduce{g.name, op, served})
+}
+
+// Reduced takes the headers of all ranks and the total of a complete all-reduce. The mean gradient is in the memory that
+// the op was given. All ranks judge the same headers, so all come to the same decision.
+func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte, total uint64) {
+	g := n.gen
+	if g == nil || g.name != v || g.seq != seq || g.closing || n.over {
+		return
+	}
+	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, headers, total)
+	n.learnPace(now, vd)
+	if vd.SpotChecked && vd.Retry == nil {
+		g.spotCheckedAt = g.attempt.Step
+	}
+	if vd.OutOfSync == nil && g.faults == nil {
+		// If the group breaks before the retry shows which rank was wrong, all members must roll back.
+		g.rollback = vd.Retry != nil && vd.Retry.Dispute.ProvesFault()
+	}
+	switch {
+	case vd.OutOfSync != nil:
+		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: vd.OutOfSync.Error()})
+	case g.fatal != nil:
+		n.exit(Exit{Err: &step.FatalError{Err: g.fatal}})
+	case vd.Fatal != nil:
+		g.fatal = vd.Fatal
+		n.beginClosing(now, vd)
+	case g.hasNewFaults(vd):
+		n.accuse(now, vd)
+	case vd.Retry != nil:
+		n.retry(now, vd)
+	case g.inClosingReduce():
+		g.noteLeaving(vd)
+		n.compareDone()
+		g.closing = true
+		n.emit(CloseGroup{View: g.name})
+	default:
+		n.commit(now, vd, headers, total)
+	}
+	n.drain(now)
+}
+
+// learnPace adjusts the shares of the ranks to the time that each has computed.
+func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
+	g := n.gen
+	if n.evenPace || vd.OutOfSync != nil || g.attempt.Kind != step.Update || !g.pace.Observe(g.ranges, vd.Work) {
+		return
+	}
+	var shares []string
+	for rank, r := range g.pace.Assign(step.Microbatches(n.task, g.attempt), 0) {
+		shares = append(shares, fmt.Sprintf("%s %d", g.view.Members[rank].ID, r.Len()))
+	}
+	n.report(now, "pace", "", "microbatches by speed: "+strings.Join(shares, ", "), 0)
+}
+
+func (n *Node) retry(now time.Time, vd *step.Verdict) {
+	if vd.Retry.NonfiniteRetries != n.gen.attempt.NonfiniteRetries {
+		n.report(now, "nonfinite", "", fmt.Sprintf("a result of step %d is not finite; it is computed again, by other nodes if there are any", n.state.Step), 0)
+	}
+	if vd.Retry.FaultRetries != n.gen.attempt.FaultRetries {
+		n.report(now, "sums", "", fmt.Sprintf("%s at step %d; the step is computed again", vd.RetryReason, n.state.Step), 0)
+	}
+	n.begin(now, vd.Retry)
+}
+
+func (n *Node) commit(now time.Time, vd *step.Verdict, headers [][]byte, total uint64) {
+	g, a, s := n.gen, n.gen.attempt, n.state
+	n.learnAuditTime(vd)
+	n.compareDone()
+	n.offerRecent(now)
+	g.audit = vd.Audit
+	n.keepEntry(a, g.view, vd, headers, total)
+	n.epochGradient.Keep(n.task, a, vd.Skip, n.mean, n.parallel)
+	step.Commit(n.task, s, a, vd, n.mean, n.parallel)
+	n.donor.current = nil
+	n.views.Progress(s.Transition)
+	n.learnStepTime(now)
+	n.measure(now, vd)
+	n.reportCommit(now, vd, step.HeaderGradSum(headers[g.rank]))
+	n.reportEpoch(a.Kind)
+	n.planSave()
+	n.views.Finished(s.Next == step.Done)
+	if vd.Stop && s.Next != step.Done {
+		n.beginClosing(now, vd)
+		return
+	}
+	n.begin(now, step.NextAttempt(n.task, s))
+}
+
+// reportEpoch reports the state if a change of this kind has just completed an epoch.
+func (n *Node) reportEpoch(change step.Kind) {
+	if n.epochGradient == nil {
+		return
+	}
+	if e := step.EpochComplete(n.task, n.state, change); e != nil {
+		n.emit(EpochEnded{step.NewEpochState(n.task, *e, n.state, n.epochGradient.Of(n.state))})
+	}
+}
+
+func (n *Node) learnStepTime(now time.Time) {
+	g := n.gen
+	if g.attempt.Kind != step.Update {
+		return
+	}
+	computed := g.computed.Sub(g.updated)
+	n.phases.Steps += step.UpdateSteps(n.task, g.attempt.Step)
+	n.phases.Input.Waited += min(g.input.Waited, computed)
+	n.phases.Input.Read += g.input.Read
+	n.phases.Update += g.updated.Sub(g.begun)
+	n.phases.Compute += computed
+	n.phases.Reduce += now.Sub(g.computed)
+	took := now.Sub(g.begun)
+	if n.health.stepTime == 0 {
+		n.health.stepTime = took
+	}
+	n.health.stepTime += (took - n.health.stepTime) / 16
+}
+
+func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
+	g, a, s := n.gen, n.gen.attempt, n.state
+	c := Committed{
+		Transition: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(),
+		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.begun), Input: g.input, Digest: n.proof.sent.Watch,
+		Nonfinite: a.NonfiniteRetries, Doubted: a.FaultRetries, Applied: a.Kind == step.Update && !vd.Skip, Total: vd.GradSum, Own: own,
+		Epoch: step.EpochEnded(s, a.Kind), Virtual: a.Kind == step.Update && n.task.Job.Sync != nil,
+	}
+	if g.ranges != nil {
+		c.Range = g.ranges[g.rank]
+	}
+	if c.Applied {
+		c.Means = vd.Metrics
+	}
+	n.emit(c)
+	if vd.Skip {
+		n.report(now, "skipped", "", fmt.Sprintf("the update of step %d is skipped: its gradient is not finite", a.Step), 0)
+	}
+	if s.Stopping.Stopped > 0 && a.Kind == step.Evaluate {
+		n.report(now, "early stop", "", fmt.Sprintf("early stopping after epoch %d: %s was best in epoch %d (%.6g)", s.Stopping.Stopped, n.task.Job.EarlyStopping.Monitor, s.Stopping.BestEpoch, float64(s.Stopping.Best)), 0)
+	}
+}
+
+// --- the end ---
+
+// beginClosing starts the closing all-reduce. When it is complete, every member has committed the step before it, or has
+// come to the same verdict. If a member closed the group at once, others could miss the headers that show it, and a
+// faulty node could continue alone.
+func (n *Node) beginClosing(now time.Time, vd *step.Verdict) {
+	g := n.gen
+	g.ended = now
+	g.noteLeaving(vd)
+	n.begin(now, &step.Attempt{Transition: n.state.Transition, Kind: step.Farewell, Step: n.state.Step})
+}
+
+// noteLeaving keeps the other members whose headers announce their exit.
+func (g *generation) noteLeaving(vd *step.Verdict) {
+	for _, rank := range vd.Leave {
+		if member := g.view.Members[rank].Node(); rank != g.rank && !slices.Contains(g.leaving, member) {
+			g.leaving = append(g.leaving, member)
+		}
+	}
+}
+
+func (g *generation) inClosingReduce() bool {
+	return g.attempt != nil && g.attempt.Kind == step.Farewell
+}
+
+// closeGroup closes the group because of a failure.
+func (n *Node) closeGroup(now time.Time, c view.Cause) {
+	g := n.gen
+	if g == nil || g.closing {
+		return
+	}
+	g.closing, g.cause, g.ended = true, c, now
+	n.emit(CloseGroup{g.name, c})
+	n.cancelWork()
+}
+
+func (n *Node) cancelWork() {
+	if n.gen.computing {
+		n.emit(CancelCompute{n.gen.name})
+	}
+}
+
+// GroupDown reports that the group has ended with all its goroutines. The cause is zero if a member closed it in order,
+// which it does only after a complete closing all-reduce.
+func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
+	g := n.gen
+	if g == nil || g.name != v || n.over {
+		return
+	}
+	g.open = false
+	if c.Fatal {
+		n.exit(Exit{Err: &step.FatalError{Err: errors.New(c.Reason)}})
+		return
+	}
+	if orderly := c == (view.Cause{}); orderly && g.inClosingReduce() {
+		// The other member has judged all headers, this node's included, even if this node has not received them.
+		g.closing, g.cause = true, c
+		if len(g.attempt.SpotChecks) > 0 {
+			g.spotCheckedAt = g.attempt.Step
+		}
+		n.compareDone()
+	} else if !g.closing {
+		g.closing, g.cause = true, c
+		if orderly {
+			g.cause.Reason = "a member closed the group in the middle of a step"
+		}
+		if g.ended.IsZero() {
+			g.ended = now
+		}
+		n.cancelWork()
+	}
+	n.settle(now)
+}
+
+// settle ends the generation if its group and its computation have ended.
+func (n *Node) settle(now time.Time) {
+	g := n.gen
+	if g.open || g.computing {
+		return
+	}
+	n.donor.partial.end()
+	n.stopLearning()
+	n.assess(g)
+	g.lastStep = n.state.Step
+	n.gen, n.previous = nil, g
+	switch {
+	case g.fatal != nil:
+		n.exit(Exit{Err: &step.FatalError{Err: g.fatal}})
+	case n.expel(now, g):
+	case n.state.Next == step.Done && g.cause == view.Cause{} && g.inClosingReduce() && g.faults == nil:
+		n.end(now)
+	case n.leaving && !n.views.Bound():
+		n.exitOnceSaved(Exit{Reason: "left"})
+		n.drain(now)
+	default:
+		if g.alone {
+			n.proof.proved = n.state.Transition
+		}
+		n.views.Quiet(now, n.stateVersion(), g.cause, g.leaving)
+		n.drain(now)
+	}
+}

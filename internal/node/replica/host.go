@@ -1,0 +1,559 @@
+package replica
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// Host runs a Node in a World: it performs the effects of the node and gives it the answers as events.
+//
+// One goroutine owns a Host. Each method is an event, and returns when everything that follows from it is started. After
+// the exit all events are ignored.
+type Host struct {
+	task  *step.Task
+	self  view.Node
+	world World
+	node  *Node
+	epoch func(step.EpochState) // HostConfig.EpochEnded
+	exit  *Exit                 // nil until the node has ended
+
+	link     Link // of the running group; nil if there is none
+	linkView view.Name
+	stopWork func() // cancels the last Compute
+
+	cancelPieces map[uint64]func() // by the number of the Follow
+	waiting      []*waitingLearner
+	unanswered   []unanswered // see compareRuns
+
+	saved        checkpoint.Saved // the newest checkpoint that this process has written
+	savedVersion uint64           // of its state; 0 if there is none
+
+	counters Counters
+}
+
+// HostConfig is the configuration of a node.
+type HostConfig struct {
+	Task      *step.Task
+	Self      view.Fact        // NewHost sets Transition and MayStandBy
+	MinNodes  int              // training waits for so many nodes; 0 means the job's value
+	Expect    int              // nodes to wait for before the first step
+	ExpectFor time.Duration    // time limit for Expect; 0 means the default of package view
+	Await     bool             // no time limit until Joined
+	Each      step.ParallelFor // runs vector work on several threads; nil means one
+	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
+	Donor     DonorLimits
+	Even      bool // all ranks compute equally many microbatches, whatever their speed
+	Standby   bool // this node allows that members go on standby if the others are faster without them
+	Stay      bool // when the run is finished, the node stays until Leave, to give the final state to others
+
+	// CopyInView makes a joining node copy the state in its first view, while the members wait.
+	CopyInView bool
+
+	// EpochEnded gets the state after each epoch that ends on this node. nil is none.
+	EpochEnded      func(step.EpochState)
+	WithoutGradient bool // EpochEnded gets no gradients, which need memory
+}
+
+// Costs is time of the owning goroutine in which training makes no progress.
+type Costs struct {
+	Stall  time.Duration // copies of the state, for checkpoints and learners
+	Copies int
+}
+
+// Counters counts since the start of the process.
+type Counters struct {
+	Steps       uint64 `json:"steps"` // state changes
+	Views       uint64 `json:"views"`
+	Lost        uint64 `json:"lost"` // groups that ended because of a failure
+	Repeats     uint64 `json:"repeated_attempts"`
+	Interrupted uint64 `json:"interrupted_attempts"` // by a failure
+	Checkpoints uint64 `json:"checkpoints"`
+	SaveErrors  uint64 `json:"checkpoint_errors"`
+	BytesIn     uint64 `json:"bytes_in"`
+	BytesOut    uint64 `json:"bytes_out"`
+
+	// Members that the views of this node lost by a failure or an expulsion, that left in order, and that joined.
+	NodesLost   uint64 `json:"nodes_lost"`
+	NodesLeft   uint64 `json:"nodes_left"`
+	NodesJoined uint64 `json:"nodes_joined"`
+}
+
+func (c *Counters) addTraffic(p rpc.GroupProgress) {
+	c.BytesIn += p.BytesIn
+	c.BytesOut += p.BytesOut
+}
+
+// NewHost returns a node with state s, which belongs to the node from then on. Before Begin it only asks the World for the
+// time.
+func NewHost(cfg HostConfig, s *step.State, w World) *Host {
+	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby
+	vc := view.DefaultConfig(cfg.Self)
+	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
+	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
+	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView
+	c := cfg.Task.Job.Checkpoint
+	policy := checkpoint.Policy{EverySteps: uint64(c.EverySteps), Keep: c.Keep, Replicas: c.Replicas}
+	n := NewNode(cfg.Task, s, vc, policy, w.Now())
+	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
+	if cfg.Each != nil {
+		n.parallel = cfg.Each
+	}
+	if cfg.EpochEnded != nil {
+		n.epochGradient = &step.EpochGradient{Off: cfg.WithoutGradient}
+	}
+	n.clock = func(f func()) time.Duration {
+		begun := w.Now()
+		f()
+		return w.Now().Sub(begun)
+	}
+	return &Host{
+		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded,
+		stopWork: func() {}, cancelPieces: map[uint64]func(){},
+	}
+}
+
+// Begin performs the first effects of the node. It is called once, when the World is ready.
+func (h *Host) Begin() { h.perform() }
+
+// Node gives read access to the node between events.
+func (h *Host) Node() *Node { return h.node }
+
+// Exit returns how the node ended, or nil if it has not.
+func (h *Host) Exit() *Exit { return h.exit }
+
+// Digests returns the SHA-256 of the model and of the whole state. If the state is on disk, these are the digests of what was
+// written, whatever has happened to the memory since.
+func (h *Host) Digests() (model, state [32]byte) {
+	s := h.node.State()
+	if s.Transition > 0 && h.savedVersion == s.Transition {
+		return h.saved.ModelDigest, h.saved.Digest
+	}
+	m := checkpoint.Describe(step.Snapshot(h.task, s))
+	return m.ModelDigest(), m.Digest()
+}
+
+// Pong returns the answer to a ping as of the last event. AnswerPing completes it.
+func (h *Host) Pong() view.Pong { return h.node.Pong(h.world.Now()) }
+
+// Counters returns the counters, with those of the running group.
+func (h *Host) Counters() Counters {
+	c := h.counters
+	c.Repeats = h.node.State().Repeats
+	c.NodesLost, c.NodesLeft, c.NodesJoined = h.node.changes.lost, h.node.changes.left, h.node.changes.joined
+	if h.link != nil {
+		c.addTraffic(h.link.Progress())
+	}
+	return c
+}
+
+// Costs returns the time spent since the start.
+func (h *Host) Costs() Costs { return Costs{h.node.copying, h.node.copies} }
+
+// --- events ---
+
+// Up reports a fact about another node that gossip has received.
+func (h *Host) Up(f view.Fact) { h.event(func(now time.Time) { h.node.Up(now, f) }) }
+
+// Down reports that another node left, or that gossip believes it dead.
+func (h *Host) Down(f view.Fact, left bool) {
+	h.event(func(now time.Time) { h.node.Down(now, f, left) })
+}
+
+// Joined reports that gossip has found the other nodes, or that there are none.
+func (h *Host) Joined() { h.event(h.node.Ready) }
+
+// Readdressed reports that other nodes reach this one at another address than it seemed.
+func (h *Host) Readdressed(addr string) {
+	h.event(func(now time.Time) { h.node.Readdressed(now, addr) })
+}
+
+// Abort ends the node with an error.
+func (h *Host) Abort(err error) { h.event(func(time.Time) { h.node.Abort(err) }) }
+
+// Leave starts an orderly exit.
+func (h *Host) Leave() { h.event(h.node.Leave) }
+
+// Measured reports the speed of this node in samples per second.
+func (h *Host) Measured(speed float32) {
+	h.event(func(now time.Time) { h.node.Measured(now, speed) })
+}
+
+// Receive takes a message of another node, which Admit has decoded.
+func (h *Host) Receive(m view.Msg) { h.event(func(now time.Time) { h.node.Receive(now, m) }) }
+
+// Tick lets time pass. It is called about twenty times a second.
+func (h *Host) Tick() {
+	h.event(func(now time.Time) {
+		var wires []Wire
+		if h.link != nil {
+			for _, p := range h.link.Progress().Peers {
+				wires = append(wires, Wire{p.WaitingSince, p.SendingSince, p.FramesIn})
+			}
+		}
+		h.node.Tick(now, wires)
+		h.node.CheckOwnWork(now, h.world.Signs())
+		h.askUnanswered(now)
+	})
+}
+
+// event gives an event to the node and performs what follows from it.
+func (h *Host) event(happen func(now time.Time)) {
+	if h.exit != nil {
+		return
+	}
+	happen(h.world.Now())
+	h.perform()
+	for h.exit == nil && h.node.Learn(h.world.Now()) {
+		h.perform()
+	}
+	h.serveWaiting()
+}
+
+// --- effects ---
+
+func (h *Host) perform() {
+	for h.exit == nil {
+		effects := h.node.Take()
+		if len(effects) == 0 {
+			return
+		}
+		for _, e := range effects {
+			if h.exit == nil {
+				h.do(e)
+			}
+		}
+	}
+}
+
+func (h *Host) do(e Effect) {
+	switch e := e.(type) {
+	case view.Send:
+		h.send(e)
+	case view.Ping:
+		h.ping(e)
+	case view.Announce:
+		h.world.Announce(e.Fact)
+	case view.Stranger:
+		h.compareRuns(unanswered{Stranger: e, since: h.world.Now()})
+	case OpenGroup:
+		h.openGroup(e)
+	case CloseGroup:
+		h.closeGroup(e)
+	case Compute:
+		h.compute(e)
+	case CancelCompute:
+		h.stopWork()
+	case Reduce:
+		if link := h.linkOf(e.View); link != nil {
+			if e.Served {
+				e.Op.Final = h.reportFinals(e.View, e.Op.Seq, e.Op.Final)
+			}
+			link.Start(e.Op)
+		}
+	case Head:
+		if link := h.linkOf(e.View); link != nil {
+			link.Head(e.Header)
+		}
+	case Follow:
+		h.follow(e)
+	case CancelFollow:
+		h.cancelPiece(e.Number)
+	case Save:
+		h.save(e)
+	case Committed:
+		h.counters.Steps++
+		h.world.Committed(e)
+	case EpochEnded:
+		h.epoch(e.State)
+	case Report:
+		h.world.Report(e.Event)
+	case Exit:
+		h.end(e)
+	default:
+		panic(fmt.Sprintf("replica: unknown effect %T", e))
+	}
+}
+
+func (h *Host) end(e Exit) {
+	h.exit = &e
+	for _, w := range h.waiting {
+		w.reply(rpc.Piece{}, ErrGone)
+	}
+	h.waiting = nil
+	for _, number := range slices.Sorted(maps.Keys(h.cancelPieces)) {
+		h.cancelPiece(number)
+	}
+}
+
+func (h *Host) send(e view.Send) {
+	envelope := rpc.Envelope{Trajectory: h.task.Trajectory, From: h.self.String(), Payload: e.Msg.Encode()}
+	h.world.Deliver(e.Addr, envelope, func(error) {
+		h.event(func(now time.Time) { h.node.Undelivered(now, e.To) })
+	})
+}
+
+func (h *Host) ping(e view.Ping) {
+	h.world.Ping(e.Addr, e.To.Incarnation, e.Timeout, func(answer []byte, err error) {
+		var p view.Pong
+		if err == nil {
+			err = json.Unmarshal(answer, &p)
+		}
+		h.event(func(now time.Time) {
+			if err != nil {
+				h.node.PingFailed(now, e, rpc.KindOf(err) != rpc.Timeout, pingReason(err, e.Timeout))
+				return
+			}
+			h.node.Ponged(now, e.To, p)
+		})
+	})
+}
+
+func pingReason(err error, timeout time.Duration) string {
+	switch rpc.KindOf(err) {
+	case rpc.Timeout:
+		return fmt.Sprintf("no answer for %s", timeout)
+	case rpc.Unreachable:
+		return "connection refused"
+	case rpc.Rejected:
+		return "another process has its address now"
+	}
+	return err.Error()
+}
+
+// StrangerError reports a node that trains another run.
+type StrangerError struct {
+	Node, Addr  string
+	Differences []string // between the two runs
+	Numerics    int      // version of the other run; 0 if unknown
+	Fork        bool     // the other run is a fork, and this one, which has not begun, differs in nothing else
+}
+
+func (e *StrangerError) Error() string {
+	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
+}
+
+// unanswered is a node of another run that has not said how the runs differ.
+type unanswered struct {
+	view.Stranger
+	since, next time.Time // of the questions
+}
+
+// A node of another run is asked again, since it may be starting or about to end: so do nodes that join a fork.
+const (
+	askAgain  = 200 * time.Millisecond
+	askWithin = 10 * time.Second
+)
+
+// compareRuns finds out in what a node of another run differs. The junior one of the two can't join: this node ends, or
+// reports the other one. Where a fork meets a run that has not begun and could be the same fork, the latter is the junior.
+func (h *Host) compareRuns(s unanswered) {
+	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
+		e, adopted := h.stranger(s.Fact, answer, err)
+		h.event(func(now time.Time) {
+			switch {
+			case err != nil && now.Sub(s.since) < askWithin:
+				s.next = now.Add(askAgain)
+				h.unanswered = append(h.unanswered, s)
+			case len(e.Differences) == 0: // a process of this run has that address now
+			case adopted && s.Fact.Transition == 0: // that node ends and comes back with the starting state of this run
+			case s.Senior || e.Fork:
+				h.node.Abort(e)
+			default:
+				h.world.Report(Event{Time: now, Kind: "stranger", Node: s.Fact.ID, Text: e.Error() + "; it can't join"})
+			}
+		})
+	})
+}
+
+// askUnanswered asks the nodes again that live and have not answered.
+func (h *Host) askUnanswered(now time.Time) {
+	if len(h.unanswered) == 0 {
+		return
+	}
+	living := h.node.Views().Peers()
+	h.unanswered = slices.DeleteFunc(h.unanswered, func(s unanswered) bool {
+		lives := slices.ContainsFunc(living, func(f view.Fact) bool { return f.Node() == s.Fact.Node() })
+		if lives && now.Before(s.next) {
+			return false
+		}
+		if lives {
+			h.compareRuns(s)
+		}
+		return true
+	})
+}
+
+// stranger compares this run with that of another node, by its answer to Describe. adopted reports whether the other run could
+// be this one, which is a fork.
+func (h *Host) stranger(f view.Fact, answer []byte, err error) (e *StrangerError, adopted bool) {
+	var other step.Identity
+	if err == nil {
+		err = json.Unmarshal(answer, &other)
+	}
+	e = &StrangerError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not answer how they differ"}}
+	if err == nil {
+		here := h.task.Identity()
+		e.Numerics, e.Differences = other.Numerics, here.Differences("this node", f.ID, other)
+		e.Fork = here.MayAdopt(other) && h.node.State().Transition == 0
+		adopted = other.MayAdopt(here)
+	}
+	return e, adopted
+}
+
+func (h *Host) compute(e Compute) {
+	var ready func(lo, hi int)
+	if link := h.linkOf(e.View); e.Open && link != nil {
+		ready = link.Ready
+	}
+	h.node.Computing(h.world.Now(), e.View)
+	h.stopWork = h.world.Compute(e.Attempt, e.Range, e.Params, ready, func(c step.Contribution, err error) {
+		h.event(func(now time.Time) { h.node.Computed(now, e.View, c, err) })
+	})
+}
+
+func (h *Host) follow(e Follow) {
+	h.cancelPieces[e.Number] = h.world.Follow(e.Donor.Addr, e.Request, e.Silence, func(p rpc.Piece, err error) {
+		delete(h.cancelPieces, e.Number)
+		h.event(func(now time.Time) { h.node.Followed(now, e.Number, p, err) })
+	})
+}
+
+func (h *Host) cancelPiece(number uint64) {
+	if cancel := h.cancelPieces[number]; cancel != nil {
+		cancel()
+		delete(h.cancelPieces, number)
+	}
+}
+
+func (h *Host) save(e Save) {
+	h.world.Save(e.Snapshot, func(r checkpoint.Result) {
+		h.event(func(now time.Time) {
+			s := r.Snapshot
+			if r.Err != nil {
+				h.counters.SaveErrors++
+				h.world.Report(Event{Time: now, Kind: "checkpoint failed", Step: s.Step, Text: fmt.Sprintf("the checkpoint of step %d could not be written: %v; training continues", s.Step, r.Err)})
+			} else {
+				h.counters.Checkpoints++
+				h.saved, h.savedVersion = r.Saved, s.Transition
+				h.world.Record(Event{Time: now, Kind: "checkpoint", Step: s.Step, Text: r.Saved.Path, Millis: Millis(r.Took)})
+			}
+			h.node.Saved(now, r.Err)
+		})
+	})
+}
+
+// --- the group ---
+
+// linkOf returns the link of a view's group, or nil if that group is not open.
+func (h *Host) linkOf(v view.Name) Link {
+	if h.linkView != v {
+		return nil
+	}
+	return h.link
+}
+
+func (h *Host) openGroup(e OpenGroup) {
+	v, name := e.View, e.View.Name()
+	cfg := allreduce.GroupConfig{
+		Config: step.WithSizes(h.task, allreduce.Config{Rank: e.Rank, World: v.World(), Fence: name.Fence(), Zones: zonesOf(v)}),
+	}
+	var addrs []string
+	for _, m := range v.Members {
+		cfg.Names = append(cfg.Names, m.Node().String())
+		addrs = append(addrs, m.Addr)
+	}
+	h.counters.Views++
+	var link Link
+	link = h.world.OpenGroup(cfg, addrs, GroupHandlers{
+		Done: func(seq uint64, headers [][]byte, total uint64) {
+			h.event(func(now time.Time) {
+				h.node.Reduced(now, name, seq, headers, total)
+			})
+		},
+		Down: func(note allreduce.ClosingNote) { h.groupDown(v, link, note) },
+	})
+	h.link, h.linkView = link, name
+}
+
+// zonesOf returns the number of each rank's zone, or nil if there is only one zone.
+func zonesOf(v *view.View) (zones []int) {
+	numbers := map[string]int{}
+	for _, m := range v.Members {
+		if _, ok := numbers[m.Zone]; !ok {
+			numbers[m.Zone] = len(numbers)
+		}
+		zones = append(zones, numbers[m.Zone])
+	}
+	if len(numbers) == 1 {
+		return nil
+	}
+	return zones
+}
+
+func (h *Host) groupDown(v *view.View, link Link, note allreduce.ClosingNote) {
+	h.event(func(now time.Time) {
+		h.counters.addTraffic(link.Progress())
+		if h.linkView == v.Name() {
+			h.link, h.linkView = nil, view.Name{}
+		}
+		if note.Ending != allreduce.Orderly {
+			h.counters.Lost++
+			if g := h.node.gen; g != nil && g.attempt != nil {
+				h.counters.Interrupted++
+			}
+		}
+		h.node.GroupDown(now, v.Name(), causeOf(v, note))
+	})
+}
+
+func (h *Host) closeGroup(e CloseGroup) {
+	link := h.linkOf(e.View)
+	if link == nil {
+		return
+	}
+	blame := ""
+	if !e.Cause.Blame.IsZero() {
+		blame = e.Cause.Blame.String()
+	}
+	switch {
+	case e.Cause == (view.Cause{}):
+		link.Close(allreduce.Orderly, "", "end of the generation")
+	case e.Cause.Fatal:
+		link.Close(allreduce.Fatal, blame, e.Cause.Reason)
+	default:
+		link.Close(allreduce.Broken, blame, e.Cause.Reason)
+	}
+}
+
+// causeOf converts the closing note of a group. The cause of an orderly end is zero.
+func causeOf(v *view.View, note allreduce.ClosingNote) view.Cause {
+	if note.Ending == allreduce.Orderly {
+		return view.Cause{}
+	}
+	return view.Cause{
+		Blame: memberNamed(v, note.Blame), By: memberNamed(v, note.By),
+		Reason: cmp.Or(note.Reason, "no reason given"), // so that the cause is not zero
+		Fatal:  note.Ending == allreduce.Fatal,
+	}
+}
+
+// memberNamed returns the member with this name, or a zero Node.
+func memberNamed(v *view.View, name string) view.Node {
+	for _, m := range v.Members {
+		if m.Node().String() == name {
+			return m.Node()
+		}
+	}
+	return view.Node{}
+}

@@ -1,0 +1,357 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// stage connects a few hosts. Messages and facts arrive at once. Computations never end, so a group stays open until a test
+// closes it.
+type stage struct {
+	t     *testing.T
+	task  *step.Task
+	now   time.Time
+	queue []func()
+	hosts []*Host
+	on    []*stageWorld
+}
+
+// stageWorld is the World of one host, and records its calls.
+type stageWorld struct {
+	*stage
+	fact     view.Fact
+	describe func() ([]byte, error)
+	pinged   []string
+	events   []Event
+	groups   []GroupHandlers
+	cfg      allreduce.GroupConfig // of the last group
+	closed   []allreduce.ClosingNote
+}
+
+func newStage(t *testing.T, size int) *stage {
+	task := simTask(t)
+	var states []*step.State
+	for range size {
+		states = append(states, task.Start())
+	}
+	return newStageFrom(t, task, states...)
+}
+
+// newStageFrom returns a stage with a host for each state.
+func newStageFrom(t *testing.T, task *step.Task, states ...*step.State) *stage {
+	s := &stage{t: t, task: task, now: time.Unix(1_700_000_000, 0)}
+	for i, state := range states {
+		f := view.Fact{ID: string(rune('a' + i)), Incarnation: uint64(i + 1), Addr: fmt.Sprint("addr-", i), Trajectory: s.task.Trajectory}
+		w := &stageWorld{stage: s, fact: f}
+		s.on = append(s.on, w)
+		s.hosts = append(s.hosts, NewHost(HostConfig{Task: s.task, Self: f, Expect: len(states)}, state, w))
+	}
+	for _, h := range s.hosts {
+		h.Begin()
+		for _, w := range s.on {
+			if w.fact.Node() != h.self {
+				h.Up(w.fact)
+			}
+		}
+	}
+	return s
+}
+
+// startView lets the hosts find each other and start a view.
+func (s *stage) startView() *stage {
+	s.t.Helper()
+	for _, h := range s.hosts {
+		h.Joined()
+	}
+	s.pass(2 * time.Second)
+	for _, h := range s.hosts {
+		if v, _ := h.Node().View(); v == nil || v.World() != len(s.hosts) {
+			s.t.Fatalf("%s runs view %v", h.self.ID, v)
+		}
+	}
+	for _, w := range s.on {
+		w.pinged, w.events = nil, nil
+	}
+	return s
+}
+
+// pass lets time pass in ticks.
+func (s *stage) pass(d time.Duration) {
+	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(50 * time.Millisecond) {
+		for _, h := range s.hosts {
+			h.Tick()
+		}
+		s.settle()
+	}
+}
+
+func (s *stage) settle() {
+	for len(s.queue) > 0 {
+		f := s.queue[0]
+		s.queue = s.queue[1:]
+		f()
+	}
+}
+
+func (s *stage) later(f func()) { s.queue = append(s.queue, f) }
+
+func (s *stage) at(addr string) *Host {
+	i := slices.IndexFunc(s.on, func(w *stageWorld) bool { return w.fact.Addr == addr })
+	return s.hosts[i]
+}
+
+func (w *stageWorld) Soon(do func()) { w.later(do) }
+
+func (w *stageWorld) Now() time.Time { return w.now }
+
+func (w *stageWorld) Signs() Signs { return Signs{} }
+
+func (w *stageWorld) Deliver(addr string, e rpc.Envelope, failed func(error)) {
+	w.later(func() {
+		m, err := Admit(w.task, e)
+		if err != nil {
+			failed(err)
+			return
+		}
+		w.at(addr).Receive(m)
+	})
+}
+
+func (w *stageWorld) Ping(addr string, incarnation uint64, _ time.Duration, done func([]byte, error)) {
+	w.pinged = append(w.pinged, addr)
+	w.later(func() { done(AnswerPing(w.at(addr).Pong(), incarnation, Signs{}, rpc.GroupProgress{})) })
+}
+
+func (w *stageWorld) Describe(_ string, done func([]byte, error)) {
+	w.later(func() { done(w.describe()) })
+}
+
+func (w *stageWorld) Follow(string, rpc.FollowRequest, time.Duration, func(rpc.Piece, error)) func() {
+	return func() {}
+}
+
+func (w *stageWorld) Announce(f view.Fact) {
+	for i, o := range w.on {
+		if o != w {
+			w.later(func() { w.hosts[i].Up(f) })
+		}
+	}
+}
+
+func (w *stageWorld) OpenGroup(cfg allreduce.GroupConfig, _ []string, h GroupHandlers) Link {
+	w.cfg, w.groups = cfg, append(w.groups, h)
+	return w
+}
+
+func (w *stageWorld) Start(allreduce.Op) {}
+
+func (w *stageWorld) Ready(int, int) {}
+
+func (w *stageWorld) Head([]byte) {}
+
+func (w *stageWorld) Close(ending allreduce.Ending, blame, reason string) {
+	w.closed = append(w.closed, allreduce.ClosingNote{By: w.cfg.Names[w.cfg.Config.Rank], Blame: blame, Reason: reason, Ending: ending})
+}
+
+func (w *stageWorld) Progress() rpc.GroupProgress { return rpc.GroupProgress{BytesIn: 3, BytesOut: 5} }
+
+func (w *stageWorld) Compute(_ *step.Attempt, _ shard.Range, _ []float32, _ func(lo, hi int), done func(step.Contribution, error)) func() {
+	return func() { w.later(func() { done(step.Contribution{}, context.Canceled) }) }
+}
+
+func (w *stageWorld) Save(*checkpoint.Snapshot, func(checkpoint.Result)) {
+	w.t.Error("a snapshot is saved")
+}
+func (w *stageWorld) Committed(Committed) {}
+func (w *stageWorld) Report(e Event)      { w.events = append(w.events, e) }
+func (w *stageWorld) Record(Event)        {}
+
+// end ends the last group of a host.
+func (w *stageWorld) end(note allreduce.ClosingNote) { w.groups[len(w.groups)-1].Down(note) }
+
+func TestAMessageOfAnotherRunIsRefused(t *testing.T) {
+	task := simTask(t)
+	m := view.Msg{From: view.Fact{ID: "b", Incarnation: 2, Addr: "x"}, Hello: &view.Hello{}}
+	e := rpc.Envelope{Trajectory: task.Trajectory, Payload: m.Encode()}
+	if got, err := Admit(task, e); err != nil || got.From != m.From || got.Hello == nil {
+		t.Errorf("this run: %+v, %v", got, err)
+	}
+	e.Trajectory[0]++
+	if _, err := Admit(task, e); err == nil || !strings.Contains(err.Error(), "run fingerprint") {
+		t.Errorf("another run: %v", err)
+	}
+	if _, err := Admit(task, rpc.Envelope{Trajectory: task.Trajectory, Payload: []byte("{}")}); err == nil {
+		t.Error("an empty message was accepted")
+	}
+}
+
+func TestAPingIsForOneIncarnation(t *testing.T) {
+	p := view.Pong{Fact: view.Fact{ID: "a", Incarnation: 7}, Generation: 4}
+	link := rpc.GroupProgress{FramesOut: 3, Peers: []rpc.LinkProgress{{FramesOut: 1}, {FramesOut: 2}}}
+	for _, asked := range []uint64{0, 7} {
+		b, err := AnswerPing(p, asked, Signs{Work: 10}, link)
+		var got view.Pong
+		if err == nil {
+			err = json.Unmarshal(b, &got)
+		}
+		want := p
+		want.Beat, want.Sent = 13, []uint64{1, 2}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("incarnation %d: %+v, %v; want %+v", asked, got, err, want)
+		}
+	}
+	if _, err := AnswerPing(p, 6, Signs{Work: 10}, link); err == nil {
+		t.Error("answered for an old incarnation")
+	}
+}
+
+func TestAWaitingRequestIsAnsweredWhenTheNodeEnds(t *testing.T) {
+	s := newStage(t, 1)
+	type reply struct {
+		times int
+		err   error
+	}
+	ask := func() *reply {
+		var r reply
+		s.hosts[0].ServeLearner(rpc.FollowRequest{Trajectory: s.task.Trajectory, From: "b#2", Begin: true}, func(_ rpc.Piece, err error) { r.times, r.err = r.times+1, err })
+		return &r
+	}
+	before := ask()
+	s.hosts[0].Abort(errors.New("enough"))
+	after := ask()
+	if before.times != 1 || before.err == nil || after.times != 1 || after.err == nil {
+		t.Errorf("before: %+v, after: %+v", before, after)
+	}
+}
+
+func TestAClosingNoteBecomesTheCauseOfAViewChange(t *testing.T) {
+	s := newStage(t, 2).startView()
+	v, _ := s.hosts[0].Node().View()
+	a, b := v.Members[0].Node(), v.Members[1].Node()
+	for _, c := range []struct {
+		note allreduce.ClosingNote
+		want view.Cause
+	}{
+		{allreduce.ClosingNote{By: b.String(), Reason: "end", Ending: allreduce.Orderly}, view.Cause{}},
+		{allreduce.ClosingNote{By: b.String(), Reason: "it differs", Ending: allreduce.Fatal}, view.Cause{By: b, Reason: "it differs", Fatal: true}},
+		{allreduce.ClosingNote{By: b.String(), Blame: a.String(), Reason: "reset"}, view.Cause{Blame: a, By: b, Reason: "reset"}},
+		{allreduce.ClosingNote{By: b.String(), Reason: "refused"}, view.Cause{By: b, Reason: "refused"}},
+		{allreduce.ClosingNote{By: "x#1", Blame: "y#2", Reason: "strange"}, view.Cause{Reason: "strange"}},
+		{allreduce.ClosingNote{}, view.Cause{Reason: "no reason given"}}, // not an orderly end
+	} {
+		if got := causeOf(v, c.note); got != c.want {
+			t.Errorf("%+v: %+v, want %+v", c.note, got, c.want)
+		}
+	}
+}
+
+func TestABlamedMemberIsPinged(t *testing.T) {
+	s := newStage(t, 2).startView()
+	w, b := s.on[0], s.on[1].fact
+	w.end(allreduce.ClosingNote{By: w.cfg.Names[w.cfg.Config.Rank], Blame: b.Node().String(), Reason: "stream reset"})
+	s.settle()
+	if !slices.Contains(w.pinged, b.Addr) {
+		t.Error("b was blamed, and not pinged")
+	}
+	c := s.hosts[0].Counters()
+	if c.Lost != 1 || c.Interrupted != 1 || c.Views != 1 || c.BytesIn != 3 || c.BytesOut != 5 {
+		t.Errorf("counters %+v", c)
+	}
+}
+
+func TestAGroupThatBrokeWithoutBlameIsOpenedAgain(t *testing.T) {
+	s := newStage(t, 2).startView()
+	for _, w := range s.on {
+		w.end(allreduce.ClosingNote{By: s.on[1].fact.Node().String(), Reason: "refused"})
+	}
+	s.settle()
+	if w := s.on[0]; len(w.pinged) > 0 { // b waits for the coordinator, and may ping it
+		t.Errorf("a pinged %v", w.pinged)
+	}
+	s.pass(2 * time.Second)
+	for i, w := range s.on {
+		if len(w.groups) != 2 || s.hosts[i].Exit() != nil {
+			t.Errorf("%s had %d groups, exit %v", w.fact.ID, len(w.groups), s.hosts[i].Exit())
+		}
+	}
+}
+
+// A node that is to leave doesn't wait for donors that send nothing.
+func TestANodeCanLeaveWhileItCopiesTheState(t *testing.T) {
+	task := simTask(t)
+	f := newFitter(t.Context(), task, 1, nil)
+	defer f.pool.Close()
+	for f.node.state.Transition < 2 {
+		f.turn()
+	}
+	s := newStageFrom(t, task, f.node.state, task.Start()).startView()
+	if !s.hosts[1].Node().Copying() {
+		t.Fatal("the node that is behind does not copy the state")
+	}
+	s.hosts[1].Leave()
+	if s.pass(HangLimit / 2); len(s.on[1].closed) > 0 {
+		t.Error("it has not waited for the donor")
+	}
+	if s.pass(HangLimit); len(s.on[1].closed) == 0 {
+		t.Error("it still waits for the donor")
+	}
+}
+
+func TestAFatalNoteEndsTheRun(t *testing.T) {
+	s := newStage(t, 2).startView()
+	s.on[0].end(allreduce.ClosingNote{By: s.on[1].fact.Node().String(), Reason: "the state of b differs", Ending: allreduce.Fatal})
+	var fatal *step.FatalError
+	if e := s.hosts[0].Exit(); e == nil || !errors.As(e.Err, &fatal) || e.Err.Error() != "the state of b differs" {
+		t.Errorf("exit %+v", e)
+	}
+}
+
+func TestTheReasonOfAnExitClosesTheGroup(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want allreduce.ClosingNote
+	}{
+		{&step.FatalError{Err: errors.New("not a number")}, allreduce.ClosingNote{Reason: "not a number", Ending: allreduce.Fatal}},
+		{errors.New("disk gone"), allreduce.ClosingNote{Blame: "a#0000000000000001", Reason: "disk gone", Ending: allreduce.Broken}},
+	} {
+		s := newStage(t, 2).startView()
+		s.hosts[0].Abort(c.err)
+		c.want.By = s.on[0].cfg.Names[s.on[0].cfg.Config.Rank]
+		if got := s.on[0].closed; len(got) != 1 || got[0] != c.want {
+			t.Errorf("%v: closed with %+v, want %+v", c.err, got, c.want)
+		}
+		if e := s.hosts[0].Exit(); e == nil || e.Err != c.err {
+			t.Errorf("%v: exit %+v", c.err, e)
+		}
+	}
+}
+
+func TestANodeOfAnotherRunIsReportedAndCannotJoin(t *testing.T) {
+	s := newStage(t, 1).startView()
+	other := s.task.Identity()
+	other.Numerics++
+	s.on[0].describe = func() ([]byte, error) { return json.Marshal(other) }
+	s.hosts[0].Up(view.Fact{ID: "x", Incarnation: 9, Addr: "addr-x", Trajectory: [32]byte{1}})
+	s.settle()
+	i := slices.IndexFunc(s.on[0].events, func(e Event) bool { return e.Kind == "stranger" })
+	if i < 0 || s.hosts[0].Exit() != nil {
+		t.Fatalf("events %+v, exit %v", s.on[0].events, s.hosts[0].Exit())
+	}
+	if e := s.on[0].events[i]; e.Node != "x" || !strings.Contains(e.Text, "x (addr-x) belongs to another run: ") || !e.Time.Equal(s.now) {
+		t.Errorf("events %+v", e)
+	}
+}

@@ -1,0 +1,374 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// learner copies the state of other nodes, the donors.
+//
+// A node that joins copies the state of one member while the members train, and then the log entries since. When it has
+// caught up, it asks to be admitted (its Fact no longer says Following). It copies the last log entry while the members
+// begin their next step:
+//
+//	state ──► log entries ──► caught up ──► a view with this node ──► last log entry ──► it trains
+//
+// A log entry comes from up to maxDonors members, in pieces: each gives what its network can carry beside the all-reduce. They
+// are asked for the next log entry before it exists, each for the elements that it will have first, and answer as soon as
+// these are complete.
+//
+// A donor that fails too often, or is silent while others answer, is not asked again. If the state can't be copied that way,
+// the learner starts again with another donor. After maxTries, or if it can't keep up with the members, it asks to be admitted
+// as it is. Then it copies the state inside the view (inView), while the other members wait. So does a member that is behind.
+//
+// A node on standby copies only the state, from time to time (recent): see standby.go.
+type learner struct {
+	node         *Node
+	inView       bool // copies only the state that the view starts from
+	recent       bool // copies only a recent state, for a node on standby
+	donors       []donor
+	stateDonor   int // index of the donor that gives the state
+	timeouts     int // each doubles the time limit of requests
+	requests     map[uint64]request
+	newest       uint64 // newest state version that a donor has reported
+	caughtUpOnce bool
+
+	transfers []*transfer // the state, or consecutive log entries
+	memory    [][]float32 // of log entries that were applied
+
+	began    time.Time
+	headAt   time.Time // when the head of the state came
+	copiedAt time.Time // when the state was complete; zero before
+	behind   uint64    // by how many versions it was then behind the donors
+	entries  int       // log entries applied
+	bytes    int64
+}
+
+// donor is a member that the learner copies from.
+type donor struct {
+	view.Fact
+	entriesFrom uint64    // version of its oldest log entry
+	first       span      // elements of gradients that it has before the others
+	pending     int       // requests
+	failures    int       // in a row
+	heard       time.Time // last answer
+}
+
+// gone reports that a donor is not asked again.
+func (d *donor) gone() bool { return d.failures >= maxFailures }
+
+// request is a pending request to a donor.
+type request struct {
+	donor    int
+	transfer *transfer // nil: the donor shall only keep log entries from now on, and report its version
+	span     span
+}
+
+const (
+	maxTries         = 3 // attempts to join as a learner
+	maxDonors        = 8 // docs/scaling.md has the reason
+	requestsPerDonor = 2 // one is answered while the next one is on its way
+	maxTransfers     = 2 // log entries at a time
+	maxFailures      = 3 // of a donor, in a row
+
+	// A donor answers within holdFor. Each timeout doubles the time limit, for slow networks.
+	minSilence = holdFor + 2*time.Second
+	maxSilence = 10 * time.Second
+
+	// A learner that has the state may take catchUpFloor, plus catchUpShare times as long as for the state, to catch up. After
+	// catchUpFloor and catchUpEntries log entries it gives up early if it is no closer to the members than before.
+	catchUpFloor   = 3 * time.Second
+	catchUpShare   = 2
+	catchUpEntries = 4
+)
+
+// --- the course ---
+
+// mayLearn reports whether the node is outside, and may copy while the members train, or after the end of the run.
+func (n *Node) mayLearn(now time.Time) bool {
+	return n.gen == nil && (n.views.Fact().Following || n.views.Sources() != nil || n.standby.copyDue(now)) && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
+}
+
+// mayAdvance reports whether a learner may change the state. It may not once the node has acknowledged a view with it.
+func (n *Node) mayAdvance() bool {
+	if n.gen != nil {
+		return !n.gen.closing
+	}
+	return !n.views.Bound() && !n.leaving && n.exiting == nil
+}
+
+// Learn does the next thing that a learner can do, and reports whether there may be more.
+func (n *Node) Learn(now time.Time) (more bool) {
+	if n.mayLearn(now) {
+		if l := n.learner; l != nil && !l.final() && n.views.Sources() != nil { // the run has ended meanwhile
+			n.stopLearning()
+		}
+		if n.learner == nil {
+			n.startLearning(now)
+		}
+	}
+	l := n.learner
+	switch {
+	case l == nil || n.over:
+		return false
+	case n.gen == nil && l.fallsBehind(now):
+		n.joinAsIs(now, "log entries arrive more slowly than the members train")
+	case l.sendRequests():
+	case l.stalled():
+		n.learningFailed(now, errors.New("no donor has the missing data any more"))
+	case len(l.transfers) > 0 && l.transfers[0].complete() && n.mayAdvance():
+		if err := l.apply(now); err != nil {
+			n.report(now, "unfit", "", fmt.Sprintf("the data copied from %s are wrong: %v", l.donorNames(), err), 0)
+			n.learningFailed(now, err)
+		}
+	case l.caughtUp():
+		l.caughtUpOnce, n.learning.tries = true, 0
+		n.report(now, "caught up", l.donors[l.stateDonor].ID, fmt.Sprintf("caught up at step %d (%d log entries from %s)", n.state.Step, l.entries, l.donorNames()), now.Sub(l.began))
+		n.views.Caught(now)
+	default:
+		return false
+	}
+	n.drain(now)
+	return true
+}
+
+// startLearning begins with a member of the newest view, a different one in each try.
+func (n *Node) startLearning(now time.Time) {
+	facts := n.possibleDonors()
+	if len(facts) == 0 {
+		return
+	}
+	first := facts[(n.views.Self().Incarnation+uint64(n.learning.tries))%uint64(len(facts))]
+	n.learner = newLearner(n, first, 0, now)
+	n.learner.recent = n.standby.on && !n.learner.final()
+	n.learner.addDonors()
+}
+
+func newLearner(n *Node, from view.Fact, version uint64, now time.Time) *learner {
+	return &learner{node: n, donors: []donor{{Fact: from}}, requests: map[uint64]request{}, began: now, transfers: []*transfer{{isState: true, version: version}}}
+}
+
+// final reports whether the learner copies the final state, from nodes that have ended.
+func (l *learner) final() bool { return l.donors[0].Finished }
+
+// possibleDonors returns the nodes that have the final state, or the members of the newest view if there are none.
+func (n *Node) possibleDonors() (facts []view.Fact) {
+	if facts = n.views.Sources(); facts != nil {
+		return facts
+	}
+	for _, p := range n.views.Peers() {
+		if p.Trajectory != n.task.Trajectory || p.Entry == 0 || p.Leaving || p.Finished || p.Standby {
+			continue
+		}
+		if len(facts) > 0 && p.Generation != facts[0].Generation {
+			if p.Generation < facts[0].Generation {
+				continue
+			}
+			facts = facts[:0]
+		}
+		facts = append(facts, p)
+	}
+	return facts
+}
+
+// addDonors adds members that gossip has found. A new incarnation of a donor replaces the old one.
+func (l *learner) addDonors() {
+	if l.recent { // one donor makes the copy
+		return
+	}
+	for _, p := range l.node.possibleDonors() {
+		if p.Finished != l.final() {
+			return // Learn starts again with these
+		}
+		for i, d := range l.donors {
+			if d.ID == p.ID && d.Incarnation != p.Incarnation && d.Entry < p.Entry {
+				l.drop(i)
+			}
+		}
+		known := func(d donor) bool { return d.Node() == p.Node() }
+		if len(l.donors) < maxDonors && !slices.ContainsFunc(l.donors, known) {
+			l.donors = append(l.donors, donor{Fact: p})
+		}
+	}
+}
+
+func (l *learner) hasState() bool { return !l.copiedAt.IsZero() }
+
+// fallsBehind reports whether the learner will not catch up with the members.
+func (l *learner) fallsBehind(now time.Time) bool {
+	since := now.Sub(l.copiedAt)
+	if l.caughtUpOnce || !l.hasState() || since < catchUpFloor {
+		return false
+	}
+	return since > catchUpFloor+catchUpShare*l.copiedAt.Sub(l.began) ||
+		l.entries >= catchUpEntries && l.newest >= l.node.state.Transition+l.behind
+}
+
+// caughtUp reports, once, that the node has all that the donors had.
+func (l *learner) caughtUp() bool {
+	n := l.node
+	return !l.caughtUpOnce && l.hasState() && n.gen == nil && n.state.Transition >= l.newest
+}
+
+// apply takes over the state that was copied, or applies the next log entry.
+func (l *learner) apply(now time.Time) error {
+	n, t := l.node, l.transfers[0]
+	if !l.inView && !t.isState && t.head.Entry.Attempt.Kind == step.Finish {
+		n.joinAsIs(now, "the run is about to finish")
+		return nil
+	}
+	if t.isState {
+		if err := t.head.State.Check(n.task, t.state, n.parallel); err != nil {
+			return err
+		}
+		if l.inView && step.FastDigest(t.state, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit}) != n.gen.start.Digest {
+			return errors.New("it is not the state that the view starts from")
+		}
+		if l.recent && t.state.Next != step.Done {
+			return n.rehearse(now, l, t)
+		}
+		n.replaceState(t.state)
+		l.copiedAt, l.behind = now, l.newest-min(l.newest, n.state.Transition)
+		how := "in the background"
+		if l.final() {
+			how = "after the end of the run"
+		}
+		if l.inView {
+			how = "while the others waited"
+			if n.state.Next == step.Done { // this node's disk still lacks the final state
+				n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: true})
+			}
+		}
+		from := l.donors[l.stateDonor].ID
+		n.report(now, "copied", from, fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, from, how, l.bytes), now.Sub(l.began))
+		if !l.inView && n.state.Next == step.Done { // only a confirmed state is given away
+			n.stopLearning()
+			n.endWith(now, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit})
+			return nil
+		}
+	} else {
+		e := t.head.Entry
+		n.epochGradient.Keep(n.task, &e.Attempt, e.Elements == 0, t.mean, n.parallel)
+		if err := step.Replay(n.task, n.state, e, t.mean, n.parallel); err != nil {
+			return err
+		}
+		n.reportEpoch(e.Attempt.Kind)
+		l.entries++
+		l.memory = append(l.memory, t.mean)
+	}
+	n.donor.current = nil
+	l.transfers = slices.Delete(l.transfers, 0, 1)
+	if n.gen != nil {
+		n.arrive(now)
+		return nil
+	}
+	n.views.Moved(n.stateVersion())
+	return nil
+}
+
+// --- in a view ---
+
+// catchUpInView lets a learner copy the last log entries up to the state that the view starts from. It reports whether a
+// donor has them, and they are less to copy than the state: the other members wait.
+func (n *Node) catchUpInView() bool {
+	l, start := n.learner, n.gen.start
+	if l == nil || !l.hasState() || n.state.Transition >= start.Transition { // a learner that is not behind has another state
+		return false
+	}
+	if entries := start.Transition - n.state.Transition; entries*uint64(len(n.state.Params())) > uint64(step.Elements(step.Vectors(n.state))) {
+		return false
+	}
+	for i := range l.donors {
+		if rank := n.gen.view.Rank(l.donors[i].Node()); !slices.Contains(start.Donors, rank) {
+			l.drop(i)
+		}
+	}
+	if l.donorNames() == "" {
+		return false
+	}
+	beyond := func(t *transfer) bool { return t == nil || t.version >= start.Transition }
+	l.cancel(func(r request) bool { return beyond(r.transfer) })
+	l.newest = max(l.newest, start.Transition)
+	l.transfers = slices.DeleteFunc(l.transfers, beyond)
+	return true
+}
+
+// copyInView copies the state that the view starts from, while the other members wait. It asks one donor after another. Nodes
+// that copy at the same time begin with different ones.
+func (n *Node) copyInView(now time.Time) {
+	g := n.gen
+	if g.failedDonors == len(g.start.Donors) {
+		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "no donor could give the state that the view starts from"})
+		return
+	}
+	m := g.view.Members[g.start.Donors[(g.rank+g.failedDonors)%len(g.start.Donors)]]
+	n.learner = newLearner(n, view.Fact{ID: m.ID, Incarnation: m.Incarnation, Addr: m.Addr}, g.start.Transition, now)
+	n.learner.inView = true
+}
+
+// arrive begins to train once the node has the state that the view starts from.
+func (n *Node) arrive(now time.Time) {
+	if n.state.Transition < n.gen.start.Transition {
+		return
+	} else if n.digest() != n.gen.start.Digest {
+		n.learningFailed(now, errors.New("what was copied is not the state that the view starts from"))
+		return
+	}
+	n.stopLearning()
+	n.enter(now)
+}
+
+// --- the end ---
+
+// learningFailed ends a try, and starts the next one or joins without.
+func (n *Node) learningFailed(now time.Time, err error) {
+	inView, final := n.learner.inView, n.learner.final()
+	n.stopLearning()
+	n.report(now, "copy", "", fmt.Sprintf("copying the state failed: %v", err), 0)
+	switch {
+	case inView:
+		n.gen.failedDonors++
+		n.copyInView(now)
+	case n.gen != nil:
+		n.joinAsIs(now, "")
+	case final:
+		if n.learning.tries++; n.learning.tries >= maxTries {
+			n.learning.tries = 0
+			n.views.SkipSources(now)
+		}
+	default:
+		n.standby.nextCopy = now.Add(retryCopyAfter)
+		if n.learning.tries++; n.learning.tries >= maxTries {
+			n.joinAsIs(now, "")
+		}
+	}
+}
+
+// joinAsIs ends copying in the background. The node asks to be admitted with the state that it has; if it is a member
+// already, it copies the state while the others wait.
+func (n *Node) joinAsIs(now time.Time, why string) {
+	n.stopLearning()
+	if why != "" {
+		n.report(now, "copy", "", "stopped copying in the background: "+why, 0)
+	}
+	if g := n.gen; n.standby.on {
+		n.views.Resume(now, "it gets no newer state than its own")
+	} else if g == nil {
+		n.views.Caught(now)
+	} else if !g.closing {
+		n.copyInView(now)
+	}
+}
+
+func (n *Node) stopLearning() {
+	if n.learner != nil {
+		n.learner.cancel(func(request) bool { return true })
+		n.learner = nil
+	}
+}

@@ -1,0 +1,279 @@
+package replica
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// sendRequests asks each donor for as much as it may be asked for at a time, in turns. It reports whether it sent any.
+func (l *learner) sendRequests() (sent bool) {
+	for range requestsPerDonor {
+		for i := range l.donors {
+			if d := &l.donors[i]; d.gone() || d.pending >= requestsPerDonor {
+				continue
+			}
+			if r, ok := l.nextRequest(i); ok {
+				l.send(r)
+				sent = true
+			}
+		}
+	}
+	return sent
+}
+
+// nextRequest returns what to ask a donor for next.
+func (l *learner) nextRequest(i int) (request, bool) {
+	n := l.node
+	d := &l.donors[i]
+	for k := 0; k < len(l.transfers) || l.expectEntry(); k++ {
+		t := l.transfers[k]
+		if !l.mayHave(i, t) {
+			continue
+		}
+		if s, ok := t.claim(n.donor.limits.PieceElements, d.first, t.isState || l.newest > t.version); ok {
+			return request{i, t, s}, true
+		}
+	}
+	return request{donor: i}, d.pending == 0 && n.gen == nil && !l.final() && !l.recent
+}
+
+// mayHave reports whether a donor may have an item.
+func (l *learner) mayHave(donor int, t *transfer) bool {
+	if t.isState {
+		return donor == l.stateDonor || l.final()
+	}
+	return l.donors[donor].entriesFrom <= t.version
+}
+
+// expectEntry adds the next log entry to the transfers, if it may be requested already.
+func (l *learner) expectEntry() bool {
+	n := l.node
+	next := n.state.Transition
+	if k := len(l.transfers); k > 0 {
+		next = l.transfers[k-1].version + 1
+	}
+	if !l.hasState() || len(l.transfers) >= maxTransfers || len(l.transfers) > 0 && next > l.newest || n.gen != nil && next >= n.gen.start.Transition {
+		return false
+	}
+	var mean []float32
+	if k := len(l.memory); k > 0 {
+		mean, l.memory = l.memory[k-1], l.memory[:k-1]
+	} else {
+		mean = pages.Float32s(step.SumLen(n.task))
+	}
+	l.transfers = append(l.transfers, entryTransfer(next, mean))
+	return true
+}
+
+func (l *learner) send(r request) {
+	n := l.node
+	q := rpc.FollowRequest{
+		Trajectory: n.task.Trajectory, From: n.views.Self().String(), At: n.state.Transition,
+		Transition: ^uint64(0), Lo: uint64(r.span.lo), Hi: uint64(r.span.hi),
+	}
+	if t := r.transfer; t != nil {
+		q.Transition, q.State = t.version, t.isState
+		if q.Begin = t.isState && r.span == (span{}) && !l.inView; q.State {
+			q.At = t.version
+		}
+	}
+	if l.recent {
+		if q.At = noVersion; q.Begin {
+			q.Transition = n.state.Transition
+		}
+	}
+	n.learning.requests++
+	l.requests[n.learning.requests] = r
+	l.donors[r.donor].pending++
+	n.emit(Follow{l.donors[r.donor].Fact, n.learning.requests, q, min(minSilence<<l.timeouts, maxSilence)})
+}
+
+// stalled reports that no donor is left that may have what is needed next.
+func (l *learner) stalled() bool {
+	for i := range l.donors {
+		if !l.donors[i].gone() && (len(l.transfers) == 0 || l.mayHave(i, l.transfers[0])) {
+			return false
+		}
+	}
+	return len(l.transfers) == 0 || !l.transfers[0].complete()
+}
+
+// drop stops asking a donor, and asks others for what it has not answered.
+func (l *learner) drop(donor int) {
+	l.donors[donor].failures = maxFailures
+	l.cancel(func(r request) bool { return r.donor == donor })
+}
+
+// cancel cancels the requests that match.
+func (l *learner) cancel(match func(r request) bool) {
+	for _, number := range slices.Sorted(maps.Keys(l.requests)) {
+		if r := l.requests[number]; match(r) {
+			delete(l.requests, number)
+			l.donors[r.donor].pending--
+			r.transfer.release(r.span)
+			l.node.emit(CancelFollow{number})
+		}
+	}
+}
+
+// donorNames lists the donors that are still asked.
+func (l *learner) donorNames() string {
+	var names []string
+	for _, d := range l.donors {
+		if !d.gone() {
+			names = append(names, d.ID)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// Followed takes the answer to a Follow. An empty piece says that the donor had nothing new for a while, or no longer has
+// what was asked for.
+func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
+	l := n.learner
+	if l == nil || n.over {
+		return
+	}
+	r, ok := l.requests[number]
+	if !ok {
+		return
+	}
+	delete(l.requests, number)
+	d := &l.donors[r.donor]
+	d.pending--
+	if err == nil {
+		d.heard = now
+		l.newest, d.entriesFrom, d.first = max(l.newest, p.Newest), max(d.entriesFrom, p.First), span{int(p.Lo), int(p.Hi)}
+		l.bytes += int64(len(p.Bytes))
+		err = l.use(now, r, p)
+	}
+	if n.learner != l {
+		return
+	}
+	if err == nil {
+		d.failures = 0
+		return
+	}
+	r.transfer.release(r.span)
+	if l.final() {
+		n.views.Undelivered(now, d.Node()) // if it is dead, this node has to train on
+	}
+	if rpc.KindOf(err) == rpc.Timeout {
+		l.timeouts = min(l.timeouts+1, 2)
+		if l.replaceSilent(now, r.donor) {
+			return
+		}
+	}
+	if d.failures++; d.gone() {
+		n.report(now, "copy", d.ID, fmt.Sprintf("stopped copying from %s: %v", d.ID, err), 0)
+		l.drop(r.donor)
+	}
+}
+
+// replaceSilent drops a donor that was silent while others answered, and reports whether it did. If no other donor answers,
+// this node itself may have been cut off or suspended. If the silent donor was to give the state, the one that answered last
+// replaces it.
+func (l *learner) replaceSilent(now time.Time, silent int) bool {
+	last := -1
+	for i := range l.donors {
+		d := &l.donors[i]
+		if i != silent && !d.gone() && now.Sub(d.heard) < minSilence && (last < 0 || d.heard.After(l.donors[last].heard)) {
+			last = i
+		}
+	}
+	if last < 0 {
+		return false
+	}
+	id := l.donors[silent].ID
+	l.node.report(now, "copy", id, fmt.Sprintf("stopped copying from %s: it does not answer, and other nodes do", id), 0)
+	l.drop(silent)
+	if silent == l.stateDonor {
+		l.stateDonor = last
+		if !l.hasState() {
+			l.transfers = []*transfer{{isState: true}}
+		}
+	}
+	return true
+}
+
+// use takes a piece. After an error, another donor must give it.
+func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
+	n, t := l.node, r.transfer
+	switch {
+	case t == nil || !slices.Contains(l.transfers, t):
+		return nil
+	case len(p.Bytes) == 0 && p.Elements == 0 && r.span != (span{}) && !t.isState && p.Newest > t.version && p.First <= t.version:
+		t.expect(nil) // the donor has the log entry, and it has no gradient
+		return nil
+	case len(p.Bytes) == 0 && n.gen != nil:
+		return errors.New("it no longer has the data that this view needs")
+	case len(p.Bytes) == 0:
+		t.release(r.span)
+		return nil
+	case r.span == span{}:
+		return l.useHead(now, t, p)
+	}
+	v, ok := step.Window(t.body, uint64(r.span.lo), uint64(r.span.hi))
+	if !ok { // the log entry has turned out to have no gradient
+		return nil
+	}
+	if p.Attempt != 0 && t.head != nil && p.Attempt != t.head.Entry.ID {
+		t.release(r.span)
+		return nil
+	}
+	if err := step.ReadElements(v, p.Bytes, p.Packed); err != nil {
+		return err
+	}
+	if p.Attempt != 0 && t.head == nil {
+		t.early = append(t.early, earlyPart{r.span, p.Attempt})
+	}
+	t.lacking -= len(v)
+	return nil
+}
+
+// useHead takes the head of an item, and makes room for the vectors of a state.
+func (l *learner) useHead(now time.Time, t *transfer, p rpc.Piece) error {
+	n := l.node
+	var h step.ItemHead
+	if err := json.Unmarshal(p.Bytes, &h); err != nil {
+		return fmt.Errorf("the head of an item: %w", err)
+	}
+	isEntry := !t.isState && h.Entry != nil && h.Entry.Attempt.Transition == t.version
+	switch {
+	case t.isState && h.State != nil && h.State.Meta.Transition == p.Transition:
+		switch sums := (step.Checksums{Watch: h.State.Watch, Audit: h.State.Audit}); {
+		case l.inView:
+		case l.final() && p.Transition == n.state.Transition && sums == step.ChecksumsOf(n.state, n.parallel):
+			n.stopLearning() // the members of its last view could not confirm this state any more
+			n.endWith(now, sums)
+			return nil
+		case l.recent && p.Transition == n.state.Transition:
+			n.stopLearning()
+			n.standby.stateAt, n.standby.nextCopy = now, now.Add(minCopyInterval)
+			return nil
+		case !l.final() && p.Transition <= n.state.Transition: // this node is ahead: the members may have to copy from it
+			n.joinAsIs(now, "")
+			n.drain(now)
+			return nil
+		}
+		t.version, t.state, t.rawHead, l.headAt = p.Transition, h.State.NewState(n.task), p.Bytes, now
+		t.expect(step.Vectors(t.state))
+	case isEntry && h.Entry.Elements == 0:
+		t.expect(nil)
+	case isEntry && h.Entry.Elements == step.Elements(t.body):
+		t.confirm(h.Entry)
+	default:
+		return errors.New("the donor sent another item than the requested one")
+	}
+	t.head = &h
+	return nil
+}

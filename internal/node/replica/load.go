@@ -1,0 +1,199 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
+)
+
+// LoadState returns the newest state in the store from which the task's run can go on, or the starting state if the store is
+// empty. That may be a state of an earlier run, which differs in nothing but when it ends. report takes events about damaged
+// files and about the step to resume from; their Time is zero.
+func LoadState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step.State, error) {
+	if err := store.Sweep(); err != nil {
+		report(Event{Kind: "damaged", Text: fmt.Sprintf("old temporary files are not deleted: %v", err)})
+	}
+	runs, err := store.Trajectories()
+	if err != nil {
+		return nil, err
+	}
+	own := slices.ContainsFunc(runs, func(r checkpoint.Run) bool { return r.ID == t.Trajectory })
+	var s *step.State
+	if own || len(runs) == 0 {
+		s, err = latestState(t, store, report)
+	} else {
+		s = t.Start()
+	}
+	if err != nil {
+		return nil, err
+	}
+	resumed := Event{Kind: "resume", Step: s.Step, Text: fmt.Sprintf("resumes from the checkpoint of step %d", s.Step)}
+	l := &longerRun{task: t, store: store, state: s}
+	for _, r := range runs {
+		if r.ID != t.Trajectory && r.Newest.Transition > l.state.Transition {
+			l.tryRun(r)
+		}
+	}
+	switch {
+	case l.from != nil:
+		resumed = Event{Kind: "resume", Step: l.state.Step, Run: hex.EncodeToString(l.from[:]), Text: fmt.Sprintf(
+			"continues a run of the same job with %s, from the checkpoint of step %d", ending(l.task.Job, l.earlier.Job), l.state.Step)}
+	case !own && errors.Is(l.why, step.ErrWithinRound):
+		report(Event{Kind: "resume", Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from the start: the shorter run of this job " +
+			"ended within a round of local steps, and has no checkpoint from before that round"})
+	case !own && len(runs) > 0:
+		return nil, l.refuse(runs[0])
+	}
+	if l.state.Transition > 0 {
+		report(resumed)
+	}
+	return l.state, nil
+}
+
+// latestState returns the newest undamaged state of the run in the store, the starting state if there is none.
+func latestState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step.State, error) {
+	snap, skipped, err := store.Latest(t.Trajectory)
+	for _, s := range skipped {
+		report(Event{Kind: "damaged", Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
+	}
+	if errors.Is(err, checkpoint.ErrNone) {
+		return t.Start(), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	s, err := step.FromSnapshot(t, snap)
+	if err != nil {
+		return nil, fmt.Errorf("checkpoint of state version %d: %w", snap.Transition, err)
+	}
+	return s, nil
+}
+
+// longerRun looks for a state of an earlier run from which the task's run can go on.
+type longerRun struct {
+	task    *step.Task
+	store   *checkpoint.Store
+	state   *step.State // the newest so far
+	from    *[32]byte   // the run that it is of; nil for the task's own
+	earlier *step.Task  // of that run
+
+	refused *checkpoint.Run // an earlier run without a state to go on from
+	why     error           // why its newest checkpoint is none
+}
+
+// tryRun takes the newest state of a run that the task's run has, too, if it is newer than the present one.
+func (l *longerRun) tryRun(r checkpoint.Run) {
+	earlier := l.task.Earlier(r.ID, r.Job)
+	if earlier == nil {
+		return
+	}
+	versions, why := l.store.Versions(r.ID)
+	for _, v := range slices.Backward(versions) {
+		if v <= l.state.Transition {
+			return
+		}
+		s, err := l.load(earlier, v)
+		if err != nil {
+			why = cmp.Or(why, err)
+			continue
+		}
+		if s.Transition > l.state.Transition {
+			l.state, l.from, l.earlier = s, &r.ID, earlier
+		}
+		return
+	}
+	if why != nil { // else another process has removed the checkpoints meanwhile
+		l.refused, l.why = &r, why
+	}
+}
+
+func (l *longerRun) load(earlier *step.Task, version uint64) (*step.State, error) {
+	snap, err := l.store.LoadVersion(earlier.Trajectory, version)
+	if err != nil {
+		return nil, err
+	}
+	return l.task.GoOn(earlier, snap)
+}
+
+// ending describes when an earlier run ended, as far as that differs.
+func ending(now, then *job.Job) string {
+	var parts []string
+	if then.Epochs != now.Epochs {
+		parts = append(parts, fmt.Sprintf("epochs: %d", then.Epochs))
+	}
+	if es := then.EarlyStopping; es != nil && es.Patience != now.EarlyStopping.Patience {
+		parts = append(parts, fmt.Sprintf("early_stopping.patience: %d", es.Patience))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// refuse returns the error for a store whose runs, other is one of them, can't go on as the task's.
+func (l *longerRun) refuse(other checkpoint.Run) error {
+	if l.refused == nil {
+		return &OtherTrajectoryError{Dir: l.store.Dir(), Differences: differences(l.task, other)}
+	}
+	return &OtherTrajectoryError{Dir: l.store.Dir(), Differences: job.Diff(l.task.Job.Canonical(), l.refused.Job), Reason: l.why.Error()}
+}
+
+// OtherTrajectoryError reports a directory with checkpoints of another run.
+type OtherTrajectoryError struct {
+	Dir         string
+	Differences []string // between the two runs
+	Reason      string   // why the run can't go on although the job differs only in when it ends; "" if it differs in more
+}
+
+func (e *OtherTrajectoryError) Error() string {
+	differences := strings.Join(e.Differences, "\n  ")
+	kept := "these weights and the state of the optimizer"
+	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have another one
+		kept = "these weights"
+	}
+	fork := "for a new run with " + kept + ", add --fork " + e.Dir + " and use another directory"
+	if e.Reason != "" {
+		return fmt.Sprintf("the run in %s can't go on with a changed end:\n  %s\nThe reason: %s\nWhat works: another directory, in which the job is trained from the start; or, %s", e.Dir, differences, e.Reason, fork)
+	}
+	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nA run that has begun can only change epochs and early_stopping.patience. To train from the start, use another directory; %s", e.Dir, differences, fork)
+}
+
+// differences lists why the task's run is not one in a store. What a run that has begun may change is no reason.
+func differences(t *step.Task, other checkpoint.Run) []string {
+	there := t.Identity() // a store doesn't say on what data a run was begun
+	there.Numerics, there.Job = job.NumericsOf(other.Job), other.Job
+	as := *t.Job
+	if as.CanResume(there.Numerics) {
+		as.Resume(there.Numerics)
+	}
+	as.Maths = as.EndingAs(other.Job)
+	here := there
+	here.Numerics, here.Job = numerics.Of(as.Numerics), as.Canonical()
+	if here.Numerics == there.Numerics && bytes.Equal(here.Job, there.Job) {
+		return []string{otherInputs(t)}
+	}
+	diff := here.Differences("here", "there", there)
+	for i, d := range diff {
+		if strings.HasPrefix(d, "epochs: ") {
+			diff[i] += " (the learning rate follows the length of the run)"
+		}
+	}
+	return diff
+}
+
+// otherInputs says what may have changed if a run in a store has the task's job, but another fingerprint.
+func otherInputs(t *step.Task) string {
+	switch {
+	case t.Job.Weights != nil:
+		return "the data have changed, or the weights in the file of weights.from"
+	case t.ForkStart() != nil:
+		return "the data have changed, or the run there was not started from the checkpoint of --fork"
+	}
+	return "the data have changed, or the run was started with --fork, which has to be repeated"
+}

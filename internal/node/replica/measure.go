@@ -1,0 +1,298 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/speedup"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// meter measures the updates of a view, for the cost model of package speedup. Every member has one; that of the coordinator
+// decides which nodes train.
+type meter struct {
+	warm    bool   // the first update is over, which includes connecting and copying
+	window  timing // the updates since the last choice
+	all     timing // those before, older ones with less weight
+	choice  speedup.Choice
+	windows int         // that have ended
+	before  price       // of the view before, if that ended because members went on standby; else zero
+	rested  []view.Node // these members
+}
+
+// A window has at least windowUpdates updates and lasts at least windowTime. Two windows in a row must agree on a change.
+const (
+	windowTime      = time.Second
+	windowUpdates   = 2
+	undoWindows     = 4   // for so long, a view is compared with the one whose members it has sent to standby
+	undoneDecisions = 200 // for the time of so many decisions, a choice that was taken back is not made again
+	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
+)
+
+// timing holds sums over updates. Times are seconds. It keeps sums, not medians, since stalls count for throughput: those of a
+// link whose burst is used up, or of a process whose quota is.
+type timing struct {
+	updates, steps, samples float64
+	units                   int     // of the largest update
+	took                    float64 // from one commit to the next
+	update                  float64 // from a commit to the next computation
+	slowest                 float64 // computing, on the slowest rank of each update
+	ranks                   []rankTiming
+}
+
+type rankTiming struct {
+	took    float64 // computing
+	samples float64 // that one of its threads computed meanwhile
+	threads int
+}
+
+// measured is what a node remembers of the speed of its cluster.
+type measured struct {
+	report  *speedup.Report // nil before the first update, and for a single node
+	own     view.Reserve    // this node's speed and link in its last view
+	alone   price           // when it last trained alone; zero if it has not
+	windows int             // since it last returned from standby
+	undone  undoneRest      // the last one of this node as the coordinator
+}
+
+// undoneRest is a choice that was taken back: the members were slower without some nodes.
+type undoneRest struct {
+	rested []view.Node
+	price  price     // without them
+	until  time.Time // for so long that counts
+}
+
+// Speedup compares the cluster with its fastest node. It returns nil if there is only one node, or nothing is measured yet.
+func (n *Node) Speedup() *speedup.Report { return n.measured.report }
+
+// measure takes the times of a committed attempt, and lets the coordinator choose at the end of a window.
+func (n *Node) measure(now time.Time, vd *step.Verdict) {
+	g, m := n.gen, &n.gen.meter
+	if g.attempt.Kind != step.Update || g.attempt.Retries > 0 {
+		return
+	}
+	if !m.warm {
+		m.warm = true
+		return
+	}
+	units := step.Microbatches(n.task, g.attempt)
+	m.window.grow(len(vd.Work))
+	m.window.observe(g.ranges, vd.Work, float64(vd.Count)/float64(units))
+	m.window.add(timing{
+		updates: 1, steps: float64(n.state.Step - g.attempt.Step), samples: float64(vd.Count), units: units,
+		took: max(now.Sub(g.begun), 1).Seconds(), update: max(g.updated.Sub(g.begun), 0).Seconds(),
+	}, 1)
+	if m.window.took < windowTime.Seconds() || m.window.updates < windowUpdates {
+		return
+	}
+	n.measured.windows++
+	m.windows++
+	if coordinator, _ := n.views.Status(now); coordinator == n.views.Self() && !vd.Stop {
+		n.choose(now)
+	}
+	n.assess(g)
+}
+
+// assess ends the window, and renews what is reported.
+func (n *Node) assess(g *generation) {
+	m := &g.meter
+	if m.window.updates == 0 {
+		return
+	}
+	m.all.add(m.window, windowWeight)
+	m.window = timing{}
+	if g.view.World() == 1 {
+		n.measured.alone = m.all.price()
+	}
+	model, _ := n.model(g, &m.all)
+	own := model.Nodes[g.rank]
+	n.measured.report = model.Report()
+	n.measured.own = view.Reserve{
+		SampleTime: float32(own.Speed.Wave / m.all.unitSamples()), Threads: uint16(own.Speed.Threads), LinkTime: float32(own.Link),
+	}
+}
+
+// choose sends members to standby, or calls nodes from there.
+func (n *Node) choose(now time.Time) {
+	m := &n.gen.meter
+	if !n.views.AllMayStandBy() {
+		var all []view.Node
+		for _, f := range n.views.Standbys() {
+			all = append(all, f.Node())
+		}
+		n.views.Call(now, all, "a member wants all nodes to train (--no-standby)")
+		return
+	}
+	steps := stepsAhead(n.task, n.state.Step)
+	model, nodes := n.model(n.gen, m.window.stretched(steps))
+	for i, node := range model.Nodes {
+		if u := n.measured.undone; now.Before(u.until) && slices.Contains(u.rested, nodes[node.Name]) {
+			model.Nodes[i].Without = u.price.of(m.window.stretched(steps))
+		}
+	}
+	before, c := m.choice, model.Choose()
+	if steps*m.window.updates > m.window.steps {
+		c.Reason += fmt.Sprintf(" (times are for the rounds to come, of %.0f steps on average)", steps)
+	}
+	m.choice = c
+	named := func(names []string) (all []view.Node) {
+		for _, name := range names {
+			all = append(all, nodes[name])
+		}
+		return all
+	}
+	switch {
+	case c.Rest != nil && before.Rest != nil:
+		n.views.Rest(now, named(c.Rest), c.Reason)
+	case c.Call != nil && before.Call != nil && !n.views.Joining():
+		// A call costs copies and two changes of views if it is wrong, and is seldom urgent: the longer measurement must agree.
+		if longer, _ := n.model(n.gen, m.all.stretched(steps)); longer.Choose().Call != nil {
+			n.views.Call(now, named(c.Call), c.Reason)
+			if c.Undo {
+				n.measured.undone = undoneRest{m.rested, m.window.price(), now.Add(min(undoneDecisions*n.decisionTime(), maxHold))}
+			}
+		}
+	}
+}
+
+// decisionTime returns about how long a view takes to come to a choice.
+func (n *Node) decisionTime() time.Duration {
+	return min(max(3*windowTime, 3*windowUpdates*n.health.stepTime), maxHold)
+}
+
+// model returns the cost model of the members, by rank, and of the nodes on standby; and the process of each name.
+func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.Node) {
+	m := &speedup.Model{
+		Job: jobCosts(n.task), Step: n.state.Step,
+		Units: t.units, Steps: t.steps / t.updates, Took: t.took / t.updates, Update: t.update / t.updates,
+	}
+	exchange, link := max(0, t.took-t.update-t.slowest)/t.updates, 0.0
+	if world := g.view.World(); world > 1 {
+		link = speedup.LinkOf(exchange, world)
+	} else {
+		m.Update += exchange // making the mean, and passing it on
+	}
+	var longest, slowest float64
+	for _, r := range t.ranks {
+		if longest = max(longest, r.took); r.samples > 0 {
+			slowest = max(slowest, r.took/r.samples)
+		}
+	}
+	if g.meter.windows <= undoWindows {
+		m.Before = g.meter.before.of(t)
+	}
+	m.Jitter = max(0, t.slowest-longest) / t.updates
+	nodes := map[string]view.Node{}
+	add := func(who view.Node, node speedup.Node, sampleTime float64, threads int) {
+		if _, taken := nodes[who.ID]; taken { // by another process of that node
+			node.Name = who.String()
+		} else {
+			node.Name = who.ID
+		}
+		node.Speed = shard.Speed{Wave: max(sampleTime*t.unitSamples(), 1e-9), Threads: max(1, threads)}
+		nodes[node.Name], m.Nodes = who, append(m.Nodes, node)
+	}
+	for rank, r := range t.ranks {
+		sampleTime := slowest // for a rank without work
+		if r.samples > 0 {
+			sampleTime = r.took / r.samples
+		}
+		add(g.view.Members[rank].Node(), speedup.Node{Link: link}, sampleTime, r.threads)
+	}
+	m.Nodes[g.rank].Alone = n.measured.alone.of(t)
+	for _, f := range n.views.Standbys() {
+		if r := f.Reserve; r.SampleTime > 0 && g.view.Rank(f.Node()) < 0 {
+			node := speedup.Node{Link: float64(r.LinkTime), Standby: true, Ready: r.Ready, JustRested: slices.Contains(g.meter.rested, f.Node())}
+			add(f.Node(), node, float64(r.SampleTime), int(r.Threads))
+		}
+	}
+	return m, nodes
+}
+
+func jobCosts(t *step.Task) speedup.Job {
+	j := speedup.Job{Params: step.SumLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
+	if s := t.Job.Sync; s != nil {
+		j.LocalSteps = max(1, s.LocalSteps)
+	}
+	return j
+}
+
+// stepsAhead returns the mean number of steps in the updates from a step on. The first rounds of a run are short, and their exchange
+// weighs more than that of those to come.
+func stepsAhead(t *step.Task, from uint64) float64 {
+	const horizon = 4096 // updates; far more than the short ones
+	at, updates := from, 0
+	for ; at < t.TotalSteps() && updates < horizon; updates++ {
+		at += step.UpdateSteps(t, at)
+	}
+	return float64(at-from) / float64(max(updates, 1))
+}
+
+// stretched returns what would have been measured if the updates had at least so many steps: more computing, and the same exchange.
+func (t *timing) stretched(steps float64) *timing {
+	s, k := *t, max(1, steps*t.updates/max(t.steps, 1))
+	s.steps, s.samples, s.slowest, s.took = k*t.steps, k*t.samples, k*t.slowest, t.took+float64((k-1)*t.slowest)
+	s.ranks = nil
+	for _, r := range t.ranks {
+		s.ranks = append(s.ranks, rankTiming{k * r.took, k * r.samples, r.threads})
+	}
+	return &s
+}
+
+// price is the time of an update in seconds, in a form that holds for updates of another length, too.
+type price struct{ fixed, perSample float64 }
+
+// price returns zero if there was no update.
+func (t *timing) price() price {
+	return price{(t.took - t.slowest) / max(t.updates, 1), t.slowest / max(t.samples, 1)}
+}
+
+// of returns the time of an update with as many samples as those of t.
+func (p price) of(t *timing) float64 { return p.fixed + p.perSample*t.samples/t.updates }
+
+// unitSamples returns the mean number of samples in a unit of work.
+func (t *timing) unitSamples() float64 { return t.samples / t.updates / float64(t.units) }
+
+func (t *timing) grow(world int) {
+	if len(t.ranks) < world {
+		t.ranks = make([]rankTiming, world)
+	}
+}
+
+// observe adds what the ranks have computed in an update, with so many samples in a unit.
+func (t *timing) observe(ranges []shard.Range, work []shard.Work, unitSamples float64) {
+	slowest := 0.0
+	for rank, w := range work {
+		r, took := &t.ranks[rank], max(time.Duration(w.Nanos), 0).Seconds()
+		if r.threads = max(1, w.Threads); ranges[rank].Len() > 0 {
+			r.took += took
+			r.samples += float64(waves(ranges[rank].Len(), r.threads) * unitSamples)
+			slowest = max(slowest, took)
+		}
+	}
+	t.slowest += slowest
+}
+
+// waves returns the time for so many units on so many threads, as a multiple of shard.Speed.Wave.
+func waves(units, threads int) float64 { return shard.Speed{Wave: 1, Threads: threads}.Takes(units) }
+
+// add multiplies the sums by a weight, and adds others.
+func (t *timing) add(o timing, weight float64) {
+	sum := func(to *float64, x float64) { *to = float64(*to*weight) + x }
+	sum(&t.updates, o.updates)
+	sum(&t.steps, o.steps)
+	sum(&t.samples, o.samples)
+	sum(&t.took, o.took)
+	sum(&t.update, o.update)
+	sum(&t.slowest, o.slowest)
+	t.units = max(t.units, o.units)
+	t.grow(len(o.ranks))
+	for rank, r := range o.ranks {
+		sum(&t.ranks[rank].took, r.took)
+		sum(&t.ranks[rank].samples, r.samples)
+		t.ranks[rank].threads = r.threads
+	}
+}

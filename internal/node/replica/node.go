@@ -1,0 +1,320 @@
+package replica
+
+import (
+	"encoding/hex"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// Node is one node as a state machine. See the package comment.
+type Node struct {
+	task  *step.Task
+	state *step.State
+	views *view.Machine
+	gen   *generation // this node's part in the running view; nil between views
+	out   []Effect    // since the last Take
+
+	proof     proof     // which versions of the state were compared and checked
+	snapshots snapshots // the copy of the last sound state, for checkpoints and rollbacks
+	health    health    // failure detection
+	donor     donation  // what this node keeps for joining nodes
+	learner   *learner  // copies the state from other nodes; nil if this node does not
+	learning  struct {
+		tries    int    // failed attempts to join as a learner, in a row
+		requests uint64 // sent so far
+	}
+
+	standby  standby  // this node's part while it is on standby
+	handover handover // of the state to a node on standby, before this one leaves
+	measured measured // how fast the cluster is
+
+	sums step.Sums // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
+	mean []float32 // mean gradient of the running attempt; memory of the engine
+
+	epochGradient *step.EpochGradient // for EpochEnded; nil if nobody wants that
+
+	parallel step.ParallelFor
+	clock    func(f func()) time.Duration // calls f and measures it
+	copying  time.Duration                // time spent on copies of the state
+	copies   int
+	evenPace bool // see HostConfig.Even
+
+	leaving bool   // it has announced its exit
+	stays   bool   // see HostConfig.Stay
+	ended   *ended // set once the run is finished and this node has the final state
+	exiting *Exit  // the process ends with it when the last checkpoint is written and no other node needs this one; nil before
+	over    bool   // the process has ended
+
+	previous *generation // the last one that ended, until the next view is reported
+	phases   Phases
+	changes  memberChanges
+}
+
+// Phases is the time that the steps of this process took. No part ever decreases.
+type Phases struct {
+	Steps   uint64
+	Input   step.Input    // Waited is a part of Compute
+	Update  time.Duration // from the end of an all-reduce to the next computation
+	Compute time.Duration // waiting for samples, forward, backward, rounding
+	Reduce  time.Duration // waiting for the slowest rank, and the all-reduce
+}
+
+// NewNode returns a node with state s, which belongs to the node from then on.
+func NewNode(t *step.Task, s *step.State, cfg view.Config, policy checkpoint.Policy, now time.Time) *Node {
+	n := &Node{
+		task: t, state: s,
+		proof:     proof{compared: noVersion, sound: noVersion, proved: s.Transition, auditStep: s.Step},
+		snapshots: snapshots{policy: policy, spare: step.NewState(t), version: noVersion},
+		health:    health{stuck: map[view.Node]bool{}},
+		parallel:  step.Sequential, clock: func(f func()) time.Duration { f(); return 0 },
+	}
+	sums := step.ChecksumsOf(s, step.Sequential)
+	n.views = view.New(cfg, view.StateVersion{Transition: s.Transition, Digest: step.FastDigest(s, sums), Proved: n.proof.proved}, now)
+	if s.Transition > 0 { // it comes from a checkpoint, so it is sound
+		step.CopyState(n.snapshots.spare, s, step.Sequential)
+		n.snapshots.version, n.snapshots.sums = s.Transition, sums
+	}
+	n.donor.limits = DonorLimits{}.withDefaults(s)
+	if s.Next == step.Done {
+		n.endWith(now, sums)
+	}
+	n.drain(now)
+	return n
+}
+
+// Take returns the effects since the last call, in order.
+func (n *Node) Take() []Effect {
+	out := n.out
+	n.out = nil
+	return out
+}
+
+func (n *Node) emit(e Effect) { n.out = append(n.out, e) }
+
+// State gives read access to the state between events.
+func (n *Node) State() *step.State { return n.state }
+
+// Views gives read access to the view machine between events.
+func (n *Node) Views() *view.Machine { return n.views }
+
+// View returns the running view and this node's rank in it, or nil and -1.
+func (n *Node) View() (*view.View, int) {
+	if n.gen == nil {
+		return nil, -1
+	}
+	return n.gen.view, n.gen.rank
+}
+
+// Copying reports whether the node copies the state that its view starts from, while the other members wait.
+func (n *Node) Copying() bool { return n.learner != nil && n.learner.inView }
+
+// Phases returns the time that the steps of this process took.
+func (n *Node) Phases() Phases { return n.phases }
+
+// Digest returns the SHA-256 of the whole state.
+func (n *Node) Digest() [32]byte { return step.Digest(n.task, n.state) }
+
+// Pong returns the answer to a ping. AnswerPing adds what the node doesn't know.
+func (n *Node) Pong(now time.Time) view.Pong {
+	coordinator, _ := n.views.Status(now)
+	p := view.Pong{Fact: n.views.Fact(), Generation: n.views.Generation(), Coordinator: coordinator, Beat: n.health.work.idleTicks}
+	if n.gen != nil {
+		p.Running = n.gen.name
+	}
+	return p
+}
+
+// --- events of the cluster ---
+
+// Up reports a fact about another node that gossip has received.
+func (n *Node) Up(now time.Time, f view.Fact) {
+	n.views.Up(now, f)
+	if n.learner != nil && n.gen == nil {
+		n.learner.addDonors()
+	}
+	n.drain(now)
+}
+
+// Down reports that another node left, or that gossip believes it dead.
+func (n *Node) Down(now time.Time, gone view.Fact, left bool) {
+	n.views.Down(now, gone, left)
+	if l := n.learner; l != nil {
+		if i := slices.IndexFunc(l.donors, func(d donor) bool { return d.Node() == gone.Node() }); i >= 0 {
+			l.drop(i)
+		}
+	}
+	n.drain(now)
+}
+
+// Receive takes a message of another node.
+func (n *Node) Receive(now time.Time, m view.Msg) { n.views.Receive(now, m); n.drain(now) }
+
+// Undelivered reports that a message to another node may be lost.
+func (n *Node) Undelivered(now time.Time, to view.Node) {
+	n.views.Undelivered(now, to)
+	n.drain(now)
+}
+
+// Ponged takes the answer to a ping.
+func (n *Node) Ponged(now time.Time, who view.Node, p view.Pong) {
+	if g := n.gen; g != nil {
+		if rank := g.view.Rank(who); rank >= 0 {
+			g.answered(now, rank, p)
+		}
+	}
+	n.views.Ponged(now, who, p)
+	n.drain(now)
+}
+
+// PingFailed reports that a ping was not answered. certain is set if the process is known to be gone.
+func (n *Node) PingFailed(now time.Time, p view.Ping, certain bool, reason string) {
+	n.views.PingFailed(now, p, certain, reason)
+	n.drain(now)
+}
+
+// Measured reports the speed of this node in samples per second.
+func (n *Node) Measured(now time.Time, speed float32) { n.views.Measured(speed); n.drain(now) }
+
+// Ready reports that gossip has found the other nodes, or that there are none.
+func (n *Node) Ready(now time.Time) { n.views.Ready(now); n.drain(now) }
+
+// Readdressed reports that other nodes reach this one at another address than it seemed.
+func (n *Node) Readdressed(now time.Time, addr string) { n.views.Readdressed(now, addr); n.drain(now) }
+
+// Abort ends the node with an error.
+func (n *Node) Abort(err error) { n.exit(Exit{Err: err}) }
+
+// Tick lets time pass. wires has the connections of the group by rank; it is nil if there is no group.
+func (n *Node) Tick(now time.Time, wires []Wire) {
+	if g := n.gen; g != nil && g.open {
+		for rank, w := range wires {
+			if n.gen == g && !g.closing && rank != g.rank {
+				n.checkMember(now, rank, w)
+			}
+		}
+	}
+	n.views.Tick(now)
+	if s := n.donor.serving; s != nil && !s.forgetSilent(now) {
+		n.donor.serving = nil
+	}
+	n.donor.recent.forgetSilent(now)
+	n.announceReserve(now)
+	if n.gen != nil && n.gen.computing {
+		n.copyForLearners()
+	}
+	n.drain(now)
+}
+
+// --- effects ---
+
+// drain performs the effects of the view machine, and passes on those that are for the Host.
+func (n *Node) drain(now time.Time) {
+	for {
+		n.followStandby(now)
+		n.handOver(now)
+		effects := n.views.Take()
+		if n.over {
+			return
+		}
+		if len(effects) == 0 {
+			break
+		}
+		for _, e := range effects {
+			n.perform(now, e)
+		}
+	}
+	if n.leaving && n.gen == nil && n.exiting == nil && !n.views.Bound() {
+		n.exitOnceSaved(Exit{Reason: "left"})
+	}
+	n.tryExit(now)
+}
+
+func (n *Node) perform(now time.Time, e view.Effect) {
+	switch e := e.(type) {
+	case view.Boundary:
+		if n.gen != nil {
+			n.gen.stop = true
+		}
+	case view.Halt:
+		n.closeGroup(now, e.Cause)
+	case view.Install:
+		n.install(now, e)
+	case view.Fail:
+		n.exit(Exit{Err: &step.FatalError{Err: e.Err}})
+	case view.Expelled:
+		n.exit(Exit{Err: &ExpelledError{n.views.Self().ID, e.Reason, e.Final}})
+	case view.Note:
+		if e.Kind == "lost" {
+			n.changes.lost++
+		}
+		n.report(now, e.Kind, e.Node.ID, e.Text, 0)
+	default:
+		n.emit(e)
+	}
+}
+
+// report emits an event about a node, or "" for none.
+func (n *Node) report(now time.Time, kind, node, text string, took time.Duration) {
+	e := Event{Time: now, Kind: kind, Step: n.state.Step, Node: node, Text: text, Millis: Millis(took)}
+	if n.gen != nil {
+		name := n.gen.view.Name()
+		e.Generation, e.View = n.gen.view.Generation, hex.EncodeToString(name[:8])
+	}
+	n.emit(Report{e})
+}
+
+func (n *Node) exit(e Exit) {
+	if n.over {
+		return
+	}
+	n.over = true
+	if n.gen != nil {
+		n.emit(CloseGroup{n.gen.name, n.exitCause(e)})
+		n.cancelWork()
+	}
+	n.cancelRehearsal()
+	n.emit(e)
+}
+
+// exitCause returns what the other members get to know about an exit. A fatal error ends the run on all of them.
+func (n *Node) exitCause(e Exit) view.Cause {
+	me := n.views.Self()
+	fatal := (*step.FatalError)(nil)
+	switch {
+	case errors.As(e.Err, &fatal):
+		return view.Cause{By: me, Reason: fatal.Error(), Fatal: true}
+	case e.Err != nil:
+		return view.Cause{Blame: me, By: me, Reason: e.Err.Error()}
+	}
+	return view.Cause{Blame: me, By: me, Reason: e.Reason}
+}
+
+// --- the state ---
+
+// stateVersion describes the state to other nodes.
+func (n *Node) stateVersion() view.StateVersion {
+	return view.StateVersion{Transition: n.state.Transition, Digest: n.digest(), Proved: n.proof.proved, Recall: n.proof.rollback}
+}
+
+// replaceState takes over a state that was copied from others. The node's own snapshot stays usable for a rollback if
+// other nodes have confirmed it.
+func (n *Node) replaceState(s *step.State) {
+	if n.snapshots.version > min(n.proof.proved, s.Transition) {
+		n.snapshots.version = noVersion
+	}
+	n.state, n.snapshots.due, n.donor.current, n.donor.serving = s, false, nil, nil
+	n.donor.recent = recentCopy{}
+	n.proof.compared, n.proof.sound, n.proof.auditStep, n.proof.proved = noVersion, noVersion, s.Step, 0
+	n.views.Finished(s.Next == step.Done)
+}
+
+// copyState copies the state to dst. Training waits for it.
+func (n *Node) copyState(dst *step.State) {
+	n.copying += n.clock(func() { step.CopyState(dst, n.state, n.parallel) })
+	n.copies++
+}

@@ -1,0 +1,209 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// earlyPiece is a piece of an attempt that was still running.
+type earlyPiece struct {
+	request
+	rpc.Piece
+}
+
+// copyEarly makes the first state change of a node, and copies the first half of the gradient of each attempt while it runs.
+// There must be so many attempts.
+func copyEarly(t *testing.T, f *fitter, attempts int, c *transfer) (pieces []earlyPiece) {
+	t.Helper()
+	half := span{0, f.task.Model.NumParams() / 2}
+	ask := func(s span) (rpc.Piece, error) {
+		return f.node.ServeLearner(time.Now(), rpc.FollowRequest{Trajectory: f.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
+	}
+	for f.exit == nil && f.node.state.Transition == 0 {
+		for _, e := range f.node.Take() {
+			if _, is := e.(Compute); is {
+				if _, err := ask(span{}); !errors.Is(err, errNotYet) {
+					t.Fatalf("the head of a future log entry: %v", err)
+				}
+			}
+			if r, is := e.(Reduce); is {
+				if !r.Served {
+					t.Fatal("a learner copies, and gets nothing of this attempt")
+				}
+				if _, err := ask(half); !errors.Is(err, errNotYet) {
+					t.Fatalf("elements that are not complete: %v", err)
+				}
+				r.Op.Final = func(lo, hi int) {
+					f.node.Final(r.View, r.Op.Seq, []span{{lo, hi}})
+					if p, err := ask(half); err == nil {
+						pieces = append(pieces, earlyPiece{request{transfer: c, span: half}, p})
+					} else if !errors.Is(err, errNotYet) {
+						t.Fatal(err)
+					}
+				}
+				e = r
+			}
+			f.do(e)
+		}
+	}
+	ids := map[uint64]bool{}
+	for _, p := range pieces {
+		ids[p.Attempt] = true
+	}
+	if len(ids) != attempts || ids[0] {
+		t.Fatalf("pieces of attempts %v were copied early, want %d attempts", ids, attempts)
+	}
+	return pieces
+}
+
+// newLearnerNode returns a learner that has the starting state, and the transfer of the first log entry.
+func newLearnerNode(task *step.Task) (*Node, *transfer) {
+	c := entryTransfer(0, make([]float32, task.Model.NumParams()))
+	c.headRequested, c.missing = true, nil // everything is requested
+	n := NewNode(task, task.Start(), view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+	n.learner = &learner{node: n, donors: []donor{{}}, requests: map[uint64]request{}, copiedAt: time.Now(), transfers: []*transfer{c}}
+	return n, c
+}
+
+// copyPiece copies a piece from another node.
+func copyPiece(t *testing.T, n *Node, from *fitter, c *transfer, s span) {
+	t.Helper()
+	p, err := from.node.ServeLearner(time.Now(), rpc.FollowRequest{Trajectory: n.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
+	if err == nil {
+		err = n.learner.use(time.Now(), request{transfer: c, span: s}, p)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// finish copies the missing piece, applies the log entry and compares the states.
+func finish(t *testing.T, n *Node, from *fitter, c *transfer, missing span) {
+	t.Helper()
+	if len(c.missing) != 1 || c.missing[0] != missing || c.lacking != missing.hi-missing.lo {
+		t.Fatalf("%d elements are lacking, missing are %v; want %v", c.lacking, c.missing, missing)
+	}
+	s, _ := c.claim(missing.hi-missing.lo, span{}, true)
+	copyPiece(t, n, from, c, s)
+	if !c.complete() {
+		t.Fatalf("%d elements are still lacking", c.lacking)
+	}
+	if err := step.Replay(n.task, n.state, c.head.Entry, c.mean, step.Sequential); err != nil {
+		t.Fatal(err)
+	}
+	if step.Digest(n.task, n.state) != step.Digest(n.task, from.node.state) {
+		t.Error("the learner has another state than the donor")
+	}
+}
+
+// lateOverflow returns a task whose first attempt overflows, though only after the sums are complete.
+func lateOverflow(t *testing.T) *step.Task {
+	task := simTask(t)
+	for i := range task.Start().GradExps {
+		task.Start().GradExps[i] = -12
+	}
+	return task
+}
+
+// The piece may come before the head of the log entry or after it.
+func TestAPieceOfARetriedAttemptIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	for _, late := range []bool{false, true} {
+		task := lateOverflow(t)
+		f := newFitter(t.Context(), task, 1, nil)
+		defer f.pool.Close()
+		n, c := newLearnerNode(task)
+		repeated := copyEarly(t, f, 2, c)[0]
+		half, rest := repeated.span, span{repeated.span.hi, len(c.mean)}
+		if late {
+			copyPiece(t, n, f, c, span{})
+		}
+		if err := n.learner.use(time.Now(), repeated.request, repeated.Piece); err != nil {
+			t.Fatal(err)
+		}
+		if !late {
+			copyPiece(t, n, f, c, span{})
+		}
+		copyPiece(t, n, f, c, rest)
+		finish(t, n, f, c, half)
+	}
+}
+
+// Two donors that no longer train together have different attempts at the same version. The log entry says which one counts.
+func TestPiecesOfTwoViewsAreNotMixed(t *testing.T) {
+	t.Parallel()
+	task := lateOverflow(t)
+	here, there := newFitter(t.Context(), task, 1, nil), newFitter(t.Context(), task, 1, nil)
+	defer here.pool.Close()
+	defer there.pool.Close()
+	there.node = NewNode(task, task.Start(), view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 2, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+	there.node.parallel = there.pool.ParallelFor
+	there.node.Ready(time.Now())
+	n, c := newLearnerNode(task)
+	strange := copyEarly(t, there, 2, c)
+	copyEarly(t, here, 2, c)
+	p := strange[len(strange)-1]
+	if err := n.learner.use(time.Now(), p.request, p.Piece); err != nil {
+		t.Fatal(err)
+	}
+	copyPiece(t, n, here, c, span{p.span.hi, len(c.mean)})
+	if c.complete() || c.lacking != 0 {
+		t.Fatalf("%d elements are lacking before the head is here", c.lacking)
+	}
+	copyPiece(t, n, here, c, span{})
+	finish(t, n, here, c, p.span)
+}
+
+func TestAPieceOfTheCommittedAttemptIsKept(t *testing.T) {
+	t.Parallel()
+	task := lateOverflow(t)
+	f := newFitter(t.Context(), task, 1, nil)
+	defer f.pool.Close()
+	n, c := newLearnerNode(task)
+	pieces := copyEarly(t, f, 2, c)
+	counts, broken := pieces[len(pieces)-1], pieces[0]
+	broken.Bytes = broken.Bytes[1:]
+	if n.learner.use(time.Now(), broken.request, broken.Piece) == nil {
+		t.Fatal("a piece without its first byte is accepted")
+	}
+	if err := n.learner.use(time.Now(), counts.request, counts.Piece); err != nil {
+		t.Fatal(err)
+	}
+	rest := span{counts.span.hi, len(c.mean)}
+	c.release(rest)
+	copyPiece(t, n, f, c, span{})
+	finish(t, n, f, c, rest)
+}
+
+// A member that has copied a state has no log entries from before. A learner must not take these for steps without a gradient.
+func TestAMemberThatCopiedAStateHasNoOlderLogEntries(t *testing.T) {
+	t.Parallel()
+	task := simTask(t)
+	f := newFitter(t.Context(), task, 1, nil)
+	defer f.pool.Close()
+	n, c := newLearnerNode(task)
+	for f.node.views.Fact().Entry == 0 {
+		f.turn()
+	}
+	r := rpc.FollowRequest{Trajectory: task.Trajectory, From: "joining", Hi: 10}
+	if _, err := f.node.ServeLearner(time.Now(), r); !errors.Is(err, errNotYet) || f.node.state.Transition != 0 {
+		t.Fatalf("a future log entry, at version %d: %v", f.node.state.Transition, err)
+	}
+	copied := step.NewState(task)
+	step.CopyState(copied, f.node.state, step.Sequential)
+	copied.Transition += 5
+	f.node.replaceState(copied)
+	p, err := f.node.ServeLearner(time.Now(), r)
+	if err != nil || p.First != copied.Transition || len(p.Bytes) != 0 {
+		t.Fatalf("%d bytes of version 0, log entries from %d on: %v", len(p.Bytes), p.First, err)
+	}
+	if err := n.learner.use(time.Now(), request{transfer: c, span: span{0, 10}}, p); err != nil || len(c.missing) != 1 || c.lacking != len(c.mean) {
+		t.Errorf("%d elements are lacking, missing are %v: %v", c.lacking, c.missing, err)
+	}
+}

@@ -1,0 +1,115 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// proof records which versions of the state were compared between the ranks, and whose gradients were checked.
+//
+// Every header has a checksum of one block of the state, in turn. An audit compares all of it, and adds spot checks: each
+// rank computes a microbatch of its neighbour again. Audits happen before a checkpoint, at the end of a view, and from time
+// to time in between.
+type proof struct {
+	sent     step.Checksums // in the last header
+	compared uint64         // version at which the whole state was last equal on all ranks; noVersion before
+	sums     step.Checksums // of that version
+	sound    uint64         // version at which gradients were last confirmed, too; noVersion before
+	proved   uint64         // see view.StateVersion
+	rollback view.Rollback  // the last one in the history of this state
+
+	auditStep  uint64        // step of the last audit, or at which this node began to train
+	auditTook  time.Duration // moving average of an audit's time on the slowest rank
+	auditSpent time.Duration // by this node on the running audit
+}
+
+// noVersion is larger than any state version and any step.
+const noVersion = ^uint64(0)
+
+// compareDone takes note that the headers of all ranks had the same checksums. If these covered the whole state and it is
+// sound, it may be kept, written and given to learners. A state with a flipped bit never gets that far.
+func (n *Node) compareDone() {
+	g := n.gen
+	if !g.audits() || g.atFault(g.rank) || g.rollback {
+		return
+	}
+	n.proof.compared, n.proof.sums = n.state.Transition, n.proof.sent
+	if g.view.World() > 1 && g.spotCheckedAt != n.state.Step {
+		return
+	}
+	n.proof.sound, n.proof.auditStep = n.state.Transition, n.state.Step
+	if g.view.World() > 1 || g.alone {
+		n.proof.proved = n.state.Transition
+	}
+	n.keep()
+	n.trySave()
+	n.offerState()
+}
+
+// audits reports whether the headers of the running attempt compare the whole state.
+func (g *generation) audits() bool {
+	return g.audit || g.attempt.Kind != step.Update && g.attempt.Kind != step.Evaluate
+}
+
+// digest returns the digest that identifies the state in acknowledgements and starts of views.
+func (n *Node) digest() [32]byte {
+	if n.proof.compared == n.state.Transition {
+		return step.FastDigest(n.state, n.proof.sums)
+	}
+	return step.FastDigest(n.state, step.ChecksumsOf(n.state, n.parallel))
+}
+
+// wantsSpotChecks reports whether ranks check gradients in an attempt: in an audit, unless the state has no new gradient,
+// and after a result that is not finite, which may be the fault of one rank.
+func (g *generation) wantsSpotChecks(a *step.Attempt) bool {
+	if a.Dispute != nil {
+		return true
+	}
+	if g.view.World() == 1 || g.spotCheckedAt == a.Step || g.faults != nil || g.fatal != nil {
+		return false
+	}
+	return g.audits() || a.NonfiniteRetries > 0
+}
+
+// drawSpotChecks draws the microbatches whose gradients this rank reports: one of its own and one of the next rank's.
+// For a rank without microbatches, one of all is drawn: it may have computed some since the last audit.
+func (g *generation) drawSpotChecks(t *step.Task, a *step.Attempt) []int {
+	if d := a.Dispute; d != nil {
+		return []int{d.Microbatch}
+	}
+	shares := g.assign(a, step.UpdateUnits(t, a.SpotCheckStep()))
+	var checks []int
+	for _, rank := range []int{g.rank, (g.rank + 1) % g.view.World()} {
+		checks = append(checks, step.DrawMicrobatch(t, a, rank, shares[rank]))
+	}
+	return slices.Compact(checks)
+}
+
+// auditDue reports whether it is time for an audit.
+func (n *Node) auditDue() bool {
+	a := n.gen.attempt
+	if a.Kind != step.Update || n.gen.view.World() == 1 {
+		return false
+	}
+	steps := step.UpdateSteps(n.task, a.Step)
+	return a.Step+steps >= n.proof.auditStep+steps*step.AuditInterval(n.health.stepTime, n.proof.auditTook)
+}
+
+// timeAudit calls f and adds its time to the running audit.
+func (n *Node) timeAudit(f func()) { n.proof.auditSpent += n.clock(f) }
+
+// learnAuditTime updates the average time of an audit, from which auditDue derives the interval.
+func (n *Node) learnAuditTime(vd *step.Verdict) {
+	if !n.gen.audits() || !vd.SpotChecked {
+		return
+	}
+	took := time.Duration(min(vd.AuditNanos, uint64(time.Hour)))
+	if n.proof.auditTook == 0 {
+		n.proof.auditTook = took
+	}
+	n.proof.auditTook += (min(took, 4*n.proof.auditTook) - n.proof.auditTook) / 4 // limits the weight of a single slow audit
+	n.proof.auditSpent = 0
+}

@@ -1,0 +1,96 @@
+package replica
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// holdFor is how long a learner's request for something that doesn't exist yet may wait.
+const holdFor = time.Second
+
+// ErrGone answers requests to a node that has ended, or is about to.
+var ErrGone = errors.New("this node is exiting")
+
+// waitingLearner is a learner's request for something that doesn't exist yet.
+type waitingLearner struct {
+	rpc.FollowRequest
+	version uint64 // of the state when it was last tried
+	changes int    // partialGradient.changes when it was last tried
+	until   time.Time
+	reply   func(rpc.Piece, error)
+}
+
+// ServeLearner answers a node that copies the state: at once, or when what it asks for exists, or with an empty piece after
+// holdFor.
+func (h *Host) ServeLearner(r rpc.FollowRequest, reply func(rpc.Piece, error)) {
+	if h.exit != nil {
+		reply(rpc.Piece{}, ErrGone)
+		return
+	}
+	h.serve(&waitingLearner{FollowRequest: r, until: h.world.Now().Add(holdFor), reply: reply})
+}
+
+func (h *Host) serve(w *waitingLearner) {
+	now := h.world.Now()
+	p, err := h.node.ServeLearner(now, w.FollowRequest)
+	if p.Packed {
+		p.Took = h.world.Now().Sub(now)
+	}
+	switch {
+	case !errors.Is(err, errNotYet):
+		w.reply(p, err)
+	case now.Before(w.until):
+		w.version, w.changes = h.node.state.Transition, h.node.donor.partial.changes
+		h.waiting = append(h.waiting, w)
+	default:
+		w.reply(p, nil)
+	}
+}
+
+// serveWaiting tries the waiting requests again if there is something new for one of them, or its time is over.
+func (h *Host) serveWaiting() {
+	due := func(w *waitingLearner) bool {
+		return w.version != h.node.state.Transition || w.changes != h.node.donor.partial.changes || !h.world.Now().Before(w.until)
+	}
+	if !slices.ContainsFunc(h.waiting, due) {
+		return
+	}
+	all := h.waiting
+	h.waiting = nil
+	for _, w := range all {
+		h.serve(w)
+	}
+}
+
+// Admit decodes a message of another node, for Host.Receive. It fails if the sender trains another run. Any goroutine may call
+// it.
+func Admit(t *step.Task, e rpc.Envelope) (view.Msg, error) {
+	if e.Trajectory != t.Trajectory {
+		return view.Msg{}, wrongRun(e.Trajectory, t)
+	}
+	return view.DecodeMsg(e.Payload)
+}
+
+func wrongRun(sender [32]byte, t *step.Task) error {
+	return fmt.Errorf("the sender has run fingerprint %x, this node has %x", sender[:4], t.Trajectory[:4])
+}
+
+// AnswerPing returns the answer to a ping for one incarnation of this node, or for any if it is 0. p is the newest Host.Pong, s the
+// progress of the node's work, and link that of the running group. Any goroutine may call it.
+func AnswerPing(p view.Pong, incarnation uint64, s Signs, link rpc.GroupProgress) ([]byte, error) {
+	if incarnation != 0 && incarnation != p.Fact.Incarnation {
+		return nil, errors.New("another process has this address now")
+	}
+	p.Beat, p.Doing, p.Sent = p.Beat+s.Work+link.FramesOut, s.Doing, nil
+	for _, peer := range link.Peers {
+		p.Sent = append(p.Sent, peer.FramesOut)
+	}
+	return json.Marshal(p)
+}

@@ -1,0 +1,266 @@
+package replica
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// standby is the part of a node that is in no view because the members are faster without it. Log entries would cost its link
+// as much as training, so it is a learner that copies only the state, from time to time:
+//
+//	wait ──► copy a member's state ──► rehearse an update from it ──► adopt the state ──► wait
+//
+// The copy measures its link, and the rehearsal its speed. It announces both, and the coordinator calls it when they promise a gain.
+// The rehearsal is also a spot check of a member that trains alone. Package view says how standby begins and ends.
+type standby struct {
+	on       bool
+	stateAt  time.Time     // when the members had this node's state
+	nextCopy time.Time     // when it asks for the next one
+	cycle    time.Duration // that the last copy and its rehearsal took
+
+	last, before view.Reserve // its two newest measurements; it announces the worse, so that a lucky one calls no node
+
+	rehearsal *rehearsal // nil if there is none
+	computing bool       // a Compute is not answered yet, even if its rehearsal was canceled
+
+	returned bool      // it has ended a standby before
+	failures int       // returns in a row that soon ended on standby again
+	readyAt  time.Time // it is not called before
+}
+
+// rehearsal is what a node computes from a copied state: a spot check for its digest, then a share of an update for its time.
+type rehearsal struct {
+	state   *step.State
+	head    recentHead
+	attempt *step.Attempt
+	units   int           // of the share; 0 during the spot check
+	from    string        // the donor
+	began   time.Time     // the request for the state
+	headAt  time.Time     // the donor's answer to it
+	copying time.Duration // from there to the last piece
+	bytes   int64         // of these pieces
+
+	started time.Time     // of the running computation
+	digests []uint64      // of the spot check, each time that it was computed
+	warm    bool          // the share was computed once
+	shares  int           // how often it was timed
+	took    time.Duration // these times together
+}
+
+const (
+	// Between two copies a node waits restFactor times as long as its rehearsal, and a copy for each node on standby, take. So all of
+	// them together use a member's link for a twentieth of the time at most, and each of them its processors.
+	restFactor      = 20
+	minCopyInterval = 5 * time.Second
+	retryCopyAfter  = time.Second
+	minCopyTurn     = 50 * time.Millisecond // between the first copies of two nodes
+
+	// rehearsalTime is longer than a time slice, so that other load on the machine shows.
+	rehearsalTime = 150 * time.Millisecond
+	// spotCheckRepeats is how often a node computes a spot check that contradicts the donor: the fault may be its own.
+	spotCheckRepeats = 3
+
+	// A return that ends on standby within trialWindows windows has failed. Before the node may be called again, it lets restFactor
+	// times as long pass as a decision takes, and twice as long after each further failure.
+	trialWindows = 60
+	maxHold      = time.Hour
+)
+
+// OnStandby reports whether the node is on standby.
+func (n *Node) OnStandby() bool { return n.standby.on }
+
+func (s *standby) copyDue(now time.Time) bool { return s.on && !s.computing && !now.Before(s.nextCopy) }
+
+// followStandby begins or ends standby if the view machine has.
+func (n *Node) followStandby(now time.Time) {
+	s := &n.standby
+	if on := n.views.OnStandby(); on == s.on {
+		return
+	}
+	s.on, n.learning.tries = !s.on, 0
+	if !s.on {
+		s.returned, n.measured.windows = true, 0
+		n.cancelRehearsal()
+		if l := n.learner; l != nil && l.recent {
+			n.stopLearning()
+		}
+		return
+	}
+	n.planFirstCopy(now)
+	n.previous, n.donor.serving, n.donor.recent = nil, nil, recentCopy{}
+	s.stateAt, s.readyAt, s.last, s.before = now, now, n.measured.own, n.measured.own
+	if !s.returned || n.measured.windows > trialWindows {
+		s.failures = 0
+	} else {
+		s.readyAt = now.Add(min(restFactor*n.decisionTime()<<min(s.failures, 10), maxHold))
+		s.failures++
+	}
+	n.announceReserve(now)
+}
+
+// planFirstCopy gives each rank of the last view a turn of its own: nodes that copy at the same time would each measure a part of the
+// link. It estimates the cycle from that view, and generously, since the exchange says only roughly how fast the link is.
+func (n *Node) planFirstCopy(now time.Time) {
+	s, rank, world := &n.standby, 0, 1
+	if g := n.previous; g != nil {
+		rank, world = g.rank, g.view.World()
+	}
+	bytes := 4 * float64(step.Elements(step.Vectors(n.state)))
+	copying := float64(n.measured.own.LinkTime) * bytes / jobCosts(n.task).LinkTime(1)
+	turn := max(minCopyTurn, time.Duration(2*copying*float64(time.Second)))
+	s.nextCopy = now.Add(minCopyInterval + time.Duration(rank)*turn)
+	// The donor needs up to three updates to offer a state, and the rehearsal about one. Alone, each may take world times as long.
+	s.cycle = turn + 4*time.Duration(world)*n.health.stepTime + 2*rehearsalTime
+}
+
+// announceReserve renews what the node says about its standby.
+func (n *Node) announceReserve(now time.Time) {
+	s := &n.standby
+	if !s.on {
+		return
+	}
+	n.views.Reserved(view.Reserve{
+		SampleTime: max(s.last.SampleTime, s.before.SampleTime), Threads: s.last.Threads, LinkTime: max(s.last.LinkTime, s.before.LinkTime),
+		Lag: seconds(now.Sub(s.stateAt)), MaxLag: seconds(max(s.nextCopy.Sub(s.stateAt)+s.cycle, now.Sub(s.stateAt))), Ready: !now.Before(s.readyAt),
+	})
+}
+
+func seconds(d time.Duration) float32 { return float32(max(d, 0).Seconds()) }
+
+// rehearse ends the copy of a recent state, and begins to compute the share that this node would have as a member.
+func (n *Node) rehearse(now time.Time, l *learner, t *transfer) error {
+	r := &rehearsal{
+		state: t.state, attempt: step.NextAttempt(n.task, t.state), from: l.donors[0].ID,
+		began: l.began, headAt: l.headAt, copying: max(now.Sub(l.headAt), 1), bytes: l.bytes - int64(len(t.rawHead)),
+	}
+	if err := json.Unmarshal(t.rawHead, &r.head); err != nil {
+		return fmt.Errorf("the head of the state: %w", err)
+	}
+	if r.attempt.Kind != step.Update || r.head.World < 1 {
+		return fmt.Errorf("the state is not one before an update, but before %q of %d nodes", r.attempt.Kind, r.head.World)
+	}
+	if c := r.head.Claim; c != nil {
+		if c.Microbatch < 0 || c.Microbatch >= n.task.Plan.Microbatches(r.attempt.Step) {
+			return fmt.Errorf("step %d has no microbatch %d", r.attempt.Step, c.Microbatch)
+		}
+		r.attempt.SpotChecks = []int{c.Microbatch}
+	}
+	n.stopLearning()
+	n.learning.tries, n.standby.rehearsal = 0, r
+	n.computeRehearsal(now)
+	return nil
+}
+
+// computeRehearsal computes the spot check if one is left to do, and otherwise the share.
+func (n *Node) computeRehearsal(now time.Time) {
+	r := n.standby.rehearsal
+	if r.attempt.SpotChecks == nil {
+		r.units = (step.Microbatches(n.task, r.attempt) + r.head.World) / (r.head.World + 1)
+		if n.task.Job.Sync != nil { // a virtual worker takes long, and no less beside others
+			r.units = min(r.units, max(1, int(n.standby.last.Threads)))
+		}
+	}
+	r.started, n.standby.computing = now, true
+	n.emit(Compute{Attempt: r.attempt, Range: shard.Range{Hi: r.units}, Params: r.state.Params()})
+}
+
+func (n *Node) cancelRehearsal() {
+	if s := &n.standby; s.rehearsal != nil {
+		s.rehearsal = nil
+		n.emit(CancelCompute{})
+	}
+}
+
+// rehearsed takes the result of a computation of the rehearsal.
+func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
+	s := &n.standby
+	s.computing = false
+	switch g, r := n.gen, s.rehearsal; {
+	case g != nil: // its view has waited for the engine
+		if g.computing = false; g.closing {
+			n.settle(now)
+		} else {
+			n.getStartState(now)
+		}
+	case r == nil, !n.mayAdvance():
+		s.rehearsal = nil
+	case err != nil:
+		s.rehearsal = nil
+		n.exit(Exit{Err: err})
+	case r.units == 0:
+		n.compareDigest(now, c.SpotDigests[0])
+	default:
+		if r.timed(max(now.Sub(r.started), 1)) {
+			n.computeRehearsal(now)
+		} else {
+			n.adopt(now, max(1, c.Threads), c.Count)
+		}
+	}
+	n.drain(now)
+}
+
+// compareDigest takes this node's digest of the microbatch that the donor has claimed one for.
+func (n *Node) compareDigest(now time.Time, digest uint64) {
+	r, self := n.standby.rehearsal, n.views.Self().ID
+	what := fmt.Sprintf("the gradient of microbatch %d of step %d", r.head.Claim.Microbatch, r.attempt.Step)
+	r.digests = append(r.digests, digest)
+	switch {
+	case digest != r.digests[0]:
+		n.standby.rehearsal = nil
+		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf(
+			"%s computed %s twice, with different results (%016x, then %016x): its processor or its memory is at fault", self, what, r.digests[0], digest)}})
+	case digest == r.head.Claim.Digest:
+		r.attempt.SpotChecks = nil
+		n.computeRehearsal(now)
+	case len(r.digests) < spotCheckRepeats:
+		n.computeRehearsal(now)
+	default:
+		// No state outlives this rollback but those that descend from it, so the next view starts from this node's. Its audits
+		// then show which node is at fault, if the fault lasts and there are enough nodes for a majority.
+		n.standby.rehearsal = nil
+		n.report(now, "fault", r.from, fmt.Sprintf("%s, which trains alone, computed %s with another result (%016x) than %s on standby (%016x): "+
+			"the processor or the memory of one of them is at fault", r.from, what, r.head.Claim.Digest, self, digest), 0)
+		n.rollBack(now, view.Rollback{Generation: n.views.Generation(), At: noVersion})
+		n.views.Moved(n.stateVersion())
+		n.views.ResumeAll(now, fmt.Sprintf("all nodes compute the steps since %d again, to find the one at fault", n.state.Step))
+	}
+}
+
+// timed takes a time of the share, and reports whether it should be computed again. The first time has cold caches, and counts only if
+// it is too long for that to matter.
+func (r *rehearsal) timed(d time.Duration) (again bool) {
+	if r.warm || d >= windowTime {
+		r.took, r.shares = r.took+d, r.shares+1
+	}
+	r.warm = true
+	return r.took < rehearsalTime
+}
+
+// adopt takes over the state of a rehearsal, in which this node has computed so many samples. The state is as sound as after an audit.
+func (n *Node) adopt(now time.Time, threads int, samples uint64) {
+	s, r, k := &n.standby, n.standby.rehearsal, &n.snapshots
+	every := k.policy.EverySteps
+	due := every > 0 && r.state.Step/every > n.state.Step/every && k.policy.Writes(r.head.World) // for want of members that write one
+	n.replaceState(r.state)
+	version := r.state.Transition
+	n.proof.compared, n.proof.sound, n.proof.proved, n.proof.rollback = version, version, version, r.head.Rollback
+	n.proof.sums = step.Checksums{Watch: r.head.State.Watch, Audit: r.head.State.Audit}
+	n.views.Moved(n.stateVersion())
+	k.due, n.measured.report = due, r.head.Speedup
+
+	s.before, s.last = s.last, view.Reserve{
+		SampleTime: float32(r.took.Seconds() / float64(r.shares) / waves(r.units, threads) / (float64(max(samples, 1)) / float64(r.units))), Threads: uint16(threads),
+		LinkTime: float32(jobCosts(n.task).LinkTime(float64(r.bytes) / r.copying.Seconds())),
+	}
+	busy := now.Sub(r.headAt) + r.copying*time.Duration(len(n.views.Standbys()))
+	s.rehearsal, s.stateAt, s.cycle, s.nextCopy = nil, r.headAt.Add(-r.head.Age), now.Sub(r.began), now.Add(max(minCopyInterval, restFactor*busy))
+	n.announceReserve(now)
+	n.report(now, "recent", r.from, fmt.Sprintf("copied the state of step %d from %s, on standby (%d bytes)", n.state.Step, r.from, r.bytes), r.copying)
+	n.keep()
+	n.trySave()
+}

@@ -1,0 +1,250 @@
+package runlog
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/train"
+)
+
+// Replay recomputes a part of a run and compares it with the journals and checkpoints.
+type Replay struct {
+	Log         *Log
+	Run         *train.Recomputer
+	Checkpoints map[uint64][32]byte // digests to compare with, by state version
+	Progress    func(step uint64)   // called after each update; may be nil
+
+	Compared   int               // state changes found in a journal
+	Unrecorded int               // state changes found in none
+	ByNode     map[string]uint64 // state changes found in the journal of each node
+	Identical  []uint64          // state versions of the checkpoints that were reached and are equal
+	Last       train.Recomputed  // the last update
+}
+
+// Difference is the first state change that differs from the journals or a checkpoint.
+type Difference struct {
+	Step  uint64   `json:"step"`
+	Lines []string `json:"lines"` // a description
+}
+
+// To recomputes the run up to a step. It stops at the first difference, or at the end of the run.
+func (p *Replay) To(ctx context.Context, last uint64) (*Difference, error) {
+	if p.ByNode == nil {
+		p.ByNode = map[string]uint64{}
+	}
+	for !p.Run.Done() && p.Run.Step() < last {
+		got, err := p.Run.Compute(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("recomputing the state change after step %d: %w", p.Run.Step(), err)
+		}
+		records := p.Log.steps[got.Transition]
+		diff, err := p.compare(ctx, got, records)
+		if diff != nil || err != nil {
+			return diff, err
+		}
+		p.count(records)
+		p.Run.Commit()
+		if got.Kind == step.Update {
+			p.Last = got
+			if p.Progress != nil {
+				p.Progress(got.Step)
+			}
+		}
+		if diff := p.compareState(got); diff != nil {
+			return diff, nil
+		}
+	}
+	return nil, nil
+}
+
+func (p *Replay) count(records []Record) {
+	if len(records) == 0 {
+		p.Unrecorded++
+		return
+	}
+	p.Compared++
+	for _, r := range records {
+		p.ByNode[r.Node]++
+	}
+}
+
+// compare compares a recomputed state change with the records of the nodes.
+func (p *Replay) compare(ctx context.Context, got train.Recomputed, records []Record) (*Difference, error) {
+	d := &Difference{Step: firstStep(got)}
+	d.add("%s (state version %d) differs", title(got), got.Transition)
+	same := true
+	for _, f := range []struct {
+		name string
+		of   func(Record) string
+		want string
+	}{
+		{"state before", func(r Record) string { return r.Watch }, got.Watch},
+		{"samples", func(r Record) string { return strconv.FormatUint(r.Samples, 10) }, strconv.FormatUint(got.Samples, 10)},
+		{"gradient", func(r Record) string { return r.Gradient }, got.Gradient},
+	} {
+		if by := nodesByValue(records, f.of); len(by) > 1 || len(by) == 1 && by[f.want] == nil {
+			same = false
+			d.add("  %-13s %s; recomputed %s", f.name, describe(by), f.want)
+		}
+	}
+	if same && partsAddUp(records) {
+		return nil, nil
+	}
+	if got.Gradient == "" {
+		return d, nil
+	}
+	return d, p.compareParts(ctx, d, got, records)
+}
+
+// firstStep returns the first step of a round, and the step of any other state change.
+func firstStep(got train.Recomputed) uint64 { return got.Step + 1 - max(1, got.Steps) }
+
+// units returns the name of a state change's units of work.
+func units(got train.Recomputed) string {
+	if got.Virtual {
+		return "virtual workers"
+	}
+	return "microbatches"
+}
+
+func title(got train.Recomputed) string {
+	if got.Steps > 1 {
+		return fmt.Sprintf("the round of steps %d to %d", firstStep(got), got.Step)
+	}
+	if got.Kind == step.Update {
+		return fmt.Sprintf("step %d", got.Step)
+	}
+	return fmt.Sprintf("the %s after step %d", got.Kind, got.Step)
+}
+
+// nodesByValue groups the nodes by a value in their records. It ignores records without the value.
+func nodesByValue(records []Record, of func(Record) string) map[string][]string {
+	by := map[string][]string{}
+	for _, r := range records {
+		if x := of(r); x != "" {
+			by[x] = append(by[x], r.Node)
+		}
+	}
+	return by
+}
+
+func describe(by map[string][]string) string {
+	var parts []string
+	for _, x := range slices.Sorted(maps.Keys(by)) {
+		parts = append(parts, fmt.Sprintf("recorded %s by %s", x, strings.Join(slices.Compact(by[x]), ", ")))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// groups sorts the records of a state change by the group of nodes that made it. Several groups can
+// make the same one: in a divided network, or after a restart from an older checkpoint.
+func groups(records []Record) map[string][]Record {
+	by := map[string][]Record{}
+	for _, r := range records {
+		key := fmt.Sprint(r.Generation, r.World)
+		if r.World == 1 {
+			key += r.Node
+		}
+		by[key] = append(by[key], r)
+	}
+	return by
+}
+
+// partsAddUp reports whether the nodes' parts add up to the recorded gradient, for each group whose
+// journals are all here.
+func partsAddUp(records []Record) bool {
+	for _, group := range groups(records) {
+		if len(group) != group[0].World || group[0].Gradient == "" {
+			continue
+		}
+		var sum uint64
+		for _, r := range group {
+			n, err := strconv.ParseUint(r.Own, 16, 64)
+			if err != nil {
+				return false
+			}
+			sum += n
+		}
+		if fmt.Sprintf("%016x", sum) != group[0].Gradient {
+			return false
+		}
+	}
+	return true
+}
+
+// compareParts recomputes each node's part of a gradient and adds to d which parts are wrong.
+func (p *Replay) compareParts(ctx context.Context, d *Difference, got train.Recomputed, records []Record) error {
+	all := groups(records)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		group := all[key]
+		slices.SortStableFunc(group, func(a, b Record) int { return a.Lo - b.Lo })
+		d.add("  generation %d, %s:", group[0].Generation, ui.Plural(group[0].World, "node"))
+		at := 0
+		for _, r := range group {
+			if r.Lo > at {
+				d.add("    %s [%d, %d) are in no journal", units(got), at, r.Lo)
+			}
+			at = max(at, r.Hi)
+			if err := p.comparePart(ctx, d, got, r); err != nil {
+				return err
+			}
+		}
+		if at < got.Microbatches {
+			d.add("    %s [%d, %d) are in no journal", units(got), at, got.Microbatches)
+		}
+	}
+	return nil
+}
+
+func (p *Replay) comparePart(ctx context.Context, d *Difference, got train.Recomputed, r Record) error {
+	where := fmt.Sprintf("    %s, %s [%d, %d)", r.Node, units(got), r.Lo, r.Hi)
+	switch {
+	case r.Lo < 0 || r.Hi < r.Lo || r.Hi > got.Microbatches:
+		d.add("%s: wrong, the step has only %d", where, got.Microbatches)
+		return nil
+	case r.Own == "":
+		d.add("%s: its journal has no sum of its part", where)
+		return nil
+	}
+	part, err := p.Run.Part(ctx, r.Lo, r.Hi)
+	if err != nil {
+		return fmt.Errorf("recomputing the part of %s: %w", r.Node, err)
+	}
+	if part == r.Own {
+		d.add("%s: correct, %s", where, r.Own)
+	} else {
+		d.add("%s: WRONG, recorded %s, recomputed %s", where, r.Own, part)
+	}
+	return nil
+}
+
+// compareState compares the state after a state change with its checkpoint, if there is one, and
+// with the state before the next change in the journals.
+func (p *Replay) compareState(got train.Recomputed) *Difference {
+	version := p.Run.Transition()
+	d := &Difference{Step: firstStep(got)}
+	if want, ok := p.Checkpoints[version]; ok {
+		if digest := p.Run.Digest(); digest != want {
+			d.add("the state after %s differs from its checkpoint: SHA-256 %x; recomputed %x", title(got), want, digest)
+			return d
+		}
+		p.Identical = append(p.Identical, version)
+	}
+	by := nodesByValue(p.Log.steps[version+1], func(r Record) string { return r.Watch })
+	if watch := p.Run.Watch(); len(by) > 1 || len(by) == 1 && by[watch] == nil {
+		d.add("the state after %s differs, but its gradient does not: the update or the memory was wrong", title(got))
+		d.add("  state after   %s; recomputed %s", describe(by), watch)
+		return d
+	}
+	return nil
+}
+
+func (d *Difference) add(format string, args ...any) {
+	d.Lines = append(d.Lines, fmt.Sprintf(format, args...))
+}
