@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/internal/node/runlog"
+	"github.com/dlnode/dlnode/internal/launch/runlog"
 )
 
 func (m *Main) newExplainCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestImportsFollowTheTable(t *testing.T) {
+func TestImportsFollowTheLayers(t *testing.T) {
 	for _, s := range sources(t) {
 		report(t, importProblems(s))
 	}
@@ -42,17 +42,15 @@ func TestOnlyTheCommandExitsOrReadsTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestTheTableOfImportsNamesPackagesThatExist(t *testing.T) {
-	dirs := map[string]bool{}
-	for _, s := range sources(t) {
-		dirs[s.dir()] = true
-	}
-	for dir, targets := range imports {
-		for _, d := range append(strings.Fields(targets), dir) {
-			if !dirs[d] {
-				t.Errorf("the table of imports names %s, which is no package", d)
-			}
+func TestPackagesLinkNoLibraryThatTheyPromiseToDoWithout(t *testing.T) {
+	for dir, libraries := range withoutLibraries {
+		if !slices.ContainsFunc(sources(t), func(s source) bool { return s.dir() == dir }) {
+			t.Errorf("%s is no package", dir)
 		}
+		report(t, linkProblems(sources(t), dir, libraries))
+	}
+	if len(linkProblems(sources(t), "train", networkLibraries)) == 0 {
+		t.Error("the check does not find that train links gRPC")
 	}
 }
 
@@ -76,9 +74,10 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 	for _, c := range []struct{ file, source, want string }{
 		{"nn/x.go", `import _ "github.com/dlnode/dlnode/optim"`, "nn and optim may not import each other"},
 		{"nn/x_test.go", `import _ "github.com/dlnode/dlnode/optim"`, "nn and optim may not import each other"},
-		{"cluster/view/x.go", `import _ "github.com/dlnode/dlnode/cluster"`, "cluster/view may not import cluster"},
+		{"internal/engine/step/x.go", `import _ "github.com/dlnode/dlnode/internal/node/agent"`, "step may not import internal/node/agent"},
+		{"tune/x.go", `import _ "github.com/dlnode/dlnode/tune/search"`, "tune may not import tune/search"},
 		{"nn/x.go", `import _ "github.com/dlnode/dlnode/train"`, "nn may not import train"},
-		{"novel/x.go", ``, "package novel has no line"},
+		{"novel/x.go", ``, "package novel is in no layer"},
 		{"cluster/seeds.go", `import _ "github.com/hashicorp/memberlist"`, "may not be imported here"},
 		{"train/x.go", `import _ "google.golang.org/grpc/codes"`, "may not be imported here"},
 		{"nn/x.go", `import _ "gonum.org/v1/gonum/mat"`, "may not be imported here"},

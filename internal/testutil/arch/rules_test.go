@@ -7,160 +7,80 @@ import (
 	"strings"
 )
 
-// The packages that any other may import.
-const leaves = "internal/compute/rng internal/compute/fmath internal/compute/kernel internal/compute/pages internal/format/field internal/compute/numerics"
+// Sets of folders that several layers import.
+const (
+	bottom      = "internal/sys internal/compute internal/format "
+	middleLayer = bottom + "cluster allreduce shard nn optim checkpoint dataset internal/net internal/data "
+	belowEngine = middleLayer + "job exchange tune train/report "
+	belowTrain  = belowEngine + "internal/engine internal/node "
+)
 
-// imports lists the packages of this module that each package may import, tests excepted. A new package needs a line.
-var imports = map[string]string{
-	"internal/compute/rng":      "",
-	"internal/compute/fmath":    "",
-	"internal/compute/kernel":   "internal/compute/fmath internal/compute/rng",
-	"internal/compute/team":     "internal/sys/cputime internal/compute/kernel",
-	"internal/testutil/arch":    "",
-	"internal/format/field":     "",
-	"internal/compute/numerics": "",
-	"internal/sys/cputime":      "",
-	"internal/sys/files":        "",
-	"internal/sys/memlimit":     "",
-	"internal/node/rundir":      "",
-	"internal/compute/pages":    "", // allocates memory, so that pure packages need not import the system
+// layers lists the folders from the bottom up, each with the other folders that it may import; tests may import more. A folder
+// includes all packages below it that have no line of their own.
+var layers = map[string]string{
+	"internal/sys":     "",
+	"internal/compute": "internal/sys",
+	"internal/format":  "internal/sys internal/compute",
 
-	// Who may connect to a node, and what callers cost that may not.
-	"internal/net/mutualtls": "",
-	"internal/net/strangers": "",
+	// The middle layer. Its public packages don't import each other; net and data hold their internal parts.
+	"cluster":       bottom + "internal/net",
+	"allreduce":     bottom + "internal/net",
+	"shard":         bottom,
+	"nn":            bottom,
+	"optim":         bottom,
+	"checkpoint":    bottom,
+	"dataset":       bottom + "internal/data",
+	"internal/net":  bottom + "allreduce checkpoint",
+	"internal/data": bottom + "dataset",
 
-	// Functions in float64 that tests compare with.
-	"internal/testutil/formula": "",
+	"job":       bottom + "nn optim dataset",
+	"exchange":  bottom + "nn checkpoint dataset job",
+	"tune":      bottom + "nn job",
+	"gonumblas": bottom + "allreduce/packing",
+	"examples":  "",
 
-	// Other modes of the floating-point unit, for tests.
-	"internal/testutil/fpmode": "",
+	"train/report":    bottom,
+	"internal/engine": belowEngine,
+	"internal/node":   belowEngine + "internal/engine",
 
-	// Long tests are skipped by default.
-	"internal/testutil/longtest": "",
-	"internal/testutil/testlog":  "",
+	"infer":           belowEngine + "internal/engine",
+	"train":           belowTrain,
+	"observe":         belowTrain + "train infer",
+	"internal/launch": belowTrain + "train observe",
+	"tune/search":     belowTrain + "train internal/launch",
+	"cmd":             belowTrain + "train infer observe internal/launch tune/search examples",
 
-	// Keeps a run from ending before a test is done with it.
-	"internal/testutil/brake": "",
-
-	// Job files that tests of several packages train.
-	"internal/testutil/testjobs": "internal/compute/numerics dataset job nn optim",
-
-	// What released versions offered.
-	"internal/testutil/release": "",
-
-	// Real processes, started and checked by e2e and chaos.
-	"internal/testutil/proc": "train",
-	"chaos":                  "checkpoint internal/testutil/proc train",
-
-	// The kernels for other programs.
-	"gonumblas": "internal/compute/kernel allreduce/packing",
-
-	// The live page, and runs that never took place, to look at it.
-	"observe/web/page":              "",
-	"observe/web/page/sample":       "observe train",
-	"observe/web/page/sample/serve": "observe observe/web/page observe/web/page/sample",
-
-	// The middle layer: none of these imports another.
-	"cluster":                       "cluster/view internal/net/strangers",
-	"cluster/view":                  "",
-	"allreduce":                     "internal/compute/kernel allreduce/packing",
-	"allreduce/exact":               leaves,
-	"allreduce/packing":             "internal/compute/kernel",
-	"allreduce/rpc":                 "allreduce allreduce/packing allreduce/rpc/internal/nodepb internal/net/strangers",
-	"allreduce/rpc/internal/nodepb": "",
-	"shard":                         leaves,
-	"nn":                            leaves,
-	"optim":                         leaves,
-	"dataset":                       leaves + " internal/sys/files internal/sys/memlimit dataset/archive dataset/charset dataset/column dataset/pack dataset/picture dataset/table dataset/text dataset/tokenizer",
-	"dataset/archive":               "",
-	"dataset/column":                "",
-	"dataset/augment":               "internal/compute/rng internal/compute/fmath internal/format/field",
-	"dataset/charset":               "",
-	"dataset/pack":                  "internal/sys/files",
-	"dataset/picture":               "internal/format/field dataset/picture/jpeg dataset/picture/pixel",
-	"dataset/picture/jpeg":          "dataset/picture/pixel",
-	"dataset/picture/pixel":         "",
-	"dataset/table":                 "dataset/archive dataset/charset dataset/column",
-	"dataset/text":                  "dataset/charset dataset/tokenizer internal/format/field",
-	"dataset/tokenizer":             "internal/format/field",
-	"checkpoint":                    "internal/sys/files checkpoint/safetensors",
-	"checkpoint/safetensors":        "internal/compute/pages",
-	"checkpoint/memfs":              "checkpoint",
-	"checkpoint/mirror":             "checkpoint",
-	"internal/net/bucket":           "checkpoint/mirror",
-	"internal/net/bucket/fakes3":    "",
-	"internal/net/bucket/s3test":    "",
-
-	// The job file: each section is parsed into a type of the package that implements it.
-	"job": "internal/format/field internal/compute/numerics nn optim dataset dataset/augment dataset/charset",
-
-	// Models and weights of other programs.
-	"exchange/internal/onnxpb":  "",
-	"exchange/internal/jobtext": "nn",
-	"exchange/weights":          "checkpoint/safetensors",
-	"exchange/weights/fit":      "internal/format/field exchange/weights nn",
-	"exchange/transformers":     "exchange/internal/jobtext internal/format/field dataset/tokenizer exchange/weights exchange/weights/fit nn",
-	"exchange/onnx":             "exchange/internal/jobtext exchange/internal/onnxpb internal/format/field internal/compute/fmath internal/compute/kernel internal/compute/numerics checkpoint checkpoint/safetensors dataset job nn",
-
-	// A search for good hyper-parameters, as values.
-	"tune": "internal/format/field internal/compute/fmath internal/compute/rng job nn",
-
-	// Event files of what a node reports.
-	"observe/tensorboard": "train",
-
-	// The training loop, and the command above it, which no package imports.
-	"internal/engine/step":  leaves + " internal/compute/team allreduce allreduce/exact allreduce/packing checkpoint cluster/view dataset dataset/augment job nn optim shard exchange/weights exchange/weights/fit",
-	"internal/node/journal": "internal/engine/step",
-	"internal/node/speedup": "shard",
-	"internal/node/replica": leaves + " internal/node/speedup internal/engine/step allreduce allreduce/rpc checkpoint cluster/view job shard",
-	"internal/node/pull":    "allreduce/rpc checkpoint",
-	"internal/node/agent":   leaves + " internal/testutil/brake internal/sys/cputime internal/net/mutualtls internal/node/pull internal/node/rundir internal/node/speedup internal/engine/step internal/node/replica internal/node/journal allreduce allreduce/rpc checkpoint checkpoint/mirror cluster cluster/view dataset job shard",
-	"train":                 "internal/node/speedup internal/engine/step internal/node/replica internal/node/journal internal/node/agent checkpoint dataset job",
-	"observe":               "internal/node/journal train",
-	"observe/web":           "internal/sys/files internal/net/strangers nn observe train",
-	"observe/metrics":       "train",
-	"observe/samples":       "internal/sys/files dataset dataset/column observe train",
-	"train/traintest":       "internal/compute/kernel cluster dataset job train",
-	"cmd/dlnode": "internal/node/agent internal/testutil/brake internal/net/bucket internal/sys/cputime internal/sys/files internal/compute/kernel internal/sys/memlimit internal/net/mutualtls internal/node/pull internal/node/rundir internal/engine/step allreduce/rpc checkpoint checkpoint/mirror cluster dataset dataset/charset dataset/augment dataset/tokenizer examples exchange/onnx exchange/transformers exchange/weights exchange/weights/fit job observe observe/metrics observe/samples observe/web observe/web/page train tune" +
-		" cmd/dlnode/internal/bench cmd/dlnode/internal/chart cmd/dlnode/internal/draft internal/launch/fleet internal/launch/interrupt" +
-		" internal/node/runlog internal/launch/supervise internal/launch/tuner internal/launch/ui observe/tensorboard",
-	"cmd/dlnode/internal/bench": "internal/sys/cputime internal/net/mutualtls internal/engine/step allreduce allreduce/rpc internal/launch/fleet internal/launch/supervise train",
-	"cmd/dlnode/internal/chart": "internal/sys/files observe tune",
-	"cmd/dlnode/internal/draft": "dataset job",
-	"internal/launch/fleet":     "internal/sys/files internal/node/journal internal/launch/supervise internal/launch/ui train",
-	"internal/node/runlog":      "internal/launch/ui internal/node/journal internal/engine/step train",
-	"internal/launch/interrupt": "",
-	"internal/launch/supervise": "internal/launch/interrupt",
-	"internal/launch/tuner":     "internal/sys/files cluster cluster/view internal/launch/fleet internal/launch/supervise internal/launch/ui job observe/tensorboard train tune",
-	"internal/launch/ui":        "",
-	"examples":                  "",
-	"deploy/k8s":                "",
-	"e2e":                       "",
-
-	// The simulator runs whole clusters of nodes; no package imports it.
-	"sim": "internal/compute/kernel internal/compute/numerics allreduce allreduce/exact allreduce/rpc checkpoint checkpoint/memfs cluster/view dataset internal/node/replica internal/engine/step job nn optim shard",
+	// What tests the product. No layer imports these, except the brake.
+	"internal/testutil": belowTrain + "train",
+	"sim":               belowTrain,
+	"chaos":             belowTrain + "train internal/testutil",
+	"e2e":               "",
+	"deploy":            "",
 }
+
+// brake is the one test helper in the product: only test builds can switch it on.
+const brake = "internal/testutil/brake"
 
 // middle lists the packages of the middle layer, which may not import each other, not even in tests.
 var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoint", "dataset"}
 
 // libraries lists where each outside library may be imported: a pattern of files, or a directory with all below it.
 var libraries = map[string][]string{
-	"github.com/gofrs/flock":           {"internal/node/rundir/"},
+	"github.com/gofrs/flock":           {"internal/node/rundir/", "internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},
-	"google.golang.org/grpc":           {"allreduce/rpc/"},
-	"google.golang.org/protobuf":       {"allreduce/rpc/", "exchange/", "observe/tensorboard/"},
+	"google.golang.org/grpc":           {"allreduce/rpc/", "internal/net/"},
+	"google.golang.org/protobuf":       {"allreduce/rpc/", "exchange/", "observe/tensorboard/", "internal/net/", "internal/format/"},
 	"github.com/spf13/cobra":           {"cmd/dlnode/"},
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
 	"go.yaml.in/yaml/v3":               {"job/", "tune/"},
-	"golang.org/x/sys":                 {"allreduce/rpc/", "chaos/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/"},
+	"golang.org/x/sys":                 {"allreduce/rpc/", "chaos/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/", "internal/net/", "internal/sys/", "internal/launch/"},
 	"gonum.org/v1/gonum":               {"gonumblas/"},
 	"gonum.org/v1/plot":                {"cmd/dlnode/internal/chart/"},
 	"golang.org/x/image":               {"cmd/dlnode/internal/chart/", "dataset/picture/"},
-	"golang.org/x/text":                {"dataset/"},
+	"golang.org/x/text":                {"dataset/", "internal/data/"},
 	"github.com/bep/imagemeta":         {"dataset/picture/"},
-	"golang.org/x/sync":                {"dataset/", "exchange/transformers/", "internal/engine/step/", "cmd/dlnode/"},
+	"golang.org/x/sync":                {"dataset/", "exchange/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
 	"github.com/klauspost/compress":    {"allreduce/packing/"},
 	"github.com/minio/minio-go/v7":     {"internal/net/bucket/"},
 	"gopkg.in/ini.v1":                  {"internal/net/bucket/"},
@@ -206,22 +126,64 @@ var exactMath = strings.Fields(`
 var timeless = strings.Fields(`
 	Duration Time Nanosecond Microsecond Millisecond Second Minute Hour Unix UnixMilli`)
 
-// importProblems checks a file against the table of imports.
-func importProblems(s source) (bad []string) {
-	allowed, known := imports[s.dir()]
-	if !known {
-		return []string{s.at(s.file.Package, "package %s has no line in the table of imports", s.dir())}
+// layerOf returns the folder of layers that a package is in, "" if there is none.
+func layerOf(dir string) (layer string) {
+	for folder := range layers {
+		if within(dir, folder) && len(folder) > len(layer) {
+			layer = folder
+		}
 	}
+	return layer
+}
+
+// importProblems checks a file against the layers.
+func importProblems(s source) (bad []string) {
+	layer := layerOf(s.dir())
+	if layer == "" {
+		return []string{s.at(s.file.Package, "package %s is in no layer", s.dir())}
+	}
+	allowed := append(strings.Fields(layers[layer]), layer, brake)
 	s.imports(func(pos token.Pos, path string) {
 		target, ours := strings.CutPrefix(path, module+"/")
 		switch {
 		case !ours:
 		case bothInMiddle(s.dir(), target):
 			bad = append(bad, s.at(pos, "%s and %s may not import each other", top(s.dir()), top(target)))
-		case !s.test && !slices.Contains(strings.Fields(allowed), target):
+		case !s.test && !slices.Contains(allowed, target) && !slices.Contains(allowed, layerOf(target)):
 			bad = append(bad, s.at(pos, "%s may not import %s", s.dir(), target))
 		}
 	})
+	return bad
+}
+
+// withoutLibraries lists packages with the libraries that they must not link, by however many imports.
+var withoutLibraries = map[string][]string{
+	"cluster/view":         networkLibraries,
+	"internal/engine/step": networkLibraries,
+}
+
+var networkLibraries = []string{"google.golang.org/grpc", "github.com/hashicorp/memberlist", "github.com/minio"}
+
+// linkProblems returns each chain of imports by which a package links one of some libraries.
+func linkProblems(all []source, dir string, libraries []string) (bad []string) {
+	seen := map[string]bool{dir: true}
+	var visit func(dir, chain string)
+	visit = func(dir, chain string) {
+		for _, s := range all {
+			if s.test || s.dir() != dir {
+				continue
+			}
+			s.imports(func(pos token.Pos, path string) {
+				if target, ours := strings.CutPrefix(path, module+"/"); ours && !seen[target] {
+					seen[target] = true
+					visit(target, chain+" -> "+target)
+				} else if slices.ContainsFunc(libraries, func(l string) bool { return within(path, l) }) {
+					bad = append(bad, s.at(pos, "%s links %s", chain, path))
+				}
+			})
+		}
+	}
+	visit(dir, dir)
 	return bad
 }
 
