@@ -88,7 +88,7 @@ goamd64: ## the recorded bits, compiled for newer amd64 processors, which have f
 	GOAMD64=v3 CGO_ENABLED=0 go test -vet=off -short -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim ./shard
 
 .PHONY: traps
-traps: ## introduce each bug of docs/numerics.md and check that its test fails; takes minutes
+traps: ## introduce each bug of docs/design/numerics.md and check that its test fails; takes minutes
 	go test ./internal/testutil/arch -count=1 -v -timeout 0 -run '^TestEachTrapHasATestThatFailsInIt$$' -traps
 
 .PHONY: lint

@@ -52,7 +52,7 @@
 // Headers are added to that: N-1 frames in and out of a rank.
 // [Choose] selects the cheapest algorithm by what the ranks have measured of their links and sent in their headers
 // ([Model]). All ranks know the same, so they choose the same. Links beyond the ring's may come up late: until all
-// ranks have reported that theirs are up, every op is a Ring. docs/scaling.md has times among up to hundreds of nodes.
+// ranks have reported that theirs are up, every op is a Ring. docs/design/scaling.md has times among up to hundreds of nodes.
 //
 // Elements may be packed without loss (package packing). The sender decides that for each frame, and the frame says so.
 //

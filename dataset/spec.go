@@ -38,7 +38,7 @@ func Kinds() []string {
 }
 
 // all returns a Spec of each kind, with its defaults. To add a kind, write its type in a file of
-// its own and add a line here; docs/adding-a-layer.md has the other steps.
+// its own and add a line here; docs/guides/adding-a-layer.md has the other steps.
 var all = []func() Spec{
 	func() Spec { return &MNIST{} },
 	func() Spec { return &FashionMNIST{} },

@@ -20,9 +20,9 @@ var program = regexp.MustCompile("(?s)```go\n(package main\n.*?)```\n.*?```text\
 // the one before has saved.
 func TestProgramsInTheDocsPrintWhatTheDocsShow(t *testing.T) {
 	longtest.Only(t) // links each program
-	programs := program.FindAllSubmatch([]byte(read(t, "../docs/use-from-go.md")), -1)
+	programs := program.FindAllSubmatch([]byte(read(t, "../docs/guides/use-from-go.md")), -1)
 	if len(programs) != 4 {
-		t.Fatalf("%d programs in docs/use-from-go.md, want 4", len(programs))
+		t.Fatalf("%d programs in docs/guides/use-from-go.md, want 4", len(programs))
 	}
 	dir := t.TempDir()
 	for i, p := range programs {

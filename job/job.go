@@ -1,5 +1,5 @@
 // Package job reads, checks and writes the job file, which describes one training
-// run. docs/job-file.md is its manual; it is generated from the comments of the
+// run. docs/reference/job-file.md is its manual; it is generated from the comments of the
 // fields below and of the sections.
 //
 // A file is YAML and is read strictly. The error for an unknown field, a field given

@@ -29,7 +29,7 @@ import (
 
 //go:generate go test . -count=1 -run ^TestTheManualIsCurrent$ -rewrite
 
-// docs/job-file.md is the text in testdata/job-file.md with tables filled in. Names,
+// docs/reference/job-file.md is the text in testdata/job-file.md with tables filled in. Names,
 // types and defaults come from the code. Descriptions are the comments of types and
 // fields, and those beside names such as "relu", in the packages that define them.
 func TestTheManualIsCurrent(t *testing.T) {
@@ -41,7 +41,7 @@ func TestTheManualIsCurrent(t *testing.T) {
 	if err := page.Execute(got, nil); err != nil {
 		t.Fatal(err)
 	}
-	const file = "../docs/job-file.md"
+	const file = "../docs/reference/job-file.md"
 	if *rewrite && !t.Failed() {
 		if err := os.WriteFile(file, got.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
@@ -52,7 +52,7 @@ func TestTheManualIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := gocmp.Diff(string(want), got.String()); diff != "" {
-		t.Errorf("docs/job-file.md is not current: run go generate ./job\n%s", diff)
+		t.Errorf("docs/reference/job-file.md is not current: run go generate ./job\n%s", diff)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestExamplesOfTheManualAreValid(t *testing.T) {
 	usual := map[string]string{
 		"data": "mnist", "model": "[flatten, dense: {units: 10, activation: softmax}]", "loss": "sparse_categorical_crossentropy",
 	}
-	for _, file := range []string{"../docs/job-file.md", "../docs/data.md", "../docs/pretrained.md"} {
+	for _, file := range []string{"../docs/reference/job-file.md", "../docs/reference/data.md", "../docs/guides/pretrained.md"} {
 		page, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -383,7 +383,7 @@ func (m *manual) fieldDoc(t reflect.Type, name string) string {
 			}
 		}
 	}
-	m.t.Errorf("%v.%s has no comment to describe it in docs/job-file.md", t, name)
+	m.t.Errorf("%v.%s has no comment to describe it in docs/reference/job-file.md", t, name)
 	return ""
 }
 
@@ -413,7 +413,7 @@ func (m *manual) nameDoc(t reflect.Type, name string) (doc string) {
 		})
 	}
 	if doc == "" {
-		m.t.Errorf("%s: %q has no comment beside it to describe it in docs/job-file.md", t.PkgPath(), name)
+		m.t.Errorf("%s: %q has no comment beside it to describe it in docs/reference/job-file.md", t.PkgPath(), name)
 	}
 	return m.cell(t, regexp.MustCompile(`^[A-Z]\w+ is `).ReplaceAllString(doc, ""))
 }
@@ -452,7 +452,7 @@ func (m *manual) markdown(t reflect.Type, doc string) string {
 			to, ok = [2]string{s.Kind(), s.Kind()}, true
 		}
 		if !ok {
-			m.t.Errorf("a comment of %v links to %s, which is not in docs/job-file.md", t, name)
+			m.t.Errorf("a comment of %v links to %s, which is not in docs/reference/job-file.md", t, name)
 		}
 		l.Text = []comment.Text{comment.Plain(to[0])}
 		return "#" + to[1]

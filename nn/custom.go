@@ -33,7 +33,7 @@ func (*Custom) add(*builder) error { panic("nn: a custom layer without the metho
 
 // Function is what a [CustomLayer] computes of one sample. Several goroutines call its functions at the same time,
 // for different samples, so they must not keep anything from one call to the next. Results have to be the same bits
-// on every processor: see docs/use-from-go.md.
+// on every processor: see docs/guides/use-from-go.md.
 type Function struct {
 	Output  []int        // shape of a sample after the layer
 	Weights []WeightSpec // the tensors that the layer learns

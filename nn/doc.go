@@ -101,7 +101,7 @@
 //
 // # Adding a layer, an activation, a loss or a metric
 //
-// See registry.go and docs/adding-a-layer.md.
+// See registry.go and docs/guides/adding-a-layer.md.
 //
 // # Not in this package
 //

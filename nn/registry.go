@@ -9,7 +9,7 @@ import (
 
 // The tables below are the vocabulary of a job file: what it can name, and the code behind
 // each name. Lists, checks of job files and the tables of tests come from them. To add an
-// entry, write its code in a file of its own and add a line here; docs/adding-a-layer.md
+// entry, write its code in a file of its own and add a line here; docs/guides/adding-a-layer.md
 // says what else belongs to it.
 
 // layerKinds has a function for each kind of layer that returns it with its defaults.
@@ -170,7 +170,7 @@ func Initializers() []string { return slices.Sorted(maps.Keys(initializers)) }
 const ConfusionMatrix = "confusion_matrix"
 
 // The names of losses and metrics, as a job file writes them. Their comments are the
-// descriptions in docs/job-file.md.
+// descriptions in docs/reference/job-file.md.
 const (
 	sparseCE       = "sparse_categorical_crossentropy"   // for class numbers as labels; the last activation is softmax
 	categoricalCE  = "categorical_crossentropy"          // for one-hot labels or distributions; the last activation is softmax

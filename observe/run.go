@@ -79,7 +79,7 @@ type Event struct {
 	ID   string  `json:"id"` // the same on all nodes that report it
 	At   float64 `json:"at"`
 	Step uint64  `json:"step"`
-	Kind string  `json:"kind"` // as in docs/monitoring.md: "lost", "joined", "left", "view", "checkpoint"
+	Kind string  `json:"kind"` // as in docs/guides/monitoring.md: "lost", "joined", "left", "view", "checkpoint"
 	Node string  `json:"node,omitempty"`
 	Text string  `json:"text"`
 }

@@ -15,7 +15,7 @@ type Custom interface {
 	// Update changes some elements of the parameters by the same elements of the mean gradient and of the slots. It gets
 	// the learning rate of the step, and the number of steps before it. Each element may depend on its own values only:
 	// the vectors are divided into parts, which several goroutines update. Results have to be the same bits on every
-	// processor: see docs/use-from-go.md.
+	// processor: see docs/guides/use-from-go.md.
 	Update(params, grads []float32, slots [][]float32, rate float64, step uint64)
 }
 

@@ -18,7 +18,7 @@ type Spec interface {
 }
 
 // kinds are the optimizers that a job file can name, with Keras' defaults. To add one, write
-// a file with its Spec, which has to be a maker, and a line here; docs/adding-a-layer.md says
+// a file with its Spec, which has to be a maker, and a line here; docs/guides/adding-a-layer.md says
 // what else belongs to it.
 var kinds = map[string]func() Spec{
 	"adagrad": func() Spec { return &Adagrad{Constant(0.001), 0.1, 1e-7} },

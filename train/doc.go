@@ -19,7 +19,7 @@
 //		Checkpoints: "run/checkpoints",
 //	})
 //
-// NewPredictor loads the model of a checkpoint. docs/use-from-go.md has complete programs.
+// NewPredictor loads the model of a checkpoint. docs/guides/use-from-go.md has complete programs.
 //
 // Most types are aliases of types in internal packages. This shows their fields and methods:
 //

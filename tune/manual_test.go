@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheManualHasEveryFieldAndMethod(t *testing.T) {
-	manual, err := os.ReadFile("../docs/tune.md")
+	manual, err := os.ReadFile("../docs/guides/tune.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestTheManualHasEveryFieldAndMethod(t *testing.T) {
 	}
 	for _, name := range names {
 		if !strings.Contains(string(manual), "\n| `"+name+"` |") {
-			t.Errorf("docs/tune.md has no row for %s", name)
+			t.Errorf("docs/guides/tune.md has no row for %s", name)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // Command scaling simulates steps of dlnode among many nodes, and compares the simulation with measurements.
 //
 //	cd bench
-//	go run ./scaling                         # the table of docs/scaling.md
+//	go run ./scaling                         # the table of docs/design/scaling.md
 //	go run ./scaling -check loopback.json    # beside what 'dlnode bench allreduce --json' has measured
 //
 // It runs the reducers of package allreduce, those of all ranks, in virtual time: frames take CPU time at both ends,

@@ -6,7 +6,7 @@ import "math"
 type Net struct {
 	Name    string
 	Params  int
-	Packed  float64 // bytes of a packed gradient by those of an unpacked one; see docs/packing.md
+	Packed  float64 // bytes of a packed gradient by those of an unpacked one; see docs/design/packing.md
 	Compute float64 // seconds for a microbatch on one core
 }
 

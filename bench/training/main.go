@@ -85,7 +85,7 @@ func main() {
 	flag.StringVar(&pythons, "python", "python3", "interpreters with torch, separated by commas; empty for none")
 	flag.StringVar(&c.jax, "jax", "", "`interpreter` with jax and optax; empty for none")
 	flag.StringVar(&c.keras, "keras", "", "`interpreter` with tensorflow and keras; empty for none")
-	flag.BoolVar(&c.programs, "programs", false, "print the table of docs/comparison.md instead")
+	flag.BoolVar(&c.programs, "programs", false, "print the table of docs/reference/comparison.md instead")
 	flag.StringVar(&switches, "switches", "fused,channels_last", "settings of PyTorch: "+strings.Join(allSwitches, ", "))
 	flag.BoolVar(&c.compile, "compile", true, "also run PyTorch with torch.compile, which needs a C++ compiler")
 	flag.StringVar(&threads, "threads", "1,2", "numbers of threads")

@@ -13,7 +13,7 @@ import (
 //go:embed installed.py
 var installedScript string
 
-// printPrograms writes the table of docs/comparison.md: a line for each program, with its speed in each row, and its
+// printPrograms writes the table of docs/reference/comparison.md: a line for each program, with its speed in each row, and its
 // memory and its start in the last one. sizes has the installed bytes by the side's script.
 func printPrograms(w io.Writer, rows []*row, sizes map[string]int64, where string) {
 	if len(rows) == 0 {

@@ -1,5 +1,5 @@
 # Alerts for training runs of dlnode. Load them with rule_files in Prometheus's configuration, and adapt the times to your jobs:
-# docs/monitoring.md. 'promtool test rules alerts_test.yaml' tests them.
+# docs/guides/monitoring.md. 'promtool test rules alerts_test.yaml' tests them.
 groups:
   - name: dlnode
     rules:

@@ -1,4 +1,4 @@
-# Prometheus for the nodes of a cluster that has a secret. The files lie beside this one: docs/monitoring.md says how they are made.
+# Prometheus for the nodes of a cluster that has a secret. The files lie beside this one: docs/guides/monitoring.md says how they are made.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yaml]

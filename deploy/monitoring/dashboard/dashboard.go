@@ -9,7 +9,7 @@ import (
 // build lays out the dashboard from what an operator asks first to what explains it.
 func build() *dashboard.DashboardBuilder {
 	d := dashboard.NewDashboardBuilder("dlnode").Uid("dlnode").
-		Description("Training runs of dlnode: docs/monitoring.md says how Prometheus finds the nodes.").
+		Description("Training runs of dlnode: docs/guides/monitoring.md says how Prometheus finds the nodes.").
 		Tags([]string{"dlnode"}).Time("now-3h", "now").Refresh("30s").Timezone(common.TimeZoneBrowser).
 		Tooltip(dashboard.DashboardCursorSyncCrosshair).
 		WithVariable(dashboard.NewDatasourceVariableBuilder("source").Label("Prometheus").Type("prometheus")).

@@ -82,7 +82,7 @@ func Check(text string) error {
 }
 
 // Open returns the objects below an address such as s3://bucket/prefix. It asks nothing of the service yet. getenv returns the
-// value of an environment variable; docs/object-storage.md lists which ones count.
+// value of an environment variable; docs/reference/object-storage.md lists which ones count.
 func Open(address string, getenv func(string) string) (*Bucket, error) {
 	name, prefix, err := split(address)
 	if err != nil {

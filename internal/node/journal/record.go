@@ -1,6 +1,6 @@
 // Package journal writes and reads a node's journal.jsonl: what the node did, one JSON object per
 // line. Everything that depends on time and place stands there, and only there; checkpoints are
-// functions of the run and the step. docs/journal.md describes the format.
+// functions of the run and the step. docs/reference/journal.md describes the format.
 package journal
 
 import (

@@ -96,7 +96,7 @@ type (
 // Event is something that happened in a run, for log, journal and status.
 type Event struct {
 	Time       time.Time `json:"time"`
-	Kind       string    `json:"kind"` // such as "lost" or "checkpoint": docs/monitoring.md lists all
+	Kind       string    `json:"kind"` // such as "lost" or "checkpoint": docs/guides/monitoring.md lists all
 	Generation uint64    `json:"generation"`
 	Step       uint64    `json:"step"`
 	Node       string    `json:"node,omitempty"` // the node that it is about

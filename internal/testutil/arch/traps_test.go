@@ -12,12 +12,12 @@ import (
 	"testing"
 )
 
-var plantTraps = flag.Bool("traps", false, "introduce each bug of docs/numerics.md and check that its test fails; takes minutes")
+var plantTraps = flag.Bool("traps", false, "introduce each bug of docs/design/numerics.md and check that its test fails; takes minutes")
 
 // trap is a numerical bug that changes the bits: the edit that introduces it, and the test that must fail then. The edit is
 // an overlay of the go command, so no file of the tree changes.
 type trap struct {
-	name     string // as in docs/numerics.md
+	name     string // as in docs/design/numerics.md
 	file     string
 	old, new string // old must be in the file exactly once
 	pkg      string
@@ -50,13 +50,13 @@ var traps = []trap{
 }
 
 func TestEachTrapHasATestThatFailsInIt(t *testing.T) {
-	documented, err := os.ReadFile(root + "/docs/numerics.md")
+	documented, err := os.ReadFile(root + "/docs/design/numerics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, trap := range traps {
 		if !strings.Contains(string(documented), "`"+trap.test+"`") {
-			t.Errorf("docs/numerics.md does not name %s, the test of %q", trap.test, trap.name)
+			t.Errorf("docs/design/numerics.md does not name %s, the test of %q", trap.test, trap.name)
 		}
 		if _, _, err := trap.edit(); err != nil {
 			t.Errorf("%s: %v", trap.name, err)
