@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // bitFlip is a bit that flips in the memory of a node or in the gradients that it computes. Of all faults only
@@ -128,7 +129,7 @@ func (c *Cluster) flipAt(p *process, i int) {
 		f.what = fmt.Sprintf("exponent %d", k)
 	case 1:
 		k := c.rnd.IntN(len(s.Running))
-		s.Running[k] = step.Number(math.Float64frombits(math.Float64bits(float64(s.Running[k])) ^ 1<<c.rnd.IntN(62)))
+		s.Running[k] = report.Number(math.Float64frombits(math.Float64bits(float64(s.Running[k])) ^ 1<<c.rnd.IntN(62)))
 		f.what = fmt.Sprintf("sum %d", k)
 	case 2, 3:
 		f.gradient, f.single = true, i-len(vectors) == 3

@@ -142,7 +142,7 @@ func TestSeeds(t *testing.T) {
 			failed = append(failed, r)
 		}
 	}
-	report(t, results, time.Since(begun))
+	logSummary(t, results, time.Since(begun))
 	histories(t, results)
 	for i, r := range failed {
 		if *stop {
@@ -258,8 +258,8 @@ func onAllCores(n int, do func(i int) (more bool)) {
 	wg.Wait()
 }
 
-// report logs speed, the longest recoveries, and the number of faults of each kind.
-func report(t *testing.T, results []*Result, took time.Duration) {
+// logSummary logs speed, the longest recoveries, and the number of faults of each kind.
+func logSummary(t *testing.T, results []*Result, took time.Duration) {
 	var formed, ended []time.Duration
 	faults := map[string]int{}
 	n, events, virtual := 0, 0, time.Duration(0)

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/speedup"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Numerics is the version of the bits that this program computes. Programs with different
@@ -75,14 +76,14 @@ type (
 	Fitted = step.Fitted
 	// Epoch holds what an epoch has measured. Fields: Epoch (from 1), Step, Samples, Train and
 	// Validation (loss and metrics, in the order of Task.Scalars), LR (learning rate), Confusion.
-	Epoch = step.Epoch
+	Epoch = report.Epoch
 	// EpochState is what Config.Epoch and FitStates show of a run after each epoch. Fields: those of Epoch, and Task. Methods:
 	// Tensors (parameters and gradients by layer), Predictor, Last, and Restored (the model that early stopping takes back).
 	EpochState = step.EpochState
 	// EpochTensor holds some parameters of a layer. Fields: Layer, Name, Shape, Data, Gradient.
 	EpochTensor = step.EpochTensor
 	// Number is a float64 that may be NaN or infinite in JSON.
-	Number = step.Number
+	Number = report.Number
 
 	// Config says what a node trains, its addresses and directories, and which nodes it joins.
 	Config = agent.Config
@@ -135,7 +136,7 @@ type (
 	// Event is something that happened: a node joined or left, a checkpoint could not be written.
 	Event = replica.Event
 	// Value is a loss or a metric with its name.
-	Value = step.Value
+	Value = report.Value
 )
 
 // What a node answers to "dlnode status".

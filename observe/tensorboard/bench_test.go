@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func BenchmarkHistogram(b *testing.B) {
@@ -33,7 +33,7 @@ func BenchmarkStep(b *testing.B) {
 	}
 	const steps = 50_000
 	for i := range steps {
-		loss := step.Number(1 / float64(i+1))
+		loss := report.Number(1 / float64(i+1))
 		j.Write(journal.Record{
 			T: "step", Time: time.Now(), Kind: "update", Generation: 1, World: 3, Transition: uint64(i + 1), Step: uint64(i + 1), Hi: 2,
 			Samples: 128, Millis: 11.631, Waited: 0.093, Read: 0.092, Loss: &loss, Watch: "eb51ed7016677c3f", Gradient: "505e3b2fdee0db60", Own: "220f739d59f9c5e0",

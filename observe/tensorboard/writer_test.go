@@ -13,11 +13,11 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // node is a run directory whose processes are killed.
@@ -44,7 +44,7 @@ func (n *node) begin() {
 // steps writes steps to the journal. Their losses depend on the step, and on how often the run was rolled back.
 func (n *node) steps(from, to int, rollbacks float64) {
 	for i := from; i <= to; i++ {
-		loss := step.Number(lossOf(i, rollbacks))
+		loss := report.Number(lossOf(i, rollbacks))
 		n.journal.Write(journal.Record{T: "step", Time: time.Now(), Kind: "update", Step: uint64(i), Loss: &loss})
 	}
 }
@@ -144,9 +144,9 @@ func TestEachLossIsThereOnceAfterKillsAndRollbacks(t *testing.T) {
 	n.steps(151, 160, 0)
 	n.look()
 	n.has(1000, 130) // 131 comes first
-	var losses []step.Number
+	var losses []report.Number
 	for i := 131; i <= 150; i++ {
-		losses = append(losses, step.Number(lossOf(i, 0)))
+		losses = append(losses, report.Number(lossOf(i, 0)))
 	}
 	n.journal.Write(journal.Record{T: "missed", Step: 131, Losses: losses, Times: slices.Repeat([]int64{1}, len(losses))})
 	n.look()
@@ -181,7 +181,7 @@ func TestAnUnknownLossIsLeftOut(t *testing.T) {
 	if steps, _ := read(t, filepath.Join(n.dir, trainRun)); !slices.Equal(steps[batchLoss], []int64{3, 4}) {
 		t.Errorf("steps %v, want 3 and 4", steps[batchLoss])
 	}
-	n.journal.Write(journal.Record{T: "missed", Step: 1, Losses: []step.Number{1, 0.5}, Times: []int64{1, 2}})
+	n.journal.Write(journal.Record{T: "missed", Step: 1, Losses: []report.Number{1, 0.5}, Times: []int64{1, 2}})
 	n.look()
 	n.has(1000, 4)
 	n.kill()

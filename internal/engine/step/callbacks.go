@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // What Keras does in callbacks after each epoch, EarlyStopping and ReduceLROnPlateau, is part of
@@ -12,25 +13,25 @@ import (
 
 // stopping is the state of early stopping.
 type stopping struct {
-	Best      Number `json:"best"`          // value of the monitored figure in the best epoch
-	BestEpoch int    `json:"best_epoch"`    // from 1; 0: none yet
-	Wait      int    `json:"wait"`          // epochs since
-	Stopped   int    `json:"stopped_epoch"` // the epoch after which training stopped early, else 0
+	Best      report.Number `json:"best"`          // value of the monitored figure in the best epoch
+	BestEpoch int           `json:"best_epoch"`    // from 1; 0: none yet
+	Wait      int           `json:"wait"`          // epochs since
+	Stopped   int           `json:"stopped_epoch"` // the epoch after which training stopped early, else 0
 }
 
 // plateau is the state of reducing the learning rate when a figure stops improving.
 type plateau struct {
-	Best     Number `json:"best"`
-	Epoch    int    `json:"best_epoch"` // from 1; 0: none yet
-	Wait     int    `json:"wait"`       // epochs without improvement
-	Cooldown int    `json:"cooldown"`   // epochs left after a reduction in which Wait doesn't grow
-	Count    int    `json:"reductions"` // so far
+	Best     report.Number `json:"best"`
+	Epoch    int           `json:"best_epoch"` // from 1; 0: none yet
+	Wait     int           `json:"wait"`       // epochs without improvement
+	Cooldown int           `json:"cooldown"`   // epochs left after a reduction in which Wait doesn't grow
+	Count    int           `json:"reductions"` // so far
 }
 
 // decideNext sets the next state change after an epoch.
 func (t *Task) decideNext(s *State) {
 	if r := t.Job.ReduceOnPlateau; r != nil {
-		t.observeLast(s.History, r.Monitor, func(value Number, epoch int) bool { return s.Plateau.observe(r, value, epoch) })
+		t.observeLast(s.History, r.Monitor, func(value report.Number, epoch int) bool { return s.Plateau.observe(r, value, epoch) })
 	}
 	if es := t.Job.EarlyStopping; es != nil && t.observeStopping(&s.Stopping, s.History) && es.RestoreBest {
 		s.best = append(s.best[:0], s.params...)
@@ -41,7 +42,7 @@ func (t *Task) decideNext(s *State) {
 
 // observeLast gives observe the monitored figure of the last epoch of a history. It does so again for each epoch within the same
 // round, so that these count against a patience, until observe has acted on the figure. It reports whether it has.
-func (t *Task) observeLast(history []Epoch, monitor string, observe func(value Number, epoch int) (acted bool)) bool {
+func (t *Task) observeLast(history []report.Epoch, monitor string, observe func(value report.Number, epoch int) (acted bool)) bool {
 	value := t.Monitored(history[len(history)-1], monitor)
 	for range 1 + len(EpochsWithin(history)) {
 		if observe(value, len(history)) {
@@ -52,9 +53,9 @@ func (t *Task) observeLast(history []Epoch, monitor string, observe func(value N
 }
 
 // observeStopping is observeLast for early stopping, which the job must have.
-func (t *Task) observeStopping(p *stopping, history []Epoch) (best bool) {
+func (t *Task) observeStopping(p *stopping, history []report.Epoch) (best bool) {
 	es := t.Job.EarlyStopping
-	return t.observeLast(history, es.Monitor, func(value Number, epoch int) bool { return p.observe(es, value, epoch) })
+	return t.observeLast(history, es.Monitor, func(value report.Number, epoch int) bool { return p.observe(es, value, epoch) })
 }
 
 // endOrGoOn decides whether the run ends with the last epoch.
@@ -75,7 +76,7 @@ func (t *Task) endOrGoOn(s *State) {
 }
 
 // observe takes an epoch's figure into account, and reports whether the epoch is the best so far.
-func (p *stopping) observe(es *job.EarlyStopping, value Number, epoch int) bool {
+func (p *stopping) observe(es *job.EarlyStopping, value report.Number, epoch int) bool {
 	if !improves(value, p.Best, p.BestEpoch == 0, es.MinDelta, es.Maximizes()) {
 		p.Wait++
 		return false
@@ -90,7 +91,7 @@ func (p *stopping) exhausted(es *job.EarlyStopping) bool {
 }
 
 // observe takes an epoch's figure into account, and reports whether the epoch is the best so far or reduces the rate.
-func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) bool {
+func (p *plateau) observe(r *job.ReduceOnPlateau, value report.Number, epoch int) bool {
 	if p.Cooldown > 0 {
 		p.Cooldown--
 		p.Wait = 0
@@ -111,7 +112,7 @@ func (p *plateau) observe(r *job.ReduceOnPlateau, value Number, epoch int) bool 
 
 // improves reports whether value is better than best by more than minDelta. The first value
 // always is, unless it is NaN.
-func improves(value, best Number, first bool, minDelta float64, maximize bool) bool {
+func improves(value, best report.Number, first bool, minDelta float64, maximize bool) bool {
 	switch {
 	case first:
 		return value == value
@@ -135,7 +136,7 @@ func LearningRate(t *Task, s *State) float64 { return t.rate(s, max(s.Step, 1)-1
 
 // Monitored returns the figure called name ("loss", "val_accuracy", ...) of an epoch, NaN if it
 // has none.
-func (t *Task) Monitored(e Epoch, name string) Number {
+func (t *Task) Monitored(e report.Epoch, name string) report.Number {
 	values := e.Train
 	if val, ok := strings.CutPrefix(name, "val_"); ok {
 		values, name = e.Validation, val
@@ -145,5 +146,5 @@ func (t *Task) Monitored(e Epoch, name string) Number {
 			return values[i]
 		}
 	}
-	return Number(math.NaN())
+	return report.Number(math.NaN())
 }

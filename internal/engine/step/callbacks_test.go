@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestReduceOnPlateauMatchesKeras(t *testing.T) {
@@ -13,7 +14,7 @@ func TestReduceOnPlateauMatchesKeras(t *testing.T) {
 	var p plateau
 	var counts []int
 	for epoch, loss := range []float64{1, 0.8, 0.75, 0.72, 0.72, 0.72, 0.72, 0.72, 0.2, math.NaN(), math.NaN()} {
-		p.observe(r, Number(loss), epoch+1)
+		p.observe(r, report.Number(loss), epoch+1)
 		counts = append(counts, p.Count)
 	}
 	// Epochs 3 and 4 don't improve by 0.1. The cooldown of 2 then covers epoch 5 only, because Keras
@@ -37,12 +38,12 @@ func TestPlateauIsPartOfTheState(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := f.state
-	var rates []Number
+	var rates []report.Number
 	for _, e := range s.History {
 		rates = append(rates, e.LR)
 	}
 	// No epoch improves by 10, so the rate falls after each one but the first.
-	if want := []Number{0.001, 0.001, 0.0005, 0.00025, 0.0002, 0.0002}; !slices.Equal(rates, want) {
+	if want := []report.Number{0.001, 0.001, 0.0005, 0.00025, 0.0002, 0.0002}; !slices.Equal(rates, want) {
 		t.Errorf("rates %v, want %v", rates, want)
 	}
 	again, err := FromSnapshot(with, Snapshot(with, s))

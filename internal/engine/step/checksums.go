@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Checksums are what replicas compare in their headers: together they cover the whole state.
@@ -48,10 +49,10 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	small = crc32.Update(small, castagnoli, bytesOf(s.Running))
 	small = crc32.Update(small, castagnoli, bytesOf([]uint64{s.Transition, s.Step, s.Samples, s.Repeats, s.Skipped, uint64(len(s.History))}))
 	small = crc32.Update(small, castagnoli, []byte(s.Next))
-	small = crc32.Update(small, castagnoli, bytesOf([]Number{s.Stopping.Best}))
+	small = crc32.Update(small, castagnoli, bytesOf([]report.Number{s.Stopping.Best}))
 	small = crc32.Update(small, castagnoli, bytesOf([]uint64{uint64(s.Stopping.BestEpoch), uint64(s.Stopping.Wait), uint64(s.Stopping.Stopped), uint64(len(s.best))}))
 	if p := s.Plateau; p != (plateau{}) {
-		small = crc32.Update(small, castagnoli, bytesOf([]Number{p.Best}))
+		small = crc32.Update(small, castagnoli, bytesOf([]report.Number{p.Best}))
 		small = crc32.Update(small, castagnoli, bytesOf([]uint64{uint64(p.Epoch), uint64(p.Wait), uint64(p.Cooldown), uint64(p.Count)}))
 	}
 	if block == 0 {
@@ -70,7 +71,7 @@ func AuditSum(s *State, parallel ParallelFor) uint64 {
 func (s *State) historyChecksum(crc uint32) uint32 {
 	for _, e := range s.History {
 		crc = crc32.Update(crc, castagnoli, bytesOf([]uint64{uint64(e.Epoch), e.Step, e.Samples}))
-		for _, v := range [][]Number{e.Train, e.Validation, {e.LR}} {
+		for _, v := range [][]report.Number{e.Train, e.Validation, {e.LR}} {
 			crc = crc32.Update(crc, castagnoli, bytesOf(v))
 		}
 		for _, row := range e.Confusion {
@@ -113,7 +114,7 @@ func copyWithChecksum(parallel ParallelFor, dst, src []float32) uint32 {
 
 // bytesOf returns the memory of a slice of numbers, in the byte order of the machine:
 // CheckArithmetic has made sure that it is little-endian.
-func bytesOf[T int16 | uint32 | uint64 | float32 | float64 | Number](v []T) []byte {
+func bytesOf[T int16 | uint32 | uint64 | float32 | float64 | report.Number](v []T) []byte {
 	if len(v) == 0 {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Commit applies a successful attempt to the state, on every node alike. It can't fail. grads is
@@ -47,7 +48,7 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, grads []float32, parall
 func (t *Task) endEpochs(s *State) {
 	means, steps := EpochMeans(t, s), t.StepsPerEpoch()
 	for end := uint64(len(s.History)+1) * steps; end <= s.Step; end += steps {
-		e := Epoch{Epoch: len(s.History) + 1, Step: end, Samples: s.Samples, LR: Number(t.rate(s, end-1)), Train: means, WithinRound: end < s.Step}
+		e := report.Epoch{Epoch: len(s.History) + 1, Step: end, Samples: s.Samples, LR: report.Number(t.rate(s, end-1)), Train: means, WithinRound: end < s.Step}
 		if e.WithinRound {
 			e.Samples = t.plannedCount(end-steps, steps)
 		}
@@ -68,7 +69,7 @@ func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
 	v := t.evaluationOf(a, vd.scalars, exact.Bits(max(1, t.EvalPlan.N)), vd.Count, t.trained.Penalty(s.params), bad)
 	for _, x := range v.Scalars {
-		e.Validation = append(e.Validation, Number(x))
+		e.Validation = append(e.Validation, report.Number(x))
 	}
 	e.Confusion = v.Confusion
 	within := EpochsWithin(s.History)

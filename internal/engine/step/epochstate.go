@@ -4,13 +4,14 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // EpochState is the run as an epoch has left it. A function gets it when the epoch has ended and, if the job validates, was
 // evaluated. Nothing in it may be changed, and Tensors and Predictor are valid only until that function returns.
 type EpochState struct {
-	Epoch // its results
-	Task  *Task
+	report.Epoch // its results
+	Task         *Task
 
 	params   []float32 // of the trained part; nil if this process did not have them at the end of the epoch
 	gradient []float32 // mean gradient of the last step; nil if it is unknown
@@ -21,7 +22,7 @@ type EpochState struct {
 }
 
 // NewEpochState returns what is known after an epoch. s is the state that it has left, gradient is of EpochGradient. Both may be nil.
-func NewEpochState(t *Task, e Epoch, s *State, gradient []float32) EpochState {
+func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochState {
 	state := EpochState{Epoch: e, Task: t, gradient: gradient}
 	if s != nil {
 		state.params, state.last = s.params, s.Next != Update
@@ -140,7 +141,7 @@ func (g *EpochGradient) Of(s *State) []float32 {
 
 // EpochComplete returns the epoch that the last state change has completed, with its evaluation if the task has any. It is nil if
 // there is none. k is that change's kind, s the state after it.
-func EpochComplete(t *Task, s *State, k Kind) *Epoch {
+func EpochComplete(t *Task, s *State, k Kind) *report.Epoch {
 	if k != Evaluate && t.Validation != nil {
 		return nil
 	}
@@ -148,7 +149,7 @@ func EpochComplete(t *Task, s *State, k Kind) *Epoch {
 }
 
 // CompleteEpochs returns the epochs that have ended and, if the task has validation samples, were evaluated.
-func CompleteEpochs(s *State) []Epoch {
+func CompleteEpochs(s *State) []report.Epoch {
 	if s.Next == Evaluate {
 		return s.History[:len(s.History)-1-len(EpochsWithin(s.History))]
 	}

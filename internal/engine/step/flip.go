@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Flip makes a bit flip on purpose, for tests of real processes. Release builds never do.
@@ -49,7 +51,7 @@ func (f *Flip) Apply(s *State) {
 	case "exponent":
 		s.GradExps[len(s.GradExps)-1] ^= 1 << 3
 	case "metric":
-		s.Running[0] = Number(math.Float64frombits(math.Float64bits(float64(s.Running[0])) ^ 1<<40))
+		s.Running[0] = report.Number(math.Float64frombits(math.Float64bits(float64(s.Running[0])) ^ 1<<40))
 	}
 }
 

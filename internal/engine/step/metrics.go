@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // summedMetric is the loss or a metric, which is computed from one or more sums over samples.
@@ -163,7 +164,7 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 			sums[0] = float64(value * float64(vd.Count))
 		}
 		for j, x := range sums {
-			s.Running[m.lo+j] += Number(x)
+			s.Running[m.lo+j] += report.Number(x)
 		}
 		vd.Metrics = append(vd.Metrics, t.inUnits(m, value))
 	}
@@ -171,13 +172,13 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 
 // EpochMeans returns the loss and the metrics of the current epoch so far, as Task.Scalars. The
 // epoch must have samples.
-func EpochMeans(t *Task, s *State) (values []Number) {
+func EpochMeans(t *Task, s *State) (values []report.Number) {
 	for _, m := range t.metricsOf(Update) {
 		sums := make([]float64, m.hi-m.lo)
 		for j := range sums {
 			sums[j] = float64(s.Running[m.lo+j])
 		}
-		values = append(values, Number(t.inUnits(m, m.metric.Value(sums, s.Samples))))
+		values = append(values, report.Number(t.inUnits(m, m.metric.Value(sums, s.Samples))))
 	}
 	return values
 }
@@ -209,10 +210,4 @@ func (t *Task) evaluationOf(a *Attempt, totals []float64, bits int, count uint64
 	}
 	e.Scalars[0] += penalty
 	return e
-}
-
-// Value is a loss or a metric with its name.
-type Value struct {
-	Name  string `json:"name"` // as in job files: "loss", "val_accuracy"
-	Value Number `json:"value"`
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // fitCase is a run of Keras' Model.fit, recorded by nn/testdata/metrics.py.
@@ -275,7 +276,7 @@ func TestCountsOfAnEpochAreWholeNumbers(t *testing.T) {
 			}
 			checked = true
 			for _, x := range s.Running[c.lo:c.hi] {
-				if x != Number(math.Trunc(float64(x))) || float64(x) > float64(s.Samples)*4 {
+				if x != report.Number(math.Trunc(float64(x))) || float64(x) > float64(s.Samples)*4 {
 					t.Fatalf("%s: a sum of %v over %d samples", c.metric.Name, x, s.Samples)
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // linearTask returns a task with 22 samples whose model is one matrix, followed by the fields in rest.
@@ -174,7 +175,7 @@ func TestEpochsWithinARoundShareItsFiguresAndCountAgainstPatience(t *testing.T) 
 	t.Parallel()
 	task := linearTask(t, spanning+"epochs: 100\nearly_stopping: {patience: 6, min_delta: 100, restore_best: true}")
 	var called []int
-	fit, err := Fit(t.Context(), task, 1, func(e Epoch) { called = append(called, e.Epoch) })
+	fit, err := Fit(t.Context(), task, 1, func(e report.Epoch) { called = append(called, e.Epoch) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +203,7 @@ func TestARoundReducesTheRateOnceAndItsEpochsWaitForTheirValidation(t *testing.T
 		if s, err = FromSnapshot(task, snap); err != nil {
 			t.Fatal(err)
 		}
-		if slices.ContainsFunc(CompleteEpochs(s), func(e Epoch) bool { return e.Validation == nil }) {
+		if slices.ContainsFunc(CompleteEpochs(s), func(e report.Epoch) bool { return e.Validation == nil }) {
 			t.Errorf("version %d has a complete epoch without validation", s.Transition)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Solo runs a task's steps one after the other, alone in this process. [Fit] trains with it, and
@@ -41,7 +42,7 @@ type Solo struct {
 // Fitted is the result of Fit.
 type Fitted struct {
 	Params  []float32 // all tensors, as nn.Model.Tensors lists them
-	History []Epoch
+	History []report.Epoch
 	Steps   uint64
 	Model   [32]byte // SHA-256 of the model.safetensors in the checkpoint of the last state
 	State   [32]byte // SHA-256 of the whole state
@@ -56,7 +57,7 @@ func (f *Fitted) Snapshot() *checkpoint.Snapshot { return f.snapshot }
 // Fit trains a task alone in this process, without network or files. It computes on so many
 // threads; 0 is GOMAXPROCS. It calls epoch, if that is not nil, after each
 // epoch.
-func Fit(ctx context.Context, t *Task, threads int, epoch func(Epoch)) (*Fitted, error) {
+func Fit(ctx context.Context, t *Task, threads int, epoch func(report.Epoch)) (*Fitted, error) {
 	if epoch == nil {
 		return fitAlone(ctx, t, threads, nil, nil)
 	}

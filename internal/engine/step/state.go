@@ -3,14 +3,13 @@ package step
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Kind says what a state change does.
@@ -46,61 +45,21 @@ func (s *State) Slots() [][]float32 { return s.slots }
 
 // Meta is the small part of a state, as in a checkpoint's meta.json.
 type Meta struct {
-	Transition uint64   `json:"transition"`               // the state version: every state change adds 1, and nodes copy from the greatest
-	Step       uint64   `json:"step"`                     // optimizer steps done, skipped ones included
-	Next       Kind     `json:"next"`                     // the next state change
-	GradExps   []int16  `json:"grad_exponents"`           // of the grid of each tensor's gradient
-	TrainExps  []int16  `json:"train_exponents"`          // of the grids of loss and metrics in updates
-	EvalExps   []int16  `json:"evaluation_exponents"`     // likewise in evaluations
-	Repeats    uint64   `json:"repeated_attempts"`        // state changes retried with larger exponents
-	Skipped    uint64   `json:"skipped_updates"`          // steps without an update, because the gradient was not finite
-	Inherited  uint64   `json:"inherited_steps,omitzero"` // steps of the runs before that the slots of a fork remember
-	Running    []Number `json:"epoch_sums"`               // sums of loss and metrics, this epoch so far
-	Samples    uint64   `json:"epoch_samples"`            // number of samples in them
-	History    []Epoch  `json:"history"`
-	Stopping   stopping `json:"early_stopping"`
-	HasBest    bool     `json:"has_best"`                   // State.best is there
-	Plateau    plateau  `json:"reduce_on_plateau,omitzero"` // absent where the job has none
-}
-
-// Epoch holds the figures of one epoch, as Keras prints them after it.
-type Epoch struct {
-	Epoch      int      `json:"epoch"`                // from 1
-	Step       uint64   `json:"step"`                 // optimizer steps done at its end
-	Samples    uint64   `json:"samples"`              // trained on in it
-	Train      []Number `json:"train"`                // loss and metrics, in the order of Task.Scalars
-	Validation []Number `json:"validation,omitempty"` // likewise, once the epoch is evaluated
-	LR         Number   `json:"learning_rate"`        // of its last step
-
-	// WithinRound is set if the epoch ended within a round of local steps, which went on to the end of a later epoch. All epochs
-	// of a round have the same figures: the means over the round, and the validation after it.
-	WithinRound bool `json:"within_round,omitempty"`
-
-	// Confusion is the matrix of the validation samples, as in Evaluation, if the job has the
-	// metric confusion_matrix. Only the last epoch and the best one keep it.
-	Confusion [][]uint64 `json:"confusion_matrix,omitempty"`
-}
-
-// Number is a float64 that may be NaN or infinite in JSON too.
-type Number float64
-
-// MarshalJSON writes a number, or "NaN", "+Inf", "-Inf".
-func (n Number) MarshalJSON() ([]byte, error) {
-	f := float64(n)
-	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return strconv.AppendQuote(nil, strconv.FormatFloat(f, 'g', -1, 64)), nil
-	}
-	return json.Marshal(f)
-}
-
-// UnmarshalJSON reads what MarshalJSON writes.
-func (n *Number) UnmarshalJSON(b []byte) error {
-	if s, err := strconv.Unquote(string(b)); err == nil {
-		b = []byte(s)
-	}
-	f, err := strconv.ParseFloat(string(b), 64)
-	*n = Number(f)
-	return err
+	Transition uint64          `json:"transition"`               // the state version: every state change adds 1, and nodes copy from the greatest
+	Step       uint64          `json:"step"`                     // optimizer steps done, skipped ones included
+	Next       Kind            `json:"next"`                     // the next state change
+	GradExps   []int16         `json:"grad_exponents"`           // of the grid of each tensor's gradient
+	TrainExps  []int16         `json:"train_exponents"`          // of the grids of loss and metrics in updates
+	EvalExps   []int16         `json:"evaluation_exponents"`     // likewise in evaluations
+	Repeats    uint64          `json:"repeated_attempts"`        // state changes retried with larger exponents
+	Skipped    uint64          `json:"skipped_updates"`          // steps without an update, because the gradient was not finite
+	Inherited  uint64          `json:"inherited_steps,omitzero"` // steps of the runs before that the slots of a fork remember
+	Running    []report.Number `json:"epoch_sums"`               // sums of loss and metrics, this epoch so far
+	Samples    uint64          `json:"epoch_samples"`            // number of samples in them
+	History    []report.Epoch  `json:"history"`
+	Stopping   stopping        `json:"early_stopping"`
+	HasBest    bool            `json:"has_best"`                   // State.best is there
+	Plateau    plateau         `json:"reduce_on_plateau,omitzero"` // absent where the job has none
 }
 
 // initStart sets the starting state: initial weights, or those of a fork.
@@ -155,8 +114,8 @@ func NewState(t *Task) *State {
 	s.Meta = Meta{
 		Next:     Update,
 		GradExps: exact.StartExponents(len(t.windows)), TrainExps: t.startExponents(Update),
-		EvalExps: t.startExponents(Evaluate), Running: make([]Number, t.numSums(Update)),
-		History: []Epoch{},
+		EvalExps: t.startExponents(Evaluate), Running: make([]report.Number, t.numSums(Update)),
+		History: []report.Epoch{},
 	}
 	return s
 }
@@ -203,7 +162,7 @@ func CopyState(dst, src *State, parallel ParallelFor) {
 
 // EpochEnded returns the epoch that the last state change has ended or evaluated, nil if it
 // did neither. k is that change's kind, s the state after it.
-func EpochEnded(s *State, k Kind) *Epoch {
+func EpochEnded(s *State, k Kind) *report.Epoch {
 	if n := len(s.History); n > 0 && (k == Evaluate || k == Update && s.Step == s.History[n-1].Step) {
 		e := s.History[n-1]
 		return &e
@@ -212,7 +171,7 @@ func EpochEnded(s *State, k Kind) *Epoch {
 }
 
 // EpochsWithin returns the epochs that ended within the same round as the last one of a history, before it.
-func EpochsWithin(history []Epoch) []Epoch {
+func EpochsWithin(history []report.Epoch) []report.Epoch {
 	last := max(len(history)-1, 0)
 	first := last
 	for first > 0 && history[first-1].WithinRound {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // epochWatcher calls Config.Epoch with each epoch, in the background. The loop owns it. nil does nothing.
@@ -37,7 +38,7 @@ func (a *agent) watchEpochs() func(step.EpochState) {
 }
 
 // catchUp passes on the results of the epochs that have not been. all lists those of the run so far.
-func (w *epochWatcher) catchUp(all []step.Epoch) {
+func (w *epochWatcher) catchUp(all []report.Epoch) {
 	if w == nil {
 		return
 	}
@@ -50,7 +51,7 @@ func (w *epochWatcher) catchUp(all []step.Epoch) {
 
 // ended passes on an epoch that has just ended, with a copy of the parameters if there is memory for it. all lists the epochs
 // of the run, this one included.
-func (w *epochWatcher) ended(e step.EpochState, all []step.Epoch) {
+func (w *epochWatcher) ended(e step.EpochState, all []report.Epoch) {
 	w.catchUp(all[:len(all)-1])
 	select {
 	case memory := <-w.free:

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // losses gives other nodes the losses in this node's journal, and gets from them what is missing there.
@@ -215,7 +215,7 @@ func (l *losses) write(node string, from uint64, all []journal.Loss) {
 		if len(r.Losses) == 0 {
 			r.Step = from + uint64(i)
 		}
-		r.Losses, r.Times = append(r.Losses, step.Number(s.Value)), append(r.Times, s.At)
+		r.Losses, r.Times = append(r.Losses, report.Number(s.Value)), append(r.Times, s.At)
 	}
 	flush()
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/speedup"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Line is a report of a node to the process that started it. "dlnode run" prints each as a JSON object on a line of standard
@@ -33,28 +33,28 @@ type Ready struct {
 
 // Progress is how far a run is, as one node sees it.
 type Progress struct {
-	Node        string       `json:"node"`
-	Coordinator string       `json:"coordinator"` // name of the node
-	Generation  uint64       `json:"generation"`
-	World       int          `json:"world"`      // number of members of the running view; 0 if there is none
-	Transition  uint64       `json:"transition"` // state version
-	Step        uint64       `json:"step"`       // number of completed steps
-	Steps       uint64       `json:"steps"`      // of the whole job; after early stopping, the completed ones
-	Epoch       int          `json:"epoch"`      // the current one, from 1
-	Epochs      int          `json:"epochs"`
-	Samples     uint64       `json:"samples"`           // trained on since step 0, by all nodes
-	Values      []step.Value `json:"values"`            // means of this epoch so far, then those of the last validation
-	Waiting     string       `json:"waiting,omitempty"` // what the node waits for; "" if it does not
+	Node        string         `json:"node"`
+	Coordinator string         `json:"coordinator"` // name of the node
+	Generation  uint64         `json:"generation"`
+	World       int            `json:"world"`      // number of members of the running view; 0 if there is none
+	Transition  uint64         `json:"transition"` // state version
+	Step        uint64         `json:"step"`       // number of completed steps
+	Steps       uint64         `json:"steps"`      // of the whole job; after early stopping, the completed ones
+	Epoch       int            `json:"epoch"`      // the current one, from 1
+	Epochs      int            `json:"epochs"`
+	Samples     uint64         `json:"samples"`           // trained on since step 0, by all nodes
+	Values      []report.Value `json:"values"`            // means of this epoch so far, then those of the last validation
+	Waiting     string         `json:"waiting,omitempty"` // what the node waits for; "" if it does not
 }
 
 // EpochEnd is an epoch that has ended and, if the job validates, was evaluated.
 type EpochEnd struct {
-	Node   string       `json:"node"`
-	Epoch  int          `json:"epoch"` // from 1
-	Epochs int          `json:"epochs"`
-	Step   uint64       `json:"step"` // number of completed steps
-	Steps  uint64       `json:"steps"`
-	Values []step.Value `json:"values"` // means of the epoch, then those of its validation
+	Node   string         `json:"node"`
+	Epoch  int            `json:"epoch"` // from 1
+	Epochs int            `json:"epochs"`
+	Step   uint64         `json:"step"` // number of completed steps
+	Steps  uint64         `json:"steps"`
+	Values []report.Value `json:"values"` // means of the epoch, then those of its validation
 }
 
 // Result is how a node's run ended.
@@ -69,7 +69,7 @@ type Result struct {
 	StateSHA256 string          `json:"state_sha256"` // of the whole state
 	Checkpoint  string          `json:"checkpoint,omitempty"`
 	Scalars     []string        `json:"scalars"` // names of the figures in History
-	History     []step.Epoch    `json:"history"`
+	History     []report.Epoch  `json:"history"`
 	ClassNames  []string        `json:"class_names,omitempty"` // of the rows and columns of the confusion matrices
 	Repeats     uint64          `json:"repeated_attempts"`
 	Phases      PhaseMillis     `json:"phases_ms"`         // as in Status
@@ -93,7 +93,7 @@ type Status struct {
 	Others     []MemberStatus   `json:"others"` // live nodes outside the view
 	Rate       float64          `json:"samples_per_second"`
 	Speedup    *speedup.Report  `json:"speedup,omitempty"` // against the fastest node alone; absent for one node, and in the first second
-	LR         step.Number      `json:"learning_rate"`     // of the last step
+	LR         report.Number    `json:"learning_rate"`     // of the last step
 	Phases     PhaseMillis      `json:"phases_ms"`         // mean of the steps in this process
 	Totals     PhaseTotals      `json:"phases_total_ms"`   // their sum
 	Ahead      string           `json:"ahead"`             // always the same; kept for programs that read it
@@ -102,7 +102,7 @@ type Status struct {
 	Allocated  uint64           `json:"allocated"`   // number of heap objects allocated since the start of the process
 	Events     []replica.Event  `json:"events"`      // the last 200, oldest first
 	Since      time.Time        `json:"since"`       // start of this incarnation
-	History    []step.Epoch     `json:"history"`
+	History    []report.Epoch   `json:"history"`
 	Scalars    []string         `json:"scalars"`
 	ClassNames []string         `json:"class_names,omitempty"`    // of the rows and columns of the confusion matrices
 	Checkpoint string           `json:"checkpoint,omitempty"`     // path of the newest one that this process wrote

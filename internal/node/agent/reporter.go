@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // reporter writes what happens on a node to its log, its journal, its status and the parent process. The loop owns it.
@@ -77,7 +78,7 @@ func (r *reporter) committed(now time.Time, c replica.Committed) {
 		line.Gradient, line.Own = fmt.Sprintf("%016x", c.Total), fmt.Sprintf("%016x", c.Own)
 	}
 	if len(c.Means) > 0 {
-		loss := step.Number(c.Means[0])
+		loss := report.Number(c.Means[0])
 		line.Loss = &loss
 	}
 	r.journal.Write(line)
@@ -97,7 +98,7 @@ func (t *epochTime) take(n int) epochTime {
 
 // epoch writes an epoch that has ended, and the time that its steps took here. It shares that time with so many later epochs of
 // its round.
-func (r *reporter) epoch(now time.Time, t *step.Task, e step.Epoch, later int) {
+func (r *reporter) epoch(now time.Time, t *step.Task, e report.Epoch, later int) {
 	took := r.epochTime.take(1 + later)
 	r.epochs[e.Epoch] = true
 	r.journal.Write(journal.Record{
@@ -107,7 +108,7 @@ func (r *reporter) epoch(now time.Time, t *step.Task, e step.Epoch, later int) {
 }
 
 // history writes the epochs of the run that this process has not seen end.
-func (r *reporter) history(now time.Time, t *step.Task, all []step.Epoch) {
+func (r *reporter) history(now time.Time, t *step.Task, all []report.Epoch) {
 	for _, e := range all {
 		if !r.epochs[e.Epoch] {
 			r.epochTime = epochTime{} // other nodes ended this epoch

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 const (
@@ -35,7 +36,7 @@ func (a *agent) updateStatus(now time.Time) {
 	status := &Status{
 		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: a.progress(now), Rate: a.speed.rate,
 		Speedup: a.host.Node().Speedup(),
-		LR:      step.Number(step.LearningRate(a.task, s)), Phases: a.phaseTotals().means(), Totals: a.phaseTotals(),
+		LR:      report.Number(step.LearningRate(a.task, s)), Phases: a.phaseTotals().means(), Totals: a.phaseTotals(),
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
 		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
@@ -98,27 +99,27 @@ func samplesTrained(s *step.State) uint64 {
 
 // currentValues returns loss and metrics of the current epoch, or of the last one if it has no step yet, and those of the last
 // validation.
-func currentValues(t *step.Task, s *step.State) (all []step.Value) {
+func currentValues(t *step.Task, s *step.State) (all []report.Value) {
 	if s.Samples > 0 {
-		all = epochValues(t, step.Epoch{Train: step.EpochMeans(t, s)})
+		all = epochValues(t, report.Epoch{Train: step.EpochMeans(t, s)})
 	} else if len(s.History) > 0 {
-		all = epochValues(t, step.Epoch{Train: s.History[len(s.History)-1].Train})
+		all = epochValues(t, report.Epoch{Train: s.History[len(s.History)-1].Train})
 	}
 	for _, e := range slices.Backward(s.History) {
 		if e.Validation != nil {
-			return append(all, epochValues(t, step.Epoch{Validation: e.Validation})...)
+			return append(all, epochValues(t, report.Epoch{Validation: e.Validation})...)
 		}
 	}
 	return all
 }
 
 // epochValues gives the figures of an epoch their names.
-func epochValues(t *step.Task, e step.Epoch) (all []step.Value) {
+func epochValues(t *step.Task, e report.Epoch) (all []report.Value) {
 	for i, v := range e.Train {
-		all = append(all, step.Value{Name: t.Scalars()[i], Value: v})
+		all = append(all, report.Value{Name: t.Scalars()[i], Value: v})
 	}
 	for i, v := range e.Validation {
-		all = append(all, step.Value{Name: "val_" + t.Scalars()[i], Value: v})
+		all = append(all, report.Value{Name: "val_" + t.Scalars()[i], Value: v})
 	}
 	return all
 }

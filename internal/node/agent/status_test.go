@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // After early stopping, the last Progress has the last epoch as the current one, and all its steps are done.
@@ -26,7 +27,7 @@ func TestProgressAfterEarlyStopping(t *testing.T) {
 		{task.Job.Epochs, step.Done, task.Job.Epochs, total},
 	} {
 		s := task.Start()
-		s.Next, s.Step, s.History = tc.next, uint64(tc.epochs)*perEpoch, make([]step.Epoch, tc.epochs)
+		s.Next, s.Step, s.History = tc.next, uint64(tc.epochs)*perEpoch, make([]report.Epoch, tc.epochs)
 		if epoch, steps := step.Progress(task, s); epoch != tc.epoch || steps != tc.steps {
 			t.Errorf("%d epochs done, %s next: epoch %d of a job of %d steps, want %d of %d",
 				tc.epochs, tc.next, epoch, steps, tc.epoch, tc.steps)

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // The methods of replica.World, which the Host calls from the loop. What takes time runs on another goroutine and puts its
@@ -170,7 +171,7 @@ func (a *agent) catchUpOnStandby(now time.Time) {
 }
 
 // reportEpoch reports an epoch that is complete. So many later ones have ended with the same round.
-func (a *agent) reportEpoch(now time.Time, generation uint64, e step.Epoch, later int) {
+func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, later int) {
 	a.report.epoch(now, a.task, e, later)
 	values := epochValues(a.task, e)
 	_, steps := step.Progress(a.task, a.host.Node().State())

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"strconv"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // decode reads a line. Nearly all lines are steps, which decodeStep reads several times as fast as package json.
@@ -85,7 +85,7 @@ func (r *Record) set(name string, value []byte) bool {
 		r.Read, err = strconv.ParseFloat(string(value), 64)
 	case "loss":
 		loss, failed := strconv.ParseFloat(string(value), 64)
-		r.Loss, err = (*step.Number)(&loss), failed
+		r.Loss, err = (*report.Number)(&loss), failed
 	case "watch":
 		r.Watch = string(value)
 	case "gradient":

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestStepsAreDecodedAsByPackageJSON(t *testing.T) {
@@ -16,7 +16,7 @@ func TestStepsAreDecodedAsByPackageJSON(t *testing.T) {
 	hex := rapid.StringMatching("([0-9a-f]{16})?")
 	figure := rapid.Float64Min(0)
 	rapid.Check(t, func(t *rapid.T) {
-		loss := step.Number(rapid.Float64().Draw(t, "loss"))
+		loss := report.Number(rapid.Float64().Draw(t, "loss"))
 		want := Record{
 			T: "step", Time: time.Unix(rapid.Int64Range(0, 1<<33).Draw(t, "time"), rapid.Int64Range(0, 1e9-1).Draw(t, "ns")).UTC(),
 			Kind: rapid.SampledFrom([]string{"update", "evaluate", "finish"}).Draw(t, "kind"), World: rapid.Int().Draw(t, "world"),
@@ -46,7 +46,7 @@ func BenchmarkTail(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	loss := step.Number(0.15934755998763908)
+	loss := report.Number(0.15934755998763908)
 	for i := range b.N {
 		w.Write(Record{
 			T: "step", Time: time.Unix(1e9, int64(i)), Kind: "update", Generation: 1, World: 3, Transition: uint64(i), Step: uint64(i), Hi: 2,

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestLossesFollowAJournal(t *testing.T) {
@@ -65,8 +65,8 @@ func TestLossesReadWhatTheWriterWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	loss := step.Number(0.75)
-	j.Write(Record{T: "missed", Time: time.Now(), Step: 1, Losses: []step.Number{3, 2}, Times: []int64{10, 20}})
+	loss := report.Number(0.75)
+	j.Write(Record{T: "missed", Time: time.Now(), Step: 1, Losses: []report.Number{3, 2}, Times: []int64{10, 20}})
 	j.Write(Record{T: "step", Time: time.UnixMilli(30), Kind: "update", Step: 3, Loss: &loss})
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestLossesIgnoreADamagedStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	loss := step.Number(1)
+	loss := report.Number(1)
 	for i := range 3 {
 		j.Write(Record{T: "step", Time: time.UnixMilli(10), Kind: "update", Step: uint64(i + 1), Loss: &loss})
 	}

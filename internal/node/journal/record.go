@@ -9,7 +9,7 @@ import (
 	"encoding/hex"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // FileName is the name of the journal in a node's directory.
@@ -32,39 +32,39 @@ const MaxLine = 1 << 20
 //	end    the process ended in order: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
 //	       the weights of the best one
 type Record struct {
-	T           string        `json:"t"`
-	Time        time.Time     `json:"time"`
-	Node        string        `json:"node,omitempty"`
-	Incarnation uint64        `json:"incarnation,omitempty"`
-	Kind        string        `json:"kind,omitempty"`
-	About       string        `json:"about,omitempty"` // another node
-	Text        string        `json:"text,omitempty"`
-	Generation  uint64        `json:"generation,omitempty"`
-	View        string        `json:"view,omitempty"` // its name: two parts of a cut network may have views of one generation
-	Run         string        `json:"run,omitempty"`  // fingerprint of a run that the next start continues with another end, or replaces by a fork
-	World       int           `json:"world,omitempty"`
-	Transition  uint64        `json:"transition"` // state version after the change
-	Step        uint64        `json:"step"`
-	Round       uint64        `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
-	Lo          int           `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
-	Hi          int           `json:"hi"`
-	Repeat      int           `json:"repeat,omitempty"`    // attempts before the successful one
-	Nonfinite   int           `json:"nonfinite,omitempty"` // of these: with a result that was not finite
-	Doubted     int           `json:"doubted,omitempty"`   // of these: with a suspected hardware fault
-	Samples     uint64        `json:"samples,omitempty"`   // of all nodes
-	Millis      float64       `json:"ms,omitempty"`        // duration
-	Waited      float64       `json:"data_ms,omitempty"`   // part of Millis spent waiting for samples
-	Read        float64       `json:"read_ms,omitempty"`   // time spent loading samples, also in the background
-	Loss        *step.Number  `json:"loss,omitempty"`      // mean of the step
-	Watch       string        `json:"watch,omitempty"`     // step.WatchSum of the state before
-	Gradient    string        `json:"gradient,omitempty"`  // sum of the gradient's integers over all nodes, mod 2^64
-	Own         string        `json:"own,omitempty"`       // this node's part of it
-	Losses      []step.Number `json:"losses,omitempty"`
-	Times       []int64       `json:"times,omitempty"`         // of the steps, in milliseconds since 1970
-	Epoch       int           `json:"epoch,omitempty"`         // from 1
-	WithinRound bool          `json:"within_round,omitempty"`  // see step.Epoch
-	LR          *step.Number  `json:"learning_rate,omitempty"` // of the epoch's last step
-	Values      []step.Value  `json:"values,omitempty"`        // with names as in job files: "loss", "val_accuracy"
+	T           string          `json:"t"`
+	Time        time.Time       `json:"time"`
+	Node        string          `json:"node,omitempty"`
+	Incarnation uint64          `json:"incarnation,omitempty"`
+	Kind        string          `json:"kind,omitempty"`
+	About       string          `json:"about,omitempty"` // another node
+	Text        string          `json:"text,omitempty"`
+	Generation  uint64          `json:"generation,omitempty"`
+	View        string          `json:"view,omitempty"` // its name: two parts of a cut network may have views of one generation
+	Run         string          `json:"run,omitempty"`  // fingerprint of a run that the next start continues with another end, or replaces by a fork
+	World       int             `json:"world,omitempty"`
+	Transition  uint64          `json:"transition"` // state version after the change
+	Step        uint64          `json:"step"`
+	Round       uint64          `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
+	Lo          int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
+	Hi          int             `json:"hi"`
+	Repeat      int             `json:"repeat,omitempty"`    // attempts before the successful one
+	Nonfinite   int             `json:"nonfinite,omitempty"` // of these: with a result that was not finite
+	Doubted     int             `json:"doubted,omitempty"`   // of these: with a suspected hardware fault
+	Samples     uint64          `json:"samples,omitempty"`   // of all nodes
+	Millis      float64         `json:"ms,omitempty"`        // duration
+	Waited      float64         `json:"data_ms,omitempty"`   // part of Millis spent waiting for samples
+	Read        float64         `json:"read_ms,omitempty"`   // time spent loading samples, also in the background
+	Loss        *report.Number  `json:"loss,omitempty"`      // mean of the step
+	Watch       string          `json:"watch,omitempty"`     // step.WatchSum of the state before
+	Gradient    string          `json:"gradient,omitempty"`  // sum of the gradient's integers over all nodes, mod 2^64
+	Own         string          `json:"own,omitempty"`       // this node's part of it
+	Losses      []report.Number `json:"losses,omitempty"`
+	Times       []int64         `json:"times,omitempty"`         // of the steps, in milliseconds since 1970
+	Epoch       int             `json:"epoch,omitempty"`         // from 1
+	WithinRound bool            `json:"within_round,omitempty"`  // see step.Epoch
+	LR          *report.Number  `json:"learning_rate,omitempty"` // of the epoch's last step
+	Values      []report.Value  `json:"values,omitempty"`        // with names as in job files: "loss", "val_accuracy"
 
 	Job    string `json:"job,omitempty"`          // name of the job
 	Epochs int    `json:"epochs,omitempty"`       // of the job

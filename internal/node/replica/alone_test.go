@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // fitter runs a node without other nodes.
@@ -18,12 +19,12 @@ type fitter struct {
 	node  *Node
 	pool  *step.Pool
 	sum   *allreduce.Reducer
-	epoch func(step.Epoch)
+	epoch func(report.Epoch)
 	exit  *Exit
 }
 
 // newFitter starts the goroutines of a pool, which the caller must close.
-func newFitter(ctx context.Context, t *step.Task, threads int, epoch func(step.Epoch)) *fitter {
+func newFitter(ctx context.Context, t *step.Task, threads int, epoch func(report.Epoch)) *fitter {
 	f := &fitter{ctx: ctx, task: t, pool: step.NewPool(step.NewEngine(t, threads)), epoch: epoch}
 	cfg := view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 1, Trajectory: t.Trajectory})
 	f.node = NewNode(t, t.Start(), cfg, checkpoint.Policy{Replicas: 1}, time.Now())

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Effect is something that a Node wants done: one of the types below or an effect of package view.
@@ -68,13 +69,13 @@ type (
 		Virtual    bool   // its units of work are virtual workers
 		Generation uint64
 		World      int
-		Range      shard.Range // units of work that this rank computed
-		Repeat     int         // retries before it
-		Nonfinite  int         // of these, see Attempt.NonfiniteRetries
-		Doubted    int         // of these, see Attempt.FaultRetries
-		Samples    uint64      // of all ranks
-		Means      []float64   // metrics of the step, in the order of Task.Scalars; nil for other kinds
-		Epoch      *step.Epoch // set if it ended or evaluated an epoch
+		Range      shard.Range   // units of work that this rank computed
+		Repeat     int           // retries before it
+		Nonfinite  int           // of these, see Attempt.NonfiniteRetries
+		Doubted    int           // of these, see Attempt.FaultRetries
+		Samples    uint64        // of all ranks
+		Means      []float64     // metrics of the step, in the order of Task.Scalars; nil for other kinds
+		Epoch      *report.Epoch // set if it ended or evaluated an epoch
 		Took       time.Duration
 		Input      step.Input // of this rank
 		Digest     uint64     // checksum of the watched block of the state before it
