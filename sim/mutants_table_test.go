@@ -44,9 +44,9 @@ var mutants = []mutant{
 		`} else if n.state.Transition != n.gen.start.Transition {`,
 	}}},
 	{"early-stopping-forgotten", "internal/engine/step/snapshot.go", []edit{{
-		`	s := stateFor(t, m)`,
+		`	s := StateFor(t, m)`,
 		`	m.Stopping.Wait = 0
-	s := stateFor(t, m)`,
+	s := StateFor(t, m)`,
 	}}},
 	{"same-id-same-life", "cluster/view/view.go", []edit{{
 		`func(m Member) bool { return m.Node() == n })`,
@@ -158,21 +158,21 @@ var mutants = []mutant{
 		`return !n.leaving && n.exiting == nil
 }`,
 	}}},
-	{"record-applied-twice", "internal/engine/step/logentry.go", []edit{{
-		`	Commit(t, s, a, vd, mean, parallel)
+	{"record-applied-twice", "internal/engine/catchup/logentry.go", []edit{{
+		`	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
-		`	Commit(t, s, a, vd, mean, parallel)
-	Commit(t, s, a, vd, mean, parallel)
+		`	step.Commit(t, s, a, vd, mean, parallel)
+	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 	}}},
-	{"record-skipped", "internal/engine/step/logentry.go", []edit{{
-		`	Commit(t, s, a, vd, mean, parallel)
+	{"record-skipped", "internal/engine/catchup/logentry.go", []edit{{
+		`	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 		`	if e.Elements == 0 {
-		s.Transition, s.Next = s.Transition+1, Update
+		s.Transition, s.Next = s.Transition+1, step.Update
 		return nil
 	}
-	Commit(t, s, a, vd, mean, parallel)
+	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 	}}},
 	{"caught-up-too-early", "internal/node/replica/learner.go", []edit{{
@@ -180,8 +180,8 @@ var mutants = []mutant{
 		`n.gen == nil`,
 	}}},
 	{"piece-of-another-record", "internal/node/replica/learner_requests.go", []edit{{
-		`step.Window(t.body, uint64(r.span.lo)`,
-		`step.Window(l.transfers[0].body, uint64(r.span.lo)`,
+		`catchup.Window(t.body, uint64(r.span.lo)`,
+		`catchup.Window(l.transfers[0].body, uint64(r.span.lo)`,
 	}}},
 	{"majority-ignored", "cluster/view/faults.go", []edit{{
 		`if string(d) != major {`,

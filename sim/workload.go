@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -81,7 +82,7 @@ func NewWorkload(j *job.Job) (*Workload, error) {
 	if _, made := j.Data.(*dataset.Synthetic); !made {
 		return nil, fmt.Errorf("workload %s: the data are not synthetic", j.Name)
 	}
-	data, test, err := step.OpenData(context.Background(), j, dataset.Env{})
+	data, test, err := task.OpenData(context.Background(), j, dataset.Env{})
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func NewWorkload(j *job.Job) (*Workload, error) {
 	if err != nil {
 		return nil, fmt.Errorf("workload %s: %w", j.Name, err)
 	}
-	task.LimitFeatures(0) // each step reads its samples, which the checks count
+	task.Backbone.Limit(0) // each step reads its samples, which the checks count
 	w := &Workload{Name: j.Name, Task: task, train: idsOf(task.Train)}
 	if task.Validation != nil {
 		w.validation = idsOf(task.Validation)

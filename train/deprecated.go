@@ -2,6 +2,7 @@ package train
 
 import (
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -15,7 +16,7 @@ type (
 	// Deprecated: Each is for dlnode's own use.
 	Each = step.ParallelFor
 	// Deprecated: Flip is for dlnode's own tests.
-	Flip = step.Flip
+	Flip = fault.Flip
 	// Deprecated: Identity is for dlnode's own use.
 	Identity = step.Identity
 	// Deprecated: Kind is for dlnode's own use.
@@ -40,7 +41,7 @@ func NewDrill(rank, world, elements, threads int) *Drill {
 }
 
 // Deprecated: ParseFlip is for dlnode's own tests.
-func ParseFlip(text string) (*Flip, error) { return step.ParseFlip(text) }
+func ParseFlip(text string) (*Flip, error) { return fault.ParseFlip(text) }
 
 // Deprecated: LoadState is for dlnode's own use.
 func LoadState(t *Task, store *checkpoint.Store, tell func(Event)) (*State, error) {

@@ -6,7 +6,9 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -38,7 +40,7 @@ func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*
 
 // OpenData opens the data set of a job, and fetches it if necessary. test is nil if there is none.
 func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
-	return step.OpenData(ctx, j, env)
+	return task.OpenData(ctx, j, env)
 }
 
 // Fit trains a task in this process alone, without network or files. It computes threads
@@ -106,21 +108,21 @@ type Evaluation = step.Evaluation
 // Predictor is a trained model without the data set that it was trained on. Its methods are Predict,
 // Choices, Steps for a model with a class for each step, Outputs for one that has several, and Generate
 // for one that continues texts.
-type Predictor = step.Predictor
+type Predictor = inference.Predictor
 
 // Sampling says how Predictor.Generate chooses tokens. Fields: Temperature, TopK, TopP, Seed and MaxTokens.
-type Sampling = step.Sampling
+type Sampling = inference.Sampling
 
 // PredictedOutput is an output of a model that has several, as Predictor.Outputs lists them. Fields: Name and Label. Methods: Of,
 // Choices and Steps.
-type PredictedOutput = step.PredictedOutput
+type PredictedOutput = inference.PredictedOutput
 
 // Choice is a class and its probability, as Predictor.Choices returns them: fields Class and Probability.
-type Choice = step.Choice
+type Choice = inference.Choice
 
 // NewPredictor builds the model of a checkpoint for samples of the given shape.
 func NewPredictor(from *checkpoint.Snapshot, input []int) (*Predictor, error) {
-	return step.NewPredictor(from, input)
+	return inference.NewPredictor(from, input)
 }
 
 // What a running node reports: Run calls Config.Line with each Line.

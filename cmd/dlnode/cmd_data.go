@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -169,7 +169,7 @@ func dataSpec(arg string) (spec dataset.Spec, in func(dataset.Env) dataset.Env, 
 			return nil, nil, err
 		}
 		section = j.Data
-		in = func(env dataset.Env) dataset.Env { return step.DataEnv(j, env) }
+		in = func(env dataset.Env) dataset.Env { return task.DataEnv(j, env) }
 	} else if section, err = job.ParseData(arg); err != nil {
 		return nil, nil, exit(codeUsage, cmp.Or(pathError(arg), err))
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -36,7 +36,7 @@ func firstImages(d dataset.Dataset, n int) (all [][]float32, err error) {
 // augmentedImages returns a row of eight images for each of the first samples of d: the original,
 // then the sample as the model sees it in the first seven epochs of a job.
 func augmentedImages(d dataset.Dataset, j *job.Job, originals [][]float32) (all [][]float32, err error) {
-	spec, _ := step.Augmentation(j, d.Info())
+	spec, _ := task.Augmentation(j, d.Info())
 	shape, _ := d.Info().Images()
 	a, err := augment.New(spec, shape)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -38,7 +38,7 @@ func (m *Main) ownData(ctx context.Context, snap *checkpoint.Snapshot, at string
 	}
 	data, err := partOf(t, f.part)
 	spec, _ := j.Data.(dataset.Spec)
-	return &evalData{t, data, spec, step.DataEnv(j, m.dataEnv())}, err
+	return &evalData{t, data, spec, task.DataEnv(j, m.dataEnv())}, err
 }
 
 // otherData opens the data that --on names, as samples for the model of a checkpoint.
@@ -62,7 +62,7 @@ func (m *Main) otherData(ctx context.Context, snap *checkpoint.Snapshot, at stri
 	spec.Directory = directoryInJob(cmp.Or(f.jobFile, jobFileOf(at)))
 	d := &evalData{spec: spec}
 	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		d.env = step.DataEnv(j, env)
+		d.env = task.DataEnv(j, env)
 		d.data, _, err = dataset.Open(ctx, spec, d.env)
 		return err
 	}); err != nil {

@@ -3,7 +3,7 @@
 package main
 
 import (
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/train"
 )
@@ -15,7 +15,7 @@ func (m *Main) configureFlips(cfg *train.Config) (err error) {
 	m.brake = brake.File(m.getenv(brake.Variable))
 	cfg.Even = m.getenv("DLNODE_EVEN") != ""
 	if text := m.getenv("DLNODE_FLIP"); text != "" {
-		cfg.Flip, err = step.ParseFlip(text)
+		cfg.Flip, err = fault.ParseFlip(text)
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -69,7 +69,7 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir tuner.Dir) (tu
 func (d *searchData) of(ctx context.Context, j *job.Job) error {
 	same := func(was *job.Job) bool { // the losses decide what the columns of a table are
 		return reflect.DeepEqual(was.Data, j.Data) && was.Loss == j.Loss && was.Numerics == j.Numerics &&
-			maps.Equal(step.DataEnv(was, dataset.Env{}).Targets, step.DataEnv(j, dataset.Env{}).Targets)
+			maps.Equal(task.DataEnv(was, dataset.Env{}).Targets, task.DataEnv(j, dataset.Env{}).Targets)
 	}
 	if d.job != nil && same(d.job) {
 		return nil

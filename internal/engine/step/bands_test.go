@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -39,7 +40,7 @@ epochs: 1
 				if err != nil {
 					t.Fatal(err)
 				}
-				data, _, err := OpenData(t.Context(), j, dataset.Env{})
+				data, _, err := task.OpenData(t.Context(), j, dataset.Env{})
 				if err != nil {
 					t.Fatal(err)
 				}

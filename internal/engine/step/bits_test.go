@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -38,7 +39,7 @@ func testTask(t testing.TB, f testjobs.File) *Task {
 		t.Fatal(err)
 	}
 	j.Resume(numerics.Released) // unless the job names a later version
-	train, test, err := OpenData(context.Background(), j, dataset.Env{})
+	train, test, err := task.OpenData(context.Background(), j, dataset.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}

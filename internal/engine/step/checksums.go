@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"slices"
-	"unsafe"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -41,19 +41,19 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	for _, v := range append(s.slots[:len(s.slots):len(s.slots)], s.best) {
 		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])
 	}
-	crc := checksum(parallel, vectors)
+	crc := Checksum(parallel, vectors)
 	small := uint32(0)
 	for _, e := range [][]int16{s.GradExps, s.TrainExps, s.EvalExps} {
-		small = crc32.Update(small, castagnoli, bytesOf(e))
+		small = crc32.Update(small, castagnoli, tensors.Bytes(e))
 	}
-	small = crc32.Update(small, castagnoli, bytesOf(s.Running))
-	small = crc32.Update(small, castagnoli, bytesOf([]uint64{s.Transition, s.Step, s.Samples, s.Repeats, s.Skipped, uint64(len(s.History))}))
+	small = crc32.Update(small, castagnoli, tensors.Bytes(s.Running))
+	small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{s.Transition, s.Step, s.Samples, s.Repeats, s.Skipped, uint64(len(s.History))}))
 	small = crc32.Update(small, castagnoli, []byte(s.Next))
-	small = crc32.Update(small, castagnoli, bytesOf([]report.Number{s.Stopping.Best}))
-	small = crc32.Update(small, castagnoli, bytesOf([]uint64{uint64(s.Stopping.BestEpoch), uint64(s.Stopping.Wait), uint64(s.Stopping.Stopped), uint64(len(s.best))}))
+	small = crc32.Update(small, castagnoli, tensors.Bytes([]report.Number{s.Stopping.Best}))
+	small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{uint64(s.Stopping.BestEpoch), uint64(s.Stopping.Wait), uint64(s.Stopping.Stopped), uint64(len(s.best))}))
 	if p := s.Plateau; p != (plateau{}) {
-		small = crc32.Update(small, castagnoli, bytesOf([]report.Number{p.Best}))
-		small = crc32.Update(small, castagnoli, bytesOf([]uint64{uint64(p.Epoch), uint64(p.Wait), uint64(p.Cooldown), uint64(p.Count)}))
+		small = crc32.Update(small, castagnoli, tensors.Bytes([]report.Number{p.Best}))
+		small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{uint64(p.Epoch), uint64(p.Wait), uint64(p.Cooldown), uint64(p.Count)}))
 	}
 	if block == 0 {
 		small = s.historyChecksum(small)
@@ -63,19 +63,19 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 
 // AuditSum returns a checksum of the slots, the best weights and the history. It is never 0.
 func AuditSum(s *State, parallel ParallelFor) uint64 {
-	crc := checksum(parallel, append(s.slots[:len(s.slots):len(s.slots)], s.best))
+	crc := Checksum(parallel, append(s.slots[:len(s.slots):len(s.slots)], s.best))
 	return uint64(crc) | uint64(s.historyChecksum(0)|1)<<32
 }
 
 // historyChecksum continues a checksum with the history.
 func (s *State) historyChecksum(crc uint32) uint32 {
 	for _, e := range s.History {
-		crc = crc32.Update(crc, castagnoli, bytesOf([]uint64{uint64(e.Epoch), e.Step, e.Samples}))
+		crc = crc32.Update(crc, castagnoli, tensors.Bytes([]uint64{uint64(e.Epoch), e.Step, e.Samples}))
 		for _, v := range [][]report.Number{e.Train, e.Validation, {e.LR}} {
-			crc = crc32.Update(crc, castagnoli, bytesOf(v))
+			crc = crc32.Update(crc, castagnoli, tensors.Bytes(v))
 		}
 		for _, row := range e.Confusion {
-			crc = crc32.Update(crc, castagnoli, bytesOf(row))
+			crc = crc32.Update(crc, castagnoli, tensors.Bytes(row))
 		}
 	}
 	return crc
@@ -90,33 +90,24 @@ func FastDigest(s *State, w Checksums) (d [32]byte) {
 	return d
 }
 
-// checksum returns the CRC of the CRCs of all pieces of the vectors.
-func checksum(parallel ParallelFor, vectors [][]float32) uint32 {
+// Checksum returns the CRC of the CRCs of all pieces of the vectors.
+func Checksum(parallel ParallelFor, vectors [][]float32) uint32 {
 	var pieces [][]float32
 	for _, v := range vectors {
 		pieces = slices.AppendSeq(pieces, slices.Chunk(v, pieceLen))
 	}
 	crcs := make([]uint32, len(pieces))
-	parallel(len(pieces), func(i int) { crcs[i] = kernel.CRC32C(0, bytesOf(pieces[i])) })
-	return crc32.Checksum(bytesOf(crcs), castagnoli)
+	parallel(len(pieces), func(i int) { crcs[i] = kernel.CRC32C(0, tensors.Bytes(pieces[i])) })
+	return crc32.Checksum(tensors.Bytes(crcs), castagnoli)
 }
 
-// copyWithChecksum copies src to dst and returns checksum of it, in one pass.
-func copyWithChecksum(parallel ParallelFor, dst, src []float32) uint32 {
+// CopyWithChecksum copies src to dst and returns checksum of it, in one pass.
+func CopyWithChecksum(parallel ParallelFor, dst, src []float32) uint32 {
 	crcs := make([]uint32, (len(src)+pieceLen-1)/pieceLen)
 	parallel(len(crcs), func(i int) {
 		lo, hi := i*pieceLen, min((i+1)*pieceLen, len(src))
 		copy(dst[lo:hi], src[lo:hi])
-		crcs[i] = kernel.CRC32C(0, bytesOf(dst[lo:hi]))
+		crcs[i] = kernel.CRC32C(0, tensors.Bytes(dst[lo:hi]))
 	})
-	return crc32.Checksum(bytesOf(crcs), castagnoli)
-}
-
-// bytesOf returns the memory of a slice of numbers, in the byte order of the machine:
-// CheckArithmetic has made sure that it is little-endian.
-func bytesOf[T int16 | uint32 | uint64 | float32 | float64 | report.Number](v []T) []byte {
-	if len(v) == 0 {
-		return nil
-	}
-	return unsafe.Slice((*byte)(unsafe.Pointer(&v[0])), len(v)*int(unsafe.Sizeof(v[0])))
+	return crc32.Checksum(tensors.Bytes(crcs), castagnoli)
 }

@@ -67,7 +67,7 @@ func (t *Task) endEpochs(s *State) {
 func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 	e := &s.History[len(s.History)-1]
 	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
-	v := t.evaluationOf(a, vd.scalars, exact.Bits(max(1, t.EvalPlan.N)), vd.Count, t.trained.Penalty(s.params), bad)
+	v := t.evaluationOf(a, vd.scalars, exact.Bits(max(1, t.EvalPlan.N)), vd.Count, t.Trained.Penalty(s.params), bad)
 	for _, x := range v.Scalars {
 		e.Validation = append(e.Validation, report.Number(x))
 	}

@@ -3,6 +3,7 @@ package step
 import (
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -37,7 +38,9 @@ func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochS
 func (e EpochState) Last() bool { return e.last }
 
 // Restored returns the model that the run ends with and its epoch, if early stopping takes that back after this epoch. Else m is nil.
-func (e EpochState) Restored() (m *Predictor, epoch int) { return e.predictor(e.best), e.bestEpoch }
+func (e EpochState) Restored() (m *inference.Predictor, epoch int) {
+	return e.predictor(e.best), e.bestEpoch
+}
 
 // EpochTensor holds some parameters of a layer.
 type EpochTensor struct {
@@ -56,10 +59,10 @@ func (e EpochState) Tensors() (all []EpochTensor) {
 	if e.params == nil {
 		return nil
 	}
-	if f := e.Task.front; f != nil {
-		all = epochTensors(f.model, f.params, nil)
+	if f := e.Task.Backbone; f != nil {
+		all = epochTensors(f.Model, f.Params, nil)
 	}
-	return append(all, epochTensors(e.Task.trained, e.params, e.gradient)...)
+	return append(all, epochTensors(e.Task.Trained, e.params, e.gradient)...)
 }
 
 func epochTensors(m *nn.Model, params, gradient []float32) (all []EpochTensor) {
@@ -76,17 +79,13 @@ func epochTensors(m *nn.Model, params, gradient []float32) (all []EpochTensor) {
 
 // Predictor returns the model with the parameters of the end of the epoch, which it shares. It is nil if only the results of the
 // epoch are known.
-func (e EpochState) Predictor() *Predictor { return e.predictor(e.params) }
+func (e EpochState) Predictor() *inference.Predictor { return e.predictor(e.params) }
 
-func (e EpochState) predictor(params []float32) *Predictor {
+func (e EpochState) predictor(params []float32) *inference.Predictor {
 	if params == nil {
 		return nil
 	}
-	t := e.Task
-	return &Predictor{
-		Model: t.Model, params: t.wholeParams(params), micro: t.Plan.Micro, loss: t.Job.Loss,
-		outputs: outputsOf(t.Model, t.Job.Outputs, t.Train.Info().Labels),
-	}
+	return inference.OfTask(&e.Task.Task, e.Task.WholeParams(params))
 }
 
 // EpochMemory is memory for a copy of an EpochState, which outlives the state that it was taken of.

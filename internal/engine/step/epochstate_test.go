@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -94,7 +95,7 @@ func TestAnEpochStatePredictsAsItsCheckpoint(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p, err := NewPredictor(fitted.Snapshot(), task.Train.Info().Input)
+			p, err := inference.NewPredictor(fitted.Snapshot(), task.Train.Info().Input)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -64,4 +65,18 @@ func splitNonFinite(all []int16) (seen []int16, bad []bool) {
 		}
 	}
 	return seen, bad
+}
+
+// undivided returns the task with a trained part that takes samples of the data, and parameters of the whole model.
+func (t *Task) undivided() *Task {
+	whole := *t
+	whole.Backbone, whole.Trained = nil, t.Model
+	return &whole
+}
+
+// Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen], as
+// Keras' predict does. params are weights as LoadModel returns them. It uses all cores. The error names a
+// sample that the model can't take. It is an error if params or x have another length.
+func (t *Task) Predict(ctx context.Context, params, x []float32) ([]float32, error) {
+	return inference.OfTask(&t.Task, params).Predict(ctx, x)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -158,7 +160,7 @@ func TestPredictorNeedsNoDataSet(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p, err := NewPredictor(snap, []int{6})
+			p, err := inference.NewPredictor(snap, []int{6})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -166,7 +168,7 @@ func TestPredictorNeedsNoDataSet(t *testing.T) {
 			if err != nil || !slices.Equal(got, want) {
 				t.Errorf("got %v, %v, want %v", got, err, want)
 			}
-			if _, err := NewPredictor(snap, []int{7}); err == nil || !strings.Contains(err.Error(), "samples of shape [7] do not fit the model in the checkpoint: tensor dense/kernel") {
+			if _, err := inference.NewPredictor(snap, []int{7}); err == nil || !strings.Contains(err.Error(), "samples of shape [7] do not fit the model in the checkpoint: tensor dense/kernel") {
 				t.Errorf("samples of another shape: got %v", err)
 			}
 		})
@@ -187,7 +189,7 @@ func taskWithLoss(t *testing.T, loss string) *Task {
 	j.Loss, j.Data = loss, &dataset.Synthetic{Samples: 50, TestSamples: 20, Features: 6, Classes: classes, Seed: 5}
 	j.Model = []job.Section{nn.NewDense(8, "relu"), nn.NewDense(units, end)}
 	j.Optimizer = simTask(t).Job.Optimizer
-	train, test, err := OpenData(t.Context(), j, dataset.Env{})
+	train, test, err := task.OpenData(t.Context(), j, dataset.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,38 +200,13 @@ func taskWithLoss(t *testing.T, loss string) *Task {
 	return task
 }
 
-func TestChoices(t *testing.T) {
-	nan := float32(math.NaN())
-	for _, c := range []struct {
-		loss string
-		out  []float32
-		k    int
-		want []Choice
-	}{
-		{"sparse_categorical_crossentropy", []float32{0.2, 0.5, 0.3}, 1, []Choice{{1, 0.5}}},
-		{"sparse_categorical_crossentropy", []float32{0.2, 0.5, 0.3}, 2, []Choice{{1, 0.5}, {2, 0.3}}},
-		{"sparse_categorical_crossentropy", []float32{nan, 0.5, nan}, 1, []Choice{{1, 0.5}}},
-		{"categorical_crossentropy", []float32{0.2, 0.4, 0.4}, 9, []Choice{{1, 0.4}, {2, 0.4}, {0, 0.2}}},
-		{"binary_crossentropy", []float32{0.75}, 1, []Choice{{1, 0.75}}},
-		{"binary_crossentropy", []float32{0.5}, 1, []Choice{{0, 0.5}}},
-		{"binary_crossentropy", []float32{0.25}, 2, []Choice{{0, 0.75}, {1, 0.25}}},
-		{"binary_crossentropy", []float32{0.25, 0.75}, 1, nil},
-		{"mean_squared_error", []float32{3}, 1, nil},
-	} {
-		p := &Predictor{loss: c.loss}
-		if got := p.Choices(c.out, c.k); !slices.Equal(got, c.want) {
-			t.Errorf("%s, %v: got %v, want %v", c.loss, c.out, got, c.want)
-		}
-	}
-}
-
 func TestOpenDataNamesTheLineOfTheJob(t *testing.T) {
 	j, err := job.Parse("job.yaml", []byte("name: x\ndata: {idx: {train_images: no-such, train_labels: file}}\n"+
 		"model: [flatten, {dense: {units: 10, activation: softmax}}]\nloss: sparse_categorical_crossentropy\noptimizer: adam\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, _, err = OpenData(t.Context(), j, dataset.Env{})
+	_, _, err = task.OpenData(t.Context(), j, dataset.Env{})
 	if e := (*job.Error)(nil); !errors.As(err, &e) || e.Line != 2 || e.Field != "data" {
 		t.Errorf("got %v", err)
 	}

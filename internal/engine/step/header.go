@@ -130,8 +130,8 @@ func parseExps(b []byte, n int) (exps []int16, rest []byte) {
 	return exps, b[2*n:]
 }
 
-// headerWatchSum returns header.Watch of a header that parse has accepted.
-func headerWatchSum(b []byte) uint64 { return binary.LittleEndian.Uint64(b[3+3*8:]) }
+// HeaderWatchSum returns header.Watch of a header that parse has accepted.
+func HeaderWatchSum(b []byte) uint64 { return binary.LittleEndian.Uint64(b[3+3*8:]) }
 
 // HeaderGradSum returns the sum of a rank's integers from a header that Judge has accepted.
 func HeaderGradSum(b []byte) uint64 { return binary.LittleEndian.Uint64(b[3+7*8:]) }

@@ -23,7 +23,7 @@ func simTask(t testing.TB) *Task {
 }
 
 func (s *State) clone() *State {
-	c := &State{Meta: s.Meta.clone(), params: slices.Clone(s.params), best: slices.Clone(s.best), inRounds: s.inRounds}
+	c := &State{Meta: s.Meta.Clone(), params: slices.Clone(s.params), best: slices.Clone(s.best), inRounds: s.inRounds}
 	for _, v := range s.slots {
 		c.slots = append(c.slots, slices.Clone(v))
 	}

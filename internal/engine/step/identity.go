@@ -28,7 +28,7 @@ type Identity struct {
 // Identity returns the inputs of the task's run fingerprint.
 func (t *Task) Identity() Identity {
 	return Identity{
-		Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Outline: dataset.OutlineOf(t.allData),
+		Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Outline: dataset.OutlineOf(t.AllData),
 		Meaning: sha256.Sum256(t.preprocessing), Start: t.startDigest, Origin: t.origin(),
 	}
 }

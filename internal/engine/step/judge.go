@@ -251,7 +251,7 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 	case len(vd.Faults) > 0:
 		slices.SortFunc(vd.Faults, func(a, b Fault) int { return cmp.Compare(a.Rank, b.Rank) })
 		vd.Rollback = true
-		t.front.forget()
+		t.Backbone.Forget()
 	default: // an overflow that all ranks confirm, or all were wrong in the same way
 		vd.SpotChecked = a.Dispute.Kind == Update && len(now) == v.World() // an evaluation has no gradients
 		vd.nonfiniteConfirmed = len(now) > 0 && now[0].Digest == notFinite
@@ -323,3 +323,12 @@ type FatalError struct{ Err error }
 func (e *FatalError) Error() string { return e.Err.Error() }
 
 func (e *FatalError) Unwrap() error { return e.Err }
+
+// AnonymousView returns a view of n members, for Judge where the names are not known.
+func AnonymousView(n int) *view.View {
+	v := &view.View{Members: make([]view.Member, n)}
+	for i := range v.Members {
+		v.Members[i] = view.Member{ID: fmt.Sprintf("rank %d", i)}
+	}
+	return v
+}

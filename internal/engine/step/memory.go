@@ -21,14 +21,14 @@ type Memory struct{ State, Start, Copy, Sum, Next, Mean, Worker int64 }
 
 // Memory returns the memory that training takes on a node.
 func (t *Task) Memory() Memory {
-	p := int64(t.trained.NumParams())
-	m := Memory{State: 4 * p * int64(1+len(t.scheme.slots(t))), Start: 4*p + t.front.memory(t.Model.TargetLen()) + t.heldBytes(), Sum: 8 * int64(SumLen(t)), Mean: 4 * int64(SumLen(t))}
+	p := int64(t.Trained.NumParams())
+	m := Memory{State: 4 * p * int64(1+len(t.scheme.slots(t))), Start: 4*p + t.Backbone.Memory(t.Model.TargetLen()) + t.HeldBytes(), Sum: 8 * int64(SumLen(t)), Mean: 4 * int64(SumLen(t))}
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		m.State += 4 * p
 	}
 	m.Copy = m.State
 	result, gradient, second := t.virtualLengths()
-	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.trained.NewWorkspace(t.Plan.Micro).Bytes())
+	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.Trained.NewWorkspace(t.Plan.Micro).Bytes())
 	return m
 }
 

@@ -158,7 +158,7 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 		sums := m.sums(vd.scalars, a.ScalarExps[i], bits)
 		value := m.metric.Value(sums, vd.Count)
 		if i == 0 {
-			value += t.trained.Penalty(s.params)
+			value += t.Trained.Penalty(s.params)
 		}
 		if m.metric.Mean {
 			sums[0] = float64(value * float64(vd.Count))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -440,7 +441,7 @@ loss: sparse_categorical_crossentropy
 		if err != nil {
 			t.Fatal(err)
 		}
-		train, test, err := OpenData(t.Context(), j, dataset.Env{Dir: dir, CacheDir: t.TempDir()})
+		train, test, err := task.OpenData(t.Context(), j, dataset.Env{Dir: dir, CacheDir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}

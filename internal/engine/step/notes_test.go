@@ -87,8 +87,8 @@ func TestNotesWarnOfImbalanceAndOfFewSteps(t *testing.T) {
 	}
 }
 
-func must(notes []dataset.Note, err error) func(*testing.T) []dataset.Note {
-	return func(t *testing.T) []dataset.Note {
+func must[T any](notes T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
@@ -108,21 +108,13 @@ func texts(notes []dataset.Note) (all []string) {
 	return all
 }
 
-func TestBalancedClassesHaveTheWeightsOfScikitLearn(t *testing.T) {
+func TestBalancedClassesTrainAsTheirWeightsDo(t *testing.T) {
 	classes := []float32{0, 1, 1, 1, 2, 2, 0, 1} // the last two are for validation
 	task := classTask(t, []string{"a", "b", "c"}, classes)
-	weights, err := balancedWeights(task.Train)
-	if err != nil || !slices.Equal(weights, []float64{2, 2. / 3, 1}) { // compute_class_weight("balanced", ...)
-		t.Fatalf("weights %v, %v", weights, err)
-	}
-	lacking, err := balancedWeights(classTask(t, []string{"a", "b", "none"}, []float32{0, 1, 1, 1, 0, 1, 0, 1}).Train)
-	if err != nil || !slices.Equal(lacking, []float64{1.5, 0.75, 0}) {
-		t.Errorf("without samples of the last class: weights %v, %v", lacking, err)
-	}
 	train := func(change func(*job.Job)) string {
 		j := *task.Job
 		change(&j)
-		other, err := NewTask(&j, task.allData, nil)
+		other, err := NewTask(&j, task.AllData, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +126,7 @@ func TestBalancedClassesHaveTheWeightsOfScikitLearn(t *testing.T) {
 	}
 	plain := train(func(*job.Job) {})
 	balanced := train(func(j *job.Job) { j.BalanceClasses = true })
-	if same := train(func(j *job.Job) { j.ClassWeight = weights }); balanced != same || balanced == plain {
+	if same := train(func(j *job.Job) { j.ClassWeight = []float64{2, 2. / 3, 1} }); balanced != same || balanced == plain {
 		t.Errorf("balanced %s\nweighted %s\nplain    %s", balanced, same, plain)
 	}
 }
@@ -149,7 +141,7 @@ func TestNotesWarnOfEpochsWithoutLearningRate(t *testing.T) {
 		j := *task.Job
 		j.Epochs = c.epochs
 		j.Optimizer = &optim.SGD{LearningRate: optim.Schedule{Name: "cosine", Initial: 0.1, DecayEpochs: 4, Alpha: c.alpha}}
-		longer, err := NewTask(&j, task.allData, nil)
+		longer, err := NewTask(&j, task.AllData, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -165,11 +157,11 @@ func TestAMonitorNeedsValidationSamples(t *testing.T) {
 	task := classTask(t, []string{"a", "b"}, []float32{0, 1, 0, 1, 0, 1, 0, 1})
 	j := *task.Job
 	j.EarlyStopping = &job.EarlyStopping{Monitor: "val_loss", Mode: "auto"}
-	if _, err := NewTask(&j, task.allData, nil); err != nil {
+	if _, err := NewTask(&j, task.AllData, nil); err != nil {
 		t.Errorf("with validation samples: %v", err)
 	}
 	j.Validation = nil
-	if _, err := NewTask(&j, task.allData, nil); err == nil || !strings.Contains(err.Error(), "early_stopping.monitor: val_loss needs validation samples") {
+	if _, err := NewTask(&j, task.AllData, nil); err == nil || !strings.Contains(err.Error(), "early_stopping.monitor: val_loss needs validation samples") {
 		t.Errorf("without: %v", err)
 	}
 }

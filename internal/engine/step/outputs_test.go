@@ -11,6 +11,9 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -56,7 +59,7 @@ func openOutputs(t *testing.T, text string, args ...any) (*Task, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	train, test, err := OpenData(t.Context(), j, dataset.Env{CacheDir: t.TempDir()})
+	train, test, err := task.OpenData(t.Context(), j, dataset.Env{CacheDir: t.TempDir()})
 	if err != nil {
 		return nil, err
 	}
@@ -110,14 +113,14 @@ func TestSeveralOutputsLearnTheirColumns(t *testing.T) {
 func checkPredictions(t *testing.T, task *Task, fit *Fitted, reported float64) {
 	t.Helper()
 	snap := Snapshot(task, task.Start())
-	if err := copyTensors(snap.Model, tensors(task.Model, "", fit.Params)); err != nil {
+	if err := tensors.Copy(snap.Model, tensors.Of(task.Model, "", fit.Params)); err != nil {
 		t.Fatal(err)
 	}
 	stored, err := checkpoint.Unmarshal(checkpoint.Marshal(snap))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := NewPredictor(stored, task.Train.Info().Input)
+	p, err := inference.NewPredictor(stored, task.Train.Info().Input)
 	if err != nil {
 		t.Fatal(err)
 	}

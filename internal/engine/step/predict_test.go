@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // The job has no section data, as one made in Go for data in memory.
@@ -21,7 +21,7 @@ func TestModelsOfDataInMemoryPredictAndRefuseOtherLengths(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
+	p, err := inference.NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,11 +52,11 @@ func TestSamplesArePredictedTogetherAsAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
+	p, err := inference.NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, n := task.Model.InputLen(), 3*p.micro+1
+	in, n := task.Model.InputLen(), 3*task.Plan.Micro+1
 	x := make([]float32, n*in)
 	for i := range x {
 		x[i] = float32(i%7) - 3
@@ -72,19 +72,6 @@ func TestSamplesArePredictedTogetherAsAlone(t *testing.T) {
 	for range 2 {
 		if y, err := p.Predict(t.Context(), x); err != nil || !slices.Equal(y, alone) {
 			t.Fatalf("together %v, %v, alone %v", y, err, alone)
-		}
-	}
-}
-
-func TestLargeSamplesArePredictedFewAtATime(t *testing.T) {
-	for size, want := range map[int]int{8: 32, 1024: 4, 4000: 1} {
-		spec := nn.Spec{Loss: "mean_squared_error", Layers: []nn.LayerSpec{nn.NewConv2D(8, nn.Pair{3, 3}, "linear"), &nn.GlobalAveragePooling2D{}, nn.NewDense(1, "linear")}}
-		m, err := nn.Build(spec, []int{size, size, 1}, nn.Target{Len: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := samplesTogether(m, 32); got != want {
-			t.Errorf("images of %d pixels a side: %d at a time, want %d", size, got, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
 )
@@ -54,8 +55,8 @@ func newRounds(t *Task, o optim.Spec) (*rounds, error) {
 	default:
 		return nil, fmt.Errorf("more than 1 is not allowed with the optimizer %s (want adam or adamw)", o.Kind())
 	}
-	inner := optim.OfVersion(numerics.Of(t.Job.Numerics), o, optimizerWindows(t.trained), t.Job.ClipNorm)
-	return &rounds{inner: inner, moments: momentsOf(t.trained)}, nil
+	inner := optim.OfVersion(numerics.Of(t.Job.Numerics), o, task.OptimizerWindows(t.Trained), t.Job.ClipNorm)
+	return &rounds{inner: inner, moments: momentsOf(t.Trained)}, nil
 }
 
 // uncutSteps returns the number of steps of the round that begins with a step, if the run is long enough. A round is either a part
@@ -155,7 +156,7 @@ func (*rounds) divisor(t *Task, _ uint64) float64 { return float64(t.Job.Sync.Vi
 
 // apply is the outer step. Batch statistics are averaged without momentum.
 func (r *rounds) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
-	for _, w := range t.trained.Tensors() {
+	for _, w := range t.Trained.Tensors() {
 		inPieces(parallel, w.Off, w.Off+w.Len, func(lo, hi int) {
 			switch params := s.params[lo:hi]; w.Use {
 			case nn.Weight:

@@ -250,10 +250,11 @@ func TestEveryHeaderCoversTheSecondMomentInRounds(t *testing.T) {
 	s := linearTask(t, spanning).Start()
 	before := WatchSum(s, Sequential)
 	for i := range s.params {
-		if flipBit(s.slots[secondMoment], i); WatchSum(s, Sequential) == before {
+		was := s.slots[secondMoment][i]
+		if s.slots[secondMoment][i] = was + 1; WatchSum(s, Sequential) == before {
 			t.Errorf("element %d is not watched", i)
 		}
-		flipBit(s.slots[secondMoment], i)
+		s.slots[secondMoment][i] = was
 	}
 }
 

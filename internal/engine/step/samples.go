@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -21,6 +22,14 @@ type microbatch struct {
 	kind  Kind
 	step  uint64
 	index int
+}
+
+// split returns the data that the samples of mb are taken from.
+func (mb microbatch) split() backbone.Split {
+	if mb.kind == Update {
+		return backbone.Training
+	}
+	return backbone.Validation
 }
 
 // samples holds one microbatch in memory, augmented and checked. What it holds is a function
@@ -37,10 +46,10 @@ type samples struct {
 	x, y    []float32       // of Plan.Micro samples
 	weights []float32       // likewise; used if the data set has weights
 	ids     []uint64
-	raw     []float32       // a sample before augmentation; nil without
-	front   *frontReader    // nil without a front
-	work    *atomic.Uint64  // incremented with each sample; may be nil
-	ctx     context.Context // cancels loading
+	raw     []float32        // a sample before augmentation; nil without
+	frozen  *backbone.Reader // nil without a front
+	work    *atomic.Uint64   // incremented with each sample; may be nil
+	ctx     context.Context  // cancels loading
 
 	// helpers is the seat of the worker while that loads the samples or waits for them, and so posts no loops itself; else nil.
 	helpers    atomic.Pointer[team.Seat]
@@ -49,30 +58,30 @@ type samples struct {
 }
 
 func newSamples(t *Task) *samples {
-	info, width, micro := t.Train.Info(), t.trained.InputLen(), t.Plan.Micro
+	info, width, micro := t.Train.Info(), t.Trained.InputLen(), t.Plan.Micro
 	s := &samples{
 		task: t, indices: make([]int, 0, micro), ids: make([]uint64, micro), weights: make([]float32, micro),
 		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
 		shareAfter: shareAfter,
 	}
-	if t.augmenter != nil {
+	if t.Augmenter != nil {
 		s.raw = make([]float32, width)
 	}
-	s.front = t.front.newReader(micro)
+	s.frozen = t.Backbone.NewReader(micro)
 	return s
 }
 
 // bytes returns about how much memory s takes.
 func (s *samples) bytes() int64 {
-	return int64(4*(len(s.x)+len(s.y)+len(s.raw))) + s.front.bytes()
+	return int64(4*(len(s.x)+len(s.y)+len(s.raw))) + s.frozen.Bytes()
 }
 
 // computing returns how much of the last load was the time of the front's layers.
 func (s *samples) computing() time.Duration {
-	if s.front == nil {
+	if s.frozen == nil {
 		return 0
 	}
-	return s.front.took
+	return s.frozen.Took
 }
 
 // plan sets data, indices and places for a microbatch, unless they are set for it already.
@@ -82,7 +91,7 @@ func (s *samples) plan(mb microbatch) {
 	}
 	s.planned = mb
 	s.data, s.indices = s.task.samplesOf(mb, s.indices)
-	if s.front == nil { // which reads few of them
+	if s.frozen == nil { // which reads few of them
 		s.places = dataset.Places(s.places[:0], s.data, s.indices)
 	}
 }
@@ -90,14 +99,14 @@ func (s *samples) plan(mb microbatch) {
 // load reads the samples of a microbatch from the data set.
 func (s *samples) load(mb microbatch) error {
 	s.loaded = microbatch{}
-	if s.front != nil {
-		s.front.waiting, s.front.took = s.front.waiting[:0], 0 // of a load that has failed
+	if s.frozen != nil {
+		s.frozen.Begin()
 	}
 	s.plan(mb)
 	data := s.data
-	dataset.Prefetch(data, s.task.front.missing(mb.kind, s.indices))
+	dataset.Prefetch(data, s.task.Backbone.Missing(mb.split(), s.indices))
 	info, n := data.Info(), len(s.indices)
-	nx, ny := s.task.trained.InputLen(), info.Target
+	nx, ny := s.task.Trained.InputLen(), info.Target
 	s.batch = nn.Batch{N: n, X: s.x[:n*nx], Y: s.y[:n*ny], IDs: s.ids[:n]}
 	if dataset.Weights(data) != nil {
 		s.batch.W = s.weights[:n]
@@ -120,14 +129,11 @@ const shareAfter = 100 * time.Microsecond
 // the front.
 func (s *samples) loadAll(mb microbatch) error {
 	var begun time.Time
-	if s.front != nil {
-		s.front.w.ShareWith(nil)
-	}
 	for j := range s.batch.N {
 		switch seat := s.helpers.Load(); {
 		case seat == nil:
-		case s.front != nil:
-			s.front.w.ShareWith(seat)
+		case s.frozen != nil:
+			s.frozen.ShareWith(seat)
 		case seat.Free() == 1:
 		case begun.IsZero():
 			begun = time.Now()
@@ -138,8 +144,8 @@ func (s *samples) loadAll(mb microbatch) error {
 			return err
 		}
 	}
-	if s.front != nil {
-		return s.front.flush(s.ctx)
+	if s.frozen != nil {
+		return s.frozen.Flush(s.ctx)
 	}
 	return nil
 }
@@ -185,10 +191,10 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 // loadSample reads sample i into x and y, and augments it if it is a training sample.
 func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
 	data := s.data
-	if s.front != nil {
-		return s.front.read(s.ctx, data, place{mb.kind, i}, x, y, s.task.check)
+	if s.frozen != nil {
+		return s.frozen.Read(s.ctx, mb.split(), i, x, y)
 	}
-	t, augmented := s.task, s.task.augmenter != nil && mb.kind == Update
+	t, augmented := s.task, s.task.Augmenter != nil && mb.kind == Update
 	if !augmented {
 		raw = x
 	}
@@ -200,30 +206,22 @@ func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint
 	if err != nil {
 		return 0, err
 	}
-	if err := t.check(raw, y); err != nil {
+	if err := t.CheckSample(raw, y); err != nil {
 		return 0, err
 	}
 	if augmented {
-		t.augmenter.sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(mb.step), ID: id})
+		t.Augmenter.Sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(mb.step), ID: id})
 	}
 	return id, nil
 }
 
-// loadAnew is load without features that are kept.
-func (s *samples) loadAnew(mb microbatch) error {
-	if s.front != nil {
-		s.front.anew = true
-		defer func() { s.front.anew = false }()
+// loadUncached is load without features that are kept.
+func (s *samples) loadUncached(mb microbatch) error {
+	if s.frozen != nil {
+		s.frozen.NoCache = true
+		defer func() { s.frozen.NoCache = false }()
 	}
 	return s.load(mb)
-}
-
-// check returns an error if the model can't take a sample or its label.
-func (t *Task) check(x, y []float32) error {
-	if err := t.Model.CheckInput(x); err != nil {
-		return err
-	}
-	return t.Model.CheckTarget(y)
 }
 
 // samplesOf returns the data set that a microbatch is taken from, and the indices of its

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -74,7 +75,7 @@ func picturesTask(t *testing.T, more string) (*Task, *watched) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, _, err := OpenData(context.Background(), j, dataset.Env{})
+	data, _, err := task.OpenData(context.Background(), j, dataset.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -343,7 +344,7 @@ func TestAugmentationNeedsImages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, _, err := OpenData(context.Background(), j, dataset.Env{})
+	data, _, err := task.OpenData(context.Background(), j, dataset.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}

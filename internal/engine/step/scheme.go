@@ -39,7 +39,7 @@ type scheme interface {
 // setScheme sets the scheme, and the windows of the vector that its units sum.
 func (t *Task) setScheme(o optim.Spec) error {
 	t.windows = nil
-	for _, w := range t.trained.Tensors() {
+	for _, w := range t.Trained.Tensors() {
 		t.windows = append(t.windows, exact.Window{Lo: w.Off, Hi: w.Off + w.Len})
 	}
 	switch s := t.Job.Sync; {
@@ -116,7 +116,7 @@ func (t *Task) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && t
 
 // describeWindow says what a window of the sum holds.
 func (t *Task) describeWindow(i int) string {
-	tensors := t.trained.Tensors()
+	tensors := t.Trained.Tensors()
 	r, inRounds := t.scheme.(*rounds)
 	switch {
 	case !inRounds:

@@ -99,7 +99,7 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 	s := r.state
 	last := Snapshot(r.task, s)
 	m := checkpoint.Describe(last)
-	return &Fitted{r.task.wholeParams(s.params), s.History, s.Step, m.ModelDigest(), m.Digest(), last}, nil
+	return &Fitted{r.task.WholeParams(s.params), s.History, s.Step, m.ModelDigest(), m.Digest(), last}, nil
 }
 
 // NewRecomputer returns a Solo that starts from a checkpoint of the task's run; nil is the
@@ -134,7 +134,7 @@ func newSolo(t *Task, s *State, threads int) *Solo {
 
 func soloOn(p *Pool, s *State) *Solo {
 	t := p.engine.task
-	return &Solo{task: t, state: s, pool: p, parallel: p.ParallelFor, sum: allreduce.New(WithSizes(t, allreduce.Config{World: 1})), view: anonymousView(1)}
+	return &Solo{task: t, state: s, pool: p, parallel: p.ParallelFor, sum: allreduce.New(WithSizes(t, allreduce.Config{World: 1})), view: AnonymousView(1)}
 }
 
 // Close ends the goroutines.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -94,7 +95,7 @@ func (h *sampleHash) with(v []float32) uint64 {
 		if kernel.MaxExponent(piece) == 0xff {
 			return notFinite
 		}
-		sum = kernel.CRC32C(sum, bytesOf(piece))
+		sum = kernel.CRC32C(sum, tensors.Bytes(piece))
 	}
 	return uint64(sum) | uint64(h.sum)<<32
 }
@@ -111,7 +112,7 @@ type sampleHash struct {
 }
 
 func (h *sampleHash) add(values []float64) {
-	h.sum = crc32.Update(h.sum, castagnoli, bytesOf(values))
+	h.sum = crc32.Update(h.sum, castagnoli, tensors.Bytes(values))
 	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -65,12 +66,14 @@ type Meta struct {
 // initStart sets the starting state: initial weights, or those of a fork.
 func (t *Task) initStart(from *checkpoint.Snapshot) error {
 	s := NewState(t)
-	t.initParams(s)
+	if from == nil && t.Job.Weights == nil {
+		t.InitParams(s.params)
+	}
 	if from != nil {
-		if err := copyTensors(t.modelTensors(s.params), from.Model); err != nil {
+		if err := tensors.Copy(t.ModelTensors(s.params), from.Model); err != nil {
 			return fmt.Errorf("fork: %w (to take only what fits, use weights: {from: RUN, skip_mismatch: true} in the job, without --fork)", err)
 		}
-		if err := copyTensors(t.slotTensors(s), from.State); err != nil { // of another optimizer
+		if err := tensors.Copy(t.slotTensors(s), from.State); err != nil { // of another optimizer
 			for _, v := range s.slots {
 				clear(v)
 			}
@@ -105,7 +108,7 @@ func (t *Task) ForkStart() *checkpoint.Snapshot {
 
 // NewState returns the state at version 0, with all vectors zero.
 func NewState(t *Task) *State {
-	n := t.trained.NumParams()
+	n := t.Trained.NumParams()
 	s := &State{params: pages.Float32s(n)}
 	for range t.scheme.slots(t) {
 		s.slots = append(s.slots, pages.Float32s(n))
@@ -120,8 +123,8 @@ func NewState(t *Task) *State {
 	return s
 }
 
-// stateFor returns a state with the given small part and memory for the vectors that belong to it.
-func stateFor(t *Task, m Meta) *State {
+// StateFor returns a state with the given small part and memory for the vectors that belong to it.
+func StateFor(t *Task, m Meta) *State {
 	s := NewState(t)
 	if s.Meta = m; s.HasBest {
 		s.best = pages.Float32s(len(s.params))
@@ -131,7 +134,7 @@ func stateFor(t *Task, m Meta) *State {
 
 // Start returns a copy of the starting state.
 func (t *Task) Start() *State {
-	s := stateFor(t, t.start.Meta.clone())
+	s := StateFor(t, t.start.Meta.Clone())
 	copy(s.params, t.start.params)
 	copy(s.best, t.start.best)
 	if t.from != nil { // otherwise the slots are 0, and take no memory until the first step
@@ -142,7 +145,11 @@ func (t *Task) Start() *State {
 	return s
 }
 
-func (m Meta) clone() Meta {
+// StartMeta returns the small part of the initial state, not a copy.
+func (t *Task) StartMeta() Meta { return t.start.Meta }
+
+// Clone returns a copy that shares no memory with m.
+func (m Meta) Clone() Meta {
 	m.GradExps, m.TrainExps, m.EvalExps = slices.Clone(m.GradExps), slices.Clone(m.TrainExps), slices.Clone(m.EvalExps)
 	m.Running, m.History = slices.Clone(m.Running), slices.Clone(m.History)
 	return m
@@ -150,7 +157,7 @@ func (m Meta) clone() Meta {
 
 // CopyState makes dst equal to src. It allocates no vector that dst already has.
 func CopyState(dst, src *State, parallel ParallelFor) {
-	dst.Meta = src.Meta.clone()
+	dst.Meta = src.Meta.Clone()
 	switch {
 	case src.best == nil:
 		dst.best = nil
@@ -190,4 +197,13 @@ func Progress(t *Task, s *State) (epoch int, steps uint64) {
 		return len(s.History), t.TotalSteps()
 	}
 	return len(s.History), s.Step
+}
+
+// Vectors lists the vectors of a state, not copies: parameters, slots, best weights if there are any.
+func Vectors(s *State) [][]float32 {
+	all := append([][]float32{s.params}, s.slots...)
+	if s.best != nil {
+		all = append(all, s.best)
+	}
+	return all
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -42,8 +44,8 @@ func TestStatesHaveOnlyAdapters(t *testing.T) {
 		{[]string{"dense", "value"}, false, 2*200 + 2*inputOf(t) + 4*2 + 2*6 + 12*3 + 3},
 	} {
 		task := adaptedTask(t, c.layers...)
-		if n := task.trained.NumParams(); n != c.learn || (task.front != nil) != c.front {
-			t.Errorf("adapters of %v: a state has %d parameters, want %d; there is a front: %v", c.layers, n, c.learn, task.front != nil)
+		if n := task.Trained.NumParams(); n != c.learn || (task.Backbone != nil) != c.front {
+			t.Errorf("adapters of %v: a state has %d parameters, want %d; there is a front: %v", c.layers, n, c.learn, task.Backbone != nil)
 		}
 		got, err := Fit(t.Context(), task, 2, nil)
 		if err != nil {
@@ -56,7 +58,7 @@ func TestStatesHaveOnlyAdapters(t *testing.T) {
 		if got.Model != want.Model || !slices.Equal(got.Params, want.Params) {
 			t.Errorf("adapters of %v: model %x, want %x", c.layers, got.Model[:4], want.Model[:4])
 		}
-		if slices.Equal(got.Params, task.wholeParams(task.Start().params)) {
+		if slices.Equal(got.Params, task.WholeParams(task.Start().params)) {
 			t.Error("nothing has learned")
 		}
 	}
@@ -78,18 +80,22 @@ func TestACheckpointHasTheFrozenTensors(t *testing.T) {
 		}
 		return names
 	}
-	if got, want := names(snap.Model), names(tensors(task.Model, "", make([]float32, task.Model.NumParams()))); !slices.Equal(got, want) {
+	if got, want := names(snap.Model), names(tensors.Of(task.Model, "", make([]float32, task.Model.NumParams()))); !slices.Equal(got, want) {
 		t.Errorf("a checkpoint has %v, want %v", got, want)
 	}
 	back, err := FromSnapshot(task, snap)
 	if err != nil || !slices.Equal(back.params, s.params) {
 		t.Errorf("the state comes back as another one (%v)", err)
 	}
-	p, err := NewPredictor(snap, task.Train.Info().Input)
+	p, err := inference.NewPredictor(snap, task.Train.Info().Input)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(p.params, task.wholeParams(s.params)) {
-		t.Error("a predictor has other parameters")
+	x := make([]float32, task.Model.InputLen())
+	if _, err := task.Train.Read(0, x, make([]float32, task.Model.TargetLen())); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := must(p.Predict(t.Context(), x))(t), must(task.Predict(t.Context(), task.WholeParams(s.params), x))(t); !slices.Equal(got, want) {
+		t.Errorf("the model of the checkpoint predicts %v, that of the state %v", got, want)
 	}
 }

@@ -51,7 +51,7 @@ func newVirtualMemory(t *Task) *virtualMemory {
 
 // virtualLengths returns the lengths of the vectors of a virtualMemory.
 func (t *Task) virtualLengths() (result, gradient, second int) {
-	switch s, params := t.Job.Sync, t.trained.NumParams(); {
+	switch s, params := t.Job.Sync, t.Trained.NumParams(); {
 	case s == nil:
 		return 0, 0, 0
 	case s.LocalSteps <= 1:
@@ -133,7 +133,7 @@ func (t *Task) noise(step uint64, unit int) rng.Stream {
 // of kernel.Quantize only where a tensor ends. Batch statistics and second moments stay as they are: they are few, and must not
 // change their sign.
 func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
-	tensors, hi := t.trained.Tensors(), lo+len(x)
+	tensors, hi := t.Trained.Tensors(), lo+len(x)
 	first := sort.Search(len(tensors), func(i int) bool { return tensors[i].Off+tensors[i].Len > lo })
 	for _, w := range tensors[first:] {
 		if w.Off >= hi {

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -59,7 +60,7 @@ func TestARunStartsFromWeightsAndNeedsThemOnce(t *testing.T) {
 	}
 	drawn := make([]float32, task.Model.NumParams())
 	task.Model.Init(task.Job.Seed, drawn)
-	was, is := tensors(task.Model, "", drawn), Snapshot(loaded, loaded.Start()).Model
+	was, is := tensors.Of(task.Model, "", drawn), Snapshot(loaded, loaded.Start()).Model
 	for i, w := range is {
 		taken := w.Name == "dense_1/kernel"
 		if w.Data[0] == 2 != taken || (w.Data[0] == was[i].Data[0]) == taken {
@@ -97,7 +98,7 @@ func TestFrozenLayersTakeWeights(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if task.front == nil {
+	if task.Backbone == nil {
 		t.Fatal("the model is not divided")
 	}
 	loaded, err := task.LoadWeights(saveWeights(t, "dense/kernel", 300, 4))

@@ -47,8 +47,8 @@ type worker struct {
 func newWorker(e *Engine, index int) *worker {
 	t := e.task
 	w := &worker{
-		task: t, engine: e, index: index, ws: t.trained.NewWorkspace(t.Plan.Micro), current: newSamples(t),
-		grads:   pages.Float32s(t.trained.NumParams()),
+		task: t, engine: e, index: index, ws: t.Trained.NewWorkspace(t.Plan.Micro), current: newSamples(t),
+		grads:   pages.Float32s(t.Trained.NumParams()),
 		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.maxUpdateSamples()), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
 		ctx:     context.Background(), virtual: newVirtualMemory(t), parallel: Sequential,
 	}
@@ -119,7 +119,7 @@ func (w *worker) fetch(mb, then microbatch) error {
 	defer w.loading.Store(false)
 	if w.checking {
 		w.current.ctx = w.ctx
-		return w.current.loadAnew(mb)
+		return w.current.loadUncached(mb)
 	}
 	if err := w.load(mb); err != nil || w.prefetch == nil {
 		return err

@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -67,8 +68,8 @@ type Config struct {
 	// recent state, and take over when they are needed. A node with NoStandby never goes on standby, and sends no other node there.
 	NoStandby bool
 
-	Flip *step.Flip // fault to inject, for tests; nil is none
-	Even bool       // all nodes compute equally many microbatches, for measurements; must be the same on all nodes
+	Flip *fault.Flip // fault to inject, for tests; nil is none
+	Even bool        // all nodes compute equally many microbatches, for measurements; must be the same on all nodes
 
 	Health *Health // learns how the node is; nil is none
 

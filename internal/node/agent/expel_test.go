@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
@@ -43,9 +44,9 @@ func longTask(t testing.TB) (slow, fast *step.Task) {
 }
 
 // runWithFault runs up to three nodes. The fault is injected into the node named faulty.
-func runWithFault(t *testing.T, nodes int, faulty, fault string) *testCluster {
+func runWithFault(t *testing.T, nodes int, faulty, flipText string) *testCluster {
 	t.Helper()
-	flip, err := step.ParseFlip(fault)
+	flip, err := fault.ParseFlip(flipText)
 	if err != nil {
 		t.Fatal(err)
 	}

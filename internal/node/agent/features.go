@@ -7,7 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/backbone"
 )
 
 // featuresFile is the name under which the server sends the features that this node has computed. Offsets count them.
@@ -46,8 +46,8 @@ func (a *agent) featuresOf(ctx context.Context, f view.Fact, next int64) int64 {
 			a.log.Debug("a node sends no features", "peer", f.ID, "addr", f.Addr, "error", err)
 			return next
 		}
-		n, err := a.task.TakeFeatures(ctx, b)
-		if errors.Is(err, step.ErrWrongFeatures) {
+		n, err := a.task.Backbone.Import(ctx, b)
+		if errors.Is(err, backbone.ErrWrongFeatures) {
 			a.log.Warn("a node has sent wrong features of samples; this node computes them itself", "peer", f.ID, "addr", f.Addr, "error", err)
 			return -1
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -22,7 +23,7 @@ func (f *testCluster) fromPeers(name, join string, expect int, j *job.Job) Confi
 	c.FromPeers = &FromPeers{
 		Job: j, Kept: dataset.KeptFromPeers(keep, j.Data.(dataset.Spec)),
 		Open: func(ctx context.Context, others dataset.Source) (*step.Task, error) {
-			train, test, err := step.OpenData(ctx, j, dataset.Env{Peers: others, KeepDir: keep, KeepBytes: 1 << 20})
+			train, test, err := task.OpenData(ctx, j, dataset.Env{Peers: others, KeepDir: keep, KeepBytes: 1 << 20})
 			if err != nil {
 				return nil, err
 			}

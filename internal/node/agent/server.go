@@ -152,7 +152,7 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 		return s.encodedStart()
 	}
 	if r.Name == featuresFile {
-		return s.agent.task.FeaturesFrom(r.Offset, r.Length), nil
+		return s.agent.task.Backbone.Export(r.Offset, r.Length), nil
 	}
 	if blob, ok, err := pull.Answer(s.agent.cfg.Checkpoints, r); ok {
 		return blob, err

@@ -105,7 +105,7 @@ func (a *agent) start(s *step.State) error {
 	if a.cfg.AllLosses {
 		a.calls.Go(func() { a.copyLosses(a.ctx) })
 	}
-	if a.task.SharesFeatures() {
+	if a.task.Backbone != nil {
 		a.calls.Go(func() { a.takeFeatures(a.ctx) })
 	}
 	a.report.journal.Write(journal.Record{

@@ -9,13 +9,14 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
 // donation is what a member keeps for nodes that copy the state.
 type donation struct {
 	limits  DonorLimits
-	current *step.Item      // the state itself, for members that copy it while the view waits; nil after a state change
+	current *catchup.Item   // the state itself, for members that copy it while the view waits; nil after a state change
 	partial partialGradient // the gradient of the running attempt
 	serving *serving        // for learners; nil if there are none
 	recent  recentCopy      // for nodes on standby
@@ -29,7 +30,7 @@ type DonorLimits struct {
 
 func (l DonorLimits) withDefaults(s *step.State) DonorLimits {
 	if l.EntryBytes == 0 {
-		l.EntryBytes = max(64<<20, 3*4*step.Elements(step.Vectors(s)))
+		l.EntryBytes = max(64<<20, 3*4*catchup.Elements(step.Vectors(s)))
 	}
 	if l.PieceElements == 0 {
 		l.PieceElements = 256 << 10
@@ -46,13 +47,13 @@ func (l DonorLimits) withDefaults(s *step.State) DonorLimits {
 // of them keeps a state. Learners ask for piece after piece, and the member waits for none of them. Only a sound state is
 // given away. What all learners have, or too much, or none asks for any more, is deleted.
 type serving struct {
-	copyWanted bool        // a learner needs a new copy of the state
-	draft      *step.State // the copy before it is known to be sound
-	state      *step.Item  // the copy; nil if there is none
-	version    uint64      // of the copy
-	entries    []keptEntry // consecutive; the last one led to the present state
-	first      uint64      // version that the first log entry applies to
-	bytes      int         // of all log entries
+	copyWanted bool          // a learner needs a new copy of the state
+	draft      *step.State   // the copy before it is known to be sound
+	state      *catchup.Item // the copy; nil if there is none
+	version    uint64        // of the copy
+	entries    []keptEntry   // consecutive; the last one led to the present state
+	first      uint64        // version that the first log entry applies to
+	bytes      int           // of all log entries
 	limit      int
 	spare      []float32                  // memory of a deleted log entry
 	learners   map[string]learnerProgress // by view.Node.String
@@ -60,7 +61,7 @@ type serving struct {
 
 // keptEntry is a log entry, and the memory of its gradient.
 type keptEntry struct {
-	*step.Item
+	*catchup.Item
 	mean []float32
 }
 
@@ -129,20 +130,20 @@ func (n *Node) ServeLearner(now time.Time, r rpc.FollowRequest) (rpc.Piece, erro
 }
 
 // currentState returns the state itself, for members that copy it while the view waits: it doesn't change before they have it.
-func (n *Node) currentState() *step.Item {
+func (n *Node) currentState() *catchup.Item {
 	if n.donor.current == nil {
 		n.donor.current = stateItem(n.state, step.ChecksumsOf(n.state, n.parallel))
 	}
 	return n.donor.current
 }
 
-func stateItem(s *step.State, c step.Checksums) *step.Item {
-	return step.NewItem(step.ItemHead{State: &step.StateHead{Meta: s.Meta, Watch: c.Watch, Audit: c.Audit}}, step.Vectors(s))
+func stateItem(s *step.State, c step.Checksums) *catchup.Item {
+	return catchup.NewItem(catchup.ItemHead{State: &catchup.StateHead{Meta: s.Meta, Watch: c.Watch, Audit: c.Audit}}, step.Vectors(s))
 }
 
 // readItem puts the requested part of an item into a piece.
-func readItem(it *step.Item, p *rpc.Piece, r rpc.FollowRequest) error {
-	p.Elements = uint64(step.Elements(it.Body))
+func readItem(it *catchup.Item, p *rpc.Piece, r rpc.FollowRequest) error {
+	p.Elements = uint64(catchup.Elements(it.Body))
 	if r.Lo == r.Hi {
 		p.Bytes = it.Head
 		return nil
@@ -150,11 +151,11 @@ func readItem(it *step.Item, p *rpc.Piece, r rpc.FollowRequest) error {
 	if p.Elements == 0 {
 		return nil
 	}
-	v, ok := step.Window(it.Body, r.Lo, r.Hi)
+	v, ok := catchup.Window(it.Body, r.Lo, r.Hi)
 	if !ok {
 		return fmt.Errorf("elements [%d, %d) were requested, but they are not in one vector", r.Lo, r.Hi)
 	}
-	p.Bytes, p.Packed = step.AppendElements(nil, v, r.Packed)
+	p.Bytes, p.Packed = catchup.AppendElements(nil, v, r.Packed)
 	return nil
 }
 
@@ -198,7 +199,7 @@ func (s *serving) hasFreshCopy() bool {
 }
 
 // find returns a state or a log entry. A log entry that was deleted gives nil without an error.
-func (s *serving) find(state bool, version uint64) (*step.Item, error) {
+func (s *serving) find(state bool, version uint64) (*catchup.Item, error) {
 	switch {
 	case state && (s.state == nil || s.version != version):
 		return nil, errNotKept
@@ -234,7 +235,7 @@ func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, header
 			mean = pages.Float32s(len(n.mean))
 		}
 	}
-	e := keptEntry{step.NewLogEntry(a, attemptID(v.Name(), a), vd, headers, total, n.mean, mean, n.parallel), mean}
+	e := keptEntry{catchup.NewLogEntry(a, attemptID(v.Name(), a), vd, headers, total, n.mean, mean, n.parallel), mean}
 	s.alignTo(a.Transition)
 	s.entries = append(s.entries, e)
 	s.bytes += e.Bytes()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -18,9 +19,9 @@ import (
 //	copied from a node that ended ──┘
 type ended struct {
 	began   time.Time
-	asked   time.Time  // when another node last asked for the state; first, when the run ended
-	item    *step.Item // the state, for these nodes; nil before they ask
-	checked time.Time  // when item was last right
+	asked   time.Time     // when another node last asked for the state; first, when the run ended
+	item    *catchup.Item // the state, for these nodes; nil before they ask
+	checked time.Time     // when item was last right
 }
 
 // How long a node waits at its end for others that lack the final state, unless it stays in any case.
@@ -110,7 +111,7 @@ func (n *Node) serveFinal(now time.Time, r rpc.FollowRequest, p rpc.Piece) (rpc.
 
 // finalItem returns the final state for others. A node may stay for weeks, in which a bit of its memory can flip; so it looks which
 // of its two copies is still right. It returns nil if none is.
-func (n *Node) finalItem() *step.Item {
+func (n *Node) finalItem() *catchup.Item {
 	for _, s := range []*step.State{n.state, n.snapshots.spare} {
 		if s.Transition == n.state.Transition && step.ChecksumsOf(s, n.parallel) == n.proof.sums {
 			return stateItem(s, n.proof.sums)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -255,7 +256,7 @@ func (l *learner) apply(now time.Time) error {
 	} else {
 		e := t.head.Entry
 		n.epochGradient.Keep(n.task, &e.Attempt, e.Elements == 0, t.mean, n.parallel)
-		if err := step.Replay(n.task, n.state, e, t.mean, n.parallel); err != nil {
+		if err := catchup.Replay(n.task, n.state, e, t.mean, n.parallel); err != nil {
 			return err
 		}
 		n.reportEpoch(e.Attempt.Kind)
@@ -281,7 +282,7 @@ func (n *Node) catchUpInView() bool {
 	if l == nil || !l.hasState() || n.state.Transition >= start.Transition { // a learner that is not behind has another state
 		return false
 	}
-	if entries := start.Transition - n.state.Transition; entries*uint64(len(n.state.Params())) > uint64(step.Elements(step.Vectors(n.state))) {
+	if entries := start.Transition - n.state.Transition; entries*uint64(len(n.state.Params())) > uint64(catchup.Elements(step.Vectors(n.state))) {
 		return false
 	}
 	for i := range l.donors {

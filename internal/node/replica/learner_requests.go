@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -222,7 +223,7 @@ func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 	case r.span == span{}:
 		return l.useHead(now, t, p)
 	}
-	v, ok := step.Window(t.body, uint64(r.span.lo), uint64(r.span.hi))
+	v, ok := catchup.Window(t.body, uint64(r.span.lo), uint64(r.span.hi))
 	if !ok { // the log entry has turned out to have no gradient
 		return nil
 	}
@@ -230,7 +231,7 @@ func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 		t.release(r.span)
 		return nil
 	}
-	if err := step.ReadElements(v, p.Bytes, p.Packed); err != nil {
+	if err := catchup.ReadElements(v, p.Bytes, p.Packed); err != nil {
 		return err
 	}
 	if p.Attempt != 0 && t.head == nil {
@@ -243,7 +244,7 @@ func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 // useHead takes the head of an item, and makes room for the vectors of a state.
 func (l *learner) useHead(now time.Time, t *transfer, p rpc.Piece) error {
 	n := l.node
-	var h step.ItemHead
+	var h catchup.ItemHead
 	if err := json.Unmarshal(p.Bytes, &h); err != nil {
 		return fmt.Errorf("the head of an item: %w", err)
 	}
@@ -269,7 +270,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p rpc.Piece) error {
 		t.expect(step.Vectors(t.state))
 	case isEntry && h.Entry.Elements == 0:
 		t.expect(nil)
-	case isEntry && h.Entry.Elements == step.Elements(t.body):
+	case isEntry && h.Entry.Elements == catchup.Elements(t.body):
 		t.confirm(h.Entry)
 	default:
 		return errors.New("the donor sent another item than the requested one")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -19,7 +20,7 @@ type reader struct {
 	packed bool
 	at     uint64 // version of the state
 	state  *step.State
-	entry  *step.LogEntry
+	entry  *catchup.LogEntry
 	mean   []float32
 }
 
@@ -56,7 +57,7 @@ func (r *reader) more(n *Node, whole func()) error {
 	}
 }
 
-func (r *reader) head(p rpc.Piece) (h step.ItemHead) {
+func (r *reader) head(p rpc.Piece) (h catchup.ItemHead) {
 	if err := json.Unmarshal(p.Bytes, &h); err != nil {
 		r.t.Fatal(err)
 	}
@@ -77,8 +78,8 @@ func (r *reader) vectors(n *Node, q rpc.FollowRequest, body [][]float32) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		v, _ := step.Window(body, q.Lo, q.Hi)
-		if err := step.ReadElements(v, p.Bytes, p.Packed); err != nil {
+		v, _ := catchup.Window(body, q.Lo, q.Hi)
+		if err := catchup.ReadElements(v, p.Bytes, p.Packed); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -107,7 +108,7 @@ func TestLogEntriesLeadToTheSameStates(t *testing.T) {
 					return
 				}
 				kinds[r.entry.Attempt.Kind]++
-				if err := step.Replay(task, r.state, r.entry, r.mean, step.Sequential); err != nil {
+				if err := catchup.Replay(task, r.state, r.entry, r.mean, step.Sequential); err != nil {
 					t.Fatal(err)
 				}
 				if step.Digest(task, r.state) != is[r.state.Transition] {
@@ -136,7 +137,7 @@ func TestAWrongLogEntryChangesNothing(t *testing.T) {
 	defer f.pool.Close()
 	r := newReader(t, task, 1000, false)
 	type kept struct {
-		head *step.LogEntry
+		head *catchup.LogEntry
 		mean []float32
 	}
 	var entries []kept
@@ -160,27 +161,27 @@ func TestAWrongLogEntryChangesNothing(t *testing.T) {
 			t.Errorf("%s: error %v, the state has changed: %v", what, err, step.Digest(task, s) != before)
 		}
 	}
-	refused("a missing log entry", step.Replay(task, s, entries[1].head, mean(1), step.Sequential))
+	refused("a missing log entry", catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential))
 	spoiled := mean(0)
 	spoiled[7] += 1
-	refused("a changed gradient", step.Replay(task, s, entries[0].head, spoiled, step.Sequential))
+	refused("a changed gradient", catchup.Replay(task, s, entries[0].head, spoiled, step.Sequential))
 	short := *entries[0].head
 	short.Elements--
-	refused("a short gradient", step.Replay(task, s, &short, mean(0), step.Sequential))
+	refused("a short gradient", catchup.Replay(task, s, &short, mean(0), step.Sequential))
 	short = *entries[0].head
 	short.Headers = nil
-	refused("no headers", step.Replay(task, s, &short, mean(0), step.Sequential))
+	refused("no headers", catchup.Replay(task, s, &short, mean(0), step.Sequential))
 	was := s.Params()[3]
 	s.Params()[3] += 1
 	before = step.Digest(task, s)
-	refused("another state", step.Replay(task, s, entries[0].head, mean(0), step.Sequential))
+	refused("another state", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
 	s.Params()[3] = was
-	if err := step.Replay(task, s, entries[0].head, mean(0), step.Sequential); err != nil {
+	if err := catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 	before = step.Digest(task, s)
-	refused("the same log entry again", step.Replay(task, s, entries[0].head, mean(0), step.Sequential))
-	if err := step.Replay(task, s, entries[1].head, mean(1), step.Sequential); err != nil {
+	refused("the same log entry again", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
+	if err := catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -65,7 +66,7 @@ func (p *partialGradient) read(piece *rpc.Piece, r rpc.FollowRequest) bool {
 	for _, s := range p.have {
 		if uint64(s.lo) <= r.Lo && r.Hi <= uint64(s.hi) {
 			piece.Elements, piece.Attempt = uint64(len(p.mean)), p.id
-			piece.Bytes, piece.Packed = step.AppendElements(nil, p.mean[r.Lo:r.Hi], r.Packed)
+			piece.Bytes, piece.Packed = catchup.AppendElements(nil, p.mean[r.Lo:r.Hi], r.Packed)
 			return true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -94,7 +95,7 @@ func finish(t *testing.T, n *Node, from *fitter, c *transfer, missing span) {
 	if !c.complete() {
 		t.Fatalf("%d elements are still lacking", c.lacking)
 	}
-	if err := step.Replay(n.task, n.state, c.head.Entry, c.mean, step.Sequential); err != nil {
+	if err := catchup.Replay(n.task, n.state, c.head.Entry, c.mean, step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 	if step.Digest(n.task, n.state) != step.Digest(n.task, from.node.state) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -110,7 +111,7 @@ func (n *Node) planFirstCopy(now time.Time) {
 	if g := n.previous; g != nil {
 		rank, world = g.rank, g.view.World()
 	}
-	bytes := 4 * float64(step.Elements(step.Vectors(n.state)))
+	bytes := 4 * float64(catchup.Elements(step.Vectors(n.state)))
 	copying := float64(n.measured.own.LinkTime) * bytes / jobCosts(n.task).LinkTime(1)
 	turn := max(minCopyTurn, time.Duration(2*copying*float64(time.Second)))
 	s.nextCopy = now.Add(minCopyInterval + time.Duration(rank)*turn)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/speedup"
 )
@@ -24,7 +25,7 @@ type recentCopy struct {
 
 // recentHead is the head of such a copy.
 type recentHead struct {
-	step.ItemHead
+	catchup.ItemHead
 	Claim    *claim          `json:"claim,omitempty"` // set if the donor trains alone
 	Rollback view.Rollback   `json:"rollback,omitzero"`
 	Age      time.Duration   `json:"age"` // of the copy when the head was sent
@@ -51,7 +52,7 @@ func (n *Node) serveStandby(now time.Time, r rpc.FollowRequest, p rpc.Piece) (rp
 		return p, errNotKept
 	}
 	c.askedAt, c.head.Age, p.Transition = now, now.Sub(c.madeAt), c.state.Transition
-	item := &step.Item{Body: step.Vectors(c.state)}
+	item := &catchup.Item{Body: step.Vectors(c.state)}
 	if r.Lo == r.Hi {
 		var err error
 		if item.Head, err = json.Marshal(c.head); err != nil {
@@ -76,7 +77,7 @@ func (n *Node) offerRecent(now time.Time) {
 	}
 	s := step.NewState(n.task)
 	n.copyState(s)
-	head.State = &step.StateHead{Meta: s.Meta, Watch: n.proof.sums.Watch, Audit: n.proof.sums.Audit}
+	head.State = &catchup.StateHead{Meta: s.Meta, Watch: n.proof.sums.Watch, Audit: n.proof.sums.Audit}
 	n.donor.recent = recentCopy{state: s, head: head, madeAt: now, askedAt: now}
 }
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
@@ -11,10 +12,10 @@ type transfer struct {
 	version       uint64 // of the state, or of the state that the log entry applies to
 	isState       bool
 	headRequested bool
-	head          *step.ItemHead // nil until it is here
-	rawHead       []byte         // of a state: the head as it came
-	state         *step.State    // of a state: the copy, whose vectors are body
-	mean          []float32      // of a log entry: memory for its gradient
+	head          *catchup.ItemHead // nil until it is here
+	rawHead       []byte             // of a state: the head as it came
+	state         *step.State        // of a state: the copy, whose vectors are body
+	mean          []float32          // of a log entry: memory for its gradient
 	body          [][]float32
 	missing       []span      // elements that no donor is asked for
 	lacking       int         // number of elements that are not here
@@ -38,7 +39,7 @@ func entryTransfer(version uint64, mean []float32) *transfer {
 
 // expect sets the vectors to copy; nil for a log entry without a gradient.
 func (t *transfer) expect(body [][]float32) {
-	t.body, t.missing, t.lacking, t.early = body, nil, step.Elements(body), nil
+	t.body, t.missing, t.lacking, t.early = body, nil, catchup.Elements(body), nil
 	end := 0
 	for _, v := range body {
 		if len(v) > 0 {
@@ -96,7 +97,7 @@ func (t *transfer) release(s span) {
 }
 
 // confirm takes the head of a log entry. Elements from attempts other than the committed one must be copied again.
-func (t *transfer) confirm(e *step.LogEntry) {
+func (t *transfer) confirm(e *catchup.LogEntry) {
 	for _, p := range t.early {
 		if p.attempt != e.ID {
 			t.lacking += p.hi - p.lo

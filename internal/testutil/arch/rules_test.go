@@ -105,8 +105,8 @@ var pure = []string{
 	"internal/node/replica/[^f]*.go", // finals.go takes calls of other goroutines
 	"internal/engine/step/task.go", "internal/engine/step/identity.go", "internal/engine/step/state.go", "internal/engine/step/checksums.go",
 	"internal/engine/step/snapshot.go", "internal/engine/step/attempt.go", "internal/engine/step/header.go", "internal/engine/step/judge.go",
-	"internal/engine/step/commit.go", "internal/engine/step/callbacks.go", "internal/engine/step/metrics.go", "internal/engine/step/item.go",
-	"internal/engine/step/logentry.go",
+	"internal/engine/step/commit.go", "internal/engine/step/callbacks.go", "internal/engine/step/metrics.go",
+	"internal/engine/catchup/", "internal/engine/task/task.go", "internal/engine/tensors/",
 	"internal/launch/supervise/machine.go",
 }
 

@@ -1,4 +1,4 @@
-package step
+package task
 
 import (
 	"fmt"
@@ -9,10 +9,10 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// Notes says how the data and the weights of a file were understood, and warns of what is probably a mistake. It may read the
-// labels of the validation samples.
-func (t *Task) Notes() ([]dataset.Note, error) {
-	notes := append([]dataset.Note{{Text: t.partSizes()}}, t.startNotes...)
+// Describe reports how the data were understood, and warns of likely mistakes. It may read the labels of the validation samples.
+// start describes the initial weights, which come from a checkpoint if forked is set.
+func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, error) {
+	notes := append([]dataset.Note{{Text: t.partSizes()}}, start...)
 	counts, held, err := t.countClasses()
 	if err != nil {
 		return nil, err
@@ -20,18 +20,18 @@ func (t *Task) Notes() ([]dataset.Note, error) {
 	if counts != nil {
 		notes = append(notes, dataset.Note{Text: classList(t.Train.Info(), counts)})
 	}
-	if t.Job.Validation != nil && dataset.HeldOut(t.allData) > 0 {
+	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 {
 		notes = append(notes, dataset.Note{Text: "the data have validation samples of their own: validation.split is not used"})
 	}
-	for _, n := range dataset.Notes(t.allData) {
+	for _, n := range dataset.Notes(t.AllData) {
 		if n.Skipped == 0 { // else SkippedText has it
 			notes = append(notes, n)
 		}
 	}
-	if s := dataset.SkippedText(t.allData); s != "" {
+	if s := dataset.SkippedText(t.AllData); s != "" {
 		notes = append(notes, dataset.Note{Warning: true, Text: s})
 	}
-	return append(notes, t.warnings(counts, held)...), nil
+	return append(notes, t.warnings(counts, held, forked)...), nil
 }
 
 func (t *Task) partSizes() string {
@@ -48,7 +48,7 @@ func (t *Task) partSizes() string {
 // countClasses returns how many training and validation samples each class has; nil without classes, or where
 // the samples would have to be fetched.
 func (t *Task) countClasses() (train, held []int, err error) {
-	if t.Train.Info().Classes == 0 || dataset.Remote(t.allData) {
+	if t.Train.Info().Classes == 0 || dataset.Remote(t.AllData) {
 		return nil, nil, nil
 	}
 	if train, err = dataset.ClassCounts(t.Train); err == nil && t.Validation != nil {
@@ -82,7 +82,7 @@ const (
 )
 
 // warnings returns what is probably a mistake, given the samples of each class.
-func (t *Task) warnings(train, held []int) (all []dataset.Note) {
+func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 	warn := func(format string, args ...any) {
 		all = append(all, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 	}
@@ -116,7 +116,7 @@ func (t *Task) warnings(train, held []int) (all []dataset.Note) {
 	if n := t.Model.OutputLen(); !info.Sequence && t.Job.Loss == "sparse_categorical_crossentropy" && n > info.Classes && info.Classes > 0 {
 		warn("the model has an output for %d classes, and the data have %d (units of the last layer)", n, info.Classes)
 	}
-	if t.Job.Lora != nil && t.Job.Weights == nil && t.from == nil {
+	if t.Job.Lora != nil && t.Job.Weights == nil && !forked {
 		warn("most layers keep random values: lora is for models that are trained already (weights: FILE)")
 	}
 	for _, name := range t.idleInputs() {

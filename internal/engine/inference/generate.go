@@ -1,4 +1,4 @@
-package step
+package inference
 
 import (
 	"context"

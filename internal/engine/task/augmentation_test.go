@@ -1,4 +1,4 @@
-package step
+package task
 
 import (
 	"strings"
@@ -52,7 +52,7 @@ func TestOnlyThePicturesOfARowAreAugmented(t *testing.T) {
 	flips := map[bool]int{}
 	for id := range uint64(20) {
 		x := make([]float32, 5)
-		a.sample(x, []float32{0.2, 0.8, 0.2, 0.8, 7}, augment.Key{ID: id})
+		a.Sample(x, []float32{0.2, 0.8, 0.2, 0.8, 7}, augment.Key{ID: id})
 		flipped := x[0] > x[1]
 		flips[flipped]++
 		if x[0]+x[1] != 0.5 || x[0] != x[2] || x[1] != x[3] || x[4] != 7 {

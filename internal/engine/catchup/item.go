@@ -1,4 +1,6 @@
-package step
+// Package catchup encodes what a joining node receives from the members: a state, and the log entries since. It checks and
+// applies them.
+package catchup
 
 import (
 	"encoding/json"
@@ -7,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/packing"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
 // Item is what a learner gets from a donor: a state, or the log entry of a later state change.
@@ -25,15 +29,15 @@ type ItemHead struct {
 
 // StateHead describes a state. The body has its Vectors.
 type StateHead struct {
-	Meta         Meta   `json:"meta"`
-	Watch, Audit uint64 // its Checksums
+	Meta         step.Meta `json:"meta"`
+	Watch, Audit uint64    // its Checksums
 }
 
 // NewItem returns an item with an encoded head.
 func NewItem(h ItemHead, body [][]float32) *Item {
 	b, err := json.Marshal(h)
 	if err != nil {
-		panic(fmt.Sprintf("step: the head of an item cannot be encoded: %v", err))
+		panic(fmt.Sprintf("catchup: the head of an item cannot be encoded: %v", err))
 	}
 	return &Item{b, body}
 }
@@ -69,7 +73,7 @@ func AppendElements(b []byte, v []float32, pack bool) (all []byte, packed bool) 
 			return all, true
 		}
 	}
-	return append(b, bytesOf(v)...), false
+	return append(b, tensors.Bytes(v)...), false
 }
 
 // ReadElements fills v from what AppendElements has appended.
@@ -80,35 +84,26 @@ func ReadElements(v []float32, b []byte, packed bool) error {
 	if len(b) != 4*len(v) {
 		return fmt.Errorf("%d elements in %d bytes", len(v), len(b))
 	}
-	copy(bytesOf(v), b)
+	copy(tensors.Bytes(v), b)
 	return nil
 }
 
-// Vectors lists the vectors of a state, not copies: parameters, slots, best weights if there are any.
-func Vectors(s *State) [][]float32 {
-	all := append([][]float32{s.params}, s.slots...)
-	if s.best != nil {
-		all = append(all, s.best)
-	}
-	return all
-}
-
 // NewState returns the state that h describes, with memory for its vectors.
-func (h *StateHead) NewState(t *Task) *State {
-	return stateFor(t, h.Meta.clone())
+func (h *StateHead) NewState(t *step.Task) *step.State {
+	return step.StateFor(t, h.Meta.Clone())
 }
 
 var errWrongCopy = errors.New("the copy is not the state that the donor has")
 
 // Check returns an error if s, which was copied, is not the state that h describes.
-func (h *StateHead) Check(t *Task, s *State, parallel ParallelFor) error {
-	lengths := func(s *State) [4]int {
+func (h *StateHead) Check(t *step.Task, s *step.State, parallel step.ParallelFor) error {
+	lengths := func(s step.Meta) [4]int {
 		return [...]int{len(s.GradExps), len(s.Running), len(s.TrainExps), len(s.EvalExps)}
 	}
-	if got, want := lengths(s), lengths(t.start); got != want {
+	if got, want := lengths(s.Meta), lengths(t.StartMeta()); got != want {
 		return fmt.Errorf("the copied state has %v exponents and sums, want %v", got, want)
 	}
-	if ChecksumsOf(s, parallel) != (Checksums{h.Watch, h.Audit}) {
+	if step.ChecksumsOf(s, parallel) != (step.Checksums{h.Watch, h.Audit}) {
 		return errWrongCopy
 	}
 	return nil

@@ -1,4 +1,6 @@
-package step
+// Package inference runs a trained model on samples: predictions, the most probable classes, and generated text. It works on
+// numbers; package infer adds the preprocessing of raw input.
+package inference
 
 import (
 	"cmp"
@@ -12,16 +14,11 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
-
-// Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen], as
-// Keras' predict does. params are weights as LoadModel returns them. It uses all cores. The error names a
-// sample that the model can't take. It is an error if params or x have another length.
-func (t *Task) Predict(ctx context.Context, params, x []float32) ([]float32, error) {
-	return predict(ctx, t.Model, params, x, t.Plan.Micro, new(sync.Pool))
-}
 
 // Predictor is a trained model, without the data set that it was trained on.
 type Predictor struct {
@@ -68,10 +65,18 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if p.spec = spec; about != nil && about.Preprocess != nil {
 		p.text = about.Preprocess.Windows
 	}
-	if err := copyTensors(tensors(model, "", p.params), snap.Model); err != nil {
+	if err := tensors.Copy(tensors.Of(model, "", p.params), snap.Model); err != nil {
 		return nil, fmt.Errorf("samples of shape %v do not fit the model in the checkpoint: %w", input, err)
 	}
 	return p, nil
+}
+
+// OfTask returns the model of a task with the given parameters of all layers, which it shares. It can't generate text.
+func OfTask(t *task.Task, params []float32) *Predictor {
+	return &Predictor{
+		Model: t.Model, params: params, micro: t.Plan.Micro, loss: t.Job.Loss,
+		outputs: outputsOf(t.Model, t.Job.Outputs, t.Train.Info().Labels),
+	}
 }
 
 // labelsOf returns the shape of the labels that a model was trained with.
@@ -100,8 +105,46 @@ func labelsOf(spec nn.Spec, input []int, sequence bool) (nn.Target, error) {
 
 // Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen]. The
 // error names a sample that the model can't take, or says that x has another length.
+//
+// Microbatches are distributed over one goroutine per core. Each output is a function of its sample alone.
 func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error) {
-	return predict(ctx, p.Model, p.params, x, p.micro, &p.spaces)
+	m, params, micro := p.Model, p.params, p.micro
+	if err := checkPredict(m, params, x); err != nil {
+		return nil, err
+	}
+	in, out := m.InputLen(), m.OutputLen()
+	n := len(x) / in
+	y := make([]float32, n*out)
+	workers := min(runtime.GOMAXPROCS(0), (n+micro-1)/micro)
+	g, ctx := errgroup.WithContext(ctx)
+	for rank := range workers {
+		g.Go(func() error {
+			var w *nn.Workspace
+			if n >= micro {
+				w, _ = p.spaces.Get().(*nn.Workspace)
+			}
+			if w == nil {
+				w = m.NewPredictionWorkspace(min(micro, n))
+			}
+			w.Cancelled = func() bool { return ctx.Err() != nil }
+			for lo := rank * micro; lo < n; lo += workers * micro {
+				hi := min(lo+micro, n)
+				got := w.Forward(params, &nn.Batch{N: hi - lo, X: x[lo*in : hi*in]}, nn.Key{}, false)
+				if w.Aborted() {
+					return context.Cause(ctx)
+				}
+				copy(y[lo*out:hi*out], got)
+			}
+			if n >= micro {
+				p.spaces.Put(w)
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return y, nil
 }
 
 // Choice is a class and its probability.
@@ -167,45 +210,4 @@ func samplesTogether(m *nn.Model, micro int) int {
 		sample += r.Memory
 	}
 	return int(max(1, min(int64(micro), 128<<20/sample)))
-}
-
-// predict distributes microbatches over one goroutine per core. Each output is a function of its
-// sample alone. Workspaces for whole microbatches come from spaces, and return there.
-func predict(ctx context.Context, m *nn.Model, params, x []float32, micro int, spaces *sync.Pool) ([]float32, error) {
-	if err := checkPredict(m, params, x); err != nil {
-		return nil, err
-	}
-	in, out := m.InputLen(), m.OutputLen()
-	n := len(x) / in
-	y := make([]float32, n*out)
-	workers := min(runtime.GOMAXPROCS(0), (n+micro-1)/micro)
-	g, ctx := errgroup.WithContext(ctx)
-	for rank := range workers {
-		g.Go(func() error {
-			var w *nn.Workspace
-			if n >= micro {
-				w, _ = spaces.Get().(*nn.Workspace)
-			}
-			if w == nil {
-				w = m.NewPredictionWorkspace(min(micro, n))
-			}
-			w.Cancelled = func() bool { return ctx.Err() != nil }
-			for lo := rank * micro; lo < n; lo += workers * micro {
-				hi := min(lo+micro, n)
-				got := w.Forward(params, &nn.Batch{N: hi - lo, X: x[lo*in : hi*in]}, nn.Key{}, false)
-				if w.Aborted() {
-					return context.Cause(ctx)
-				}
-				copy(y[lo*out:hi*out], got)
-			}
-			if n >= micro {
-				spaces.Put(w)
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	return y, nil
 }

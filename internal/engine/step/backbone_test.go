@@ -2,12 +2,15 @@ package step
 
 import (
 	"context"
+	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -31,7 +34,7 @@ func frontTask(t *testing.T) *Task {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if task.front == nil {
+	if task.Backbone == nil {
 		t.Fatal("the task has no front")
 	}
 	return task
@@ -40,15 +43,20 @@ func frontTask(t *testing.T) *Task {
 // undividedRun returns the same job as a task that computes all layers in each step.
 func undividedRun(t *testing.T, task *Task) *Task {
 	t.Helper()
-	whole := *task
-	whole.front, whole.trained = nil, whole.Model
-	whole.setTrained(whole.Job.Optimizer.(optim.Spec))
-	if err := whole.initStart(nil); err != nil {
-		t.Fatal(err)
-	}
-	whole.identify()
-	return &whole
+	whole := task.undivided().Task
+	whole.Optimizer = optim.OfVersion(numerics.Newest, task.Job.Optimizer.(optim.Spec), optimizerWindows(whole.Model), task.Job.ClipNorm).
+		ForRun(task.TotalSteps(), task.StepsPerEpoch())
+	return must(taskOf(whole, nil))(t)
 }
+
+var optimizerWindows = task.OptimizerWindows
+
+// cached returns how many samples have features in the cache that this process has computed.
+func cached(task *Task) int {
+	return len(task.Backbone.Export(0, math.MaxInt)) / (entryHead + 4*(task.Backbone.Model.OutputLen()+task.Model.TargetLen()))
+}
+
+const entryHead = 13 // bytes of a sample in Backbone.Export, besides label and features
 
 func TestKeptFeaturesChangeNoBit(t *testing.T) {
 	t.Parallel()
@@ -57,11 +65,9 @@ func TestKeptFeaturesChangeNoBit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, room := range []int64{maxKept, 5000, 0} { // the second is full after some samples
-		task.front.room.Store(room)
-		for kind := range task.front.kept {
-			clear(task.front.kept[kind])
-		}
+	for _, room := range []int64{1 << 30, 5000, 0} { // the second is full after some samples
+		task := frontTask(t)
+		task.Backbone.Limit(room)
 		got, err := Fit(t.Context(), task, 3, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -69,13 +75,8 @@ func TestKeptFeaturesChangeNoBit(t *testing.T) {
 		if got.Model != want.Model || got.Steps != want.Steps || !slices.Equal(got.Params, want.Params) {
 			t.Errorf("with %d bytes for features: model %x after %d steps, want %x after %d", room, got.Model[:4], got.Steps, want.Model[:4], want.Steps)
 		}
-		kept := 0
-		for i := range task.front.kept[Update] {
-			if task.front.kept[Update][i].Load() != nil {
-				kept++
-			}
-		}
-		if n := task.Train.Len(); room == maxKept && kept != n || room == 5000 && (kept == 0 || kept == n) || room == 0 && kept != 0 {
+		kept := cached(task)
+		if n := task.Train.Len() + task.Validation.Len(); room == 1<<30 && kept != n || room == 5000 && (kept == 0 || kept == n) || room == 0 && kept != 0 {
 			t.Errorf("with %d bytes, the features of %d of %d samples are kept", room, kept, n)
 		}
 	}
@@ -89,7 +90,7 @@ func TestACheckpointHasTheFront(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := task.Start()
-	copy(s.params, fit.Params[task.front.model.NumParams():])
+	copy(s.params, fit.Params[task.Backbone.Model.NumParams():])
 	snap := Snapshot(task, s)
 	if got := checkpoint.ModelDigest(snap); got != fit.Model {
 		t.Errorf("the model of the last state is %x, want %x", got[:4], fit.Model[:4])
@@ -98,7 +99,7 @@ func TestACheckpointHasTheFront(t *testing.T) {
 	if err != nil || !slices.Equal(back.params, s.params) {
 		t.Errorf("the state comes back as another one (%v)", err)
 	}
-	p, err := NewPredictor(snap, task.Test.Info().Input)
+	p, err := inference.NewPredictor(snap, task.Test.Info().Input)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,15 +131,15 @@ func TestFeaturesOfOthersAreCheckedAndKept(t *testing.T) {
 	all := one.Train.Len() + one.Validation.Len()
 	var n int
 	for lots := 0; ; lots++ { // in lots of about twenty samples
-		b := one.FeaturesFrom(int64(n), 1000)
+		b := one.Backbone.Export(int64(n), 1000)
 		wrong := slices.Clone(b)
 		for i := entryHead; i < len(wrong); i++ {
 			wrong[i] ^= 1
 		}
-		if _, err := other.TakeFeatures(t.Context(), wrong); len(b) > 0 && err == nil {
+		if _, err := other.Backbone.Import(t.Context(), wrong); len(b) > 0 && err == nil {
 			t.Fatal("wrong features are taken")
 		}
-		took, err := other.TakeFeatures(t.Context(), b)
+		took, err := other.Backbone.Import(t.Context(), b)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,11 +154,11 @@ func TestFeaturesOfOthersAreCheckedAndKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Model != want.Model || len(other.front.own) != 0 {
-		t.Errorf("with the features of another process: model %x, want %x; %d samples were computed again", got.Model[:4], want.Model[:4], len(other.front.own))
+	if got.Model != want.Model || cached(other) != 0 {
+		t.Errorf("with the features of another process: model %x, want %x; %d samples were computed again", got.Model[:4], want.Model[:4], cached(other))
 	}
-	for _, b := range [][]byte{{1}, make([]byte, entryHead+4*(one.front.model.OutputLen()+1))} {
-		if _, err := other.TakeFeatures(t.Context(), b); err == nil {
+	for _, b := range [][]byte{{1}, make([]byte, entryHead+4*(one.Backbone.Model.OutputLen()+1))} {
+		if _, err := other.Backbone.Import(t.Context(), b); err == nil {
 			t.Errorf("%d bytes of nothing are taken", len(b))
 		}
 	}
@@ -171,7 +172,7 @@ func TestTheFrontIsNotWaitedFor(t *testing.T) {
 	ticks := 0
 	tick := func() time.Duration { ticks++; return time.Duration(ticks) * time.Second }
 	e.SetClock(tick)
-	task.front.now = func() time.Time { return time.Time{}.Add(tick()) }
+	task.Backbone.Now = func() time.Time { return time.Time{}.Add(tick()) }
 	w := e.workers[0]
 	if err := w.load(microbatch{Update, 0, 0}); err != nil {
 		t.Fatal(err)

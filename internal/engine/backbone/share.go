@@ -1,4 +1,4 @@
-package step
+package backbone
 
 import (
 	"bytes"
@@ -6,12 +6,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
-// Nodes send each other the features that they have computed, so that each sample passes the front about once in the whole
+// Nodes send each other the features that they have computed, so that each sample passes the backbone about once in the whole
 // cluster. A list of them is a sequence of entries of equal length:
 //
-//	kind (1 byte)   index of the sample (4)   id (8)   label   features        numbers are little-endian
+//	split (1 byte)   index of the sample (4)   id (8)   label   features        numbers are little-endian
 //
 // One of each list is computed again, and spot checks use none that is kept: a processor that computes wrongly would otherwise
 // spoil the model of all nodes. If one is found, all nodes forget what is kept.
@@ -21,54 +23,46 @@ var ErrWrongFeatures = errors.New("wrong features")
 
 // place names a sample.
 type place struct {
-	kind  Kind
+	split Split
 	index int
 }
 
 // entryHead is the length of an entry without the label and the features.
 const entryHead = 1 + 4 + 8
 
-// SharesFeatures reports whether the task keeps features of samples, which other nodes can use.
-func (t *Task) SharesFeatures() bool { return t.front != nil }
-
-// FeaturesFrom returns the features that this process has computed, from number n on, in at most so many bytes. TakeFeatures
-// reads them. The result is empty if there are no more.
-func (t *Task) FeaturesFrom(n int64, most int) []byte {
-	if t.front == nil {
+// Export returns the features that this process has computed, from number n on, in at most so many bytes. The result is empty
+// if there are no more. f may be nil.
+func (f *Backbone) Export(n int64, most int) (b []byte) {
+	if f == nil {
 		return nil
 	}
-	return t.front.list(n, most)
-}
-
-func (f *front) list(n int64, most int) (b []byte) {
 	f.mu.Lock()
 	own := f.own[min(max(n, 0), int64(len(f.own))):]
 	f.mu.Unlock()
 	for _, p := range own {
-		sample := f.kept[p.kind][p.index].Load()
+		sample := f.kept[p.split][p.index].Load()
 		if sample == nil { // forgotten meanwhile
 			break
 		}
 		if len(b)+entryHead+4*(len(sample.x)+len(sample.y)) > most {
 			break
 		}
-		b = append(b, kindCodes[p.kind])
+		b = append(b, byte(p.split))
 		b = binary.LittleEndian.AppendUint32(b, uint32(p.index))
 		b = binary.LittleEndian.AppendUint64(b, sample.id)
-		b = append(append(b, bytesOf(sample.y)...), bytesOf(sample.x)...)
+		b = append(append(b, tensors.Bytes(sample.y)...), tensors.Bytes(sample.x)...)
 	}
 	return b
 }
 
-// TakeFeatures keeps features that another process has computed, and returns how many there are in b. After an error none of
+// Import keeps features that another process has computed, and returns how many there are in b. After an error none of
 // them is kept.
-func (t *Task) TakeFeatures(ctx context.Context, b []byte) (n int, err error) {
-	f := t.front
+func (f *Backbone) Import(ctx context.Context, b []byte) (n int, err error) {
 	if f == nil {
 		return 0, errors.New("this model computes all layers in each step")
 	}
-	labels := t.Model.TargetLen()
-	size := entryHead + 4*(f.model.OutputLen()+labels)
+	labels := f.data[Training].Info().Target
+	size := entryHead + 4*(f.Model.OutputLen()+labels)
 	if len(b)%size != 0 {
 		return 0, fmt.Errorf("%w: %d bytes, which have %d for each sample", ErrWrongFeatures, len(b), size)
 	}
@@ -82,11 +76,11 @@ func (t *Task) TakeFeatures(ctx context.Context, b []byte) (n int, err error) {
 		return 0, nil
 	}
 	i := int(samples[0].id % uint64(len(places))) // any will do
-	if err := t.recompute(ctx, places[i], samples[i]); err != nil {
+	if err := f.recompute(ctx, places[i], samples[i]); err != nil {
 		return 0, err
 	}
 	for i, p := range places {
-		if at := &f.kept[p.kind][p.index]; at.Load() == nil {
+		if at := &f.kept[p.split][p.index]; at.Load() == nil {
 			f.keep(at, samples[i])
 		}
 	}
@@ -94,35 +88,26 @@ func (t *Task) TakeFeatures(ctx context.Context, b []byte) (n int, err error) {
 }
 
 // parse reads an entry.
-func (f *front) parse(b []byte, labels int) (p place, s *features, err error) {
-	for _, kind := range []Kind{Update, Evaluate} {
-		if kindCodes[kind] == b[0] {
-			p.kind = kind
-		}
-	}
-	p.index = int(binary.LittleEndian.Uint32(b[1:]))
-	if p.index >= len(f.kept[p.kind]) {
-		return p, nil, fmt.Errorf("%w of sample %d, and there are %d", ErrWrongFeatures, p.index, len(f.kept[p.kind]))
+func (f *Backbone) parse(b []byte, labels int) (p place, s *features, err error) {
+	p = place{Split(b[0]), int(binary.LittleEndian.Uint32(b[1:]))}
+	if p.index >= len(f.kept[p.split]) {
+		return p, nil, fmt.Errorf("%w of sample %d, and there are %d", ErrWrongFeatures, p.index, len(f.kept[p.split]))
 	}
 	numbers := make([]float32, (len(b)-entryHead)/4)
-	copy(bytesOf(numbers), b[entryHead:])
+	copy(tensors.Bytes(numbers), b[entryHead:])
 	return p, &features{binary.LittleEndian.Uint64(b[5:]), numbers[labels:], numbers[:labels]}, nil
 }
 
 // recompute computes the features of a sample, and returns ErrWrongFeatures if they are others than s.
-func (t *Task) recompute(ctx context.Context, p place, s *features) error {
-	data := t.Train
-	if p.kind == Evaluate {
-		data = t.Validation
-	}
-	r := t.front.newReader(1)
-	r.anew = true
+func (f *Backbone) recompute(ctx context.Context, p place, s *features) error {
+	r := f.NewReader(1)
+	r.NoCache = true
 	x, y := make([]float32, len(s.x)), make([]float32, len(s.y))
-	id, err := r.read(ctx, data, p, x, y, t.check)
+	id, err := r.Read(ctx, p.split, p.index, x, y)
 	if err != nil {
 		return err
 	}
-	if id != s.id || !bytes.Equal(bytesOf(x), bytesOf(s.x)) || !bytes.Equal(bytesOf(y), bytesOf(s.y)) {
+	if id != s.id || !bytes.Equal(tensors.Bytes(x), tensors.Bytes(s.x)) || !bytes.Equal(tensors.Bytes(y), tensors.Bytes(s.y)) {
 		return fmt.Errorf("%w of sample %d", ErrWrongFeatures, p.index)
 	}
 	return nil

@@ -1,4 +1,4 @@
-package step
+package task
 
 import (
 	"fmt"
@@ -27,22 +27,22 @@ func Augmentation(j *job.Job, info dataset.Info) (spec augment.Spec, warning str
 	return spec, warning
 }
 
-// augmenter changes the images with which a sample begins, all in the same way. What follows them stays as it is.
-type augmenter struct {
+// Augmenter changes the images with which a sample begins, all in the same way. What follows them stays as it is.
+type Augmenter struct {
 	*augment.Augmenter
 	images int
 }
 
 // newAugmenter fails if the samples of a data set are no images and begin with none.
-func newAugmenter(j *job.Job, info dataset.Info) (*augmenter, error) {
+func newAugmenter(j *job.Job, info dataset.Info) (*Augmenter, error) {
 	spec, _ := Augmentation(j, info) // Notes has the warning
 	shape, n := info.Images()
 	a, err := augment.New(spec, shape)
-	return &augmenter{a, n}, err
+	return &Augmenter{a, n}, err
 }
 
-// sample writes the changed sample of a key to dst. dst and src have the same length and must not overlap.
-func (a *augmenter) sample(dst, src []float32, k augment.Key) {
+// Sample writes the changed sample of a key to dst. dst and src have the same length and must not overlap.
+func (a *Augmenter) Sample(dst, src []float32, k augment.Key) {
 	n := a.Len()
 	for i := range a.images {
 		a.Image(dst[i*n:(i+1)*n], src[i*n:(i+1)*n], k)

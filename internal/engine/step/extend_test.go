@@ -114,7 +114,7 @@ func TestAnotherJobIsNoEarlierRun(t *testing.T) {
 	} {
 		j := *is.Job
 		change(&j)
-		other, err := NewTask(&j, is.allData, is.Test)
+		other, err := NewTask(&j, is.AllData, is.Test)
 		if err != nil {
 			t.Fatal(err)
 		}

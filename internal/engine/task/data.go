@@ -1,4 +1,4 @@
-package step
+package task
 
 import (
 	"context"
@@ -110,5 +110,5 @@ func (t *Task) Share(ctx context.Context) (*dataset.Share, error) {
 	if !ok {
 		return nil, fmt.Errorf("%T is not a data set of package dataset, and can't be shared", t.Job.Data)
 	}
-	return dataset.NewShare(ctx, spec, t.allData, t.Test)
+	return dataset.NewShare(ctx, spec, t.AllData, t.Test)
 }

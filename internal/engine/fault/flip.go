@@ -1,4 +1,5 @@
-package step
+// Package fault injects bit flips into states and gradients, for tests of real processes.
+package fault
 
 import (
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -42,12 +44,12 @@ func (f *Flip) ActiveIn(returns int) bool { return f != nil && returns < max(1, 
 func (f *Flip) InGradients() bool { return strings.HasPrefix(f.What, "gradient") }
 
 // Apply flips the bit in a state.
-func (f *Flip) Apply(s *State) {
+func (f *Flip) Apply(s *step.State) {
 	switch f.What {
 	case "parameter":
-		flipBit(s.params, len(s.params)/2)
+		flipBit(s.Params(), len(s.Params())/2)
 	case "slot":
-		flipBit(s.slots[len(s.slots)-1], len(s.params)/3)
+		flipBit(s.Slots()[len(s.Slots())-1], len(s.Params())/3)
 	case "exponent":
 		s.GradExps[len(s.GradExps)-1] ^= 1 << 3
 	case "metric":
@@ -57,8 +59,8 @@ func (f *Flip) Apply(s *State) {
 
 // GradientFault flips the bit in gradients: "gradient" in one that is spot-checked, which sets hit,
 // "gradients" in all from the step on.
-func (f *Flip) GradientFault(hit *atomic.Bool) GradientFault {
-	return func(a *Attempt, microbatch, lo int, grads []float32) {
+func (f *Flip) GradientFault(hit *atomic.Bool) step.GradientFault {
+	return func(a *step.Attempt, microbatch, lo int, grads []float32) {
 		if lo > 0 || a.Step < f.Step || f.What == "gradient" && (!slices.Contains(a.SpotChecks, microbatch) || hit.Swap(true)) {
 			return
 		}

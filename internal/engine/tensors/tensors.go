@@ -1,0 +1,47 @@
+// Package tensors gives other views of a flat vector of parameters: as the named tensors of a checkpoint, and as bytes.
+package tensors
+
+import (
+	"fmt"
+	"slices"
+	"unsafe"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Of lists the tensors of a model, which share the memory of flat. prefix is put before each name.
+func Of(m *nn.Model, prefix string, flat []float32) (all []checkpoint.Tensor) {
+	for _, w := range m.Tensors() {
+		all = append(all, checkpoint.Tensor{Name: prefix + w.Name, Shape: w.Shape, Data: flat[w.Off : w.Off+w.Len : w.Off+w.Len]})
+	}
+	return all
+}
+
+// Copy fills dst from the tensors of the same names in src.
+func Copy(dst, src []checkpoint.Tensor) error {
+	byName := make(map[string]checkpoint.Tensor, len(src))
+	for _, s := range src {
+		byName[s.Name] = s
+	}
+	for _, d := range dst {
+		s, ok := byName[d.Name]
+		if !ok {
+			return fmt.Errorf("the checkpoint has no tensor %s, which the model needs", d.Name)
+		}
+		if !slices.Equal(s.Shape, d.Shape) {
+			return fmt.Errorf("tensor %s has shape %v in the checkpoint and %v in the model", d.Name, s.Shape, d.Shape)
+		}
+		copy(d.Data, s.Data)
+	}
+	return nil
+}
+
+// Bytes returns the memory of a slice of numbers, in the byte order of the machine:
+// step.CheckArithmetic has made sure that it is little-endian.
+func Bytes[T int16 | uint32 | uint64 | float32 | ~float64](v []T) []byte {
+	if len(v) == 0 {
+		return nil
+	}
+	return unsafe.Slice((*byte)(unsafe.Pointer(&v[0])), len(v)*int(unsafe.Sizeof(v[0])))
+}
