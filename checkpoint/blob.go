@@ -8,10 +8,10 @@ import (
 	"fmt"
 )
 
-// blobMagic is at the start of every blob; its last byte is the version of the layout.
+// blobMagic starts every blob. Its last byte is the format version.
 const blobMagic = "dlnode\xf5\x01"
 
-// Marshal returns a snapshot as one blob with digests, to be sent to another node:
+// Marshal serializes a snapshot, with checksums, for transfer to another node:
 //
 //	magic, 8 bytes │ length of the manifest, 4 bytes LE │ manifest │ job │ data │ meta │ model │ state
 //
@@ -25,16 +25,16 @@ func Marshal(s *Snapshot) []byte {
 		size += p.size
 	}
 	// The length of a manifest does not depend on the digests in it.
-	room := len(newManifest(s, sums).encode())
+	room := len(newManifest(s, sums).Encode())
 	blob := make(appender, 0, int64(len(blobMagic)+4+room)+size)
 	blob = append(blob, blobMagic...)
 	blob = binary.LittleEndian.AppendUint32(blob, uint32(room))
 	at := len(blob)
 	blob = blob[:at+room]
 	for i, p := range ps {
-		sums[i], _ = writePart(&blob, p) // an appender returns no error
+		sums[i], _ = writePart(&blob, p) // an appender never fails
 	}
-	copy(blob[at:at+room], newManifest(s, sums).encode())
+	copy(blob[at:at+room], newManifest(s, sums).Encode())
 	return blob
 }
 
@@ -46,8 +46,8 @@ func (a *appender) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Unmarshal is the inverse of Marshal. It verifies all digests, so it is safe for blobs from untrusted nodes. It allocates a
-// small multiple of the blob's length at most, and the snapshot shares no memory with the blob.
+// Unmarshal is the inverse of Marshal. It verifies all digests and is safe for blobs from untrusted nodes. It allocates at most a
+// small multiple of the blob's length, and the snapshot shares no memory with the blob.
 func Unmarshal(blob []byte) (*Snapshot, error) {
 	m, rest, err := splitBlob(blob)
 	if err != nil {
@@ -64,7 +64,7 @@ func Unmarshal(blob []byte) (*Snapshot, error) {
 		rest = rest[f.Size:]
 	}
 	if len(rest) > 0 {
-		return nil, fmt.Errorf("checkpoint: unmarshal: %d bytes too many", len(rest))
+		return nil, fmt.Errorf("checkpoint: unmarshal: %d trailing bytes", len(rest))
 	}
 	return s, nil
 }
@@ -73,12 +73,12 @@ func Unmarshal(blob []byte) (*Snapshot, error) {
 func splitBlob(blob []byte) (Manifest, []byte, error) {
 	rest, ok := bytes.CutPrefix(blob, []byte(blobMagic))
 	if !ok || len(rest) < 4 {
-		return Manifest{}, nil, errors.New("not a checkpoint, or one of another version")
+		return Manifest{}, nil, errors.New("not a checkpoint, or an unsupported format version")
 	}
 	n := binary.LittleEndian.Uint32(rest)
 	rest = rest[4:]
 	if n > maxManifest || int64(n) > int64(len(rest)) {
-		return Manifest{}, nil, fmt.Errorf("the manifest should have %d bytes: %d follow, and at most %d are allowed", n, len(rest), maxManifest)
+		return Manifest{}, nil, fmt.Errorf("invalid manifest length %d: %d bytes follow, and the limit is %d", n, len(rest), maxManifest)
 	}
 	m, err := parseManifest(rest[:n])
 	if err != nil {

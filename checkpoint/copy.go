@@ -9,46 +9,36 @@ import (
 	"strings"
 )
 
-// Name returns where the checkpoint of a run's state version is in every store: RUN/VERSION, with a slash on all systems.
+// Name returns the path of a checkpoint relative to its store: RUN/VERSION, with a forward slash on all systems.
 func Name(fingerprint [32]byte, version uint64) string {
 	return runName(fingerprint) + "/" + versionName(version)
 }
 
-// ManifestName is the name of the file that describes the others of a checkpoint. A copy of it comes last.
+// ManifestName is the name of the file that describes the other files of a checkpoint. Write it last when copying a checkpoint.
 const ManifestName = manifestFile
 
-// Encode returns the content of manifest.json.
-func (m Manifest) Encode() []byte { return m.encode() }
-
-// Find returns the checkpoint of a run's state version, after reading its manifest. Err says if it is damaged or missing.
+// Find returns the checkpoint with the given run fingerprint and state version, after reading its manifest. Err is set if the
+// checkpoint is corrupt or missing.
 func (s *Store) Find(fingerprint [32]byte, version uint64) Entry {
 	return s.entry(s.Path(fingerprint, version), version)
 }
 
-// Path returns the directory of the checkpoint of a run's state version.
+// Path returns the directory of the checkpoint with the given run fingerprint and state version.
 func (s *Store) Path(fingerprint [32]byte, version uint64) string {
 	return join(s.runDir(fingerprint), versionName(version))
 }
 
-// Hold keeps Prune from removing a checkpoint until release is called, for someone who reads its files. It has no effect on
-// other processes.
-func (s *Store) Hold(path string) (release func()) { return s.hold(path) }
-
-// OpenFile opens a file of a checkpoint for reading. If the content differs from the manifest, an error comes in place of its last
-// bytes, so nobody gets the whole of a damaged file.
+// OpenFile opens a file of a checkpoint for reading. If its content does not match the manifest, the reader returns an error in place
+// of the last bytes, so a corrupt file is never read to the end.
 func (s *Store) OpenFile(e Entry, f FileSum) (io.ReadCloser, error) {
-	r, size, err := s.fs.Open(join(e.Path, f.Name))
+	r, err := s.openSized(e.Path, f)
 	if err != nil {
-		return nil, unreadable(e.Path, f.Name, err)
+		return nil, err
 	}
-	if size != f.Size {
-		_ = r.Close() // only read from
-		return nil, &Damage{Path: e.Path, File: f.Name, Reason: wrongSize(size, f.Size)}
-	}
-	return &checkedReader{ReadCloser: r, path: e.Path, want: f, left: size, hash: sha256.New()}, nil
+	return &checkedReader{ReadCloser: r, path: e.Path, want: f, left: f.Size, hash: sha256.New()}, nil
 }
 
-// checkedReader reads a file and compares its digest before it returns the last bytes.
+// checkedReader verifies the digest of a file before it returns the last bytes.
 type checkedReader struct {
 	io.ReadCloser
 	path string
@@ -71,7 +61,7 @@ func (r *checkedReader) Read(b []byte) (int, error) {
 
 // --- paths ---
 
-// A store may be at an address such as s3://bucket/prefix, if its FS can read there. path/filepath would take one of the slashes.
+// A store may be at a URL such as s3://bucket/prefix if its FS supports that. path/filepath would collapse the double slash.
 
 func isAddress(path string) bool { return strings.Contains(path, "://") }
 

@@ -210,7 +210,7 @@ func TestADiskThatIgnoresSyncsIsFoundOut(t *testing.T) {
 		}
 		save(r, open(r, d.Process()), snapshot(2))
 		if got, _ := latest(r, d); got != 2 {
-			r.Fatalf("the damaged one was not replaced: the latest is %d", got)
+			r.Fatalf("the corrupt one was not replaced: the latest is %d", got)
 		}
 	})
 }
@@ -251,7 +251,7 @@ func TestSweepLeavesTheFilesOfLivingProcesses(t *testing.T) {
 	}
 }
 
-func TestAProcessKilledWhilePruningDamagesNothing(t *testing.T) {
+func TestAProcessKilledWhilePruningCorruptsNothing(t *testing.T) {
 	prune := func(p *memfs.Process) error {
 		s, err := checkpoint.Open(p, dir)
 		if err == nil {

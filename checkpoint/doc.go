@@ -1,44 +1,42 @@
-// Package checkpoint stores states of a training run on disk, and finds the newest one that is undamaged.
+// Package checkpoint saves the state of a training run to disk and finds the newest valid checkpoint.
 //
-//	DIR/                                the store: of one run, or shared by several
+//	DIR/                                the store, for one or several runs
 //	└── 5f1c09d2a4b37e86/               a run: the first 16 hex digits of its fingerprint
-//	    ├── 000000000400/               a checkpoint: the version of its state
-//	    │   ├── job.json                fields of the job that change the result, canonical
-//	    │   ├── data.json               how raw input becomes numbers, and the classes, canonical; not always there
-//	    │   ├── meta.json               the small part of the state, canonical
+//	    ├── 000000000400/               a checkpoint, named by its state version
+//	    │   ├── job.json                the job fields that affect the result, as canonical JSON
+//	    │   ├── data.json               preprocessing and class names, as canonical JSON; optional
+//	    │   ├── meta.json               the state other than tensors, as canonical JSON
 //	    │   ├── model.safetensors       parameters
-//	    │   ├── state.safetensors       optimizer slots, best weights
+//	    │   ├── state.safetensors       optimizer state, best weights
 //	    │   └── manifest.json           fingerprint, version, size and SHA-256 of each file
 //	    ├── 000000000800/
-//	    ├── .tmp-000000001200-8d1f…/    being written by a living process
+//	    ├── .tmp-000000001200-8d1f…/    being written by a running process
 //	    └── .dead-000000000001-0/       being removed
 //
-// Three layers; none knows the next:
+// The package has three layers, each independent of the next:
 //
-//   - Pure functions: Describe, Digest, Marshal and Unmarshal, and package safetensors. The bytes of a checkpoint depend on
-//     its snapshot alone, not on hosts, clocks or files. So two processes that write the same state write the same bytes,
-//     and the digest of the manifest is a digest of the state.
-//   - Store: directories, over the interface FS. OS returns the file system of the machine; package memfs has one for tests
-//     that fails on demand.
-//   - Writer: a goroutine that saves while training goes on. Policy decides what is saved and kept.
+//   - Pure functions: Describe, Digest, Marshal, Unmarshal and package safetensors. The bytes of a checkpoint depend only on
+//     its snapshot, not on the host, clock or file system. Two processes that write the same state write the same bytes,
+//     so the digest of the manifest identifies the state.
+//   - Store: directories, accessed through the FS interface. OS returns the real file system; package memfs provides one with
+//     fault injection for tests.
+//   - Writer: a goroutine that saves while training continues. Policy decides what is saved and kept.
 //
 // # How a checkpoint is written
 //
-// Its files are written into a temporary directory with a unique name and synced; the directory is synced and renamed to its
-// final name; its parent is synced. So other processes see the whole checkpoint or nothing. If several processes write the
-// same state into a shared directory, the first one wins, since no system renames a directory onto another that is not empty.
-// The others verify that checkpoint and keep it, or replace it if it is damaged. If it is undamaged and holds another state,
-// one of the two was computed wrong: that is ErrConflict, and nothing is changed.
+// The files are written to a uniquely named temporary directory and synced. The directory is synced and renamed to its final name, and
+// its parent is synced. Other processes therefore see a complete checkpoint or none. If several processes write the same state to a
+// shared directory, the first one wins, because a directory can't be renamed over a non-empty one. The others verify that checkpoint
+// and keep it, or replace it if it is corrupt. If it is valid but holds a different state, one of the two was miscomputed: Save
+// returns ErrConflict and changes nothing.
 //
-// To remove a checkpoint, its directory is renamed before the first file is deleted. So a checkpoint that is removed in part is
-// never taken for a damaged one. Only where overlayfs refuses to rename it, its files are deleted in place.
+// To remove a checkpoint, its directory is renamed before any file is deleted, so a partly removed checkpoint is never mistaken for a
+// corrupt one. Files are deleted in place only where overlayfs can't rename the directory.
 //
 // # What is verified
 //
-// A file is undamaged if its size and SHA-256 are those in the manifest. The manifest is undamaged if its own digest, its
-// canonical form and its place in the store are right. A damaged checkpoint is skipped and reported, with the file and what is
-// wrong with it.
+// A file is valid if its size and SHA-256 match the manifest. The manifest is valid if its own digest, its canonical form and its path
+// in the store are correct. A corrupt checkpoint is skipped and reported, with the file and the reason.
 //
-// Architecture invariant: this package imports no package of the project but safetensors. It does not know what the numbers
-// mean.
+// Architecture invariant: this package depends on nothing that defines models, optimizers or data. It does not interpret the tensors.
 package checkpoint

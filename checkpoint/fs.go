@@ -2,24 +2,23 @@ package checkpoint
 
 import "io"
 
-// FS is what a Store needs of a file system. Errors name the path and wrap fs.ErrExist and fs.ErrNotExist.
+// FS is the file system interface that a Store uses. Errors include the path, and wrap fs.ErrExist and fs.ErrNotExist where these
+// apply.
 //
-// Each method says when its effect is durable. Before that, the effect may or may not survive a power failure.
+// Each method documents when its effect is durable. Until then, the effect may or may not survive a power failure.
 type FS interface {
-	// Mkdir makes one directory; its parent must exist. The new entry is
-	// durable once the parent is synced.
+	// Mkdir creates a directory whose parent exists. The new entry is durable once the parent is synced.
 	Mkdir(path string) error
 
-	// MkdirTemp makes a directory in parent, with a unique name that begins with prefix. Until the hold is closed or this
-	// process ends, Abandoned is false for it in every process. Closing the hold leaves nothing in the directory; closing
-	// it twice is fine.
+	// MkdirTemp creates a directory in parent, with a unique name that starts with prefix. Until hold is closed or this process exits,
+	// Abandoned reports false for it in every process. Closing hold leaves nothing behind in the directory, and is idempotent.
 	MkdirTemp(parent, prefix string) (path string, hold io.Closer, err error)
 
-	// Abandoned reports whether the hold of a directory made by MkdirTemp is gone. It returns false if the system can't
-	// know.
+	// Abandoned reports whether the hold on a directory from MkdirTemp has been released. It returns false if the system can't
+	// determine that.
 	Abandoned(path string) (bool, error)
 
-	// Create makes a file for writing; fs.ErrExist if there is one.
+	// Create creates a file for writing. It fails with fs.ErrExist if the file exists.
 	Create(path string) (File, error)
 
 	// Open opens a file for reading and returns its size in bytes.
@@ -35,7 +34,7 @@ type FS interface {
 	// ReadDir returns the sorted names in a directory.
 	ReadDir(path string) ([]string, error)
 
-	// RemoveAll removes a path and all below it. It returns nil if there is nothing.
+	// RemoveAll removes a path and everything below it. It returns nil if the path does not exist.
 	RemoveAll(path string) error
 }
 

@@ -14,7 +14,7 @@ import (
 const (
 	manifestFormat = "dlnode checkpoint"
 
-	// The version of a manifest says which files it lists.
+	// The manifest version determines which files it lists.
 	versionPlain = 1 // job, meta, model, state
 	versionData  = 2 // job, data, meta, model, state
 
@@ -24,7 +24,7 @@ const (
 // Hash is a SHA-256; its text form has 64 hex digits.
 type Hash [32]byte
 
-// String returns the 64 digits.
+// String returns the hash in hexadecimal.
 func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -46,17 +46,17 @@ type FileSum struct {
 	SHA256 Hash   `json:"sha256"`
 }
 
-// Manifest describes the state and the files of a checkpoint. It depends on the snapshot alone and has exactly one encoding.
+// Manifest describes the state and the files of a checkpoint. It depends only on the snapshot and has exactly one encoding.
 type Manifest struct {
 	Format     string    `json:"format"`
 	Version    int       `json:"version"`
 	Trajectory Hash      `json:"trajectory"` // the run fingerprint
-	Transition uint64    `json:"transition"` // version of the state
+	Transition uint64    `json:"transition"` // the state version
 	Step       uint64    `json:"step"`
 	Epoch      int       `json:"epoch"`
 	Files      []FileSum `json:"files"`
 
-	// Seal is the SHA-256 of this manifest's encoding with a seal of zeros. It protects the other fields.
+	// Seal is the SHA-256 of this manifest, encoded with a zero Seal. It protects the other fields.
 	Seal Hash `json:"seal"`
 }
 
@@ -80,7 +80,7 @@ func newManifest(s *Snapshot, files []FileSum) Manifest {
 }
 
 // Digest returns the digest of the state that the manifest describes.
-func (m Manifest) Digest() [32]byte { return sha256.Sum256(m.encode()) }
+func (m Manifest) Digest() [32]byte { return sha256.Sum256(m.Encode()) }
 
 // ModelDigest returns the SHA-256 of the file model.safetensors.
 func (m Manifest) ModelDigest() [32]byte {
@@ -92,27 +92,27 @@ func (m Manifest) ModelDigest() [32]byte {
 	return [32]byte{}
 }
 
-// Bytes returns the size of all files, the manifest included.
+// Bytes returns the total size of the files, including the manifest.
 func (m Manifest) Bytes() int64 {
-	n := int64(len(m.encode()))
+	n := int64(len(m.Encode()))
 	for _, f := range m.Files {
 		n += f.Size
 	}
 	return n
 }
 
-// blank returns a snapshot with the fields that the manifest has, and no data.
+// blank returns a snapshot with only the fields that are in the manifest.
 func (m Manifest) blank() *Snapshot {
 	return &Snapshot{Trajectory: m.Trajectory, Transition: m.Transition, Step: m.Step, Epoch: m.Epoch}
 }
 
 func (m Manifest) seal() Hash {
 	m.Seal = Hash{}
-	return sha256.Sum256(m.encode())
+	return sha256.Sum256(m.Encode())
 }
 
-// encode returns the bytes of manifest.json. Their number does not depend on the digests.
-func (m Manifest) encode() []byte {
+// Encode returns the content of manifest.json. Its length does not depend on the digests.
+func (m Manifest) Encode() []byte {
 	b, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		panic("checkpoint: encode a manifest: " + err.Error())
@@ -120,26 +120,26 @@ func (m Manifest) encode() []byte {
 	return append(b, '\n')
 }
 
-// parseManifest decodes a manifest. It fails unless b is exactly what encode returns.
+// parseManifest decodes a manifest. It fails unless b is exactly what Encode returns.
 func parseManifest(b []byte) (Manifest, error) {
 	var m Manifest
 	if err := json.Unmarshal(b, &m); err != nil {
 		return Manifest{}, fmt.Errorf("malformed: %w", err)
 	}
 	if m.Format != manifestFormat || m.Version < versionPlain || m.Version > versionData {
-		return Manifest{}, fmt.Errorf("format is %q version %d; this program reads %q version %d to %d",
+		return Manifest{}, fmt.Errorf("unsupported format %q version %d; this program reads %q versions %d to %d",
 			m.Format, m.Version, manifestFormat, versionPlain, versionData)
 	}
 	if seal := m.seal(); seal != m.Seal {
 		return Manifest{}, fmt.Errorf("digest mismatch: the seal is %s, the other fields give %s", m.Seal, seal)
 	}
-	if !bytes.Equal(m.encode(), b) {
+	if !bytes.Equal(m.Encode(), b) {
 		return Manifest{}, errors.New("malformed: not in canonical form")
 	}
 	return m, m.checkFiles()
 }
 
-// checkFiles checks that a manifest lists the files of its version in order, with possible sizes.
+// checkFiles checks that a manifest lists the files of its version in order, with plausible sizes.
 func (m Manifest) checkFiles() error {
 	names := []string{jobFile, metaFile, modelFile, stateFile}
 	if m.Version == versionData {
@@ -153,7 +153,7 @@ func (m Manifest) checkFiles() error {
 			return fmt.Errorf("malformed: %s is empty", dataFile)
 		}
 		if f.Name != names[i] || f.Size < 0 || f.Size > math.MaxInt64/8 {
-			return fmt.Errorf("malformed: file %d is %q with %d bytes, want %q", i, f.Name, f.Size, names[i])
+			return fmt.Errorf("malformed: file %d is %q with %d bytes, expected %q", i, f.Name, f.Size, names[i])
 		}
 	}
 	return nil

@@ -15,10 +15,10 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// OS returns the file system of the machine.
+// OS returns the operating system's file system.
 //
-// The hold of MkdirTemp is a lock (flock) on a file in the directory. The kernel releases it when the process ends, by kill -9
-// too, and other processes see that, over NFS also on other machines. Without such locks, no directory counts as abandoned.
+// The hold of MkdirTemp is a lock (flock) on a file in the directory. The kernel releases it when the process exits, even after kill
+// -9, and other processes see that, over NFS also on other hosts. Where locks are unsupported, no directory is considered abandoned.
 func OS() FS { return osFS{} }
 
 type osFS struct{}
@@ -30,7 +30,7 @@ func (osFS) Mkdir(path string) error { return os.Mkdir(path, 0o777) }
 
 func (osFS) MkdirTemp(parent, prefix string) (string, io.Closer, error) {
 	var unique [8]byte
-	rand.Read(unique[:]) // never fails: it ends the program instead
+	rand.Read(unique[:]) // never returns an error
 	path := filepath.Join(parent, prefix+hex.EncodeToString(unique[:]))
 	if err := os.Mkdir(path, 0o777); err != nil {
 		return "", nil, err
@@ -42,14 +42,14 @@ func (osFS) MkdirTemp(parent, prefix string) (string, io.Closer, error) {
 	return path, hold, nil
 }
 
-// fileLock is a lock on a file that goes with the file.
+// fileLock is a locked file that is removed when the lock is released.
 type fileLock struct {
 	file *os.File
 	once sync.Once
 }
 
-// lockNew makes a file and locks it. Between the two, a Sweep of another process may take the directory for abandoned and lock
-// the file: then lockNew returns fs.ErrNotExist, since the directory is about to be removed.
+// lockNew creates a file and locks it. Between the two steps, Sweep in another process may consider the directory abandoned and lock
+// the file. lockNew then returns fs.ErrNotExist, since the directory is about to be removed.
 func lockNew(path string) (*fileLock, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
@@ -106,7 +106,7 @@ func (osFS) Open(path string) (io.ReadCloser, int64, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("not a regular file but %s", info.Mode())}
+		err = &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("not a regular file (mode %s)", info.Mode())}
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())

@@ -61,7 +61,7 @@ func TestARealDiskKeepsCheckpoints(t *testing.T) {
 		t.Fatal(err)
 	}
 	if saved := save(t, s, snapshot(3)); saved.Kept {
-		t.Error("a damaged one was kept")
+		t.Error("a corrupt one was kept")
 	}
 }
 

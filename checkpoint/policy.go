@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Policy decides when a checkpoint is written, by which ranks, and which checkpoints are removed. It has no state, so all nodes
-// come to the same decisions.
+// Policy decides when a checkpoint is written, by which ranks, and which checkpoints are removed. It is stateless, so all nodes make
+// the same decisions.
 type Policy struct {
-	EverySteps uint64 // optimizer steps between two checkpoints; 0: only at the end
-	Keep       int    // number of newest checkpoints to keep; 0: all
+	EverySteps uint64 // optimizer steps between checkpoints; 0 saves only at the end
+	Keep       int    // number of newest checkpoints to keep; 0 keeps all
 	Replicas   int    // number of members that write, each to its own directory; at least 1
 }
 
@@ -24,16 +24,16 @@ func (p Policy) Validate() error {
 	return nil
 }
 
-// Moment describes the last change of the state.
+// Moment describes the latest state change.
 type Moment struct {
-	Step     uint64 // optimizer steps made so far
-	Update   bool   // the change was an optimizer step, not an evaluation or the like
+	Step     uint64 // optimizer steps so far
+	Update   bool   // the change was an optimizer step and not, for example, an evaluation
 	Finished bool   // the run is finished
-	Stopping bool   // the run is interrupted here on purpose
+	Stopping bool   // the run is being stopped deliberately
 }
 
-// Due returns why the state is to be written now, for the log, or "" if it is not. An evaluation after a step for which a
-// checkpoint was due does not write the same weights again.
+// Due returns the reason to save the state now, for the log, or "" if there is none. An evaluation that follows a checkpointed step
+// does not save the same weights again.
 func (p Policy) Due(m Moment) (why string) {
 	switch {
 	case m.Finished:
@@ -49,9 +49,9 @@ func (p Policy) Due(m Moment) (why string) {
 // Writes reports whether a rank writes checkpoints.
 func (p Policy) Writes(rank int) bool { return rank >= 0 && rank < p.Replicas }
 
-// Victims returns which of the versions on a disk to remove after saved has been written: all but the Keep newest up to saved.
-// Versions after saved are neither counted nor removed: they belong to a process that is ahead, or are damaged. So the one just
-// written always stays. So does version 0, see Store.KeepStart.
+// Victims returns the versions to remove after version saved has been written: all but the Keep newest up to saved. Later versions are
+// neither counted nor removed, since they belong to a process that is ahead, or are corrupt. The version just written is therefore
+// always kept. So is version 0; see Store.KeepStart.
 func (p Policy) Victims(versions []uint64, saved uint64) []uint64 {
 	if p.Keep <= 0 {
 		return nil

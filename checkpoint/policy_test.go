@@ -74,7 +74,7 @@ func TestTheCheckpointJustWrittenStays(t *testing.T) {
 	})
 }
 
-func TestInvalidPoliciesAreRefused(t *testing.T) {
+func TestInvalidPoliciesAreRejected(t *testing.T) {
 	for want, p := range map[string]checkpoint.Policy{
 		"": {EverySteps: 10, Keep: 0, Replicas: 1},
 		"checkpoint: keep is -1; it must be 0 (all) or more": {Keep: -1, Replicas: 1},

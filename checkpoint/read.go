@@ -10,15 +10,15 @@ import (
 	"slices"
 )
 
-// ErrNone is wrapped by the error of Latest if a run has no undamaged checkpoint.
+// ErrNone is wrapped by the error from Latest if a run has no valid checkpoint.
 var ErrNone = errors.New("no usable checkpoint")
 
-// Damage is the error for a damaged checkpoint.
+// Damage is the error for a corrupt checkpoint.
 type Damage struct {
 	Path   string // the checkpoint's directory
-	File   string // the damaged file
+	File   string // the corrupt file
 	Reason string // missing, truncated, digest mismatch, …
-	Err    error  // the error of the file system or of the decoder, if there is one
+	Err    error  // the underlying file system or decoder error, if any
 }
 
 // Error returns the file's path and the reason.
@@ -29,14 +29,14 @@ func (d *Damage) Error() string {
 // Unwrap returns Err.
 func (d *Damage) Unwrap() error { return d.Err }
 
-// Skipped is a damaged checkpoint that Latest has skipped.
+// Skipped is a corrupt checkpoint that Latest skipped.
 type Skipped struct {
 	Path   string // its directory
-	Reason string // the file and what is wrong with it
+	Reason string // the file and the problem
 }
 
-// Latest returns the newest undamaged state of the run with a fingerprint, and the newer ones that it skipped, newest first. The
-// error wraps ErrNone if there is no such state.
+// Latest returns the newest valid checkpoint of the run with the given fingerprint, and the newer corrupt ones that it skipped, newest
+// first. The error wraps ErrNone if there is no valid checkpoint.
 func (s *Store) Latest(fingerprint [32]byte) (snap *Snapshot, skipped []Skipped, err error) {
 	dir := s.runDir(fingerprint)
 	for range attempts {
@@ -50,7 +50,7 @@ func (s *Store) Latest(fingerprint [32]byte) (snap *Snapshot, skipped []Skipped,
 	return snap, skipped, nil
 }
 
-// errPruned is returned if another process removed a checkpoint while it was read. Then there is a newer one.
+// errPruned means that another process removed a checkpoint while it was being read, so a newer one exists.
 var errPruned = errors.New("pruned by another process")
 
 func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, error) {
@@ -70,19 +70,19 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 		}
 		skipped = append(skipped, Skipped{Path: path, Reason: reason(err)})
 	}
-	return nil, skipped, fmt.Errorf("%w (%d damaged)", ErrNone, len(skipped))
+	return nil, skipped, fmt.Errorf("%w (%d corrupt)", ErrNone, len(skipped))
 }
 
-// Versions returns the state versions that a run has checkpoints of, oldest first.
+// Versions returns the state versions of a run's checkpoints, oldest first.
 func (s *Store) Versions(fingerprint [32]byte) ([]uint64, error) {
 	versions, err := s.versions(s.runDir(fingerprint))
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint: list the states of run %s: %w", Hash(fingerprint), err)
+		return nil, fmt.Errorf("checkpoint: list the checkpoints of run %s: %w", Hash(fingerprint), err)
 	}
 	return versions, nil
 }
 
-// LoadVersion reads and verifies the checkpoint of a run's state version. The error wraps a *Damage if it is damaged.
+// LoadVersion reads and verifies the checkpoint with the given state version. The error wraps a *Damage if it is corrupt.
 func (s *Store) LoadVersion(fingerprint [32]byte, version uint64) (*Snapshot, error) {
 	snap, err := s.loadOf(join(s.runDir(fingerprint), versionName(version)), fingerprint)
 	if err != nil {
@@ -110,7 +110,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// misplaced returns an error if a checkpoint's path does not fit its manifest.
+// misplaced returns an error if a checkpoint's path does not match its manifest.
 func misplaced(m Manifest, path string) error {
 	dir, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 	switch {
@@ -122,7 +122,7 @@ func misplaced(m Manifest, path string) error {
 	return nil
 }
 
-// Load reads and verifies the checkpoint in any directory. The error wraps a *Damage if the checkpoint is damaged.
+// Load reads and verifies the checkpoint at path, which may be outside the store. The error wraps a *Damage if it is corrupt.
 func (s *Store) Load(path string) (*Snapshot, error) {
 	snap, err := s.load(path, func(Manifest) error { return nil })
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *Store) Load(path string) (*Snapshot, error) {
 }
 
 func (s *Store) load(path string, check func(Manifest) error) (*Snapshot, error) {
-	defer s.hold(path)()
+	defer s.Hold(path)()
 	m, err := s.readManifest(path)
 	if err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (s *Store) Verify(path string) error {
 }
 
 func (s *Store) verify(path string) (Manifest, error) {
-	defer s.hold(path)()
+	defer s.Hold(path)()
 	m, err := s.readManifest(path)
 	if err != nil {
 		return m, err
@@ -192,7 +192,7 @@ func (s *Store) readSmall(path, name string, limit int64) ([]byte, error) {
 	}
 	defer r.Close()
 	if size > limit {
-		return nil, &Damage{Path: path, File: name, Reason: fmt.Sprintf("malformed: %d bytes, at most %d are allowed", size, limit)}
+		return nil, &Damage{Path: path, File: name, Reason: fmt.Sprintf("malformed: %d bytes, the limit is %d", size, limit)}
 	}
 	b, err := readAll(r, size)
 	if err != nil {
@@ -201,17 +201,14 @@ func (s *Store) readSmall(path, name string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// readFile passes the content of a file to use and compares its digest. It reports a wrong digest rather than an error of use,
-// which probably follows from it.
+// readFile passes the content of a file to use and verifies its digest. A digest mismatch has precedence over an error from use, which
+// it probably caused.
 func (s *Store) readFile(path string, f FileSum, use func(io.Reader) error) error {
-	r, size, err := s.fs.Open(join(path, f.Name))
+	r, err := s.openSized(path, f)
 	if err != nil {
-		return unreadable(path, f.Name, err)
+		return err
 	}
 	defer r.Close()
-	if size != f.Size {
-		return &Damage{Path: path, File: f.Name, Reason: wrongSize(size, f.Size)}
-	}
 	h := sha256.New()
 	tee := io.TeeReader(r, h)
 	used := use(tee)
@@ -235,30 +232,40 @@ func unreadable(path, name string, err error) error {
 	return d
 }
 
-func wrongSize(got, want int64) string {
-	if got < want {
-		return fmt.Sprintf("truncated: %d of %d bytes", got, want)
+// openSized opens a file of a checkpoint and checks its size against the manifest.
+func (s *Store) openSized(path string, f FileSum) (io.ReadCloser, error) {
+	r, size, err := s.fs.Open(join(path, f.Name))
+	if err != nil {
+		return nil, unreadable(path, f.Name, err)
 	}
-	return fmt.Sprintf("too long: %d bytes, the manifest says %d", got, want)
+	if size == f.Size {
+		return r, nil
+	}
+	_ = r.Close() // read-only
+	format := "too long: %d bytes, the manifest says %d"
+	if size < f.Size {
+		format = "truncated: %d of %d bytes"
+	}
+	return nil, &Damage{Path: path, File: f.Name, Reason: fmt.Sprintf(format, size, f.Size)}
 }
 
 func wrongDigest(got, want Hash) string {
 	return fmt.Sprintf("digest mismatch: sha256 is %s, the manifest says %s", got, want)
 }
 
-// onlyWriter hides the method ReadFrom of io.Discard, which reads in small pieces.
+// onlyWriter hides the ReadFrom method of io.Discard, which uses a small buffer.
 type onlyWriter struct{ io.Writer }
 
 // Entry is a checkpoint in a listing. Only its manifest is verified.
 type Entry struct {
 	Path       string
-	Transition uint64   // version of the state, by the directory's name
+	Transition uint64   // the state version, from the directory name
 	Manifest   Manifest // zero if Err is set
-	Err        error    // a *Damage if the manifest is damaged
+	Err        error    // a *Damage if the manifest is corrupt
 }
 
-// List returns all checkpoints in the store, ordered by run and version. One that another process removes meanwhile may have an
-// Err.
+// List returns all checkpoints in the store, ordered by run and version. An entry that another process removes concurrently may have
+// Err set.
 func (s *Store) List() ([]Entry, error) {
 	dirs, err := s.runDirs()
 	if err != nil {
@@ -288,7 +295,7 @@ func (s *Store) listDir(dir string) ([]Entry, error) {
 }
 
 func (s *Store) entry(path string, version uint64) Entry {
-	defer s.hold(path)()
+	defer s.Hold(path)()
 	e := Entry{Path: path, Transition: version}
 	m, err := s.readManifest(path)
 	if err == nil {
@@ -300,11 +307,11 @@ func (s *Store) entry(path string, version uint64) Entry {
 	return e
 }
 
-// Run is a run in a store, with what is needed to say how its job differs from another.
+// Run is a run in a store, with what is needed to compare its job with another.
 type Run struct {
 	ID     [32]byte // its fingerprint
-	Newest Entry    // the newest checkpoint whose manifest and job are undamaged
-	Job    []byte   // canonical JSON of the job's fields that change the result
+	Newest Entry    // the newest checkpoint with a valid manifest and job
+	Job    []byte   // canonical JSON of the job fields that affect the result
 }
 
 // Trajectories returns the runs in the store that have a checkpoint with a readable job. It reads no tensors.
@@ -333,7 +340,7 @@ func (s *Store) Trajectories() ([]Run, error) {
 }
 
 func (s *Store) readJob(e Entry) (job []byte, err error) {
-	defer s.hold(e.Path)()
+	defer s.Hold(e.Path)()
 	f := e.Manifest.Files[0]
 	err = s.readFile(e.Path, f, func(r io.Reader) error {
 		job, err = readAll(r, f.Size)

@@ -12,24 +12,24 @@ import (
 // Tensor is a named array of float32, row-major.
 type Tensor = safetensors.Tensor
 
-// Snapshot is a whole training state: all that a node needs to continue the run.
+// Snapshot is a complete training state: everything a node needs to resume the run.
 //
-// The caller must not change a snapshot while this package uses it. This package never writes to one.
+// The caller must not modify a snapshot while this package uses it. This package never modifies one.
 type Snapshot struct {
 	Trajectory [32]byte // the run fingerprint
-	Transition uint64   // version of the state: counts its changes since the start of the run
-	Step       uint64   // optimizer steps made so far
-	Epoch      int      // epochs begun; not negative
+	Transition uint64   // the state version: the number of state changes since the start of the run
+	Step       uint64   // optimizer steps so far
+	Epoch      int      // epochs started; not negative
 
-	Meta []byte // canonical JSON of the state's small part: history, exponents, early stopping
-	Job  []byte // canonical JSON of the job's fields that change the result
-	Data []byte // canonical JSON of how raw input becomes numbers, and of the classes; nil if unknown
+	Meta []byte // canonical JSON of the state other than tensors: history, exponents, early stopping
+	Job  []byte // canonical JSON of the job fields that affect the result
+	Data []byte // canonical JSON of the preprocessing and class names; nil if unknown
 
 	Model []Tensor // parameters, in any order; names are unique
-	State []Tensor // the other large parts: optimizer slots, best weights
+	State []Tensor // the other tensors: optimizer state, best weights
 }
 
-// Find returns the tensor with that name.
+// Find returns the tensor with the given name, and whether it exists.
 func Find(tensors []Tensor, name string) (Tensor, bool) {
 	for _, t := range tensors {
 		if t.Name == name {
@@ -39,14 +39,14 @@ func Find(tensors []Tensor, name string) (Tensor, bool) {
 	return Tensor{}, false
 }
 
-// Digest returns the digest of the state: the SHA-256 of the manifest, which has that of each file. It reads the tensors once. It
-// panics if the snapshot is invalid, such as a tensor without a name or with a wrong length.
+// Digest returns the digest of the state: the SHA-256 of the manifest, which contains the SHA-256 of each file. It reads the tensors
+// once. It panics if the snapshot is invalid, for example if a tensor has no name or the wrong length.
 func Digest(s *Snapshot) [32]byte { return Describe(s).Digest() }
 
 // ModelDigest returns the SHA-256 of the file model.safetensors, by which runs are compared.
 func ModelDigest(s *Snapshot) [32]byte {
 	h := sha256.New()
-	_, _ = safetensors.NewEncoder(s.Model).WriteTo(h) // a hash returns no error
+	_, _ = safetensors.NewEncoder(s.Model).WriteTo(h) // a hash never fails
 	return [32]byte(h.Sum(nil))
 }
 
@@ -67,7 +67,7 @@ type part struct {
 	content io.WriterTo
 }
 
-// parts returns all files of a snapshot but the manifest, in its order.
+// parts returns the files of a snapshot in manifest order, without the manifest itself.
 func parts(s *Snapshot) []part {
 	if s.Epoch < 0 {
 		panic(fmt.Sprintf("checkpoint: epoch %d of a snapshot is negative", s.Epoch))
@@ -93,6 +93,22 @@ func (p plain) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
+// writeAll calls write for each file of a snapshot, the manifest last, and returns the manifest.
+func writeAll(s *Snapshot, write func(part) (FileSum, error)) (Manifest, error) {
+	var sums []FileSum
+	for _, p := range parts(s) {
+		sum, err := write(p)
+		if err != nil {
+			return Manifest{}, err
+		}
+		sums = append(sums, sum)
+	}
+	m := newManifest(s, sums)
+	encoded := m.Encode()
+	_, err := write(part{manifestFile, int64(len(encoded)), plain(encoded)})
+	return m, err
+}
+
 // writePart writes a file and returns its entry in the manifest.
 func writePart(w io.Writer, p part) (FileSum, error) {
 	h := sha256.New()
@@ -103,7 +119,7 @@ func writePart(w io.Writer, p part) (FileSum, error) {
 	return FileSum{Name: p.name, Size: n, SHA256: Hash(h.Sum(nil))}, err
 }
 
-// readPart reads a file into its place in the snapshot. r must have exactly size bytes.
+// readPart decodes a file into its field of the snapshot. r must have exactly size bytes.
 func readPart(s *Snapshot, name string, r io.Reader, size int64) error {
 	var err error
 	switch name {
@@ -118,7 +134,7 @@ func readPart(s *Snapshot, name string, r io.Reader, size int64) error {
 	case stateFile:
 		s.State, err = safetensors.Read(r, size)
 	default:
-		err = errors.New("not a file of a checkpoint")
+		err = errors.New("not a checkpoint file")
 	}
 	return err
 }

@@ -115,7 +115,7 @@ func drawTensors(t *rapid.T, label string) []checkpoint.Tensor {
 	return tensors
 }
 
-func TestEveryFlippedBitOfABlobIsRefused(t *testing.T) {
+func TestEveryFlippedBitOfABlobIsRejected(t *testing.T) {
 	blob := checkpoint.Marshal(snapshot(9))
 	for bit := range 8 * len(blob) {
 		blob[bit/8] ^= 1 << (bit % 8)
@@ -126,14 +126,14 @@ func TestEveryFlippedBitOfABlobIsRefused(t *testing.T) {
 	}
 }
 
-func TestABlobOfAnotherLengthIsRefused(t *testing.T) {
+func TestABlobOfAnotherLengthIsRejected(t *testing.T) {
 	blob := checkpoint.Marshal(snapshot(9))
 	for n := range blob {
 		if _, err := checkpoint.Unmarshal(blob[:n]); err == nil {
 			t.Fatalf("%d of %d bytes were enough", n, len(blob))
 		}
 	}
-	if _, err := checkpoint.Unmarshal(append(blob, 0)); err == nil || !strings.Contains(err.Error(), "1 bytes too many") {
+	if _, err := checkpoint.Unmarshal(append(blob, 0)); err == nil || !strings.Contains(err.Error(), "1 trailing bytes") {
 		t.Errorf("one byte more: %v", err)
 	}
 }
@@ -245,7 +245,7 @@ func BenchmarkUnmarshal100MB(b *testing.B) {
 	}
 }
 
-// large is a snapshot of Adam's proportions: parameters and two slots.
+// large is a snapshot of Adam's proportions: parameters and two moments.
 func large(bytes int) *checkpoint.Snapshot {
 	n := bytes / 12
 	vector := func(name string) checkpoint.Tensor {

@@ -16,25 +16,25 @@ const (
 	tempPrefix = ".tmp-"
 	deadPrefix = ".dead-"
 
-	attempts = 5 // of an operation that another process has interfered with
+	attempts = 5 // maximum tries of an operation that another process interferes with
 )
 
-// ErrConflict is wrapped by the error of Save if the store has another, undamaged state of the same run and version. One of the
-// two was computed wrong: by faulty memory, a faulty processor, or a bug.
-var ErrConflict = errors.New("the store has another state of the same run and version")
+// ErrConflict is wrapped by the error from Save if the store has a different valid state for the same run and version. One of the two
+// was miscomputed, because of faulty memory, a faulty processor or a bug.
+var ErrConflict = errors.New("the store has a different state for the same run and version")
 
-// Store is a directory of checkpoints. It is safe for concurrent use. Several processes may use one directory; a process should
-// have one Store for it.
+// Store is a directory of checkpoints. It is safe for concurrent use. Several processes may share a directory, but each should use a
+// single Store for it.
 type Store struct {
 	fs  FS
 	dir string
 
 	mu      sync.Mutex
 	readers map[string]int  // number of readers by checkpoint; Prune keeps checkpoints that are being read
-	rooted  map[string]bool // directories that are durable, with all directories above them
+	rooted  map[string]bool // directories that are durable, including all their ancestors
 }
 
-// Open returns the store in dir. It writes nothing: Save makes the directory if it does not exist.
+// Open returns the store in dir. It writes nothing; Save creates the directory if needed.
 func Open(fsys FS, dir string) (*Store, error) {
 	if _, err := fsys.ReadDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("checkpoint: open %s: %w", dir, err)
@@ -51,21 +51,21 @@ type Saved struct {
 	Digest      [32]byte // Digest(snapshot)
 	ModelDigest [32]byte // ModelDigest(snapshot)
 	Bytes       int64    // size of all files
-	Kept        bool     // the checkpoint was there already, and was verified
+	Kept        bool     // the checkpoint already existed and was verified
 }
 
-// Save writes a snapshot. When it returns without an error, the checkpoint survives a power failure. An existing checkpoint of
-// the same state is verified and kept; if it is damaged, it is replaced. The error wraps ErrConflict if an existing one has
-// another state.
+// Save writes a snapshot. Once it returns successfully, the checkpoint survives a power failure. An existing checkpoint of the same
+// state is verified and kept, or replaced if it is corrupt. The error wraps ErrConflict if an existing checkpoint has a different
+// state.
 //
-// After an error no part of the checkpoint is left.
+// After an error, no partial checkpoint remains.
 func (s *Store) Save(snap *Snapshot) (Saved, error) {
 	target := join(s.runDir(snap.Trajectory), versionName(snap.Transition))
 	var m Manifest
 	var kept bool
 	var err error
 	for range attempts {
-		// Files may vanish if another process sweeps in the moment between MkdirTemp's two steps.
+		// Files may disappear if another process sweeps between the two steps of MkdirTemp.
 		if m, kept, err = s.save(snap, target); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
@@ -97,8 +97,8 @@ func (s *Store) save(snap *Snapshot, target string) (m Manifest, kept bool, err 
 	return m, kept, s.fs.SyncDir(parent)
 }
 
-// makeDirs makes a run's directory and the missing ones above it. It makes all of them durable, also existing ones, since the
-// process that made them may have died before it could sync. It does so once for each directory.
+// makeDirs creates a run's directory and any missing ancestors. It syncs all of them, even existing ones, since the process that
+// created them may have died before syncing. It does so once per directory.
 func (s *Store) makeDirs(path string) error {
 	if err := s.mkdirAll(path); err != nil || s.isRooted(path) {
 		return err
@@ -115,7 +115,7 @@ func (s *Store) makeDirs(path string) error {
 	return nil
 }
 
-// cannotSync reports whether a directory could not be synced because of missing rights or support.
+// cannotSync reports whether syncing a directory failed because it is not permitted or not supported.
 func cannotSync(err error) bool {
 	return slices.ContainsFunc([]error{fs.ErrPermission, errors.ErrUnsupported, syscall.EINVAL, syscall.EROFS}, func(e error) bool { return errors.Is(err, e) })
 }
@@ -153,8 +153,7 @@ func (s *Store) exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// checkExisting compares an existing checkpoint with the one to be written. It reports whether they are the same, and removes
-// the existing one if it is damaged.
+// checkExisting reports whether an existing checkpoint equals the one to be written. It removes the existing one if it is corrupt.
 func (s *Store) checkExisting(target string, want Manifest) (kept bool, err error) {
 	got, err := s.verify(target)
 	var damage *Damage
@@ -164,7 +163,7 @@ func (s *Store) checkExisting(target string, want Manifest) (kept bool, err erro
 	case err != nil:
 		return false, err
 	case got.Digest() != want.Digest():
-		return false, fmt.Errorf("%w: its digest is %x, that of the new state is %x", ErrConflict, got.Digest(), want.Digest())
+		return false, fmt.Errorf("%w: the stored digest is %x, the new one is %x", ErrConflict, got.Digest(), want.Digest())
 	}
 	return true, nil
 }
@@ -194,17 +193,8 @@ func (s *Store) write(snap *Snapshot, target string) (m Manifest, kept bool, err
 
 // writeFiles writes the files of a checkpoint and makes them durable.
 func (s *Store) writeFiles(dir string, snap *Snapshot) (Manifest, error) {
-	var sums []FileSum
-	for _, p := range parts(snap) {
-		sum, err := s.writeFile(dir, p)
-		if err != nil {
-			return Manifest{}, err
-		}
-		sums = append(sums, sum)
-	}
-	m := newManifest(snap, sums)
-	encoded := m.encode()
-	if _, err := s.writeFile(dir, part{manifestFile, int64(len(encoded)), plain(encoded)}); err != nil {
+	m, err := writeAll(snap, func(p part) (FileSum, error) { return s.writeFile(dir, p) })
+	if err != nil {
 		return Manifest{}, err
 	}
 	return m, s.fs.SyncDir(dir)
@@ -222,8 +212,7 @@ func (s *Store) writeFile(dir string, p part) (FileSum, error) {
 	return sum, errors.Join(err, f.Close())
 }
 
-// publish renames a complete directory to its final name. It reports whether another process has written the same checkpoint
-// before.
+// publish renames a complete directory to its final name. It reports whether another process wrote the same checkpoint first.
 func (s *Store) publish(temp, target string, m Manifest) (kept bool, err error) {
 	for range attempts {
 		if err = s.fs.Rename(temp, target); !errors.Is(err, fs.ErrExist) {
@@ -236,8 +225,8 @@ func (s *Store) publish(temp, target string, m Manifest) (kept bool, err error) 
 	return false, err
 }
 
-// KeepStart saves the starting state of a run, unless it is there already. Prune keeps it, since the run can't be told from
-// others of the same job without it.
+// KeepStart saves the initial state of a run unless it already exists. Prune never removes it, because it distinguishes the run from
+// other runs of the same job.
 func (s *Store) KeepStart(start *Snapshot) error {
 	there, err := s.exists(join(s.runDir(start.Trajectory), versionName(0)))
 	if there || err != nil {
@@ -247,9 +236,8 @@ func (s *Store) KeepStart(start *Snapshot) error {
 	return err
 }
 
-// Prune removes the checkpoints of a run that Policy.Victims returns: all but the keep newest up to saved, the version just
-// written. Checkpoints that this process is reading stay until the next call. It returns the removed paths, oldest first, also
-// with an error.
+// Prune removes the checkpoints of a run that Policy.Victims selects: all but the keep newest up to saved, the version just written.
+// Checkpoints that this process is reading remain until the next call. It returns the removed paths, oldest first, even with an error.
 func (s *Store) Prune(fingerprint [32]byte, saved uint64, keep int) ([]string, error) {
 	dir := s.runDir(fingerprint)
 	versions, err := s.versions(dir)
@@ -257,7 +245,7 @@ func (s *Store) Prune(fingerprint [32]byte, saved uint64, keep int) ([]string, e
 		return nil, fmt.Errorf("checkpoint: prune %s: %w", dir, err)
 	}
 	var removed, aside []string
-	var failed []error // one that can't be removed doesn't keep the others
+	var failed []error // one failure does not stop the other removals
 	for _, v := range (Policy{Keep: keep}).Victims(versions, saved) {
 		path := join(dir, versionName(v))
 		moved, err := s.setAsideUnread(path)
@@ -273,7 +261,7 @@ func (s *Store) Prune(fingerprint [32]byte, saved uint64, keep int) ([]string, e
 	return removed, nil
 }
 
-// Sweep removes what is left of checkpoints that were being written or removed when their process died.
+// Sweep removes the remains of checkpoints that were being written or removed when their process died.
 func (s *Store) Sweep() error {
 	dirs, err := s.runDirs()
 	if err != nil {
@@ -307,8 +295,8 @@ func (s *Store) sweepDir(dir string) error {
 	return nil
 }
 
-// sweepTemp removes an abandoned temporary directory. Since remove renames it first, a writer that lives after all either has
-// published the whole directory before, or finds it gone and starts again.
+// sweepTemp removes an abandoned temporary directory. Since remove renames it first, a writer that turns out to be alive has either
+// published the whole directory already, or finds it missing and retries.
 func (s *Store) sweepTemp(path string) error {
 	abandoned, err := s.fs.Abandoned(path)
 	if !abandoned || err != nil {
@@ -317,7 +305,7 @@ func (s *Store) sweepTemp(path string) error {
 	return s.remove(path)
 }
 
-// remove removes a directory in such a way that no process sees a part of it under its name.
+// remove removes a directory so that no process sees it partly deleted under its original name.
 func (s *Store) remove(path string) error {
 	aside, err := s.setAside(path)
 	if err != nil || aside == "" {
@@ -326,8 +314,8 @@ func (s *Store) remove(path string) error {
 	return s.removeAside(filepath.Dir(path), []string{aside})
 }
 
-// setAside renames a directory to a name that no process reads, and returns its path. It returns "" if the directory does not
-// exist. overlayfs, the file system of containers, can't rename a directory that came with the image: that one stays where it is.
+// setAside renames a directory to a name that no process reads and returns the new path, or "" if the directory does not exist.
+// overlayfs, used by containers, can't rename a directory that is part of the image; such a directory stays in place.
 func (s *Store) setAside(path string) (aside string, err error) {
 	for i := range attempts {
 		aside = join(filepath.Dir(path), fmt.Sprintf("%s%s-%d", deadPrefix, filepath.Base(path), i))
@@ -345,8 +333,8 @@ func (s *Store) setAside(path string) (aside string, err error) {
 	return "", err
 }
 
-// setAsideUnread sets a checkpoint aside unless it is being read. It returns "" if it is. The lock keeps readers from starting
-// before the checkpoint is renamed.
+// setAsideUnread sets a checkpoint aside, or returns "" if it is being read. The lock prevents readers from starting before the
+// rename.
 func (s *Store) setAsideUnread(path string) (aside string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -356,8 +344,8 @@ func (s *Store) setAsideUnread(path string) (aside string, err error) {
 	return s.setAside(path)
 }
 
-// removeAside removes directories that were set aside in dir. It makes their new names durable first: otherwise a power failure
-// could undo the rename and not the removal of files, and leave a damaged checkpoint.
+// removeAside removes directories that were set aside in dir. It makes their new names durable first: otherwise a power failure could
+// undo the rename but not the deletions, and leave a corrupt checkpoint.
 func (s *Store) removeAside(dir string, aside []string) error {
 	if len(aside) == 0 {
 		return nil
@@ -372,8 +360,9 @@ func (s *Store) removeAside(dir string, aside []string) error {
 	return errors.Join(failed...)
 }
 
-// hold marks a checkpoint as being read until release is called.
-func (s *Store) hold(path string) (release func()) {
+// Hold prevents Prune from removing a checkpoint until release is called, so that its files can be read. It does not affect other
+// processes.
+func (s *Store) Hold(path string) (release func()) {
 	path = clean(path)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -423,7 +412,7 @@ func (s *Store) runDirs() ([]string, error) {
 	return dirs, nil
 }
 
-// versions returns the state versions that a run has checkpoints of, oldest first; none if its directory does not exist.
+// versions returns the state versions of a run's checkpoints, oldest first; none if its directory does not exist.
 func (s *Store) versions(dir string) ([]uint64, error) {
 	names, err := s.readDirIfAny(dir)
 	if err != nil {

@@ -80,7 +80,7 @@ func TestAnEmptyStoreHasNoLatest(t *testing.T) {
 	}
 }
 
-func TestEachDamageIsSkippedAndNamed(t *testing.T) {
+func TestEachCorruptionIsSkippedAndReported(t *testing.T) {
 	newest := pathOf(snapshot(2))
 	for _, name := range files {
 		path := filepath.Join(newest, name)
@@ -169,7 +169,7 @@ func TestEveryFlippedBitOfAManifestIsFound(t *testing.T) {
 	}
 }
 
-func TestLatestNamesEachDamageIfAllAreDamaged(t *testing.T) {
+func TestLatestReportsEachCorruptionIfAllAreCorrupt(t *testing.T) {
 	d := diskWith(t, 1, 2)
 	for _, version := range []uint64{1, 2} {
 		if err := d.FlipBit(filepath.Join(pathOf(snapshot(version)), "state.safetensors"), 800); err != nil {
@@ -177,7 +177,7 @@ func TestLatestNamesEachDamageIfAllAreDamaged(t *testing.T) {
 		}
 	}
 	got, skipped, err := open(t, d.Process()).Latest(fingerprint('T'))
-	if got != nil || len(skipped) != 2 || !errors.Is(err, checkpoint.ErrNone) || !strings.Contains(err.Error(), "2 damaged") {
+	if got != nil || len(skipped) != 2 || !errors.Is(err, checkpoint.ErrNone) || !strings.Contains(err.Error(), "2 corrupt") {
 		t.Errorf("got %v, skipped %v, error %v", got, skipped, err)
 	}
 }
@@ -214,7 +214,7 @@ func TestRunsWithSimilarFingerprintsAreDistinguished(t *testing.T) {
 	}
 }
 
-func TestTheSameStateIsKeptAndADamagedOneReplaced(t *testing.T) {
+func TestTheSameStateIsKeptAndACorruptOneReplaced(t *testing.T) {
 	d := diskWith(t, 1)
 	p := d.Process()
 	writes := 0
@@ -405,7 +405,7 @@ func TestTrajectoriesReturnsTheJobOfEachRun(t *testing.T) {
 	other := snapshot(7)
 	other.Trajectory, other.Job = fingerprint('X'), []byte(`{"seed":2}`)
 	save(t, s, other)
-	// The newest checkpoint of the first run has a damaged job: the one before has the same.
+	// The newest checkpoint of the first run has a corrupt job: the one before has the same.
 	if err := d.FlipBit(filepath.Join(pathOf(snapshot(2)), "job.json"), 9); err != nil {
 		t.Fatal(err)
 	}

@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// largePart is the size in bytes from which on hashing a file takes longer than starting a goroutine for it.
+// largePart is the size in bytes above which hashing a file takes longer than starting a goroutine.
 const largePart = 1 << 20
 
-// sumParts returns the manifest's entries of a snapshot's files. It hashes large files at the same time.
+// sumParts returns the manifest entries of a snapshot's files. It hashes large files concurrently.
 func sumParts(ps []part) []FileSum {
 	sums := make([]FileSum, len(ps))
 	var others sync.WaitGroup

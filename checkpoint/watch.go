@@ -5,14 +5,14 @@ import (
 	"sync/atomic"
 )
 
-// Watch returns fsys with a counter, which grows with each completed operation and each MiB written or read. File operations
-// can't be interrupted, and a network disk may take any time; by the counter a caller sees whether there is any progress.
+// Watch wraps fsys with a progress counter that increases with each completed operation and each MiB read or written. File operations
+// can't be interrupted, and a network disk may block indefinitely; the counter lets a caller detect a stall.
 func Watch(fsys FS) (FS, *atomic.Uint64) {
 	w := &watchedFS{fs: fsys}
 	return w, &w.progress
 }
 
-// watchPiece is the size in bytes of the pieces in which files are written and read.
+// watchPiece is the maximum size of a single read or write, in bytes.
 const watchPiece = 1 << 20
 
 type watchedFS struct {

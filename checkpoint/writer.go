@@ -12,44 +12,44 @@ type WriterConfig struct {
 	Store *Store
 	Keep  int // as in Policy; 0 keeps all
 
-	// Done is called with the result for each snapshot that Submit has taken and not returned, in order, from the writer's
-	// goroutine. It should be quick and must not call Close.
+	// Done is called with the result for each snapshot that Submit accepted and did not return, in order, on the writer's goroutine.
+	// It should return quickly and must not call Close.
 	Done func(Result)
 }
 
-// Result says what became of a snapshot.
+// Result is the outcome of saving a snapshot.
 type Result struct {
-	Snapshot *Snapshot // belongs to the caller again
+	Snapshot *Snapshot // owned by the caller again
 	Saved    Saved     // zero if Err is set
 	Err      error     // why it was not saved
 	Took     time.Duration
 
 	Pruned   []string // paths of older checkpoints that were removed
-	PruneErr error    // why removing them, or the leftovers of other processes, failed
+	PruneErr error    // why pruning, or sweeping up after other processes, failed
 }
 
-// Writer saves snapshots in the background, one after another. At most one waits: if they come faster than the disk takes them,
-// older ones are not written.
+// Writer saves snapshots in the background, one at a time. At most one is pending: if snapshots arrive faster than the disk can write
+// them, older ones are dropped.
 //
 //	Submit ──► pending (0 or 1) ──► Save, Prune ──► Done
 //	   │            │
 //	   ◄── replaced ┘
 type Writer struct {
 	cfg  WriterConfig
-	gone chan struct{} // closed when the goroutine has ended
+	gone chan struct{} // closed when the goroutine has exited
 
 	mu      sync.Mutex
 	wake    sync.Cond // pending or closed has changed
 	pending *Snapshot
 	writing *Snapshot
 	closed  bool
-	giveUp  error // why pending is not to be written; nil if it is
+	giveUp  error // why pending must not be written; usually nil
 }
 
-// NewWriter starts a writer; Close ends it.
+// NewWriter starts a writer. Close stops it.
 func NewWriter(cfg WriterConfig) *Writer {
 	if cfg.Store == nil || cfg.Done == nil {
-		panic("checkpoint: a writer needs Store and Done")
+		panic("checkpoint: WriterConfig.Store and Done are required")
 	}
 	w := &Writer{cfg: cfg, gone: make(chan struct{})}
 	w.wake.L = &w.mu
@@ -57,8 +57,8 @@ func NewWriter(cfg WriterConfig) *Writer {
 	return w
 }
 
-// Submit hands a snapshot to the writer and returns at once; nothing is copied. The snapshot belongs to the writer until it
-// comes back by Done, or is returned by Submit: if a newer one replaces it before it was written, or at once if the writer is
+// Submit passes a snapshot to the writer without copying it and returns immediately. The writer owns the snapshot until it is passed
+// to Done or returned by Submit, which happens if a newer one replaces it before it is written, or immediately if the writer is
 // closed.
 func (w *Writer) Submit(s *Snapshot) (replaced *Snapshot) {
 	w.mu.Lock()
@@ -71,9 +71,9 @@ func (w *Writer) Submit(s *Snapshot) (replaced *Snapshot) {
 	return replaced
 }
 
-// Close takes no more snapshots and waits until the others are written and the goroutine has ended. If ctx ends first, the
-// waiting snapshot is not written, and the error says what is unfinished. A write that hangs can't be interrupted: the goroutine
-// ends once it returns. Close may be called again to wait for that.
+// Close stops accepting snapshots and waits until the accepted ones are written and the goroutine has exited. If ctx is done first,
+// the pending snapshot is dropped and the error says what is unfinished. A blocked write can't be interrupted: the goroutine exits
+// once it returns. Close may be called again to wait for that.
 func (w *Writer) Close(ctx context.Context) error {
 	w.mu.Lock()
 	w.closed = true
@@ -87,22 +87,22 @@ func (w *Writer) Close(ctx context.Context) error {
 	}
 }
 
-// interrupt gives up the pending snapshot and returns an error that says what is unfinished.
+// interrupt drops the pending snapshot and returns an error that says what is unfinished.
 func (w *Writer) interrupt(cause error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.giveUp = cause
 	err := fmt.Errorf("checkpoint: close: %w", cause)
 	if w.pending != nil {
-		err = fmt.Errorf("%w; the state of version %d is not written", err, w.pending.Transition)
+		err = fmt.Errorf("%w; state version %d was not written", err, w.pending.Transition)
 	}
 	if w.writing != nil {
-		err = fmt.Errorf("%w; the state of version %d is still being written", err, w.writing.Transition)
+		err = fmt.Errorf("%w; state version %d is still being written", err, w.writing.Transition)
 	}
 	return err
 }
 
-// run is the writer's goroutine. It removes what processes have left behind that died, since that may take much room.
+// run is the writer's goroutine. It first sweeps the leftovers of dead processes, which may use a lot of disk space.
 func (w *Writer) run() {
 	defer close(w.gone)
 	swept := w.cfg.Store.Sweep()
@@ -123,7 +123,7 @@ func (w *Writer) run() {
 	}
 }
 
-// next waits for a snapshot; nil if there will be no more. giveUp says why it is not to be written; nil if it is.
+// next waits for a snapshot and returns nil if there will be no more. If giveUp is not nil, the snapshot must not be written.
 func (w *Writer) next() (s *Snapshot, giveUp error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -153,7 +153,7 @@ func TestACloseThatTimesOutGivesUpThePendingSnapshot(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := w.Close(ctx)
-		const want = "checkpoint: close: context deadline exceeded; the state of version 2 is not written; the state of version 1 is still being written"
+		const want = "checkpoint: close: context deadline exceeded; state version 2 was not written; state version 1 is still being written"
 		if !errors.Is(err, context.DeadlineExceeded) || err.Error() != want {
 			t.Errorf("error is %v", err)
 		}

@@ -1,14 +1,14 @@
-// Package memfs is a file system in memory that fails on demand, for tests and simulations of checkpoints.
+// Package memfs is an in-memory file system with fault injection for testing checkpoints, which most users don't need.
 //
 //	Process ──┐               ┌─ what programs see (live)
 //	Process ──┼──► Disk ──────┤
 //	Process ──┘               └─ what survives a power failure (durable)
 //
-// Several processes may share a disk. The model is a pessimistic reading of POSIX: after a power failure, each change that was
-// not synced is lost, kept or kept in part. Only a rename is atomic.
+// Several processes may share a disk. The model is a pessimistic reading of POSIX: after a power failure, each unsynced change is
+// lost, kept or partly kept. Only a rename is atomic.
 //
-// The caller decides about faults: Process.Before is called before each operation and may fail it, kill the process, or let
-// another process act first. So a test can go through all operations of a program one by one.
+// The caller injects the faults: Process.Before is called before each operation and may fail it, kill the process, or let another
+// process act first. A test can thus step through all operations of a program.
 package memfs
 
 import (
@@ -30,7 +30,7 @@ import (
 // ErrKilled is returned by every operation of a killed process. If Before returns it, the process is killed.
 var ErrKilled = errors.New("the process is dead")
 
-// Disk is a disk. Create one with NewDisk. It is safe for concurrent use.
+// Disk is a simulated disk. Create one with NewDisk. It is safe for concurrent use.
 type Disk struct {
 	mu        sync.Mutex
 	root      *node
@@ -43,14 +43,15 @@ type Disk struct {
 // NewDisk returns an empty disk without a size limit.
 func NewDisk() *Disk { return &Disk{root: newDir()} }
 
-// SetCapacity limits the bytes in files; 0 is no limit. A write beyond it writes what fits and fails with syscall.ENOSPC.
+// SetCapacity limits the total size of the files in bytes; 0 means no limit. A write that exceeds it writes what fits and fails with
+// syscall.ENOSPC.
 func (d *Disk) SetCapacity(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.capacity = bytes
 }
 
-// LoseSyncs makes syncs succeed and do nothing.
+// LoseSyncs makes syncs succeed without any effect.
 func (d *Disk) LoseSyncs(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -65,7 +66,7 @@ type node struct {
 
 	live    map[string]*node // entries of a directory
 	durable map[string]*node // its durable entries
-	changes []change         // to live since the last sync, in order
+	changes []change         // applied to live since the last sync, in order
 
 	holder *Process // holds a temporary directory; nil if none does
 }
@@ -106,16 +107,13 @@ func (d *Disk) find(path string) (*node, error) {
 	return n, nil
 }
 
-// parent returns the directory of a path, which need not exist, and the last name of the path.
+// parent returns the directory that contains path, and the last element of path. The path itself need not exist.
 func (d *Disk) parent(path string) (*node, string, error) {
 	names := split(path)
 	if len(names) == 0 {
 		return nil, "", fs.ErrExist
 	}
-	n, err := d.find(filepath.Dir(filepath.Clean(path)))
-	if err == nil && !n.isDir {
-		err = syscall.ENOTDIR
-	}
+	n, err := d.dir(filepath.Dir(filepath.Clean(path)))
 	return n, names[len(names)-1], err
 }
 
@@ -135,7 +133,7 @@ func split(path string) []string {
 	return strings.FieldsFunc(path, func(r rune) bool { return r == filepath.Separator })
 }
 
-// Used is the number of bytes in files.
+// Used returns the total size of the files in bytes.
 func (d *Disk) Used() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -148,7 +146,7 @@ func (d *Disk) used() int64 {
 	return sum
 }
 
-// Paths returns the paths of all files and directories but the root, sorted.
+// Paths returns the sorted paths of all files and directories except the root.
 func (d *Disk) Paths() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -157,7 +155,7 @@ func (d *Disk) Paths() []string {
 	return paths[1:]
 }
 
-// walk visits a node and what is below it, by name.
+// walk visits a node and its descendants, sorted by name.
 func (n *node) walk(path string, visit func(string, *node)) {
 	visit(path, n)
 	for _, name := range slices.Sorted(maps.Keys(n.live)) {
@@ -165,28 +163,31 @@ func (n *node) walk(path string, visit func(string, *node)) {
 	}
 }
 
+// file returns the regular file at a path.
+func (d *Disk) file(path string) (*node, error) {
+	n, err := d.find(path)
+	if err == nil && n.isDir {
+		return nil, syscall.EISDIR
+	}
+	return n, err
+}
+
 // ReadFile returns the contents of a file.
 func (d *Disk) ReadFile(path string) ([]byte, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n, err := d.find(path)
-	if err == nil && n.isDir {
-		err = syscall.EISDIR
-	}
+	n, err := d.file(path)
 	if err != nil {
 		return nil, &fs.PathError{Op: "read", Path: path, Err: err}
 	}
 	return bytes.Clone(n.data), nil
 }
 
-// WriteFile durably replaces the content of an existing file, for tests that damage it.
+// WriteFile durably replaces the content of an existing file, for tests that corrupt it.
 func (d *Disk) WriteFile(path string, data []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n, err := d.find(path)
-	if err == nil && n.isDir {
-		err = syscall.EISDIR
-	}
+	n, err := d.file(path)
 	if err != nil {
 		return &fs.PathError{Op: "write", Path: path, Err: err}
 	}
@@ -207,19 +208,19 @@ func (d *Disk) FlipBit(path string, bit int) error {
 	return d.WriteFile(path, b)
 }
 
-// Truncate cuts a file to its first n bytes.
+// Truncate truncates a file to n bytes.
 func (d *Disk) Truncate(path string, n int) error {
 	b, err := d.ReadFile(path)
 	if err != nil {
 		return err
 	}
 	if n < 0 || n > len(b) {
-		return fmt.Errorf("memfs: %s can't be cut to %d of its %d bytes", path, n, len(b))
+		return fmt.Errorf("memfs: can't truncate %s to %d bytes: it has only %d", path, n, len(b))
 	}
 	return d.WriteFile(path, b[:n])
 }
 
-// Remove removes a file or a directory with what is in it, durably.
+// Remove durably removes a file, or a directory and its contents.
 func (d *Disk) Remove(path string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -238,9 +239,8 @@ func (d *Disk) Remove(path string) error {
 	return nil
 }
 
-// PowerLoss kills all processes and undoes what is not durable. choose decides what is left of changes that were not synced: it
-// returns a number below n, and is called in an order that depends on the disk's content alone. If choose is nil, all of them
-// are lost.
+// PowerLoss kills all processes and discards what is not durable. choose decides which unsynced changes survive: it returns an integer
+// in [0, n), and is called in an order that depends only on the disk's content. If choose is nil, all of them are lost.
 func (d *Disk) PowerLoss(choose func(n int) int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -271,8 +271,8 @@ func (n *node) powerLoss(choose func(int) int) {
 	}
 }
 
-// tear decides what is left of a file: the durable content, or a first part of the new content, perhaps followed by zeros, as
-// if the length had reached the disk before the data.
+// tear simulates a torn write. What remains is the durable content, or a prefix of the new content, possibly followed by zeros, as if
+// the length had reached the disk before the data.
 func (n *node) tear(choose func(int) int) {
 	if !bytes.Equal(n.data, n.synced) && choose(2) == 1 {
 		n.synced = bytes.Clone(n.data[:choose(len(n.data)+1)])
@@ -283,17 +283,17 @@ func (n *node) tear(choose func(int) int) {
 	n.data = bytes.Clone(n.synced)
 }
 
-// Op is an operation that a process is about to do.
+// Op is an operation that a process is about to perform.
 type Op struct {
-	N    int    // number of operations of the process before it
+	N    int    // number of earlier operations of the process
 	Name string // mkdir, mkdirtemp, abandoned, create, write, sync, close, open, rename, syncdir, readdir, remove, letgo
 	Path string
 }
 
 // Process is one program that uses a disk. It implements checkpoint.FS.
 type Process struct {
-	// Before, if set, is called before each operation. If it returns an error, the operation does nothing, a write half of
-	// its work, and returns that error. ErrKilled kills the process too. Set Before ahead of the first operation.
+	// Before, if set, is called before each operation. If it returns an error, the operation fails with it and has no effect, except
+	// that a write stores half of its bytes. ErrKilled also kills the process. Set Before before the first operation.
 	Before func(Op) error
 
 	disk *Disk
@@ -313,21 +313,21 @@ func (d *Disk) Process() *Process {
 	return p
 }
 
-// Kill kills a process. What it wrote stays, and its holds end.
+// Kill kills a process. What it wrote remains, and its holds are released.
 func (p *Process) Kill() {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
 	p.dead = true
 }
 
-// Ops returns the number of operations that the process has begun.
+// Ops returns the number of operations that the process has started.
 func (p *Process) Ops() int {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
 	return p.ops
 }
 
-// Held returns the files and temporary directories that the process has opened and not closed. A failed Close counts.
+// Held returns the files and temporary directories that the process has opened and not closed. A failed Close counts as closing.
 func (p *Process) Held() []string {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
@@ -341,8 +341,8 @@ type handle struct {
 	open bool
 }
 
-// take counts a handle as open. The caller holds the lock.
-func (h *handle) take() {
+// acquire counts a handle as open. The caller holds the lock.
+func (h *handle) acquire() {
 	if h.p.held == nil {
 		h.p.held = map[string]int{}
 	}
@@ -350,8 +350,8 @@ func (h *handle) take() {
 	h.p.held[h.path]++
 }
 
-// letGo counts the handle as closed, once.
-func (h *handle) letGo() {
+// release counts the handle as closed. It is idempotent.
+func (h *handle) release() {
 	h.p.disk.mu.Lock()
 	defer h.p.disk.mu.Unlock()
 	if !h.open {
@@ -424,7 +424,7 @@ func (p *Process) MkdirTemp(parent, prefix string) (path string, hold io.Closer,
 		if err := d.add(h.path, h.n); err != nil {
 			return err
 		}
-		h.take()
+		h.acquire()
 		return nil
 	})
 	return h.path, h, err
@@ -436,9 +436,9 @@ type tempHold struct {
 	n *node
 }
 
-// Close ends the hold.
+// Close releases the hold.
 func (h *tempHold) Close() error {
-	h.letGo()
+	h.release()
 	return h.p.do("letgo", h.path, func(*Disk) error {
 		h.n.holder = nil
 		return nil
@@ -464,7 +464,7 @@ func (p *Process) Create(path string) (checkpoint.File, error) {
 		if err := d.add(path, f.n); err != nil {
 			return err
 		}
-		f.take()
+		f.acquire()
 		return nil
 	})
 	if err != nil {
@@ -519,20 +519,17 @@ func (f *file) Sync() error {
 
 // Close is an operation that can fail.
 func (f *file) Close() error {
-	f.letGo()
+	f.release()
 	return f.p.do("close", f.path, func(*Disk) error { return nil })
 }
 
-// Open implements checkpoint.FS. The reader returns the present content, whatever is written later.
+// Open implements checkpoint.FS. The reader returns the current content and does not see later writes.
 func (p *Process) Open(path string) (r io.ReadCloser, size int64, err error) {
 	err = p.do("open", path, func(d *Disk) error {
-		n, err := d.find(path)
-		if err == nil && n.isDir {
-			err = syscall.EISDIR
-		}
+		n, err := d.file(path)
 		if err == nil {
 			o := &opened{handle{p: p, path: path}, bytes.NewReader(bytes.Clone(n.data))}
-			o.take()
+			o.acquire()
 			r, size = o, int64(len(n.data))
 		}
 		return err
@@ -548,7 +545,7 @@ type opened struct {
 
 // Close does not fail.
 func (o *opened) Close() error {
-	o.letGo()
+	o.release()
 	return nil
 }
 
@@ -596,8 +593,7 @@ func (p *Process) ReadDir(path string) (names []string, err error) {
 	return names, err
 }
 
-// RemoveAll implements checkpoint.FS. The removal of each file and directory is an operation, so that a process can die in the
-// middle.
+// RemoveAll implements checkpoint.FS. Each file and directory is removed in a separate operation, so a process can die partway.
 func (p *Process) RemoveAll(path string) error {
 	names, err := p.ReadDir(path)
 	if err == nil {

@@ -140,12 +140,12 @@ func TestAHoldEndsWithItsProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	letGo, released, err := p.MkdirTemp("/", "t-")
+	release, released, err := p.MkdirTemp("/", "t-")
 	if err := errors.Join(err, released.Close()); err != nil {
 		t.Fatal(err)
 	}
 	held, err1 := other.Abandoned(path)
-	free, err2 := other.Abandoned(letGo)
+	free, err2 := other.Abandoned(release)
 	p.Kill()
 	ended, err3 := other.Abandoned(path)
 	if err := errors.Join(err1, err2, err3); err != nil || held || !free || !ended {
@@ -186,9 +186,9 @@ func TestErrorsAreThoseOfARealDisk(t *testing.T) {
 
 func TestHeldListsWhatIsNotClosed(t *testing.T) {
 	p := memfs.NewDisk().Process()
-	refuse := false
+	reject := false
 	p.Before = func(memfs.Op) error {
-		if refuse {
+		if reject {
 			return syscall.EIO
 		}
 		return nil
@@ -220,12 +220,12 @@ func TestHeldListsWhatIsNotClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	want(temp)
-	refuse = true
+	reject = true
 	if _, err := p.Create("/g"); err == nil {
-		t.Error("a disk that refuses made a file")
+		t.Error("a disk that rejects made a file")
 	}
 	if err := hold.Close(); err == nil {
-		t.Error("a disk that refuses let go")
+		t.Error("a disk that rejects let go")
 	}
 	want()
 }

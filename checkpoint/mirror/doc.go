@@ -1,21 +1,22 @@
-// Package mirror copies the checkpoints of a store to an object storage, and back to a machine that has lost them.
+// Package mirror uploads checkpoints to object storage and restores them from there; most users don't need it directly, since a node
+// sets it up from its configuration.
 //
-//	Writer ──► Store, on disk ──► Offer ──► waiting (0 or 1) ──► upload, prune ──► PREFIX/RUN/VERSION/FILE
+//	Writer ──► Store, on disk ──► Offer ──► pending (0 or 1) ──► upload, prune ──► PREFIX/RUN/VERSION/FILE
 //	             ▲                                                                          │
 //	             └──────────────────────────── Restore, at the start of a node ◄────────────┘
 //
-// Training writes to the disk alone, so a slow or absent service holds nothing up, and loses nothing: uploads are tried until they
-// work. Only the newest checkpoint waits, so memory and disk stay bounded.
+// Training writes only to the local disk, so a slow or unavailable service neither blocks it nor loses anything: uploads are retried
+// until they succeed. Only the newest checkpoint is pending, so memory and disk use are bounded.
 //
-// # What others see
+// # Consistency
 //
-// An object appears whole or not at all. A checkpoint has several, and its manifest is written last: a checkpoint exists if its
-// manifest does. To remove one, its manifest is removed first. What dead uploads have left is removed after a day.
+// Each object is written atomically. A checkpoint consists of several objects, and exists once its manifest does: the manifest is
+// written last and removed first. Leftovers of interrupted uploads are removed after a day.
 //
-// Any number of nodes may copy to the same place, since all write the same bytes for a version. The manifest is written on the
-// condition that there is none, where the service knows that condition. Elsewhere it may be replaced by an equal one. If there is
-// another, undamaged state of the same version, one of the two was computed wrong: nothing is changed, and an error is logged.
+// Any number of nodes may upload to the same location, since all write the same bytes for a version. The manifest is written with a
+// conditional put where the service supports it; elsewhere it may be overwritten by an identical one. If a different valid state of
+// the same version exists, one of the two was miscomputed: nothing is changed, and an error is logged.
 //
-// Everything that is read is compared with the sizes and digests of the manifest, by the code that reads a directory: Store gives a
-// checkpoint.Store at the address.
+// Downloads are verified against the sizes and digests in the manifest by the same code that reads a local directory: Store returns a
+// checkpoint.Store for the URL.
 package mirror

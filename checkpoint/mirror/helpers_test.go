@@ -222,7 +222,7 @@ func closed() context.Context {
 	return ctx
 }
 
-// versionsOf returns the versions that a reader finds in a service, and fails if one of them is damaged.
+// versionsOf returns the versions that a reader finds in a service, and fails if one of them is corrupt.
 func versionsOf(t testing.TB, s *service) (versions []uint64) {
 	t.Helper()
 	store, failed, err := mirror.Store(t.Context(), s.client())

@@ -18,15 +18,15 @@ import (
 // Config configures a Mirror.
 type Config struct {
 	Objects Objects
-	Keep    int          // number of newest checkpoints of a run to keep there, as in checkpoint.Policy; 0 keeps all
-	Log     *slog.Logger // nil discards
+	Keep    int          // number of newest checkpoints to keep per run, as in checkpoint.Policy; 0 keeps all
+	Log     *slog.Logger // nil disables logging
 
-	// MayBeAway lets Open and Restore succeed while the service can't be reached or refuses the credentials: the run has checkpoints
-	// on the disk.
+	// MayBeAway lets Open and Restore succeed while the service is unreachable or rejects the credentials. Set it if the run has local
+	// checkpoints.
 	MayBeAway bool
 }
 
-// Mirror copies checkpoints to Objects in the background, one at a time. At most one waits: a newer one replaces it. It is safe
+// Mirror uploads checkpoints to Objects in the background, one at a time. At most one is pending; a newer one replaces it. It is safe
 // for concurrent use.
 type Mirror struct {
 	cfg     Config
@@ -35,84 +35,84 @@ type Mirror struct {
 
 	ctx    context.Context // of the uploads
 	cancel context.CancelFunc
-	gone   chan struct{} // closed when the goroutine has ended
-	hurry  chan struct{} // closed when nothing is to be tried again
+	gone   chan struct{} // closed when the goroutine has exited
+	hurry  chan struct{} // closed to stop retrying
 	moved  atomic.Int64  // bytes sent so far
 
 	mu      sync.Mutex
 	waiting *offer
 	closed  bool
-	wake    chan struct{}   // has a value if waiting or closed has changed
-	damaged map[string]bool // checkpoints in Objects that Restore has found damaged, by name; they are written again
-	trouble error           // why uploads fail, once that was reported; nil if they don't
+	wake    chan struct{}   // signals that waiting or closed has changed
+	corrupt map[string]bool // remote checkpoints that Restore found corrupt, by name; they are uploaded again
+	trouble error           // why uploads are failing, once that has been reported; otherwise nil
 
-	// Of the goroutine, and of Open before it starts.
+	// Owned by the goroutine, and by Open before it starts.
 	probed      bool
-	conditional bool      // the service knows the condition of PutNew
-	unpruned    bool      // an error in removing old checkpoints was logged
-	failing     time.Time // since when uploads fail; zero if they don't
-	reported    bool      // that they fail
+	conditional bool      // the service supports the conditional write of PutNew
+	unpruned    bool      // a pruning error has been logged
+	failing     time.Time // when uploads started to fail; zero if they succeed
+	reported    bool      // the failure has been logged
 	left        *LeftError
 }
 
-// offer is a checkpoint that is to be copied.
+// offer is a checkpoint to upload.
 type offer struct {
 	store   *checkpoint.Store
 	run     [32]byte
 	version uint64
-	release func() // lets the store remove it
+	release func() // allows the store to prune it
 }
 
-// LeftError is the error of Close if the newest checkpoint was not copied.
+// LeftError is returned by Close if the newest checkpoint was not uploaded.
 type LeftError struct {
-	Path string // of the checkpoint, on the disk
-	To   string // address of the Objects
-	Err  error  // of the last try
+	Path string // the local checkpoint
+	To   string // URL of the Objects
+	Err  error  // from the last attempt
 }
 
 func (e *LeftError) Error() string {
 	if rejected(e.Err) {
-		return fmt.Sprintf("the last checkpoint, %s, is not in %s: %v", e.Path, e.To, e.Err)
+		return fmt.Sprintf("the last checkpoint, %s, was not uploaded to %s: %v", e.Path, e.To, e.Err)
 	}
-	return fmt.Sprintf("the last checkpoint is only in %s and not in %s; the next start with this directory copies it: %v", e.Path, e.To, e.Err)
+	return fmt.Sprintf("the last checkpoint, %s, was not uploaded to %s; the next start with this directory uploads it: %v", e.Path, e.To, e.Err)
 }
 
 // Unwrap returns Err.
 func (e *LeftError) Unwrap() error { return e.Err }
 
 const (
-	// startPatience is how long Open and Restore wait for a service that can't be reached. A supervisor tries again later.
-	startPatience = 20 * time.Second
-	// readPatience is how long a read is repeated that has begun.
-	readPatience = 2 * time.Minute
-	// reportAfter is how long uploads fail before that is reported. Services answer that they are busy every now and then.
+	// startTimeout is how long Open and Restore wait for an unreachable service. A supervisor retries later.
+	startTimeout = 20 * time.Second
+	// readTimeout is how long a read that has started is retried.
+	readTimeout = 2 * time.Minute
+	// reportAfter is how long uploads must fail before a warning is logged. Services are occasionally busy.
 	reportAfter = 5 * time.Second
-	// remindAfter is the time between two reports that Close still waits.
+	// remindAfter is the interval between reminders that Close is still waiting.
 	remindAfter = 5 * time.Minute
-	// stalled is how long an upload may be without progress once the process was asked to stop.
+	// stalled is how long an upload may make no progress after the process was asked to stop.
 	stalled = 5 * time.Second
 )
 
-// pause returns how long to wait after try n, counted from 0: from one second to half a minute, not the same on all nodes.
-func pause(n int) time.Duration {
+// backoff returns the delay after attempt n, counted from 0: from one to thirty seconds, with jitter.
+func backoff(n int) time.Duration {
 	d := min(30*time.Second, time.Second<<min(n, 10))
 	return d*3/4 + mathrand.N(d/2)
 }
 
-// Open checks that checkpoints can be written to Objects, and starts a Mirror. Close ends it.
+// Open checks that checkpoints can be written to Objects and starts a Mirror. Close stops it.
 func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{
 		cfg: cfg, objects: cfg.Objects, log: cfg.Log,
-		gone: make(chan struct{}), hurry: make(chan struct{}), wake: make(chan struct{}, 1), damaged: map[string]bool{},
+		gone: make(chan struct{}), hurry: make(chan struct{}), wake: make(chan struct{}, 1), corrupt: map[string]bool{},
 	}
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
-	err := repeat(ctx, startPatience, func() error { return m.probe(ctx) })
+	err := retry(ctx, startTimeout, func() error { return m.probe(ctx) })
 	switch {
 	case err == nil:
-	case cfg.MayBeAway && ctx.Err() == nil && mayPass(err):
-		m.log.Warn("checkpoints can't be copied now; training goes on, and they are copied when that works again", "to", m.objects, "error", err)
+	case cfg.MayBeAway && ctx.Err() == nil && transient(err):
+		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried", "to", m.objects, "error", err)
 		m.failing, m.reported, m.trouble = time.Now(), true, err
 	default:
 		return nil, fmt.Errorf("checkpoints can't be written: %w", err)
@@ -122,23 +122,23 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	return m, nil
 }
 
-// probePrefix begins the names of the objects by which probe tries the service.
+// probePrefix starts the names of the test objects that probe writes.
 const probePrefix = ".probe-"
 
-// probe checks that objects can be written, read and listed, and finds out whether the service knows the condition of PutNew.
+// probe checks that objects can be written and listed, and detects whether the service supports conditional writes.
 func (m *Mirror) probe(ctx context.Context) error {
 	name := probePrefix + rand.Text()
 	text := []byte("dlnode tries whether it can write here\n")
 	first := m.objects.PutNew(ctx, name, text)
 	if first != nil && !errors.Is(first, fs.ErrExist) {
-		// It may be the condition that is refused.
+		// The service may have rejected only the condition.
 		if err := m.put(ctx, name, text); err != nil {
 			return err
 		}
 	}
 	again := first
 	if first == nil {
-		if again = m.objects.PutNew(ctx, name, text); again != nil && !errors.Is(again, fs.ErrExist) && !lasting(again) {
+		if again = m.objects.PutNew(ctx, name, text); again != nil && !errors.Is(again, fs.ErrExist) && !permanent(again) {
 			return again
 		}
 	}
@@ -155,10 +155,10 @@ func (m *Mirror) probe(ctx context.Context) error {
 		}
 	}
 	if err := m.objects.DeleteParts(ctx, time.Now().Add(-leftover), ours.MatchString); err != nil {
-		m.log.Debug("parts of dead uploads are not removed", "error", err) // a service may not know such a list
+		m.log.Debug("incomplete multipart uploads can't be removed", "error", err) // some services can't list them
 	}
 	m.probed = true
-	m.log.Info("checkpoints are copied to "+m.objects.String(), "conditional_writes", m.conditional)
+	m.log.Info("checkpoints are uploaded to "+m.objects.String(), "conditional_writes", m.conditional)
 	return nil
 }
 
@@ -169,8 +169,8 @@ func (m *Mirror) reportUnpruned(err error) {
 	m.unpruned = true
 }
 
-// Offer hands over a checkpoint that is complete on the disk, and returns at once. The store keeps it until it is copied or a newer
-// one takes its place.
+// Offer queues a complete local checkpoint for upload and returns immediately. The store keeps it until it is uploaded or a newer one
+// replaces it.
 func (m *Mirror) Offer(store *checkpoint.Store, run [32]byte, version uint64) {
 	o := &offer{store: store, run: run, version: version, release: store.Hold(store.Path(run, version))}
 	m.mu.Lock()
@@ -193,8 +193,8 @@ func (m *Mirror) signal() {
 	}
 }
 
-// Close waits until the newest checkpoint is copied. When ctx ends, it finishes an upload that makes progress, but tries no other
-// twice. The error is a *LeftError if the checkpoint is not copied. Close may be called again.
+// Close waits until the newest checkpoint is uploaded. Once ctx is done, it finishes an upload that is making progress but stops
+// retrying. The error is a *LeftError if the checkpoint was not uploaded. Close may be called again.
 func (m *Mirror) Close(ctx context.Context) error {
 	m.mu.Lock()
 	m.closed = true
@@ -217,7 +217,7 @@ func (m *Mirror) Close(ctx context.Context) error {
 	return nil
 }
 
-// awaitEnd waits for the goroutine, and says from time to time why that takes long. It returns false if ctx ends first.
+// awaitEnd waits for the goroutine and periodically logs why. It returns false if ctx is done first.
 func (m *Mirror) awaitEnd(ctx context.Context) bool {
 	report := time.NewTimer(reportAfter)
 	defer report.Stop()
@@ -228,7 +228,7 @@ func (m *Mirror) awaitEnd(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		case <-report.C:
-			text := "waiting until the last checkpoint is copied to " + m.objects.String() + "; a signal ends that"
+			text := "waiting for the last checkpoint to be uploaded to " + m.objects.String() + "; send a signal to stop waiting"
 			if err := m.Trouble(); err != nil {
 				m.log.Warn(text, "error", err)
 			} else {
@@ -239,7 +239,7 @@ func (m *Mirror) awaitEnd(ctx context.Context) bool {
 	}
 }
 
-// Trouble returns why checkpoints can't be copied now, nil if they can.
+// Trouble returns the reason why uploads are currently failing, or nil.
 func (m *Mirror) Trouble() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -252,7 +252,7 @@ func (m *Mirror) setTrouble(err error) {
 	m.trouble = err
 }
 
-// awaitProgress waits for the goroutine, and cancels what it does when nothing is sent any more.
+// awaitProgress waits for the goroutine, and cancels the upload once it stalls.
 func (m *Mirror) awaitProgress() {
 	for before := int64(-1); ; {
 		sent := m.moved.Load()
@@ -279,7 +279,7 @@ func (m *Mirror) hurried() bool {
 	}
 }
 
-// run is the goroutine of the uploads.
+// run is the upload goroutine.
 func (m *Mirror) run() {
 	defer close(m.gone)
 	for {
@@ -307,7 +307,7 @@ func (m *Mirror) take() *offer {
 	return o
 }
 
-// deliver copies a checkpoint, or a newer one that comes meanwhile. It tries until that works.
+// deliver uploads a checkpoint, or a newer one that arrives in the meantime. It retries until that succeeds.
 func (m *Mirror) deliver(o *offer) {
 	defer func() { o.release() }()
 	for n := 0; ; n++ {
@@ -320,12 +320,12 @@ func (m *Mirror) deliver(o *offer) {
 		if m.settled(o, err) {
 			return
 		}
-		m.fails(err)
+		m.noteFailure(err)
 		if last || m.ctx.Err() != nil {
 			return
 		}
 		select {
-		case <-time.After(pause(n)):
+		case <-time.After(backoff(n)):
 		case <-m.hurry:
 		}
 		if newer := m.take(); newer != nil {
@@ -335,37 +335,37 @@ func (m *Mirror) deliver(o *offer) {
 	}
 }
 
-// rejected reports whether an upload failed because of the checkpoint itself, so that another try can't help.
+// rejected reports whether an upload failed because of the checkpoint itself, so that retrying can't help.
 func rejected(err error) bool {
 	return errors.Is(err, checkpoint.ErrConflict) || errors.As(err, new(*checkpoint.Damage))
 }
 
-// settled reports whether a checkpoint needs no further try, and logs why if it was not copied.
+// settled reports whether a checkpoint needs no further attempt. If it was not uploaded, settled logs why.
 func (m *Mirror) settled(o *offer, err error) bool {
 	switch {
 	case errors.Is(err, errSuperseded):
-		m.log.Debug("an old checkpoint is not copied", "version", o.version, "reason", err)
+		m.log.Debug("skipped the upload of an old checkpoint", "version", o.version, "reason", err)
 	case rejected(err):
-		m.log.Error("a checkpoint is not copied", "to", m.objects, "error", err)
+		m.log.Error("a checkpoint was not uploaded", "to", m.objects, "error", err)
 	case err != nil:
 		return false
 	}
 	if m.reported {
-		m.log.Info("checkpoints are copied again", "to", m.objects, "after", time.Since(m.failing).Round(time.Second))
+		m.log.Info("checkpoint uploads have resumed", "to", m.objects, "after", time.Since(m.failing).Round(time.Second))
 	}
 	m.failing, m.reported = time.Time{}, false
 	m.setTrouble(nil)
 	return true
 }
 
-// fails reports once that uploads fail.
-func (m *Mirror) fails(err error) {
+// noteFailure logs once that uploads are failing.
+func (m *Mirror) noteFailure(err error) {
 	if m.failing.IsZero() {
 		m.failing = time.Now()
 	}
-	if !m.reported && (lasting(err) || time.Since(m.failing) >= reportAfter) {
+	if !m.reported && (permanent(err) || time.Since(m.failing) >= reportAfter) {
 		m.reported = true
-		m.log.Warn("checkpoints can't be copied now; training goes on, and the newest is copied when that works again", "to", m.objects, "error", err)
+		m.log.Warn("checkpoint uploads are failing; training continues, and uploads are retried", "to", m.objects, "error", err)
 	}
 	if m.reported {
 		m.setTrouble(err)

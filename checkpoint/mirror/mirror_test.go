@@ -85,9 +85,9 @@ func TestHalfAnHourWithoutTheServiceLosesNothing(t *testing.T) {
 		s, local := newService(), disk(t)
 		c := s.client()
 		m, log := open(t, c)
-		begun := time.Now()
+		start := time.Now()
 		c.fail = func() error {
-			if time.Since(begun) < 30*time.Minute {
+			if time.Since(start) < 30*time.Minute {
 				return errors.New("connection refused")
 			}
 			return nil
@@ -107,7 +107,7 @@ func TestHalfAnHourWithoutTheServiceLosesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		require(t, versionsOf(t, s), []uint64{39, 40})
-		for _, want := range []string{"connection refused", "copied again"} {
+		for _, want := range []string{"connection refused", "uploads have resumed"} {
 			if n := strings.Count(log.String(), want); n != 1 {
 				t.Errorf("%q is logged %d times:\n%s", want, n, log)
 			}
@@ -139,7 +139,7 @@ func TestTheNextStartCopiesWhatTheLastCouldNot(t *testing.T) {
 	})
 }
 
-func TestAnEmptyDiskGetsTheNewestUndamagedCheckpoint(t *testing.T) {
+func TestAnEmptyDiskGetsTheNewestValidCheckpoint(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, local := newService(), disk(t)
@@ -153,12 +153,12 @@ func TestAnEmptyDiskGetsTheNewestUndamagedCheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		require(t, versionsOf(t, s), []uint64{0, 5, 6})
-		damaged := checkpoint.Name(run, 6) + "/model.safetensors"
-		o := s.objects[damaged]
+		corrupt := checkpoint.Name(run, 6) + "/model.safetensors"
+		o := s.objects[corrupt]
 		o.content[len(o.content)-1] ^= 1
 
 		c, fresh := s.client(), disk(t)
-		c.cut = 50 // connections break all the time: that is no damage
+		c.cut = 50 // connections break all the time: that is not corruption
 		m, _ = open(t, c)
 		skipped, err := m.Restore(t.Context(), fresh, run, none)
 		if err != nil || len(skipped) != 1 || !strings.HasSuffix(skipped[0].Path, checkpoint.Name(run, 6)) || !strings.HasPrefix(skipped[0].Reason, "model.safetensors: digest mismatch") {
@@ -261,23 +261,23 @@ func sendOne(t *testing.T, s *service, local *checkpoint.Store, version uint64) 
 	}
 }
 
-func TestWhatWillNeverWorkIsRefusedAtTheStart(t *testing.T) {
+func TestPermanentErrorsAreReportedAtTheStart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newService().client()
 		c.fail = func() error { return fmt.Errorf("access denied: %w", fs.ErrPermission) }
-		begun := time.Now()
+		start := time.Now()
 		_, err := mirror.Open(t.Context(), mirror.Config{Objects: c})
-		if !errors.Is(err, fs.ErrPermission) || time.Since(begun) > 0 {
-			t.Errorf("%v after %v", err, time.Since(begun))
+		if !errors.Is(err, fs.ErrPermission) || time.Since(start) > 0 {
+			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		c.fail = func() error { return fmt.Errorf("no such bucket: %w", fs.ErrInvalid) }
 		if _, err := mirror.Open(t.Context(), mirror.Config{Objects: c, MayBeAway: true}); !errors.Is(err, fs.ErrInvalid) {
 			t.Errorf("%v, want that of the bucket", err)
 		}
 		c.fail = func() error { return errors.New("connection refused") }
-		if _, err = mirror.Open(t.Context(), mirror.Config{Objects: c}); err == nil || time.Since(begun) > time.Minute {
-			t.Errorf("%v after %v", err, time.Since(begun))
+		if _, err = mirror.Open(t.Context(), mirror.Config{Objects: c}); err == nil || time.Since(start) > time.Minute {
+			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		m, err := mirror.Open(t.Context(), mirror.Config{Objects: c, MayBeAway: true})
 		if err != nil {
@@ -289,14 +289,14 @@ func TestWhatWillNeverWorkIsRefusedAtTheStart(t *testing.T) {
 	})
 }
 
-// A node with a run on its disk starts and trains with refused credentials, and waits at the end until they are renewed.
-func TestRefusedCredentialsAreNamedUntilTheyAreRenewed(t *testing.T) {
+// A node with a run on its disk starts and trains with rejected credentials, and waits at the end until they are renewed.
+func TestRejectedCredentialsAreNamedUntilTheyAreRenewed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, local, log := newService(), disk(t), &testlog.Text{}
-		c, begun := s.client(), time.Now()
+		c, start := s.client(), time.Now()
 		c.fail = func() error {
-			if time.Since(begun) < 18*time.Minute {
+			if time.Since(start) < 18*time.Minute {
 				return fmt.Errorf("the key has expired: %w", fs.ErrPermission)
 			}
 			return nil
@@ -318,7 +318,7 @@ func TestRefusedCredentialsAreNamedUntilTheyAreRenewed(t *testing.T) {
 		require(t, versionsOf(t, s), []uint64{7})
 		waits := 0
 		for l := range strings.Lines(log.String()) {
-			if strings.Contains(l, "waiting until the last checkpoint is copied") && strings.Contains(l, "the key has expired") {
+			if strings.Contains(l, "waiting for the last checkpoint to be uploaded") && strings.Contains(l, "the key has expired") {
 				waits++
 			}
 		}

@@ -14,15 +14,15 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 )
 
-// readFS lets a checkpoint.Store read from Objects. A directory without a manifest is not there: it is being written or removed.
+// readFS lets a checkpoint.Store read from Objects. It hides directories without a manifest, which are being written or removed.
 //
-// A Store takes any failed read for damage and goes on to an older checkpoint. So reads are repeated while the service is away,
-// and err remembers the first one that failed for good: then the result of the Store says nothing.
+// A Store treats any failed read as corruption and falls back to an older checkpoint. Reads are therefore retried while the service is
+// unavailable, and err records the first one that finally failed, after which the Store's results are meaningless.
 type readFS struct {
-	ctx      context.Context
-	objects  Objects
-	patience time.Duration // how long to repeat a read that fails
-	err      error
+	ctx     context.Context
+	objects Objects
+	timeout time.Duration // how long to retry a failing read
+	err     error
 }
 
 // rel returns the name of an object for a path of the Store.
@@ -30,12 +30,12 @@ func (f *readFS) rel(path string) string {
 	return strings.Trim(strings.TrimPrefix(path, f.objects.String()), "/")
 }
 
-// try repeats a read until it succeeds, fails for good, or patience is over.
+// try retries a read until it succeeds, fails permanently or times out.
 func (f *readFS) try(read func() error) error {
 	if f.err != nil {
 		return f.err
 	}
-	err := repeat(f.ctx, f.patience, read)
+	err := retry(f.ctx, f.timeout, read)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.err = err
 	}
@@ -71,21 +71,16 @@ func (f *readFS) ReadDir(dir string) (names []string, err error) {
 func complete(all []Object) []Object {
 	has := map[string]bool{}
 	for _, o := range all {
-		if dir, name := path.Split(o.Name); name == checkpoint.ManifestName {
-			has[dir] = true
+		if path.Base(o.Name) == checkpoint.ManifestName {
+			has[path.Dir(o.Name)] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(o Object) bool { return !has[dirOf(o)] })
-}
-
-func dirOf(o Object) string {
-	dir, _ := path.Split(o.Name)
-	return dir
+	return slices.DeleteFunc(slices.Clone(all), func(o Object) bool { return !has[path.Dir(o.Name)] })
 }
 
 // Open implements checkpoint.FS.
 func (f *readFS) Open(path string) (io.ReadCloser, int64, error) {
-	r := &resumed{fs: f, name: f.rel(path)}
+	r := &resumingReader{fs: f, name: f.rel(path)}
 	var size int64
 	err := f.try(func() (err error) {
 		r.body, size, err = f.objects.Get(f.ctx, r.name, 0)
@@ -95,8 +90,8 @@ func (f *readFS) Open(path string) (io.ReadCloser, int64, error) {
 	return r, size, err
 }
 
-// resumed reads an object, and goes on where it was after a broken connection.
-type resumed struct {
+// resumingReader reads an object and resumes at the same offset after a broken connection.
+type resumingReader struct {
 	fs   *readFS
 	name string
 	body io.ReadCloser // nil after an error
@@ -104,7 +99,7 @@ type resumed struct {
 	left int64
 }
 
-func (r *resumed) Read(b []byte) (n int, err error) {
+func (r *resumingReader) Read(b []byte) (n int, err error) {
 	if r.left == 0 {
 		return 0, io.EOF
 	}
@@ -117,16 +112,13 @@ func (r *resumed) Read(b []byte) (n int, err error) {
 			r.body = body
 		}
 		n, err = r.body.Read(b)
-		if n > 0 {
-			return nil // an error comes again with the next bytes
-		}
-		if err == nil {
-			return nil
+		if n > 0 || err == nil {
+			return nil // an error recurs on the next read
 		}
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
-		_ = r.body.Close() // the error of Read says more
+		_ = r.body.Close() // the error from Read is more informative
 		r.body = nil
 		return fmt.Errorf("read %s/%s: after %d of %d bytes: %w", r.fs.objects, r.name, r.off, r.off+r.left, err)
 	})
@@ -135,7 +127,7 @@ func (r *resumed) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
-func (r *resumed) Close() error {
+func (r *resumingReader) Close() error {
 	if r.body == nil {
 		return nil
 	}
@@ -144,7 +136,7 @@ func (r *resumed) Close() error {
 
 // --- the Store only reads, so these are never called ---
 
-var errReadOnly = fmt.Errorf("a store in an object storage is written by a Mirror: %w", errors.ErrUnsupported)
+var errReadOnly = fmt.Errorf("a store in object storage is read-only; only a Mirror writes to it: %w", errors.ErrUnsupported)
 
 func (f *readFS) Mkdir(string) error { return errReadOnly }
 func (f *readFS) MkdirTemp(string, string) (string, io.Closer, error) {
@@ -156,15 +148,15 @@ func (f *readFS) Rename(string, string) error            { return errReadOnly }
 func (f *readFS) SyncDir(string) error                   { return errReadOnly }
 func (f *readFS) RemoveAll(string) error                 { return errReadOnly }
 
-// repeat calls f until it succeeds or fails for good, or patience is over. The pauses grow to half a minute.
-func repeat(ctx context.Context, patience time.Duration, f func() error) error {
-	for begun, n := time.Now(), 0; ; n++ {
+// retry calls f until it succeeds, fails permanently or times out, with exponential backoff.
+func retry(ctx context.Context, timeout time.Duration, f func() error) error {
+	for start, n := time.Now(), 0; ; n++ {
 		err := f()
-		if err == nil || ctx.Err() != nil || lasting(err) {
+		if err == nil || ctx.Err() != nil || permanent(err) {
 			return err
 		}
-		wait := pause(n)
-		if time.Since(begun)+wait > patience {
+		wait := backoff(n)
+		if time.Since(start)+wait > timeout {
 			return err
 		}
 		select {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,24 +12,23 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 )
 
-// Store returns a store that reads the checkpoints in Objects, and failed, which returns why the service did not answer. After an
-// error of failed, results of the store say nothing: it may have taken an unreadable checkpoint for a damaged one.
+// Store returns a read-only store of the checkpoints in Objects, and a function that returns the service's error, if there was one.
+// Once failed returns an error, the store's results are meaningless: it may have mistaken an unreachable checkpoint for a corrupt one.
 func Store(ctx context.Context, objects Objects) (store *checkpoint.Store, failed func() error, err error) {
-	reader := &readFS{ctx: ctx, objects: objects, patience: startPatience}
+	reader := &readFS{ctx: ctx, objects: objects, timeout: startTimeout}
 	store, err = checkpoint.Open(reader, objects.String())
-	reader.patience = readPatience
-	return store, func() error { return reader.err }, firstOf(reader.err, err)
+	reader.timeout = readTimeout
+	return store, func() error { return reader.err }, cmp.Or(reader.err, err)
 }
 
-// Restore copies the newest undamaged checkpoint of a run to a local store, if it is newer than those there. It does the same for
-// other runs for which continued returns true: older versions of theirs come, too. It returns the damaged checkpoints that it
-// skipped.
+// Restore downloads the newest valid checkpoint of a run to a local store if it is newer than the local ones. For other runs for which
+// continued returns true, it downloads all newer checkpoints. It returns the corrupt checkpoints that it skipped.
 //
-// If the local store has a newer one, it is offered for an upload.
+// If the local store has a newer checkpoint, that is queued for upload.
 func (m *Mirror) Restore(ctx context.Context, local *checkpoint.Store, run [32]byte, continued func(checkpoint.Run) bool) ([]checkpoint.Skipped, error) {
 	skipped, err := m.restore(ctx, local, run, continued)
-	if err != nil && m.cfg.MayBeAway && ctx.Err() == nil && mayPass(err) {
-		m.log.Warn("the run continues from the checkpoints on the disk, since those elsewhere can't be read now", "from", m.objects, "error", err)
+	if err != nil && m.cfg.MayBeAway && ctx.Err() == nil && transient(err) {
+		m.log.Warn("remote checkpoints can't be read; resuming from the local checkpoints", "from", m.objects, "error", err)
 		err = nil
 	}
 	if err != nil {
@@ -47,18 +47,18 @@ func (m *Mirror) restore(ctx context.Context, local *checkpoint.Store, run [32]b
 	}
 	runs, err := remote.Trajectories()
 	if err != nil || failed() != nil {
-		return nil, firstOf(failed(), err)
+		return nil, cmp.Or(failed(), err)
 	}
 	for _, r := range runs {
 		if r.ID != run && !continued(r) {
 			continue
 		}
-		f := fetch{m, remote, local, r.ID, r.ID != run}
+		f := download{m, remote, local, r.ID, r.ID != run}
 		for range attempts {
-			var damaged []checkpoint.Skipped
-			damaged, err = f.run(ctx)
-			if err = firstOf(failed(), err); !errors.Is(err, errPruned) {
-				skipped = append(skipped, damaged...)
+			var corrupt []checkpoint.Skipped
+			corrupt, err = f.run(ctx)
+			if err = cmp.Or(failed(), err); !errors.Is(err, errPruned) {
+				skipped = append(skipped, corrupt...)
 				break
 			}
 		}
@@ -69,21 +69,21 @@ func (m *Mirror) restore(ctx context.Context, local *checkpoint.Store, run [32]b
 	return skipped, nil
 }
 
-// errPruned is returned if another node removed a checkpoint while it was read. Then there is a newer one.
+// errPruned means that another node removed a checkpoint while it was being read, so a newer one exists.
 var errPruned = errors.New("checkpoints are removed faster than they can be read")
 
-// attempts is how often a run is read again after errPruned.
+// attempts is the maximum number of tries after errPruned.
 const attempts = 5
 
-// fetch copies checkpoints of one run to a local store.
-type fetch struct {
+// download copies the checkpoints of one run to a local store.
+type download struct {
 	m             *Mirror
 	remote, local *checkpoint.Store
 	id            [32]byte
 	all           bool // all that are newer than the local ones, not only the newest
 }
 
-func (f fetch) run(ctx context.Context) (skipped []checkpoint.Skipped, err error) {
+func (f download) run(ctx context.Context) (skipped []checkpoint.Skipped, err error) {
 	versions, err := f.remote.Versions(f.id)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (f fetch) run(ctx context.Context) (skipped []checkpoint.Skipped, err error
 		if _, err := f.local.Save(snap); err != nil {
 			return skipped, err
 		}
-		f.m.log.Info("a checkpoint was fetched", "from", f.m.objects, "step", snap.Step)
+		f.m.log.Info("downloaded a checkpoint", "from", f.m.objects, "step", snap.Step)
 		if !f.all {
 			have = max(have, v)
 		}
@@ -112,26 +112,17 @@ func (f fetch) run(ctx context.Context) (skipped []checkpoint.Skipped, err error
 	return skipped, ctx.Err()
 }
 
-func firstOf(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// skip remembers that a checkpoint is damaged, so that it is written again when training comes there.
+// skip records that a checkpoint is corrupt, so that it is uploaded again when training reaches its version.
 func (m *Mirror) skip(run [32]byte, version uint64, damage error) checkpoint.Skipped {
 	name := checkpoint.Name(run, version)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.damaged[name] = true
+	m.corrupt[name] = true
 	at := m.objects.String() + "/" + name
 	return checkpoint.Skipped{Path: at, Reason: strings.TrimPrefix(damage.Error(), "checkpoint: load: "+at+"/")}
 }
 
-// newest returns the newest undamaged version of a run in a store, 0 if there is none.
+// newest returns the newest valid version of a run in a store, or 0.
 func newest(store *checkpoint.Store, run [32]byte) uint64 {
 	versions, err := store.Versions(run)
 	if err != nil {

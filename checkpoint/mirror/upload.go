@@ -19,18 +19,18 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 )
 
-// errSuperseded is returned for a checkpoint that would be pruned at once, or that was pruned on the disk.
-var errSuperseded = errors.New("there are newer ones")
+// errSuperseded is returned for a checkpoint that would be pruned immediately, or that was already pruned locally.
+var errSuperseded = errors.New("superseded by newer checkpoints")
 
 const (
-	// leftover is the age from which objects without a manifest count as those of a dead upload.
+	// leftover is the age at which objects without a manifest are considered abandoned.
 	leftover = 24 * time.Hour
-	// reusable is the age up to which an object of an interrupted upload is used by the next one. It is much less than leftover, so
-	// that nobody removes the object meanwhile.
+	// reusable is the maximum age at which an object from an interrupted upload is reused. It is much less than leftover, so that no
+	// node removes the object in the meantime.
 	reusable = time.Hour
 )
 
-// upload copies a checkpoint, with the starting state if the run is a fork, and prunes older ones.
+// upload uploads a checkpoint, and the initial state if the run is a fork, and prunes older ones.
 func (m *Mirror) upload(ctx context.Context, o *offer) error {
 	if !m.probed {
 		if err := m.probe(ctx); err != nil {
@@ -60,23 +60,23 @@ func (m *Mirror) upload(ctx context.Context, o *offer) error {
 
 // send writes the files of a checkpoint and then its manifest.
 func (m *Mirror) send(ctx context.Context, o *offer, e checkpoint.Entry) error {
-	there, err := m.look(ctx, o.run)
+	remote, err := m.list(ctx, o.run)
 	if err != nil {
 		return err
 	}
-	if there.supersede(e.Transition, m.cfg.Keep) {
+	if remote.supersede(e.Transition, m.cfg.Keep) {
 		return errSuperseded
 	}
 	name := checkpoint.Name(o.run, e.Transition)
-	damaged := m.isDamaged(name)
-	if files := there[e.Transition]; files.complete() {
+	corrupt := m.isCorrupt(name)
+	if files := remote[e.Transition]; files.complete() {
 		same, err := m.same(ctx, name, e)
-		if err != nil || same && !damaged && files.fit(e.Manifest) {
+		if err != nil || same && !corrupt && files.fit(e.Manifest) {
 			return err
 		}
 	}
 	for _, f := range e.Manifest.Files {
-		if old, ok := there[e.Transition][f.Name]; ok && !damaged && old.Size == f.Size && time.Since(old.Modified) < reusable {
+		if old, ok := remote[e.Transition][f.Name]; ok && !corrupt && old.Size == f.Size && time.Since(old.Modified) < reusable {
 			if m.hasSum(ctx, name, f) == nil {
 				continue
 			}
@@ -93,14 +93,14 @@ func (m *Mirror) send(ctx context.Context, o *offer, e checkpoint.Entry) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.damaged, name)
+	delete(m.corrupt, name)
 	return nil
 }
 
-func (m *Mirror) isDamaged(name string) bool {
+func (m *Mirror) isCorrupt(name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.damaged[name]
+	return m.corrupt[name]
 }
 
 func (m *Mirror) sendFile(ctx context.Context, o *offer, name string, e checkpoint.Entry, f checkpoint.FileSum) error {
@@ -111,7 +111,7 @@ func (m *Mirror) sendFile(ctx context.Context, o *offer, name string, e checkpoi
 	if err != nil {
 		return err
 	}
-	defer r.Close() // only read from
+	defer r.Close() // read-only
 	content := &countedReader{Reader: r, n: &m.moved}
 	if err := m.objects.Put(ctx, name+"/"+f.Name, content, f.Size, f.SHA256.String()); err != nil {
 		if damage := (*checkpoint.Damage)(nil); errors.As(content.err, &damage) {
@@ -122,7 +122,7 @@ func (m *Mirror) sendFile(ctx context.Context, o *offer, name string, e checkpoi
 	return nil
 }
 
-// countedReader counts what is read, and keeps the error of the file, which that of the request may hide.
+// countedReader counts the bytes read and records the file's error, which the request's error may hide.
 type countedReader struct {
 	io.Reader
 	n   *atomic.Int64
@@ -145,24 +145,24 @@ func (m *Mirror) hasSum(ctx context.Context, name string, f checkpoint.FileSum) 
 		return err
 	}
 	if size != f.Size || sum != "" && sum != f.SHA256.String() {
-		return fmt.Errorf("%s/%s/%s has other content than this node has written: another node writes another state of the same version", m.objects, name, f.Name)
+		return fmt.Errorf("%s/%s/%s differs from what this node wrote: another node is writing a different state for the same version", m.objects, name, f.Name)
 	}
 	return nil
 }
 
-// confirm checks once more that the files are all there before the manifest says so. A node that computes wrongly may have
-// replaced one meanwhile, or the others may be so far ahead that they have pruned this version.
+// confirm checks again that all files exist before the manifest is written. A faulty node may have replaced one in the meantime, or
+// other nodes may be so far ahead that they have pruned this version.
 func (m *Mirror) confirm(ctx context.Context, o *offer, name string, e checkpoint.Entry) error {
 	for _, f := range e.Manifest.Files {
 		if err := m.hasSum(ctx, name, f); err != nil {
 			if errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%s/%s: a file has vanished: %v", m.objects, name, err) // without its kind: the next try may succeed
+				return fmt.Errorf("%s/%s: a file has disappeared: %v", m.objects, name, err) // not wrapped, so that it is retried
 			}
 			return err
 		}
 	}
-	there, err := m.look(ctx, o.run)
-	if err == nil && there.supersede(e.Transition, m.cfg.Keep) {
+	remote, err := m.list(ctx, o.run)
+	if err == nil && remote.supersede(e.Transition, m.cfg.Keep) {
 		return errSuperseded
 	}
 	return err
@@ -180,7 +180,7 @@ func (m *Mirror) publish(ctx context.Context, name string, e checkpoint.Entry) e
 	}
 	same, err := m.same(ctx, name, e)
 	if err == nil && !same {
-		return fmt.Errorf("%s/%s: a damaged manifest was removed; the checkpoint is written again", m.objects, name)
+		return fmt.Errorf("%s/%s: removed a corrupt manifest; the checkpoint will be uploaded again", m.objects, name)
 	}
 	return err
 }
@@ -190,8 +190,8 @@ func (m *Mirror) put(ctx context.Context, name string, text []byte) error {
 	return m.objects.Put(ctx, name, bytes.NewReader(text), int64(len(text)), hex.EncodeToString(sum[:]))
 }
 
-// same reports whether the manifest in Objects is that of e. If it belongs to another state, that is ErrConflict. If the checkpoint
-// there is damaged, it is removed.
+// same reports whether the remote manifest is that of e. It returns ErrConflict if the manifest belongs to a different state, and
+// removes it if the remote checkpoint is corrupt.
 func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (bool, error) {
 	at := name + "/" + checkpoint.ManifestName
 	text, err := m.read(ctx, at)
@@ -201,7 +201,7 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 	if err != nil || bytes.Equal(text, e.Manifest.Encode()) {
 		return err == nil, err
 	}
-	reader := &readFS{ctx: ctx, objects: m.objects, patience: readPatience}
+	reader := &readFS{ctx: ctx, objects: m.objects, timeout: readTimeout}
 	store, err := checkpoint.Open(reader, m.objects.String())
 	if err != nil {
 		return false, err
@@ -213,28 +213,28 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 	if damage == nil {
 		return false, fmt.Errorf("%s/%s: %w", m.objects, name, checkpoint.ErrConflict)
 	}
-	m.log.Warn("a damaged checkpoint is replaced", "error", damage)
+	m.log.Warn("replacing a corrupt checkpoint", "error", damage)
 	return false, m.objects.Delete(ctx, at)
 }
 
 func (m *Mirror) read(ctx context.Context, name string) ([]byte, error) {
-	reader := &readFS{ctx: ctx, objects: m.objects, patience: reportAfter} // goes on after a broken connection
+	reader := &readFS{ctx: ctx, objects: m.objects, timeout: reportAfter} // resumes after a broken connection
 	r, size, err := reader.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close() // only read from
+	defer r.Close() // read-only
 	return io.ReadAll(io.LimitReader(r, min(size, 1<<20)))
 }
 
-// --- what is there ---
+// --- remote listing ---
 
 // files are the objects of one checkpoint, by their names in it.
 type files map[string]Object
 
 func (f files) complete() bool { _, ok := f[checkpoint.ManifestName]; return ok }
 
-// fit reports whether the files have the sizes of a manifest.
+// fit reports whether the files have the sizes in a manifest.
 func (f files) fit(m checkpoint.Manifest) bool {
 	for _, want := range m.Files {
 		if f[want.Name].Size != want.Size {
@@ -244,7 +244,7 @@ func (f files) fit(m checkpoint.Manifest) bool {
 	return true
 }
 
-// stale reports whether a checkpoint without a manifest is what a dead upload has left.
+// stale reports whether a checkpoint has no manifest and was abandoned by its uploader.
 func (f files) stale() bool {
 	for _, o := range f {
 		if time.Since(o.Modified) < leftover {
@@ -254,10 +254,10 @@ func (f files) stale() bool {
 	return !f.complete()
 }
 
-// versions are the checkpoints of a run, also those without a manifest.
+// versions holds the checkpoints of a run, including those without a manifest.
 type versions map[uint64]files
 
-// supersede reports whether a version would be pruned at once, or is it already.
+// supersede reports whether a version would be pruned immediately, or already has been.
 func (vs versions) supersede(version uint64, keep int) bool {
 	newer := 0
 	for v, f := range vs {
@@ -271,7 +271,7 @@ func (vs versions) supersede(version uint64, keep int) bool {
 // ours matches the names of the objects that a Mirror writes. It never touches others.
 var ours = regexp.MustCompile(`^([0-9a-f]{16})/([0-9]{12})/[a-z]+\.(json|safetensors)$`)
 
-func (m *Mirror) look(ctx context.Context, run [32]byte) (versions, error) {
+func (m *Mirror) list(ctx context.Context, run [32]byte) (versions, error) {
 	prefix, _, _ := strings.Cut(checkpoint.Name(run, 0), "/")
 	all, err := m.objects.List(ctx, prefix+"/")
 	if err != nil {
@@ -290,14 +290,14 @@ func (m *Mirror) look(ctx context.Context, run [32]byte) (versions, error) {
 	return vs, nil
 }
 
-// prune removes the checkpoints that are not among the newest, and what dead uploads have left.
+// prune removes old checkpoints and the leftovers of abandoned uploads.
 func (m *Mirror) prune(ctx context.Context, o *offer) error {
-	there, err := m.look(ctx, o.run)
+	remote, err := m.list(ctx, o.run)
 	if err != nil {
 		return err
 	}
 	var complete []uint64
-	for v, f := range there {
+	for v, f := range remote {
 		if f.complete() {
 			complete = append(complete, v)
 		} else if f.stale() {
@@ -305,7 +305,7 @@ func (m *Mirror) prune(ctx context.Context, o *offer) error {
 		}
 	}
 	for _, v := range (checkpoint.Policy{Keep: m.cfg.Keep}).Victims(complete, o.version) {
-		err = errors.Join(err, m.remove(ctx, there[v]))
+		err = errors.Join(err, m.remove(ctx, remote[v]))
 	}
 	return err
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	format "github.com/dlnode/dlnode/internal/format/safetensors"
 )
 
 func encode(t testing.TB, tensors []Tensor) []byte {
@@ -82,11 +84,11 @@ func drawTensors(t *rapid.T) []Tensor {
 	names := rapid.SliceOfNDistinct(rapid.StringN(1, 12, -1), 0, 5, rapid.ID).Draw(t, "names")
 	var tensors []Tensor
 	for _, name := range names {
-		if name == metadataKey || strings.ToValidUTF8(name, "") != name {
+		if name == format.MetadataKey || strings.ToValidUTF8(name, "") != name {
 			continue
 		}
 		shape := rapid.SliceOfN(rapid.IntRange(0, 4), 0, 3).Draw(t, "shape")
-		n, err := elements(shape)
+		n, err := format.Elements(shape, 4)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,13 +136,13 @@ var hostile = []struct {
 }{
 	{"nothing", "at least 8 bytes", nil},
 	{"a length alone", "header", file("", 0)},
-	{"a header longer than the file", "the header should have", file("{}", 0)[:9]},
-	{"a header of 2^64-1 bytes", "the header should have", bytes.Repeat([]byte{0xff}, 8)},
-	{"a header over the limit", "the header should have", binary.LittleEndian.AppendUint64(nil, MaxHeader+1)},
+	{"a header longer than the file", "invalid header length", file("{}", 0)[:9]},
+	{"a header of 2^64-1 bytes", "invalid header length", bytes.Repeat([]byte{0xff}, 8)},
+	{"a header over the limit", "invalid header length", binary.LittleEndian.AppendUint64(nil, MaxHeader+1)},
 	{"no brace", "{", file(` {}`, 0)},
 	{"half a header", "header", file(`{"a":{"dtype":"F32"`, 0)},
 	{"something behind the brace", "follows", file(`{}{}`, 0)},
-	{"data without a tensor", "end at byte", file(`{}`, 4)},
+	{"data without a tensor", "after the last tensor", file(`{}`, 4)},
 	{"an array", "{", file(`[]`, 0)},
 	{"a number for an entry", "cannot unmarshal", file(`{"a":1}`, 4)},
 	{"an empty name", "name", file(`{"":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}`, 4)},
@@ -150,17 +152,17 @@ var hostile = []struct {
 	{"an unknown field", "unknown", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[0,4],"x":1}}`, 4)},
 	{"a negative dimension", "negative", file(`{"a":{"dtype":"F32","shape":[-1],"data_offsets":[0,4]}}`, 4)},
 	{"a product that overflows", "too large", file(`{"a":{"dtype":"F32","shape":[4611686018427387904,4],"data_offsets":[0,4]}}`, 4)},
-	{"a tensor larger than the file", "of 4", file(`{"a":{"dtype":"F32","shape":[1073741824],"data_offsets":[0,4294967296]}}`, 4)},
-	{"offsets backwards", "bytes [4, 0)", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[4,0]}}`, 4)},
-	{"negative offsets", "bytes [-4, 0)", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[-4,0]}}`, 4)},
-	{"a gap", "from 0 on", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[4,8]}}`, 8)},
-	{"an overlap", "from 4 on", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[0,4]},"b":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}`, 4)},
+	{"a tensor larger than the file", "truncated", file(`{"a":{"dtype":"F32","shape":[1073741824],"data_offsets":[0,4294967296]}}`, 4)},
+	{"offsets backwards", "data_offsets is [4, 0]", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[4,0]}}`, 4)},
+	{"negative offsets", "data_offsets is [-4, 0]", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[-4,0]}}`, 4)},
+	{"a gap", "previous one ends at 0", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[4,8]}}`, 8)},
+	{"an overlap", "previous one ends at 4", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[0,4]},"b":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}`, 4)},
 	{"one name twice", "twice", file(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[0,4]},"a":{"dtype":"F32","shape":[1],"data_offsets":[4,8]}}`, 8)},
-	{"shape and offsets at odds", "8 bytes from 0", file(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[0,4]}}`, 4)},
+	{"shape and offsets at odds", "needs 8 bytes", file(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[0,4]}}`, 4)},
 	{"metadata that isn't text", "__metadata__", file(`{"__metadata__":{"a":1}}`, 0)},
 }
 
-func TestHostileFilesAreRefusedWithAReason(t *testing.T) {
+func TestHostileFilesAreRejectedWithAReason(t *testing.T) {
 	for _, h := range hostile {
 		if _, err := decode(h.bytes); err == nil || !strings.Contains(err.Error(), h.complaint) {
 			t.Errorf("%s: error is %v, want one with %q", h.name, err, h.complaint)
@@ -196,7 +198,7 @@ func TestInvalidTensorsPanic(t *testing.T) {
 	for name, tensors := range map[string][]Tensor{
 		"length":   {{"a", []int{2}, []float32{1}}},
 		"no name":  {{"", []int{1}, []float32{1}}},
-		"reserved": {{metadataKey, []int{1}, []float32{1}}},
+		"reserved": {{format.MetadataKey, []int{1}, []float32{1}}},
 		"not utf8": {{"\xff", []int{1}, []float32{1}}},
 		"twice":    {{"a", []int{0}, nil}, {"a", []int{0}, nil}},
 		"negative": {{"a", []int{-1}, nil}},
