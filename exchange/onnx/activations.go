@@ -2,7 +2,7 @@ package onnx
 
 import "math"
 
-// activations has the operators of each activation function of package nn.
+// activations maps each activation function of package nn to its ONNX operators.
 var activations = map[string]func(g *graph, x string) string{
 	"elu":          func(g *graph, x string) string { return g.on("Elu", x) },
 	"exponential":  func(g *graph, x string) string { return g.on("Exp", x) },
@@ -20,12 +20,12 @@ var activations = map[string]func(g *graph, x string) string{
 	"tanh":         func(g *graph, x string) string { return g.on("Tanh", x) },
 }
 
-// hardSigmoid is x/6 + 1/2, between 0 and 1.
+// hardSigmoid is x/6 + 1/2, clipped to [0, 1].
 func hardSigmoid(g *graph, x string) string {
 	return g.node("HardSigmoid", []string{x}, number("alpha", 1.0/6), number("beta", 0.5))
 }
 
-// gelu is x·Φ(x) = x/2·(1 + erf(x/√2)). The operator Gelu is newer than most runtimes.
+// gelu is x·Φ(x) = x/2·(1 + erf(x/√2)). The Gelu operator is too new for most runtimes.
 func gelu(g *graph, x string) string {
 	phi := g.on("Add", g.on("Erf", g.on("Div", x, g.scalar(math.Sqrt2))), g.scalar(1))
 	return g.on("Mul", g.on("Mul", x, phi), g.scalar(0.5))

@@ -9,89 +9,87 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
-// The versions of ONNX' operators that Export can use.
+// The ONNX opset versions that Export supports.
 const (
 	OldestOpset  = 13
 	DefaultOpset = 17
 	NewestOpset  = 23
 )
 
-// fileVersion is the version of the file format, that of operator set 17. Newer runtimes read it, too.
+// fileVersion is the ONNX IR version that goes with opset 17. Newer runtimes read it too.
 const fileVersion = 8
 
-// Options say how a model is exported.
+// Options configure an export.
 type Options struct {
-	Opset   int    // version of the operators; 0 is DefaultOpset
-	Input   []int  // the shape of a sample, for a checkpoint that does not hold it; else nil
-	Version string // of the program, for the file
+	Opset   int    // opset version; 0 means DefaultOpset
+	Input   []int  // shape of a sample, if the checkpoint does not record it; otherwise nil
+	Version string // producer version to record in the file
 }
 
-// ErrShape is the error of a checkpoint that does not hold the shape of a sample, if the first layer doesn't say it, either.
-var ErrShape = errors.New("the checkpoint does not hold the shape of a sample")
+// ErrShape is returned if the checkpoint does not record the input shape and it can't be inferred from the first layer.
+var ErrShape = errors.New("the checkpoint does not record the input shape")
 
-// Export makes an ONNX model of a checkpoint. It returns an error if the checkpoint can't be read, or if ONNX has no operators for
-// the model.
+// Export converts a checkpoint to an ONNX model. It fails if the checkpoint can't be decoded or a layer has no ONNX equivalent.
 func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 	opset := cmp.Or(o.Opset, DefaultOpset)
 	if err := field.Between("opset", opset, OldestOpset, NewestOpset); err != nil {
 		return nil, err
 	}
-	spec, meaning, err := network(snap, o.Input)
+	spec, prep, err := network(snap, o.Input)
 	if err != nil {
 		return nil, err
 	}
-	e, err := newExporter(spec, meaning, snap.Model, opset)
+	e, err := newExporter(spec, prep, snap.Model, opset)
 	if err != nil {
-		return nil, fmt.Errorf("samples of shape %v: %w", meaning.Input, err)
+		return nil, fmt.Errorf("input shape %v: %w", prep.Input, err)
 	}
 	m := &Model{file: &onnxpb.ModelProto{
 		IrVersion: fileVersion, ProducerName: "dlnode", ProducerVersion: o.Version, Graph: e.GraphProto,
 		OpsetImport: []*onnxpb.OperatorSetIdProto{{Version: int64(opset)}},
 	}}
-	v := e.inputs(m, spec.Inputs, meaning)
+	v := e.inputs(m, spec.Inputs, prep)
 	if v, err = e.layers(spec.Layers, v); err != nil {
 		return nil, err
 	}
 	if len(spec.Outputs) == 0 {
-		e.output(m, "output", v, spec.Loss, targetsOf(meaning), meaning.ClassNames)
+		e.output(m, "output", v, spec.Loss, targetsOf(prep), prep.ClassNames)
 	}
 	for i, o := range spec.Outputs {
-		label := meaning.Labels[i]
+		label := prep.Labels[i]
 		others := func(c dataset.Column) bool { return c.Name != label.Name }
-		e.output(m, o.Layer, e.outputs[o.Layer], o.Loss, slices.DeleteFunc(slices.Clone(targetsOf(meaning)), others), label.ClassNames)
+		e.output(m, o.Layer, e.outputs[o.Layer], o.Loss, slices.DeleteFunc(slices.Clone(targetsOf(prep)), others), label.ClassNames)
 	}
-	m.describe(snap, meaning)
+	m.describe(snap, prep)
 	return m, nil
 }
 
-// network returns the model of a checkpoint and what its samples are. input is the shape of a sample, if the user has given it.
-func network(snap *checkpoint.Snapshot, input []int) (spec nn.Spec, meaning *dataset.Preprocessing, err error) {
-	maths, err := job.Restore(snap.Job)
+// network returns the model and the preprocessing of a checkpoint. input is the shape of a sample, if the user specified it.
+func network(snap *checkpoint.Snapshot, input []int) (spec nn.Spec, prep *dataset.Preprocessing, err error) {
+	trained, err := job.Restore(snap.Job)
 	if err != nil {
 		return spec, nil, fmt.Errorf("the job in the checkpoint: %w", err)
 	}
-	if meaning, err = dataset.DecodePreprocessing(snap.Data); err != nil {
+	if prep, err = dataset.DecodePreprocessing(snap.Data); err != nil {
 		return spec, nil, fmt.Errorf("the preprocessing in the checkpoint: %w", err)
 	}
-	if meaning == nil { // the data are numbers, and their classes have no names
-		meaning = &dataset.Preprocessing{Input: input}
+	if prep == nil { // raw numeric input, without class names
+		prep = &dataset.Preprocessing{Input: input}
 	}
-	if spec, err = maths.NetworkFor(dataset.Info{Inputs: meaning.Inputs, Labels: meaning.Labels}); err != nil {
+	if spec, err = trained.NetworkFor(dataset.Info{Inputs: prep.Inputs, Labels: prep.Labels}); err != nil {
 		return spec, nil, err
 	}
-	if meaning.Input == nil {
-		meaning.Input, err = inputShape(spec.Layers, snap.Model)
+	if prep.Input == nil {
+		prep.Input, err = inputShape(spec.Layers, snap.Model)
 	}
-	return spec, meaning, err
+	return spec, prep, err
 }
 
-// build returns the layers for samples of a shape. With one output, the loss has no influence on what they compute.
+// build builds the network for an input shape. With a single output, the loss does not affect the forward pass.
 func build(spec nn.Spec, input []int) (*nn.Model, error) {
 	if len(spec.Outputs) > 0 {
 		labels := 0
@@ -105,14 +103,14 @@ func build(spec nn.Spec, input []int) (*nn.Model, error) {
 		return nil, err
 	}
 	alone, last := nn.Spec{Layers: spec.Layers, Inputs: spec.Inputs, Lora: spec.Lora, Loss: "mean_squared_error"}, len(shape)-1
-	if last > 0 { // a class for each step
+	if last > 0 { // one class per step
 		alone.Loss = spec.Loss
 		return nn.Build(alone, input, nn.Target{Len: volume(shape[:last]), Classes: shape[last], Sequence: true})
 	}
 	return nn.Build(alone, input, nn.Target{Len: shape[0]})
 }
 
-// inputShape returns the shape of a sample if the first layer says it.
+// inputShape infers the shape of a sample from the first layer.
 func inputShape(layers []nn.LayerSpec, weights []checkpoint.Tensor) ([]int, error) {
 	for _, l := range layers {
 		switch l := l.(type) {
@@ -123,11 +121,7 @@ func inputShape(layers []nn.LayerSpec, weights []checkpoint.Tensor) ([]int, erro
 				return w.Shape[:1], nil
 			}
 		case *nn.Reshape:
-			width := 1
-			for _, d := range l.TargetShape {
-				width *= d
-			}
-			if width > 0 {
+			if width := volume(l.TargetShape); width > 0 {
 				return []int{width}, nil
 			}
 		}
@@ -139,22 +133,22 @@ func inputShape(layers []nn.LayerSpec, weights []checkpoint.Tensor) ([]int, erro
 // exporter converts the layers of a model one by one.
 type exporter struct {
 	*graph
-	network *nn.Model
-	silent  bool     // padding has the output 0 after layers that read both ways
-	rows    []nn.Row // of the layers that are not converted yet
-	depth   int      // of the layer at hand, as in its row
-	weights []checkpoint.Tensor
-	specs   map[string]nn.LayerSpec // of the layers so far, by name
-	outputs map[string]*value       // of the layers so far and of the inputs, by name
+	network       *nn.Model
+	zeroAtPadding bool     // bidirectional layers output 0 at padded steps
+	rows          []nn.Row // of the layers that are not yet converted
+	depth         int      // nesting depth of the current layer
+	weights       []checkpoint.Tensor
+	specs         map[string]nn.LayerSpec // of the layers so far, by name
+	outputs       map[string]*value       // of the layers so far and of the inputs, by name
 }
 
-// newExporter returns an exporter for a network whose weights fit.
-func newExporter(spec nn.Spec, meaning *dataset.Preprocessing, weights []checkpoint.Tensor, opset int) (*exporter, error) {
-	network, err := build(spec, meaning.Input)
+// newExporter returns an exporter for a network, after checking that the weights match it.
+func newExporter(spec nn.Spec, prep *dataset.Preprocessing, weights []checkpoint.Tensor, opset int) (*exporter, error) {
+	network, err := build(spec, prep.Input)
 	if err != nil {
 		return nil, err
 	}
-	e := &exporter{graph: newGraph(opset), network: network, silent: numerics.Of(spec.Numerics) > numerics.Released, rows: network.Summary(), depth: 1, weights: weights,
+	e := &exporter{graph: newGraph(opset), network: network, zeroAtPadding: !repeatsAtPadding(spec), rows: network.Summary(), depth: 1, weights: weights,
 		specs: map[string]nn.LayerSpec{}, outputs: map[string]*value{}}
 	if err := e.checkWeights(); err != nil {
 		return nil, err
@@ -168,17 +162,17 @@ func (e *exporter) checkWeights() error {
 	for _, t := range e.network.Tensors() {
 		w, ok := checkpoint.Find(e.weights, t.Name)
 		if !ok || !slices.Equal(w.Shape, t.Shape) {
-			return fmt.Errorf("they do not fit the model in the checkpoint: tensor %s should have the shape %v, and has %v", t.Name, t.Shape, w.Shape)
+			return fmt.Errorf("does not match the model in the checkpoint: tensor %s would need shape %v, but has shape %v", t.Name, t.Shape, w.Shape)
 		}
 	}
 	return nil
 }
 
-// place is a layer and what it takes.
-type place struct {
-	tensors string   // the first part of the names of its tensors
-	in      []*value // one, or several for a layer that joins them
-	output  []int    // the shape of a sample after it
+// site is the position of a layer in the network.
+type site struct {
+	tensors string   // prefix of its tensor names
+	in      []*value // its inputs; several for a merge layer
+	output  []int    // output shape of a sample
 }
 
 func (e *exporter) layers(all []nn.LayerSpec, in *value) (*value, error) {
@@ -191,12 +185,12 @@ func (e *exporter) layers(all []nn.LayerSpec, in *value) (*value, error) {
 	return in, nil
 }
 
-// layer converts one layer. in is the output of the one before it.
+// layer converts one layer. in is the output of the previous one.
 func (e *exporter) layer(l nn.LayerSpec, in *value) (*value, error) {
 	rows := e.rows
-	own := slices.IndexFunc(rows, func(r nn.Row) bool { return r.Depth == e.depth }) // those of layers inside come first
+	own := slices.IndexFunc(rows, func(r nn.Row) bool { return r.Depth == e.depth }) // rows of nested layers come first
 	row := rows[own]
-	at := place{tensors: row.Name, in: []*value{in}, output: row.Output}
+	at := site{tensors: row.Name, in: []*value{in}, output: row.Output}
 	if len(row.Inputs) > 0 {
 		at.in = nil
 		for _, name := range row.Inputs {
@@ -219,7 +213,7 @@ func (e *exporter) layer(l nn.LayerSpec, in *value) (*value, error) {
 	return out, nil
 }
 
-func (e *exporter) convert(l nn.LayerSpec, at place) (*value, error) {
+func (e *exporter) convert(l nn.LayerSpec, at site) (*value, error) {
 	convert, ok := conversions[l.Kind()]
 	if !ok {
 		return nil, fmt.Errorf("%s can't be exported", l.Kind())
@@ -227,13 +221,13 @@ func (e *exporter) convert(l nn.LayerSpec, at place) (*value, error) {
 	return convert(e, l, at)
 }
 
-// tensor returns a tensor of the layer at a place, and whether it has it.
-func (e *exporter) tensor(at place, what string) (checkpoint.Tensor, bool) {
+// tensor returns a tensor of the layer, and whether it exists.
+func (e *exporter) tensor(at site, what string) (checkpoint.Tensor, bool) {
 	return checkpoint.Find(e.weights, at.tensors+"/"+what)
 }
 
-// constantOf returns the name of a tensor of the layer in the graph, "" if it has none.
-func (e *exporter) constantOf(at place, what string) string {
+// constantOf adds a tensor of the layer to the graph and returns its name, or "" if the layer has no such tensor.
+func (e *exporter) constantOf(at site, what string) string {
 	t, ok := e.tensor(at, what)
 	if !ok {
 		return ""
@@ -241,15 +235,15 @@ func (e *exporter) constantOf(at place, what string) string {
 	return e.floats(t.Name, t.Shape, t.Data)
 }
 
-// vectorOf is constantOf for a tensor whose elements are all v if the layer has none.
-func (e *exporter) vectorOf(at place, what string, n int, v float32) string {
+// vectorOf is like constantOf, but adds n elements of value v if the layer has no such tensor.
+func (e *exporter) vectorOf(at site, what string, n int, v float32) string {
 	if name := e.constantOf(at, what); name != "" {
 		return name
 	}
 	return e.floats(at.tensors+"/"+what, []int{n}, slices.Repeat([]float32{v}, n))
 }
 
-// present drops absent inputs at the end.
+// present drops trailing absent inputs.
 func present(inputs ...string) []string {
 	for len(inputs) > 0 && inputs[len(inputs)-1] == "" {
 		inputs = inputs[:len(inputs)-1]

@@ -20,7 +20,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write testdata/graphs.txt anew")
+var rewrite = flag.Bool("rewrite", false, "rewrite testdata/graphs.txt")
 
 // Layers and activations are added to package nn. Those that ONNX has no operators for need a function that says so.
 func TestEveryLayerHasAConversion(t *testing.T) {
@@ -133,7 +133,7 @@ lora: {rank: 2}`, "binary_crossentropy", []int{5}, nil},
 		t.Fatal(err)
 	}
 	if got.String() != string(want) {
-		t.Errorf("the graphs have changed. If bench/onnx finds no difference, write them anew: go test ./exchange/onnx -run TestGraphs -rewrite\n%s", got.String())
+		t.Errorf("the graphs have changed. If bench/onnx finds no difference, rewrite them: go test ./exchange/onnx -run TestGraphs -rewrite\n%s", got.String())
 	}
 }
 
@@ -273,7 +273,7 @@ func TestTheFileDependsOnTheCheckpointAlone(t *testing.T) {
 	}
 }
 
-func TestWhatCantBeExportedIsRefused(t *testing.T) {
+func TestInvalidExportsAreRejected(t *testing.T) {
 	dense := "data: {synthetic: {samples: 9}}\nloss: mean_squared_error\nmodel: [{dense: {units: 1}}]\n"
 	conv := "data: {synthetic: {samples: 9}}\nloss: mean_squared_error\nmodel: [{conv2d: {filters: 1, kernel_size: 1}}, flatten, {dense: {units: 1}}]\n"
 	if _, err := Export(snapshotOf(t, conv, []int{2, 2, 1}, nil), Options{}); !errors.Is(err, ErrShape) {
@@ -282,8 +282,8 @@ func TestWhatCantBeExportedIsRefused(t *testing.T) {
 	snap := snapshotOf(t, dense, []int{3}, nil)
 	for want, o := range map[string]Options{
 		"opset: 12 is not allowed (want 13 to 23)": {Opset: 12},
-		"samples of shape [4]: they do not fit the model in the checkpoint: tensor dense/kernel should have the shape [4 1], and has [3 1]": {Input: []int{4}},
-		"samples of shape [0]: input shape 0": {Input: []int{0}},
+		"input shape [4]: does not match the model in the checkpoint: tensor dense/kernel would need shape [4 1], but has shape [3 1]": {Input: []int{4}},
+		"input shape [0]: input shape": {Input: []int{0}},
 	} {
 		if _, err := Export(snap, o); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -15,47 +15,47 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Imported is what an ONNX file becomes: layers that train further, and their weights.
+// Imported is an imported ONNX model: trainable layers and their weights.
 type Imported struct {
 	Layers  []nn.LayerSpec
-	Loss    string              // one that fits the end of the model; "" if it has several outputs
-	Input   []int               // shape of a sample, channels last; with several inputs, their values one after the other
-	Inputs  []nn.Input          // if there are several, with the names that layers take them by
-	Outputs []ImportedOutput    // if there are several
+	Loss    string              // a loss that suits the final activation; "" if there are several outputs
+	Input   []int               // shape of a sample, channels last; with several inputs, their total flattened length
+	Inputs  []nn.Input          // set if there are several, with the names that layers refer to
+	Outputs []ImportedOutput    // set if there are several
 	Weights []checkpoint.Tensor // with the names and shapes of [nn.Model.Tensors]
-	Notes   []string            // what a user has to know about the model
+	Notes   []string            // remarks for the user, such as changes to the model
 }
 
 // ImportedOutput is one of several outputs.
 type ImportedOutput struct {
-	Name  string // in the file
-	Layer string // whose output it is
-	Loss  string // one that fits its end
-	Len   int    // number of its values
+	Name  string // its name in the file
+	Layer string // the layer that produces it
+	Loss  string // a loss that suits its final activation
+	Len   int    // number of elements per sample
 }
 
-// ImportOptions say what a file leaves open.
+// ImportOptions supply what the file does not specify.
 type ImportOptions struct {
-	Input []int  // shape of a sample, channels last, if the file does not say it and has one input; else nil
-	Loss  string // one of [nn.Losses]; "" is the usual one for the end of the model
+	Input []int  // shape of a sample, channels last, if the file has a single input with dynamic dimensions; otherwise nil
+	Loss  string // one of [nn.Losses]; "" selects one by the final activation
 }
 
-// maxNodes is the greatest number of nodes. The largest networks for images have about 2000.
+// maxNodes is the maximum number of nodes. The largest vision models have about 2000.
 const maxNodes = 1 << 12
 
-// Import makes layers of the graph in an ONNX file. files has the directory of the file, where large tensors may lie in files of
-// their own. An operator that dlnode has no layer for is an error that names all such operators.
+// Import converts the graph in an ONNX file to layers. files is the file's directory, from which external tensor data is read. If the
+// graph has unsupported operators, the error lists all of them.
 func Import(file []byte, files fs.FS, o ImportOptions) (*Imported, error) {
 	m, err := onnxpb.Decode(file)
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{graph: m.Graph, files: files, terms: map[string]*term{}, uses: map[string]int{}, names: names{},
+	r := &importer{graph: m.Graph, files: files, terms: map[string]*term{}, uses: map[string]int{}, names: names{},
 		counted: map[*onnxpb.TensorProto]bool{}}
 	r.findGelus()
 	r.live()
 	if len(r.nodes) > maxNodes {
-		return nil, fmt.Errorf("the model has %d nodes, want at most %d", len(r.nodes), maxNodes)
+		return nil, fmt.Errorf("the model has %d nodes, at most %d are supported", len(r.nodes), maxNodes)
 	}
 	if err := checkOperators(r.nodes); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func Import(file []byte, files fs.FS, o ImportOptions) (*Imported, error) {
 	return r.finish(o.Loss)
 }
 
-// checkOperators returns an error with all operators that can't be imported.
+// checkOperators returns an error that lists all unsupported operators.
 func checkOperators(nodes []*onnxpb.NodeProto) error {
 	unknown := map[string]int{}
 	for _, n := range nodes {
@@ -89,43 +89,43 @@ func checkOperators(nodes []*onnxpb.NodeProto) error {
 	for _, op := range slices.Sorted(maps.Keys(unknown)) {
 		list = append(list, fmt.Sprintf("%s (%d)", op, unknown[op]))
 	}
-	const most = 20
-	if len(list) > most {
-		list = append(list[:most], fmt.Sprintf("and %d more", len(list)-most))
+	const limit = 20
+	if len(list) > limit {
+		list = append(list[:limit], fmt.Sprintf("and %d more", len(list)-limit))
 	}
-	return fmt.Errorf("dlnode has no layers for these operators: %s", strings.Join(list, ", "))
+	return fmt.Errorf("unsupported ONNX operators: %s", strings.Join(list, ", "))
 }
 
-// reader turns nodes into layers, one after the other.
-type reader struct {
+// importer converts nodes to layers, in graph order.
+type importer struct {
 	graph *onnxpb.GraphProto
 	files fs.FS
 	nodes []*onnxpb.NodeProto // those that the output depends on
 
-	terms   map[string]*term // the values so far, by name
-	uses    map[string]int   // how many inputs of nodes and outputs of the graph have a value
-	layers  []made
+	terms   map[string]*term // the values converted so far, by name
+	uses    map[string]int   // number of node inputs and graph outputs that refer to each value
+	layers  []importedLayer
 	names   names // of layers
 	weights []checkpoint.Tensor
 	notes   []string
 	inputs  []nn.Input
 
 	counted          map[*onnxpb.TensorProto]bool
-	distinct, copied int // numbers of constants, each counted once, and as often as layers use it
+	distinct, copied int // elements of constants: counted once per constant, and once per use
 }
 
-// made is a layer of the new model.
-type made struct {
+// importedLayer is a layer of the new model.
+type importedLayer struct {
 	spec nn.LayerSpec
 	name string
-	from []string // the layers whose outputs it takes
+	from []string // its input layers
 }
 
-// dataName is the name of the data in the inputs of layers.
+// dataName is the name by which layers refer to the model's input.
 const dataName = "input"
 
 // live finds the nodes that the output depends on, and counts how often each value is used.
-func (r *reader) live() {
+func (r *importer) live() {
 	for _, out := range r.graph.Output {
 		r.uses[out.Name]++
 	}
@@ -141,22 +141,22 @@ func (r *reader) live() {
 	slices.Reverse(r.nodes)
 }
 
-// begin notes constants and the input.
-func (r *reader) begin(shape []int) error {
+// begin registers the constants and the inputs.
+func (r *importer) begin(shape []int) error {
 	for _, t := range r.graph.Initializer {
 		r.terms[t.Name] = &term{constant: t}
 	}
 	var inputs []*onnxpb.ValueInfoProto
 	for _, in := range r.graph.Input {
-		if r.terms[in.Name] == nil { // older files list constants, too
+		if r.terms[in.Name] == nil { // older files also list constants as inputs
 			inputs = append(inputs, in)
 		}
 	}
 	if len(inputs) == 0 || len(r.graph.Output) == 0 {
-		return fmt.Errorf("the model has %d inputs and %d outputs, want at least one of each", len(inputs), len(r.graph.Output))
+		return fmt.Errorf("the model has %d inputs and %d outputs, expected at least one of each", len(inputs), len(r.graph.Output))
 	}
 	if len(inputs) > 1 && shape != nil {
-		return fmt.Errorf("the model has %d inputs, want a file that says the shape of each", len(inputs))
+		return fmt.Errorf("the model has %d inputs; a shape can be given only for a single input, so the file must specify all shapes", len(inputs))
 	}
 	for _, in := range inputs {
 		data, err := r.data(in, shape)
@@ -170,8 +170,8 @@ func (r *reader) begin(shape []int) error {
 	return nil
 }
 
-// inputName returns the name by which layers take an input. If there are several, the data are a table whose numbers and names are the
-// input "table", and whose columns of pictures are the others.
+// inputName returns the name by which layers refer to an input. With several inputs, the data is a table: its numeric and categorical
+// columns form the input "table", and each image column is another input.
 func inputName(name string, inputs int, shape []int) string {
 	switch {
 	case inputs == 1:
@@ -182,12 +182,12 @@ func inputName(name string, inputs int, shape []int) string {
 	return cmp.Or(layerName(name), dataName)
 }
 
-// data returns the term of the input. shape is that of a sample, if the user has given it.
-func (r *reader) data(in *onnxpb.ValueInfoProto, shape []int) (*term, error) {
+// data returns the term of an input. shape is that of a sample, if the user specified it.
+func (r *importer) data(in *onnxpb.ValueInfoProto, shape []int) (*term, error) {
 	t := &term{data: true}
 	dims := in.GetType().GetTensorType().GetShape().GetDim()
 	if len(dims) < 2 {
-		return nil, fmt.Errorf("the input %q has %d axes, want a batch of samples", in.Name, len(dims))
+		return nil, fmt.Errorf("input %q has %d dimensions, expected a batch dimension and at least one more", in.Name, len(dims))
 	}
 	for _, d := range dims[1:] {
 		t.shape = append(t.shape, int(d.GetDimValue()))
@@ -199,7 +199,7 @@ func (r *reader) data(in *onnxpb.ValueInfoProto, shape []int) (*term, error) {
 	if shape != nil {
 		for i, d := range t.shape {
 			if len(shape) != len(t.shape) || d > 0 && d != shape[i] {
-				return nil, fmt.Errorf("samples of shape %v do not fit the input %q, which has %v, with 0 for any size", shape, in.Name, t.shape)
+				return nil, fmt.Errorf("shape %v does not match input %q, which has shape %v (0 means any size)", shape, in.Name, t.shape)
 			}
 		}
 		t.shape = shape
@@ -210,32 +210,32 @@ func (r *reader) data(in *onnxpb.ValueInfoProto, shape []int) (*term, error) {
 	return t, checkShape(t.shape)
 }
 
-// OpenShape is the error of a file that takes samples of several shapes.
+// OpenShape is the error for a file whose input has dynamic dimensions other than the batch.
 type OpenShape struct {
-	Shape []int // channels last, with 0 for any size
+	Shape []int // channels last, with 0 for dynamic dimensions
 }
 
 // Error implements error.
 func (e *OpenShape) Error() string {
-	return fmt.Sprintf("the model takes samples of any size: their shape is %v, with 0 for any", e.Shape)
+	return fmt.Sprintf("the model's input has dynamic dimensions: its shape is %v (0 means any size)", e.Shape)
 }
 
 // node converts one node.
-func (r *reader) node(p *onnxpb.NodeProto) error {
+func (r *importer) node(p *onnxpb.NodeProto) error {
 	n := &node{NodeProto: p, r: r, read: map[string]bool{}}
 	for i, in := range p.Input {
 		if in != "" && r.terms[in] == nil {
-			return fmt.Errorf("input %d, %q, has no value here: it is missing, or the graph has a cycle", i, in)
+			return fmt.Errorf("input %d, %q, is undefined: it is missing, or the graph has a cycle", i, in)
 		}
 	}
 	for _, out := range p.Output {
 		if r.terms[out] != nil {
-			return fmt.Errorf("%q has a value already", out)
+			return fmt.Errorf("value %q is defined twice", out)
 		}
 	}
-	for _, out := range p.Output[1:] { // such as the mask of dropout
+	for _, out := range p.Output[1:] { // such as the mask of Dropout
 		if r.uses[out] > 0 {
-			return fmt.Errorf("its second output %q is used, want the first only", out)
+			return fmt.Errorf("its additional output %q is used, but only the first output is supported", out)
 		}
 	}
 	out, err := n.fold()
@@ -257,9 +257,9 @@ func (r *reader) node(p *onnxpb.NodeProto) error {
 	return nil
 }
 
-// push appends a layer that takes the outputs of others. Its name is made of that of the node or its weights.
-func (r *reader) push(l nn.LayerSpec, name string, from ...*term) string {
-	m := made{spec: l, name: r.names.unique(cmp.Or(layerName(name), l.Kind()))}
+// push appends a layer with the given inputs and returns its name, which is derived from name.
+func (r *importer) push(l nn.LayerSpec, name string, from ...*term) string {
+	m := importedLayer{spec: l, name: r.names.unique(cmp.Or(layerName(name), l.Kind()))}
 	for _, t := range from {
 		m.from = append(m.from, r.output(t))
 	}
@@ -267,19 +267,19 @@ func (r *reader) push(l nn.LayerSpec, name string, from ...*term) string {
 	return m.name
 }
 
-// ReadFile reads an ONNX file. It refuses others before it reads more than a few bytes.
+// ReadFile returns the content of an ONNX file. It rejects other files after reading only a few bytes.
 func ReadFile(path string) (content []byte, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // only read
+	defer f.Close() // read-only
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is no file", path)
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	if err := onnxpb.Check(f, info.Size()); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

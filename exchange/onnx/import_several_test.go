@@ -28,7 +28,7 @@ func outputsOf(t *testing.T, spec nn.Spec, input []int, weights []checkpoint.Ten
 	return slices.Clone(network.NewWorkspace(n).Forward(params, &nn.Batch{N: n, X: x}, nn.Key{}, false))
 }
 
-func TestModelsOfSeveralInputsAndOutputsComeBack(t *testing.T) {
+func TestModelsOfSeveralInputsAndOutputsRoundTrip(t *testing.T) {
 	const text = `
 data: {csv: {path: houses.csv, pictures: photo, size: [4, 6], targets: [kind, price]}}
 model:
@@ -62,12 +62,12 @@ outputs:
 		t.Fatalf("%v\n%s", err, made)
 	}
 	for _, line := range []string{
-		"data: {csv: {path: data.csv, pictures: [photo], size: [4, 6], color: rgb, targets: [kind, price]}} # your own: a table with 5 inputs besides pictures",
+		"data: {csv: {path: data.csv, pictures: [photo], size: [4, 6], color: rgb, targets: [kind, price]}} # replace with your data: a table with 5 features in addition to images",
 		"  - {layer: kind, target: kind, loss: sparse_categorical_crossentropy, metrics: [accuracy]}",
 		"  - {layer: price, target: price, loss: mean_squared_error}",
 	} {
 		if !strings.Contains(made, line+"\n") {
-			t.Errorf("the job lacks %s\n%s", line, made)
+			t.Errorf("the job is missing %s\n%s", line, made)
 		}
 	}
 	x := make([]float32, 2*about.Input[0])

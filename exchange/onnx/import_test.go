@@ -37,19 +37,19 @@ func run(t testing.TB, layers []nn.LayerSpec, input []int, weights []checkpoint.
 
 // furthest returns the greatest difference, divided by the greatest value.
 func furthest(a, b []float32) float64 {
-	var most, scale float64
+	var largest, scale float64
 	for i := range a {
-		most = max(most, math.Abs(float64(a[i]-b[i])))
+		largest = max(largest, math.Abs(float64(a[i]-b[i])))
 		scale = max(scale, math.Abs(float64(a[i])))
 	}
-	return most / scale
+	return largest / scale
 }
 
 // sequences matches the names of models that are exported with known operators, but can't be imported: those of sequences.
 var sequences = regexp.MustCompile("embedding|permute|attention|lora|transformer|position|rms")
 
-// What is exported and imported again computes the same. That also tests both without another program.
-func TestModelsComeBack(t *testing.T) {
+// What is exported and imported again computes the same. That also tests both without another framework.
+func TestModelsRoundTrip(t *testing.T) {
 	same := 0
 	for _, f := range append(testjobs.Layers(), testjobs.Whole()...) {
 		j, err := job.Parse(f.Name, f.Text)
@@ -72,7 +72,7 @@ func TestModelsComeBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := Import(file, nil, ImportOptions{})
-		if err != nil && (strings.Contains(err.Error(), "dlnode has no layer") || sequences.MatchString(f.Name)) {
+		if err != nil && (strings.Contains(err.Error(), "unsupported ONNX operators") || sequences.MatchString(f.Name)) {
 			continue
 		}
 		if err != nil {

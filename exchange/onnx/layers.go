@@ -5,9 +5,9 @@ import (
 )
 
 // conversion appends the operators of a layer.
-type conversion func(e *exporter, l nn.LayerSpec, at place) (*value, error)
+type conversion func(e *exporter, l nn.LayerSpec, at site) (*value, error)
 
-// conversions has the function for each kind of layer of package nn. It is set in init, since some layers contain others.
+// conversions maps each layer kind of package nn to its conversion. It is set in init because container layers refer to it.
 var conversions map[string]conversion
 
 func init() {
@@ -30,10 +30,10 @@ func init() {
 		"dropout":                      of(same[*nn.Dropout]),
 		"embedding":                    of((*exporter).embedding),
 		"flatten":                      of((*exporter).flatten),
-		"global_average_pooling1d":     of((*exporter).averageOver),
-		"global_average_pooling2d":     of(pooledOver[*nn.GlobalAveragePooling2D]("GlobalAveragePool")),
-		"global_max_pooling1d":         of(pooledOver[*nn.GlobalMaxPooling1D]("GlobalMaxPool")),
-		"global_max_pooling2d":         of(pooledOver[*nn.GlobalMaxPooling2D]("GlobalMaxPool")),
+		"global_average_pooling1d":     of((*exporter).maskedAverage),
+		"global_average_pooling2d":     of(globalPooling[*nn.GlobalAveragePooling2D]("GlobalAveragePool")),
+		"global_max_pooling1d":         of(globalPooling[*nn.GlobalMaxPooling1D]("GlobalMaxPool")),
+		"global_max_pooling2d":         of(globalPooling[*nn.GlobalMaxPooling2D]("GlobalMaxPool")),
 		"gru":                          of((*exporter).gru),
 		"layer_normalization":          of((*exporter).layerNormalization),
 		"leaky_relu":                   of((*exporter).leakyReLU),
@@ -68,25 +68,25 @@ func init() {
 	}
 }
 
-// of makes a conversion of a function for one type of layer.
-func of[L nn.LayerSpec](f func(e *exporter, l L, at place) (*value, error)) conversion {
-	return func(e *exporter, l nn.LayerSpec, at place) (*value, error) { return f(e, l.(L), at) }
+// of adapts a function for one layer type to a conversion.
+func of[L nn.LayerSpec](f func(e *exporter, l L, at site) (*value, error)) conversion {
+	return func(e *exporter, l nn.LayerSpec, at site) (*value, error) { return f(e, l.(L), at) }
 }
 
-// same converts a layer that does nothing but in training.
-func same[L nn.LayerSpec](_ *exporter, _ L, at place) (*value, error) { return at.in[0], nil }
+// same converts a layer that is the identity during inference.
+func same[L nn.LayerSpec](_ *exporter, _ L, at site) (*value, error) { return at.in[0], nil }
 
-func (e *exporter) activation(l *nn.Activation, at place) (*value, error) {
+func (e *exporter) activation(l *nn.Activation, at site) (*value, error) {
 	return e.activate(at.in[0], l.Function), nil
 }
 
-func (e *exporter) flatten(_ *nn.Flatten, at place) (*value, error) { return e.flat(at.in[0]), nil }
+func (e *exporter) flatten(_ *nn.Flatten, at site) (*value, error) { return e.flat(at.in[0]), nil }
 
-func (e *exporter) reshaped(_ *nn.Reshape, at place) (*value, error) {
+func (e *exporter) reshaped(_ *nn.Reshape, at site) (*value, error) {
 	return &value{shape: at.output, last: e.reshape(e.asLast(at.in[0]), at.output...)}, nil
 }
 
-func (e *exporter) dense(l *nn.Dense, at place) (*value, error) {
+func (e *exporter) dense(l *nn.Dense, at site) (*value, error) {
 	in, kernel, bias := at.in[0], e.constantOf(at, "kernel"), e.constantOf(at, "bias")
 	if len(in.shape) == 1 {
 		return e.activate(&value{shape: at.output, last: e.node("Gemm", present(e.asLast(in), kernel, bias))}, l.Activation), nil
@@ -98,7 +98,7 @@ func (e *exporter) dense(l *nn.Dense, at place) (*value, error) {
 	return e.activate(&value{shape: at.output, last: x, mask: in.mask}, l.Activation), nil
 }
 
-func (e *exporter) batchNormalization(l *nn.BatchNormalization, at place) (*value, error) {
+func (e *exporter) batchNormalization(l *nn.BatchNormalization, at site) (*value, error) {
 	in := at.in[0]
 	c := in.shape[len(in.shape)-1]
 	x := e.node("BatchNormalization", []string{e.asFirst(in), e.vectorOf(at, "gamma", c, 1), e.vectorOf(at, "beta", c, 0),
@@ -109,7 +109,7 @@ func (e *exporter) batchNormalization(l *nn.BatchNormalization, at place) (*valu
 	return &value{shape: in.shape, first: x}, nil
 }
 
-func (e *exporter) layerNormalization(l *nn.LayerNormalization, at place) (*value, error) {
+func (e *exporter) layerNormalization(l *nn.LayerNormalization, at site) (*value, error) {
 	in := at.in[0]
 	x, gamma, beta := e.asLast(in), e.vectorOf(at, "gamma", in.shape[len(in.shape)-1], 1), e.constantOf(at, "beta")
 	out := &value{shape: in.shape, mask: in.mask}
@@ -118,24 +118,24 @@ func (e *exporter) layerNormalization(l *nn.LayerNormalization, at place) (*valu
 		return out, nil
 	}
 	d := e.on("Sub", x, e.mean(x))
-	out.last = e.on("Mul", e.over(d, l.Epsilon), gamma)
+	out.last = e.on("Mul", e.divideByRMS(d, l.Epsilon), gamma)
 	if beta != "" {
 		out.last = e.on("Add", out.last, beta)
 	}
 	return out, nil
 }
 
-func (e *exporter) rmsNormalization(l *nn.RMSNormalization, at place) (*value, error) {
+func (e *exporter) rmsNormalization(l *nn.RMSNormalization, at site) (*value, error) {
 	in := at.in[0]
-	return &value{shape: in.shape, last: e.on("Mul", e.over(e.asLast(in), l.Epsilon), e.constantOf(at, "scale")), mask: in.mask}, nil
+	return &value{shape: in.shape, last: e.on("Mul", e.divideByRMS(e.asLast(in), l.Epsilon), e.constantOf(at, "scale")), mask: in.mask}, nil
 }
 
-// over divides x by its root mean square along the last axis.
-func (e *exporter) over(x string, epsilon float64) string {
+// divideByRMS divides x by its root mean square along the last axis.
+func (e *exporter) divideByRMS(x string, epsilon float64) string {
 	return e.on("Div", x, e.on("Sqrt", e.on("Add", e.mean(e.on("Mul", x, x)), e.scalar(float32(epsilon)))))
 }
 
-// mean is that along the last axis, which stays with the length 1.
+// mean averages over the last axis and keeps it with size 1.
 func (e *exporter) mean(x string) string {
 	if e.opset >= 18 {
 		return e.on("ReduceMean", x, e.ints(-1))
@@ -143,66 +143,66 @@ func (e *exporter) mean(x string) string {
 	return e.node("ReduceMean", []string{x}, integers("axes", -1))
 }
 
-// joining returns a function that converts a layer that joins values element by element.
-func joining[L nn.LayerSpec](op string) func(*exporter, L, place) (*value, error) {
-	return func(e *exporter, _ L, at place) (*value, error) { return e.join(op, at.in, at.output), nil }
+// joining returns the conversion of an elementwise merge layer.
+func joining[L nn.LayerSpec](op string) func(*exporter, L, site) (*value, error) {
+	return func(e *exporter, _ L, at site) (*value, error) { return e.join(op, at.in, at.output), nil }
 }
 
 func (e *exporter) join(op string, values []*value, shape []int) *value {
 	return e.joined(values, shape, func(names []string, _ int) string {
 		switch {
-		case op == "Mul": // which takes two
+		case op == "Mul": // Mul is binary
 			product := names[0]
 			for _, x := range names[1:] {
 				product = e.on(op, product, x)
 			}
 			return product
-		case op == "Sum" && len(names) == 2: // which runtimes join with the convolution before it
+		case op == "Sum" && len(names) == 2: // runtimes fuse Add with the preceding convolution
 			return e.on("Add", names...)
 		}
 		return e.on(op, names...)
 	})
 }
 
-// side puts values side by side along the last axis.
-func (e *exporter) side(values []*value, shape []int) *value {
+// concatenate concatenates values along the last axis.
+func (e *exporter) concatenate(values []*value, shape []int) *value {
 	return e.joined(values, shape, func(names []string, axis int) string {
 		return e.node("Concat", names, integer("axis", axis))
 	})
 }
 
-func (e *exporter) residual(l *nn.Residual, at place) (*value, error) {
-	ways, err := e.parts(l, at.in[0])
+func (e *exporter) residual(l *nn.Residual, at site) (*value, error) {
+	branches, err := e.parts(l, at.in[0])
 	if err != nil {
 		return nil, err
 	}
-	return e.join("Sum", ways, at.output), nil
+	return e.join("Sum", branches, at.output), nil
 }
 
-func (e *exporter) concat(l *nn.Concat, at place) (*value, error) {
-	ways := at.in
+func (e *exporter) concat(l *nn.Concat, at site) (*value, error) {
+	branches := at.in
 	if len(l.Branches) > 0 {
 		var err error
-		if ways, err = e.parts(l, at.in[0]); err != nil {
+		if branches, err = e.parts(l, at.in[0]); err != nil {
 			return nil, err
 		}
 	}
-	return e.side(ways, at.output), nil
+	return e.concatenate(branches, at.output), nil
 }
 
-// parts converts the parts of a layer, each of which takes the same value.
-func (e *exporter) parts(l nn.Container, in *value) (ways []*value, err error) {
+// parts converts the branches of a container, which all have the same input.
+func (e *exporter) parts(l nn.Container, in *value) (branches []*value, err error) {
 	for _, p := range l.Parts() {
 		out, err := e.layers(p.Layers, in)
 		if err != nil {
 			return nil, err
 		}
-		ways = append(ways, out)
+		branches = append(branches, out)
 	}
-	return ways, nil
+	return branches, nil
 }
 
-func (e *exporter) shared(l *nn.Shared, at place) (*value, error) {
+func (e *exporter) shared(l *nn.Shared, at site) (*value, error) {
 	at.tensors = l.Layer
 	if l.Reverse {
 		return e.reversed(e.specs[l.Layer], at), nil

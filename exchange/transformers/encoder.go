@@ -21,36 +21,36 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Encoder turns texts into vectors: embeddings, which are similar for texts of similar meaning. It does what the library
-// sentence-transformers does with the same directory.
+// Encoder computes text embeddings: vectors that are close for texts of similar meaning. Its results are those of the
+// sentence-transformers library for the same model directory.
 type Encoder struct {
-	Width  int // length of a vector
-	Length int // tokens of a text that count
+	Width  int // embedding dimension
+	Length int // maximum number of tokens; longer texts are truncated
 
 	tokens    *tokenizer.Tokenizer
 	layers    []nn.LayerSpec
 	params    []float32
-	first     bool // the vector is that of the first token, not the mean of all
-	normalize bool // vectors have length 1
+	first     bool // CLS pooling and not mean pooling
+	normalize bool // embeddings are L2-normalized
 }
 
 // ConfigFile is the name of a model's configuration in its directory.
 const ConfigFile = "config.json"
 
-// savedWeights are the names that files of weights have beside a configuration. The first that is there counts.
+// savedWeights lists the names of weights files in a model directory, in order of preference.
 var savedWeights = []string{"model.safetensors", "pytorch_model.bin"}
 
-// WeightsIn returns the file of weights in the directory of a model.
+// WeightsIn returns the path of the weights file in a model directory.
 func WeightsIn(folder string) (string, error) {
 	for _, name := range savedWeights {
 		if _, err := os.Stat(filepath.Join(folder, name)); err == nil {
 			return filepath.Join(folder, name), nil
 		}
 	}
-	return "", fmt.Errorf("%s: it has no weights (want %s, all in one file)", folder, savedWeights[0])
+	return "", fmt.Errorf("%s: no weights file found (expected %s; sharded models are not supported)", folder, savedWeights[0])
 }
 
-// ReadFolder makes a model of the configuration in a directory.
+// ReadFolder builds a model from the configuration in a directory.
 func ReadFolder(folder string) (*Model, error) {
 	path := filepath.Join(folder, ConfigFile)
 	content, err := os.ReadFile(path)
@@ -71,7 +71,7 @@ func Open(folder string) (*Encoder, error) {
 		return nil, err
 	}
 	if m.Causal {
-		return nil, fmt.Errorf("%s: it continues texts, and makes no vectors of them (want an encoder)", folder)
+		return nil, fmt.Errorf("%s: this is a causal language model, which computes no text embeddings (expected an encoder)", folder)
 	}
 	e := &Encoder{Width: m.Width, Length: m.Length, layers: m.Layers}
 	if e.tokens, err = tokenizer.Open(folder); err != nil {
@@ -83,7 +83,7 @@ func Open(folder string) (*Encoder, error) {
 	return e, e.load(folder)
 }
 
-// readModules reads what sentence-transformers keeps about the way from the tokens' vectors to that of the text. Other models get the mean.
+// readModules reads the pooling and normalization settings of sentence-transformers. Other models use mean pooling.
 func (e *Encoder) readModules(folder string) error {
 	var limit struct {
 		Length int `json:"max_seq_length"`
@@ -109,7 +109,7 @@ func (e *Encoder) readModules(folder string) error {
 			e.first = pooling["pooling_mode"] == "cls" || pooling["pooling_mode_cls_token"] == true
 			mean := pooling["pooling_mode"] == "mean" || pooling["pooling_mode_mean_tokens"] == true
 			if e.first == mean {
-				return fmt.Errorf("%s: %s: dlnode has no such pooling (want mean or cls)", folder, filepath.Join(m.Path, ConfigFile))
+				return fmt.Errorf("%s: %s: unsupported pooling mode (must be mean or cls)", folder, filepath.Join(m.Path, ConfigFile))
 			}
 		default:
 			return fmt.Errorf("%s: modules.json: %w", folder, field.OneOf("type", kind, "Transformer", "Pooling", "Normalize"))
@@ -118,7 +118,7 @@ func (e *Encoder) readModules(folder string) error {
 	return nil
 }
 
-// readJSON reads a file that may be missing.
+// readJSON decodes an optional file.
 func readJSON(folder, name string, into any) error {
 	content, err := os.ReadFile(filepath.Join(folder, name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -153,13 +153,13 @@ func (e *Encoder) load(folder string) (err error) {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if plan.Params() < m.NumParams() {
-		return fmt.Errorf("%s: the model needs more than the file has: %s", path, strings.Join(plan.Lines(), "; "))
+		return fmt.Errorf("%s: some of the model's weights are missing: %s", path, strings.Join(plan.Lines(), "; "))
 	}
 	e.params = make([]float32, m.NumParams())
 	return plan.Load(f, e.params)
 }
 
-// model builds the network for rows of ids. Its parameters are the same for each length.
+// model builds the network for a sequence length. Its parameters are the same for every length.
 func (e *Encoder) model(length int) (*nn.Model, error) {
 	end, width := nn.LayerSpec(&nn.GlobalAveragePooling1D{}), e.Width
 	if e.first {
@@ -169,20 +169,20 @@ func (e *Encoder) model(length int) (*nn.Model, error) {
 	return nn.Build(nn.Spec{Layers: layers, Loss: "mean_squared_error"}, []int{length}, nn.Target{Len: width})
 }
 
-// Texts are computed together if their rows are equally long. So they are sorted by length, and lengths are rounded up.
+// A batch has a single sequence length, so texts are sorted by length and lengths are rounded up.
 const (
 	lengthStep  = 8
-	batchTokens = 2048 // more would take more memory and no less time
+	batchTokens = 2048 // larger batches need more memory and are no faster
 )
 
-// Embed returns a vector of each text, and computes so many batches at the same time.
+// Embed returns the embedding of each text. It computes up to threads batches concurrently.
 func (e *Encoder) Embed(ctx context.Context, texts []string, threads int) ([][]float32, error) {
 	order, lengths := make([]int, len(texts)), make([]int, len(texts))
 	for i, text := range texts {
 		n := min(e.tokens.RowLength(text), e.Length)
 		order[i], lengths[i] = i, min((n+lengthStep-1)/lengthStep*lengthStep, e.Length)
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return lengths[b] - lengths[a] }) // the longest first, so that threads end together
+	slices.SortStableFunc(order, func(a, b int) int { return lengths[b] - lengths[a] }) // longest first, so that threads finish together
 	vectors := make([][]float32, len(texts))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(threads)
@@ -199,7 +199,7 @@ func (e *Encoder) Embed(ctx context.Context, texts []string, threads int) ([][]f
 	return vectors, g.Wait()
 }
 
-// batch computes the vectors of some texts.
+// batch computes the embeddings of one batch.
 func (e *Encoder) batch(ctx context.Context, texts []string, batch []int, length int, vectors [][]float32) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -215,7 +215,7 @@ func (e *Encoder) batch(ctx context.Context, texts []string, batch []int, length
 			x = append(x, float32(id))
 		}
 		if err := m.CheckInput(x[len(x)-length:]); err != nil {
-			return fmt.Errorf("the tokenizer doesn't belong to the model: %w", err)
+			return fmt.Errorf("the tokenizer does not match the model: %w", err)
 		}
 	}
 	width := m.OutputLen()
@@ -229,7 +229,7 @@ func (e *Encoder) batch(ctx context.Context, texts []string, batch []int, length
 	return nil
 }
 
-// normalize divides a vector by its length.
+// normalize divides a vector by its L2 norm.
 func normalize(x []float32) {
 	sum := 0.0
 	for _, v := range x {

@@ -1,8 +1,8 @@
-// Package transformers makes layers of the models that Hugging Face's library "transformers" saves, by their configurations.
+// Package transformers builds dlnode layers from the configuration of a Hugging Face Transformers model, and computes text embeddings.
 //
-// A configuration, config.json, says how large a model is; what its layers do follows from the family. Here are those whose
-// layers dlnode has: the encoders BERT, DistilBERT, RoBERTa and XLM-RoBERTa, with all that are built like them, such as MiniLM, and
-// the decoder GPT-2. Package fit finds the weights for the layers.
+// The configuration, config.json, gives the sizes, and the model type determines the architecture. Supported are the encoders BERT,
+// DistilBERT, RoBERTa and XLM-RoBERTa, models with the same architectures such as MiniLM, and the decoder GPT-2. Package fit matches
+// the pretrained weights to the layers.
 package transformers
 
 import (
@@ -17,16 +17,16 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Model is a transformer as layers. They take token ids, and return a vector for each. They have no dropout: few epochs need none, and what
-// layers without it make of a sample can be kept if they don't learn.
+// Model is a transformer as a list of layers, which map token IDs to one hidden state per token. They have no dropout: short
+// fine-tuning runs don't need it, and without it the features of frozen layers can be cached.
 type Model struct {
 	Layers []nn.LayerSpec
-	Length int  // the most tokens of a text
-	Width  int  // length of a vector
-	Causal bool // it is a decoder: a token's vector depends on those before it only
+	Length int  // maximum sequence length in tokens
+	Width  int  // hidden size
+	Causal bool // a decoder: each token attends only to itself and earlier tokens
 }
 
-// config is a configuration, with BERT's names.
+// config is a configuration, with BERT's field names.
 type config struct {
 	Family        string  `json:"model_type"`
 	Vocabulary    int     `json:"vocab_size"`
@@ -44,11 +44,11 @@ type config struct {
 	ScaledByLayer bool    `json:"scale_attn_by_inverse_layer_idx"`
 }
 
-// family is what a configuration doesn't say.
+// family holds the properties of a model type that are not in the configuration.
 type family struct {
 	defaults config
-	names    map[string]string // of BERT's fields, where the family has others
-	reserved int               // positions that no token has
+	names    map[string]string // the family's names for BERT's fields, where they differ
+	reserved int               // position embeddings that no token uses
 	causal   bool
 }
 
@@ -75,10 +75,10 @@ var families = map[string]family{
 
 var likeBERT = config{Activation: "gelu", Epsilon: 1e-12}
 
-// activations are those of dlnode by their names in configurations.
+// activations maps the activation names in configurations to dlnode's.
 var activations = map[string]string{"gelu": "gelu", "relu": "relu", "silu": "swish", "swish": "swish", "tanh": "tanh"}
 
-// Read makes a model of a configuration.
+// Read builds a model from the content of config.json.
 func Read(file []byte) (*Model, error) {
 	c, f, err := decode(file)
 	if err != nil {
@@ -105,11 +105,11 @@ func Read(file []byte) (*Model, error) {
 	return m, nil
 }
 
-// decode reads a configuration, and gives its fields BERT's names.
+// decode parses a configuration and translates its field names to BERT's.
 func decode(file []byte) (config, family, error) {
 	fields := map[string]json.RawMessage{}
 	if err := json.Unmarshal(file, &fields); err != nil {
-		return config{}, family{}, fmt.Errorf("not a configuration: %w", err)
+		return config{}, family{}, fmt.Errorf("invalid model configuration: %w", err)
 	}
 	var name string
 	if text, ok := fields["model_type"]; ok {
@@ -140,12 +140,12 @@ func decode(file []byte) (config, family, error) {
 	return c, f, nil
 }
 
-// check returns an error for what dlnode has no layers for. Sizes are checked with the layers.
+// check returns an error for unsupported settings. The layers validate their own sizes.
 func (c config) check(f family) error {
-	const most = 1000
+	const limit = 1000
 	_, known := activations[c.Activation]
 	return errors.Join(
-		field.Between("num_hidden_layers", c.Blocks, 1, most),
+		field.Between("num_hidden_layers", c.Blocks, 1, limit),
 		field.Check(c.Positions > f.reserved, "max_position_embeddings", c.Positions, "at least %d", f.reserved+1),
 		field.Check(c.PositionKind == "" || c.PositionKind == "absolute", "position_embedding_type", c.PositionKind, "absolute"),
 		field.Check(known, "hidden_act", c.Activation, "%s", strings.Join(slices.Sorted(maps.Keys(activations)), ", ")),

@@ -79,11 +79,11 @@ func load(t *testing.T, m *nn.Model, input []int, path string) []float32 {
 	return params
 }
 
-func TestWhatHasNoLayersIsRefused(t *testing.T) {
+func TestUnsupportedConfigurationsAreRejected(t *testing.T) {
 	t.Parallel()
 	const size = `, "vocab_size": 9, "hidden_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2, "intermediate_size": 8, "max_position_embeddings": 9}`
 	for config, want := range map[string]string{
-		`[]`:                     "not a configuration",
+		`[]`:                     "invalid model configuration",
 		`{}`:                     `model_type: "" is not allowed (want bert, `,
 		`{"model_type": "t5"}`:   `model_type: "t5" is not allowed (want bert, `,
 		`{"model_type": 5}`:      "model_type: json",

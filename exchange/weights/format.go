@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// format is a kind of file with tensors.
+// format is a tensor file format.
 type format struct {
 	name string
 	list func(r io.ReaderAt, size int64) ([]Tensor, error)
 }
 
-// headBytes is how much of a file tells its format.
+// headBytes is the number of bytes that are read to detect the format.
 const headBytes = 1 << 12
 
-// formatOf finds out the format of a file. The error says what else it seems to be.
+// formatOf detects the format of a file. If it is not supported, the error says what the file appears to be.
 func formatOf(r io.ReaderAt, size int64) (format, error) {
 	head := make([]byte, min(size, headBytes))
 	if _, err := r.ReadAt(head, 0); err != nil && err != io.EOF {
@@ -38,45 +38,45 @@ func formatOf(r io.ReaderAt, size int64) (format, error) {
 	case len(head) > 9 && head[8] == '{' && head[6]|head[7] == 0:
 		return format{"safetensors", listSafetensors}, nil
 	}
-	if what := strange(head); what != "" {
+	if what := diagnose(head); what != "" {
 		return format{}, errors.New(what)
 	}
 	if startsONNX(head) {
 		return format{"ONNX", listONNX}, nil
 	}
-	return format{}, fmt.Errorf("the file has no known format: it begins with % x (want safetensors, npy, npz, PyTorch's .pt or .pth, or ONNX)", head[:min(len(head), 8)])
+	return format{}, fmt.Errorf("unknown file format, starting with bytes % x (expected safetensors, npy, npz, PyTorch .pt or .pth, or ONNX)", head[:min(len(head), 8)])
 }
 
-// kerasHint says how weights leave Keras.
-const kerasHint = `HDF5, as Keras writes it, can't be read here. In Python, with safetensors installed:
+// kerasHint explains how to export weights from Keras.
+const kerasHint = `Keras HDF5 files are not supported. Convert the weights in Python, with safetensors installed:
   from safetensors.numpy import save_file
   save_file({w.path: w.numpy() for w in keras.models.load_model("FILE").weights}, "model.safetensors")`
 
-// strange says what a file is that people take for one with weights, "" if that is not known.
-func strange(head []byte) string {
+// diagnose recognizes files that are commonly mistaken for weights and returns an explanation, or "".
+func diagnose(head []byte) string {
 	text := strings.ToLower(strings.TrimSpace(string(head[:min(len(head), 200)])))
 	switch {
 	case bytes.Contains(head, []byte("\x89HDF\r\n\x1a\n")):
 		return kerasHint
 	case strings.HasPrefix(text, "version https://git-lfs"):
-		return "this is a pointer of Git LFS, not the file itself (git lfs pull fetches that)"
+		return "this is a Git LFS pointer, not the file itself: download it with git lfs pull"
 	case strings.HasPrefix(text, "<!doctype html"), strings.HasPrefix(text, "<html"):
-		return "this is a web page, not the file itself: download that again"
+		return "this is a web page, not a weights file: download the file again"
 	case strings.HasPrefix(text, "{"):
-		return "this is JSON, such as the index of a model in several files: give one of these"
+		return "this is a JSON file, such as the index of a sharded model: specify one of the shards"
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
-		return "the file is packed by gzip: unpack it first"
+		return "the file is gzip-compressed: decompress it first"
 	case bytes.HasPrefix(head, []byte("\x80")):
-		return "this is a pickle, but not of PyTorch (want the file of torch.save or numpy.savez)"
+		return "this is a pickle, but not a PyTorch file (expected a file written by torch.save or numpy.savez)"
 	}
 	return ""
 }
 
-// formatOfZip finds out what is in a zip.
+// formatOfZip detects the format of a zip archive.
 func formatOfZip(r io.ReaderAt, size int64) (format, error) {
 	z, err := zip.NewReader(r, size)
 	if err != nil {
-		return format{}, fmt.Errorf("the file is damaged, or was not copied in full: %w", err)
+		return format{}, fmt.Errorf("the file is corrupt or truncated: %w", err)
 	}
 	arrays := false
 	for _, m := range z.File {
@@ -89,7 +89,7 @@ func formatOfZip(r io.ReaderAt, size int64) (format, error) {
 		arrays = arrays || strings.HasSuffix(m.Name, ".npy")
 	}
 	if !arrays {
-		return format{}, errors.New("it is a zip without tensors (want one of numpy.savez or torch.save)")
+		return format{}, errors.New("the zip archive contains no tensors (expected a file written by numpy.savez or torch.save)")
 	}
 	return format{"npz", func(io.ReaderAt, int64) ([]Tensor, error) { return listNPZ(z) }}, nil
 }

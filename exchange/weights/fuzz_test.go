@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Whatever bytes a file has, it is refused, or each of its tensors can be read or is refused. It has no more numbers than
+// Whatever bytes a file has, it is rejected, or each of its tensors can be read or is rejected. It has no more numbers than
 // bytes, except where a zip has packed them.
 func fuzzFiles(f *testing.F, growth int, files ...string) {
 	for _, file := range files {

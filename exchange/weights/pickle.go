@@ -7,9 +7,9 @@ import (
 	"math"
 )
 
-// A pickle is a program for a machine with a stack, whose result is an object of Python. Python's own reader calls
-// whatever functions a pickle names. This one calls none: it knows the instructions that PyTorch writes, and for the names
-// in it makes values of its own, see [pickle.call].
+// A pickle is a program for a stack machine that builds a Python object. Python's unpickler calls whatever functions the pickle names.
+// This one calls none: it implements only the opcodes that PyTorch writes, and builds its own values for the known globals; see
+// [pickle.call].
 
 // The values of a pickle are nil, bool, int64, float64, string, tuple, *list, *dict, and:
 type (
@@ -17,31 +17,31 @@ type (
 	list  struct{ items []any }
 	dict  struct{ keys, values []any }
 
-	global  string   // a name in Python: "collections.OrderedDict"
-	ignored struct{} // something without tensors
-	mark    struct{} // begins the items of a tuple, a list or a dict
+	global  string   // a qualified Python name, such as "collections.OrderedDict"
+	ignored struct{} // an object that holds no tensors
+	mark    struct{} // starts the items of a tuple, list or dict
 )
 
-// pickle is the machine at work.
+// pickle is the state of the stack machine.
 type pickle struct {
 	code []byte
-	at   int // of the next instruction
-	made int // values so far
+	at   int // offset of the next opcode
+	made int // number of values created
 
 	stack []any
 	memo  map[uint32]any
 
-	// call returns what a function makes of its arguments, and persistent the object outside of the pickle that id names.
+	// call returns the result of a function call, and persistent the object with a persistent ID.
 	call       func(function global, args tuple) (any, error)
 	persistent func(id any) (any, error)
 }
 
 const (
-	maxPickle = 16 << 20 // bytes; a tensor takes about 150 of them
-	maxValues = 1 << 19  // that a pickle makes; a tensor takes about 25 of them
+	maxPickle = 16 << 20 // bytes; a tensor needs about 150
+	maxValues = 1 << 19  // values created; a tensor needs about 25
 )
 
-// run reads a pickle from the beginning of the code that is left, and returns its object.
+// run executes the next pickle in the code and returns its object.
 func (p *pickle) run() (object any, err error) {
 	p.stack, p.memo = nil, map[uint32]any{}
 	for {
@@ -62,14 +62,14 @@ func (p *pickle) run() (object any, err error) {
 // take returns the next n bytes of the code.
 func (p *pickle) take(n int) ([]byte, error) {
 	if n < 0 || n > len(p.code)-p.at {
-		return nil, errors.New("the pickle ends too early")
+		return nil, errors.New("unexpected end of pickle")
 	}
 	b := p.code[p.at : p.at+n]
 	p.at += n
 	return b, nil
 }
 
-// number takes an unsigned number of n bytes, little-endian.
+// number reads a little-endian unsigned integer of n bytes.
 func (p *pickle) number(n int) (uint64, error) {
 	b, err := p.take(n)
 	var word [8]byte
@@ -77,7 +77,7 @@ func (p *pickle) number(n int) (uint64, error) {
 	return binary.LittleEndian.Uint64(word[:]), err
 }
 
-// text takes a string whose length has n bytes.
+// text reads a string with a length prefix of n bytes.
 func (p *pickle) text(n int) (string, error) {
 	length, err := p.number(n)
 	if err != nil {
@@ -87,7 +87,7 @@ func (p *pickle) text(n int) (string, error) {
 	return string(b), err
 }
 
-// line takes a text up to the end of its line.
+// line reads a newline-terminated string.
 func (p *pickle) line() (string, error) {
 	for i, c := range p.code[p.at:] {
 		if c == '\n' {
@@ -95,7 +95,7 @@ func (p *pickle) line() (string, error) {
 			return string(b[:i]), err
 		}
 	}
-	return "", errors.New("the pickle ends too early")
+	return "", errors.New("unexpected end of pickle")
 }
 
 func (p *pickle) push(v any) error {
@@ -107,13 +107,11 @@ func (p *pickle) push(v any) error {
 }
 
 func (p *pickle) pop() (any, error) {
-	n := len(p.stack)
-	if n == 0 {
-		return nil, errors.New("the pickle is damaged: its stack is empty")
+	items, err := p.popN(1)
+	if err != nil {
+		return nil, err
 	}
-	v := p.stack[n-1]
-	p.stack = p.stack[:n-1]
-	return v, nil
+	return items[0], nil
 }
 
 // popTo returns the items since the last mark.
@@ -125,20 +123,20 @@ func (p *pickle) popTo() ([]any, error) {
 			return items, nil
 		}
 	}
-	return nil, errors.New("the pickle is damaged: items without a beginning")
+	return nil, errors.New("corrupt pickle: missing MARK")
 }
 
 // popN returns the last n items.
 func (p *pickle) popN(n int) ([]any, error) {
 	if n > len(p.stack) {
-		return nil, errors.New("the pickle is damaged: its stack is empty")
+		return nil, errors.New("corrupt pickle: stack underflow")
 	}
 	items := append([]any(nil), p.stack[len(p.stack)-n:]...)
 	p.stack = p.stack[:len(p.stack)-n]
 	return items, nil
 }
 
-// step performs an instruction. The letters are those of Python's pickletools.
+// step executes an opcode. The names are those of Python's pickletools.
 func (p *pickle) step(op byte) error {
 	switch op {
 	case 0x80: // PROTO
@@ -153,8 +151,8 @@ func (p *pickle) step(op byte) error {
 	case 'a', 'e', 's', 'u': // APPEND, APPENDS, SETITEM, SETITEMS
 		return p.fill(op)
 	case 'q', 'r', 0x94: // BINPUT, LONG_BINPUT, MEMOIZE
-		return p.remember(op)
-	case 'b': // BUILD: attributes of an object, which have no tensors
+		return p.memoize(op)
+	case 'b': // BUILD: sets attributes, which hold no tensors
 		_, err := p.pop()
 		return err
 	}
@@ -165,7 +163,7 @@ func (p *pickle) step(op byte) error {
 	return p.push(v)
 }
 
-// value returns what an instruction puts on the stack.
+// value returns the value that an opcode pushes.
 func (p *pickle) value(op byte) (any, error) {
 	switch op {
 	case '(':
@@ -187,14 +185,14 @@ func (p *pickle) value(op byte) (any, error) {
 		items, err := p.popN(int(op - 0x84))
 		return tuple(items), err
 	case 'h', 'j': // BINGET, LONG_BINGET
-		return p.recall(op)
+		return p.memoized(op)
 	case 'c', 0x93, 'R', 0x81, 'Q': // GLOBAL, STACK_GLOBAL, REDUCE, NEWOBJ, BINPERSID
 		return p.object(op)
 	}
 	return p.scalar(op)
 }
 
-// scalar returns a number or a text.
+// scalar returns a number or a string.
 func (p *pickle) scalar(op byte) (any, error) {
 	switch op {
 	case 'J': // BININT
@@ -216,10 +214,10 @@ func (p *pickle) scalar(op byte) (any, error) {
 	case 'T', 'X', 'B': // BINSTRING, BINUNICODE, BINBYTES
 		return p.text(4)
 	}
-	return nil, fmt.Errorf("instruction %q, which PyTorch doesn't write", op)
+	return nil, fmt.Errorf("unsupported opcode %q, which PyTorch does not write", op)
 }
 
-// long takes an integer of any length. One of more than 8 bytes is ignored.
+// long reads an integer of any length. One of more than 8 bytes is ignored.
 func (p *pickle) long() (any, error) {
 	n, err := p.number(1)
 	if err != nil {
@@ -251,7 +249,7 @@ func (p *pickle) fill(op byte) (err error) {
 		items, err = p.popTo()
 	}
 	if err != nil || len(p.stack) == 0 {
-		return errors.Join(err, errors.New("the pickle is damaged: items of nothing"))
+		return errors.Join(err, errors.New("corrupt pickle: no container for the items"))
 	}
 	switch into := p.stack[len(p.stack)-1].(type) {
 	case *list:
@@ -269,11 +267,11 @@ func (p *pickle) fill(op byte) (err error) {
 	case ignored:
 		return nil
 	}
-	return errors.New("the pickle is damaged: items of something that has none")
+	return errors.New("corrupt pickle: items added to a value that is not a container")
 }
 
-// remember gives the last value a number, by which recall finds it.
-func (p *pickle) remember(op byte) error {
+// memoize stores the top of the stack in the memo.
+func (p *pickle) memoize(op byte) error {
 	at := uint64(len(p.memo))
 	if op != 0x94 {
 		var err error
@@ -282,13 +280,13 @@ func (p *pickle) remember(op byte) error {
 		}
 	}
 	if len(p.stack) == 0 {
-		return errors.New("the pickle is damaged: its stack is empty")
+		return errors.New("corrupt pickle: stack underflow")
 	}
 	p.memo[uint32(at)] = p.stack[len(p.stack)-1]
 	return nil
 }
 
-// indexBytes is the size of the number of a remembered value.
+// indexBytes returns the size of a memo index.
 func indexBytes(long bool) int {
 	if long {
 		return 4
@@ -296,16 +294,16 @@ func indexBytes(long bool) int {
 	return 1
 }
 
-func (p *pickle) recall(op byte) (any, error) {
+func (p *pickle) memoized(op byte) (any, error) {
 	at, err := p.number(indexBytes(op == 'j'))
 	v, ok := p.memo[uint32(at)]
 	if err == nil && !ok {
-		err = errors.New("the pickle is damaged: it refers to a value that is not there")
+		err = errors.New("corrupt pickle: reference to a missing memo entry")
 	}
 	return v, err
 }
 
-// object returns a name, or what it makes of the arguments on the stack.
+// object returns a global, a persistent object, or the result of a call with arguments from the stack.
 func (p *pickle) object(op byte) (any, error) {
 	switch op {
 	case 'c':
@@ -323,7 +321,7 @@ func (p *pickle) object(op byte) (any, error) {
 		module, isText := names[0].(string)
 		name, isToo := names[1].(string)
 		if !isText || !isToo {
-			return nil, errors.New("the pickle is damaged: a name that is no text")
+			return nil, errors.New("corrupt pickle: the name of a global is not a string")
 		}
 		return global(module + "." + name), nil
 	case 'Q':
@@ -340,7 +338,7 @@ func (p *pickle) object(op byte) (any, error) {
 	function, isName := both[0].(global)
 	args, isTuple := both[1].(tuple)
 	if !isName || !isTuple {
-		return nil, errors.New("the pickle is damaged: it calls something that is no function")
+		return nil, errors.New("corrupt pickle: call of a value that is not a function")
 	}
 	return p.call(function, args)
 }

@@ -9,34 +9,36 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 )
 
-// torch.save writes a zip with data.pkl, a pickle of the object, and a file for the numbers of each storage, which several
-// tensors may share:
+// torch.save writes a zip archive with data.pkl, a pickle of the object, and one file for each storage. Several tensors may share a
+// storage:
 //
 //	NAME/data.pkl     {"conv1.weight": _rebuild_tensor_v2(storage "0", offset, shape, strides, ...), ...}
-//	NAME/data/0       numbers of storage "0"
+//	NAME/data/0       elements of storage "0"
 //	NAME/byteorder    "little"
 
-// storage is a row of numbers.
+// storage is a flat array of elements.
 type storage struct {
 	kind kind
-	n    int // of numbers
+	n    int // number of elements
 	key  string
 }
 
-// open implements source for tensors whose file is not known yet.
+// open implements source for a storage that is not yet bound to a file.
 func (s storage) open(int64, int64) (io.ReadCloser, error) {
 	return nil, fmt.Errorf("storage %s has no file", s.key)
 }
 
-// listTorch returns the tensors of the zip z, whose pickle is f.
+// listTorch returns the tensors in archive z, whose pickle is f.
 func listTorch(z *zip.Reader, f *zip.File) ([]Tensor, error) {
 	m, err := openMember(f)
 	if err != nil {
 		return nil, err
 	}
-	code, err := m.whole(maxPickle)
+	code, err := m.readAll(maxPickle)
 	if err != nil {
 		return nil, err
 	}
@@ -65,62 +67,61 @@ func bindStorages(z *zip.Reader, dir string, all []Tensor) error {
 		from := t.data.source.(storage)
 		f := files[path.Join(dir, "data", from.key)]
 		if f == nil {
-			return fmt.Errorf("tensor %s: the file lacks its numbers, storage %s", t.Name, from.key)
+			return fmt.Errorf("tensor %s: its storage %s is missing from the file", t.Name, from.key)
 		}
 		m, err := openMember(f)
 		if err != nil {
 			return err
 		}
 		if want := uint64(from.n) * uint64(from.kind.size); f.UncompressedSize64 != want {
-			return fmt.Errorf("storage %s has %d bytes, want %d", from.key, f.UncompressedSize64, want)
+			return fmt.Errorf("storage %s has %d bytes, expected %d", from.key, f.UncompressedSize64, want)
 		}
 		all[i].data.source, all[i].data.big = m, big
 	}
 	return nil
 }
 
-// bigEndian reads the order of bytes, which is little-endian where the file doesn't say.
+// bigEndian reads the byte order. The default is little-endian.
 func bigEndian(f *zip.File) (bool, error) {
 	if f == nil {
 		return false, nil
 	}
-	b, err := member{File: f}.whole(16)
+	b, err := member{File: f}.readAll(16)
 	return string(b) == "big", err
 }
 
-// newTorchPickle returns a machine that understands the names which state dictionaries have.
+// newTorchPickle returns an unpickler for the globals that occur in state dicts.
 func newTorchPickle(code []byte) *pickle {
 	return &pickle{code: code, call: callTorch, persistent: func(id any) (any, error) { return openStorage(id) }}
 }
 
-// torchKinds are the types of storages.
+// torchKinds maps storage classes to element types.
 var torchKinds = map[global]kind{
 	"torch.FloatStorage": float32s, "torch.DoubleStorage": float64s, "torch.HalfStorage": float16, "torch.BFloat16Storage": bfloat16,
 	"torch.LongStorage": int64s, "torch.IntStorage": int32s, "torch.ShortStorage": int16s, "torch.CharStorage": int8s,
 	"torch.ByteStorage": uint8s, "torch.BoolStorage": bools,
 }
 
-// openStorage reads ("storage", type, key, place, number of numbers).
+// openStorage parses the persistent ID ("storage", type, key, device, number of elements).
 func openStorage(id any) (s storage, err error) {
 	t, ok := id.(tuple)
 	if !ok || len(t) < 5 || t[0] != "storage" {
-		return s, errors.New("an object outside of the pickle that is no storage")
+		return s, errors.New("a persistent ID does not refer to a storage")
 	}
 	name, _ := t[1].(global)
 	key, isText := t[2].(string)
 	n, isNumber := t[4].(int64)
 	k, known := torchKinds[name]
 	if !known {
-		return s, fmt.Errorf("a storage of type %.100s, want one of numbers", string(name))
+		return s, fmt.Errorf("unsupported storage type %.100s", string(name))
 	}
 	if !isText || !isNumber || n < 0 || n > maxElements || strings.ContainsAny(key, `/\`) {
-		return s, fmt.Errorf("storage %.40q of %d numbers: the pickle is damaged", key, n)
+		return s, fmt.Errorf("corrupt pickle: invalid storage %.40q with %d elements", key, n)
 	}
 	return storage{k, int(n), key}, nil
 }
 
-// callTorch makes the values that state dictionaries consist of. It is the only place where names in pickles mean
-// something.
+// callTorch builds the values that state dicts consist of. It is the only place where a pickle's function calls are interpreted.
 func callTorch(function global, args tuple) (any, error) {
 	switch function {
 	case "collections.OrderedDict":
@@ -134,12 +135,12 @@ func callTorch(function global, args tuple) (any, error) {
 	case "torch.Size":
 		return ignored{}, nil
 	case "numpy.core.multiarray.scalar", "numpy._core.multiarray.scalar", "numpy.dtype", "_codecs.encode":
-		return ignored{}, nil // the best score, or the like
+		return ignored{}, nil // for example the best score
 	}
-	return nil, fmt.Errorf("the file names %.200s of Python, which is not run: it holds more than tensors (want that of torch.save(model.state_dict(), FILE))", string(function))
+	return nil, fmt.Errorf("the file contains more than tensors: it calls the Python function %.200s, which is never executed (save it with torch.save(model.state_dict(), FILE))", string(function))
 }
 
-// orderedDict returns an empty one, or that of a list of pairs.
+// orderedDict returns an empty dict, or one built from a list of pairs.
 func orderedDict(args tuple) (any, error) {
 	d := &dict{}
 	if len(args) == 0 {
@@ -147,12 +148,12 @@ func orderedDict(args tuple) (any, error) {
 	}
 	pairs, ok := args[0].(*list)
 	if !ok {
-		return nil, errors.New("an OrderedDict of something that is no list")
+		return nil, errors.New("the argument of OrderedDict is not a list")
 	}
 	for _, item := range pairs.items {
 		pair, ok := asItems(item)
 		if !ok || len(pair) != 2 {
-			return nil, errors.New("an OrderedDict with something that is no pair")
+			return nil, errors.New("an item of OrderedDict is not a pair")
 		}
 		d.keys, d.values = append(d.keys, pair[0]), append(d.values, pair[1])
 	}
@@ -169,17 +170,17 @@ func asItems(v any) ([]any, bool) {
 	return nil, false
 }
 
-// rebuildTensor reads (storage, offset, shape, strides, ...). The tensor has no name yet.
+// rebuildTensor parses (storage, offset, shape, strides, ...). The tensor has no name yet.
 func rebuildTensor(args tuple) (any, error) {
 	if len(args) < 4 {
-		return nil, errors.New("a tensor without shape and strides")
+		return nil, errors.New("a tensor has no shape or strides")
 	}
 	from, isStorage := args[0].(storage)
 	offset, isNumber := args[1].(int64)
 	shape, hasShape := lengths(args[2])
 	strides, hasStrides := lengths(args[3])
 	if !isStorage || !isNumber || !hasShape || !hasStrides || len(shape) != len(strides) {
-		return nil, errors.New("a tensor whose storage, shape or strides are damaged")
+		return nil, errors.New("a tensor has an invalid storage, shape or strides")
 	}
 	if err := checkStrides(from.n, offset, shape, strides); err != nil {
 		return nil, err
@@ -189,13 +190,13 @@ func rebuildTensor(args tuple) (any, error) {
 		return t, nil
 	}
 	t.data.offset = offset * int64(from.kind.size)
-	if !isRow(shape, strides) {
+	if !isContiguous(shape, strides) {
 		t.data.strides = strides
 	}
 	return t, nil
 }
 
-// lengths returns a tuple of integers.
+// lengths parses a tuple of dimensions or strides.
 func lengths(v any) (out []int, ok bool) {
 	t, ok := v.(tuple)
 	if !ok {
@@ -211,7 +212,7 @@ func lengths(v any) (out []int, ok bool) {
 	return out, true
 }
 
-// checkStrides checks that a tensor lies in a storage of have numbers, and repeats none of them.
+// checkStrides checks that a tensor fits in a storage of have elements and does not overlap itself.
 func checkStrides(have int, offset int64, shape, strides []int) error {
 	n, err := checkShape(shape)
 	if err != nil || n == 0 {
@@ -225,17 +226,17 @@ func checkStrides(have int, offset int64, shape, strides []int) error {
 		}
 	}
 	if !inside {
-		return fmt.Errorf("a tensor of shape %v, strides %v, from number %d on, in a storage of %d numbers", shape, strides, offset, have)
+		return fmt.Errorf("a tensor with shape %v, strides %v and offset %d exceeds its storage of %d elements", shape, strides, offset, have)
 	}
 	if span(shape, strides) < n {
-		return fmt.Errorf("a tensor of shape %v and strides %v, which repeats numbers: save a copy, tensor.contiguous()", shape, strides)
+		return fmt.Errorf("a tensor with shape %v and strides %v has overlapping elements: save tensor.contiguous() instead", shape, strides)
 	}
 	return nil
 }
 
-// isRow reports whether strides are those of numbers that lie one after another. That of an axis of length 1 has no meaning.
-func isRow(shape, strides []int) bool {
-	for i, s := range rowMajor(shape) {
+// isContiguous reports whether strides are those of a row-major array. The stride of an axis of size 1 is irrelevant.
+func isContiguous(shape, strides []int) bool {
+	for i, s := range ndarray.Strides(shape) {
 		if shape[i] > 1 && strides[i] != s {
 			return false
 		}
@@ -243,10 +244,10 @@ func isRow(shape, strides []int) bool {
 	return true
 }
 
-// wrappers are the keys under which training scripts save the state dictionary, beside that of the optimizer.
+// wrappers are the keys under which training scripts save the model's state dict next to the optimizer's.
 var wrappers = []string{"state_dict", "model_state_dict", "model"}
 
-// tensorsOf returns the tensors in an object, named by the keys on the way to them: "layer1.0.conv1.weight".
+// tensorsOf returns the tensors in an object, named by their key paths, such as "layer1.0.conv1.weight".
 func tensorsOf(object any) ([]Tensor, error) {
 	if d, ok := object.(*dict); ok {
 		for i, key := range d.keys {
@@ -260,18 +261,18 @@ func tensorsOf(object any) ([]Tensor, error) {
 	c := &collector{room: maxPickle}
 	c.collect("", object, 0)
 	if c.room < 0 {
-		return nil, errors.New("its lists have no end")
+		return nil, errors.New("the object is cyclic or too large")
 	}
 	return c.tensors, nil
 }
 
-// collector walks through an object, which may have cycles, or be in itself many times.
+// collector walks an object that may have cycles or many references to the same value.
 type collector struct {
 	tensors []Tensor
-	room    int // for names, in bytes
+	room    int // remaining budget for names, in bytes
 }
 
-// maxNested is how deep tensors may lie in dictionaries.
+// maxNested is the maximum nesting depth of a tensor.
 const maxNested = 16
 
 func (c *collector) collect(name string, v any, depth int) {
@@ -306,7 +307,7 @@ func (c *collector) items(name string, items []any, depth int) {
 	}
 }
 
-// below collects what lies under a key of the object with a name.
+// below collects the value of one key of the named object.
 func (c *collector) below(name, key string, v any, depth int) {
 	if name != "" && c.room > 0 {
 		key = name + "." + key

@@ -1,12 +1,12 @@
-// Package weights reads named tensors from files that other programs have written: safetensors, NumPy's .npy and .npz,
-// the state dictionaries of PyTorch (torch.save), and ONNX.
+// Package weights reads named tensors from the files of other frameworks: safetensors, NumPy .npy and .npz, PyTorch state dicts
+// (torch.save), and ONNX.
 //
-// [Open] knows a format by its content, since people rename files. It reads what describes the tensors, and [File.Read]
-// reads the numbers of one of them, as float32. So a file may be larger than the memory.
+// [Open] detects the format from the content, not from the file name, and reads only the metadata. [File.Read] reads one tensor as
+// float32, so a file may be larger than memory.
 //
-// Files come from strangers. Nothing in them is ever run: of the pickles in PyTorch's files only the parts are
-// understood that tensors are made of, and everything else is refused. Every length is compared with the size of the
-// file before memory is allocated, so a file that claims to be large, or is packed small, costs little.
+// Files are untrusted, and nothing in them is ever executed. In PyTorch's pickles, only the constructs that make up tensors are
+// interpreted; everything else is rejected. Every length is checked against the file size before memory is allocated, so forged sizes
+// and zip bombs cost little.
 package weights
 
 import (
@@ -17,32 +17,26 @@ import (
 	"slices"
 )
 
-// File is an open file of tensors. Its methods may be called by several goroutines, except for Close.
+// File is an open tensor file. Its methods, except Close, are safe for concurrent use.
 type File struct {
 	format  string
 	tensors []Tensor
 	file    *os.File
 }
 
-// Tensor describes a tensor of a file.
+// Tensor describes a tensor in a file.
 type Tensor struct {
 	Name  string // unique in its file
-	Shape []int  // sizes of the axes, outermost first; none for a single number
-	Type  string // of the numbers in the file: "float32", "bfloat16", "int64", ...
+	Shape []int  // dimensions, outermost first; empty for a scalar
+	Type  string // dtype in the file: "float32", "bfloat16", "int64", ...
 
 	data data
 }
 
-// Elements returns the number of values: the product of the shape.
-func (t Tensor) Elements() int {
-	n := 1
-	for _, d := range t.Shape {
-		n *= d
-	}
-	return n
-}
+// Elements returns the number of elements: the product of the dimensions.
+func (t Tensor) Elements() int { return elements(t.Shape) }
 
-// Open opens a file and reads which tensors it has. The error says what the file is, if it has none that can be read.
+// Open opens a file and lists its tensors. If the format is not supported, the error says what the file appears to be.
 func Open(path string) (*File, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -56,14 +50,14 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
-// read finds out the format of an open file, and lists its tensors.
+// read detects the format of an open file and lists its tensors.
 func read(file *os.File) (*File, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("it is not a file")
+		return nil, errors.New("not a regular file")
 	}
 	return parse(file, info.Size())
 }
@@ -84,15 +78,15 @@ func parse(r io.ReaderAt, size int64) (*File, error) {
 	return &File{format: f.name, tensors: tensors}, nil
 }
 
-// checkNames returns an error if there is no tensor, or if two have one name.
+// checkNames returns an error if there are no tensors or a name is used twice.
 func checkNames(tensors []Tensor) error {
 	if len(tensors) == 0 {
-		return errors.New("it has no tensors")
+		return errors.New("the file has no tensors")
 	}
 	seen := make(map[string]bool, len(tensors))
 	for _, t := range tensors {
 		if seen[t.Name] {
-			return fmt.Errorf("two tensors have the name %q", t.Name)
+			return fmt.Errorf("duplicate tensor name %q", t.Name)
 		}
 		seen[t.Name] = true
 	}
@@ -102,10 +96,10 @@ func checkNames(tensors []Tensor) error {
 // Format returns the name of the file's format, such as "safetensors".
 func (f *File) Format() string { return f.format }
 
-// Tensors returns the tensors in the order of the file. Not to be changed.
+// Tensors returns the tensors in file order. The caller must not modify the slice.
 func (f *File) Tensors() []Tensor { return f.tensors }
 
-// Find returns the tensor with a name, and whether there is one.
+// Find returns the tensor with the given name, and whether it exists.
 func (f *File) Find(name string) (Tensor, bool) {
 	i := slices.IndexFunc(f.tensors, func(t Tensor) bool { return t.Name == name })
 	if i < 0 {
@@ -114,11 +108,11 @@ func (f *File) Find(name string) (Tensor, bool) {
 	return f.tensors[i], true
 }
 
-// Read returns the numbers of a tensor of this file, row-major. It fails if the file is damaged, if a number is not
-// finite, or if float32 can't hold it; float64 is rounded.
+// Read returns the elements of one of the file's tensors, row-major. It fails if the file is corrupt, or if an element is not finite
+// or float32 can't represent it; float64 values are rounded.
 func (f *File) Read(t Tensor) ([]float32, error) {
 	if t.data.source == nil {
-		panic("weights: a tensor of no file")
+		panic("weights: the tensor does not come from a file")
 	}
 	x, err := t.data.read(t.Shape)
 	if err != nil {

@@ -20,7 +20,7 @@ func TestTheSameTensorsComeFromAllFormats(t *testing.T) {
 	t.Parallel()
 	for file, c := range map[string]struct {
 		format, kind string
-		lacks        int // how many of the first tensors
+		missing      int // how many of the first tensors
 		others       string
 	}{
 		"float32.safetensors":  {"safetensors", "float32", 0, ""},
@@ -49,7 +49,7 @@ func TestTheSameTensorsComeFromAllFormats(t *testing.T) {
 			if f.Format() != c.format {
 				t.Errorf("the format is %s, want %s", f.Format(), c.format)
 			}
-			want := written[c.lacks:]
+			want := written[c.missing:]
 			for _, w := range want {
 				checkTensor(t, f, w, c.kind)
 			}
@@ -102,13 +102,13 @@ func TestAFileWithoutWeightsIsNamed(t *testing.T) {
 		}
 	}
 	for path, want := range map[string]string{
-		dir: "is not a file", filepath.Join(dir, "none"): "no such file",
+		dir: "not a regular file", filepath.Join(dir, "none"): "no such file",
 		filepath.Join(dir, "lfs"): "git lfs pull", filepath.Join(dir, "page"): "web page", filepath.Join(dir, "empty"): "is empty",
-		filepath.Join(dir, "index"): "JSON", filepath.Join(dir, "gzip"): "gzip", filepath.Join(dir, "text"): "no known format",
-		filepath.Join(dir, "pickle"): "not of PyTorch",
+		filepath.Join(dir, "index"): "JSON", filepath.Join(dir, "gzip"): "gzip", filepath.Join(dir, "text"): "unknown file format",
+		filepath.Join(dir, "pickle"): "not a PyTorch file",
 		"testdata/files/keras.h5":    "save_file(",
-		"testdata/files/module.pt":   "names torch.nn.modules.linear.Linear of Python, which is not run",
-		"testdata/files/split.onnx":  "in another file",
+		"testdata/files/module.pt":   "calls the Python function torch.nn.modules.linear.Linear, which is never executed",
+		"testdata/files/split.onnx":  "in an external file",
 	} {
 		f, err := Open(path)
 		if err == nil {
@@ -119,9 +119,9 @@ func TestAFileWithoutWeightsIsNamed(t *testing.T) {
 	}
 }
 
-// A file that was not copied in full is refused when it is opened. Only at the end of an ONNX file is there something that
+// A file that was not copied in full is rejected when it is opened. Only at the end of an ONNX file is there something that
 // is not needed.
-func TestCutFilesAreRefused(t *testing.T) {
+func TestTruncatedFilesAreRejected(t *testing.T) {
 	t.Parallel()
 	for file, tail := range map[string]int{"float32.safetensors": 0, "plain.npz": 0, "one.npy": 0, "new.pt": 0, "old.pt": 0, "model.onnx": 6} {
 		whole := readSeed(t, file)

@@ -1,4 +1,4 @@
-// Package jobtext writes layers as people write them in job files.
+// Package jobtext formats layers in the compact YAML style of handwritten job files.
 package jobtext
 
 import (
@@ -21,7 +21,7 @@ type entry struct {
 func entries(l nn.LayerSpec) (all []entry) {
 	b, err := json.Marshal(l)
 	if err != nil {
-		panic("jobtext: a layer has no JSON: " + err.Error())
+		panic("jobtext: encode a layer: " + err.Error())
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	_, err = d.Token() // {
@@ -35,15 +35,15 @@ func entries(l nn.LayerSpec) (all []entry) {
 		}
 	}
 	if err != nil {
-		panic("jobtext: read what was encoded: " + err.Error())
+		panic("jobtext: decode a layer: " + err.Error())
 	}
 	return all
 }
 
-// Layer writes a layer as in a job file, with the fields that don't have their defaults.
+// Layer formats a layer for a job file, omitting fields that have their default values.
 func Layer(l nn.LayerSpec) string {
-	usual, _ := nn.NewLayerSpec(l.Kind())
-	defaults := entries(usual)
+	standard, _ := nn.NewLayerSpec(l.Kind())
+	defaults := entries(standard)
 	var fields []string
 	for _, e := range entries(l) {
 		if slices.ContainsFunc(defaults, func(d entry) bool { return d.name == e.name && bytes.Equal(d.value, e.value) }) {
@@ -74,7 +74,7 @@ func (e entry) text() string {
 	return short(e.value)
 }
 
-// short writes a pair of equal numbers as one, as in kernel_size: 3.
+// short formats a pair of equal values as a single one, as in kernel_size: 3.
 func short(value json.RawMessage) string {
 	var pair []json.RawMessage
 	if json.Unmarshal(value, &pair) != nil || len(pair) != 2 {
@@ -87,14 +87,14 @@ func short(value json.RawMessage) string {
 	return "[" + a + ", " + b + "]"
 }
 
-// plainText matches what YAML takes for text without quotation marks, whatever its version.
+// plainText matches what every version of YAML parses as a string without quotes.
 var plainText = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./-]*$`)
 
-// Text writes a word, in quotation marks if YAML needs them.
+// Text formats a string, quoted if YAML requires it.
 func Text(s string) string {
 	if plainText.MatchString(s) && !slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}, strings.ToLower(s)) {
 		return s
 	}
-	b, _ := json.Marshal(s) // a string has one
+	b, _ := json.Marshal(s) // can't fail for a string
 	return string(b)
 }

@@ -1,6 +1,7 @@
 package onnxpb
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -10,92 +11,158 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxFile is the greatest size of a file in bytes, which is that of the encoding. Larger models have their weights in other
-// files.
+// MaxFile is the maximum size of a file in bytes, a limit of Protocol Buffers. Larger models keep their weights in external files.
 const MaxFile = 1<<31 - 1
 
-// maxMessages bounds the nodes, tensors, attributes and so on of a file. An empty one takes two bytes of the file, but some hundred
-// in memory. Models of a thousand layers have about 20,000.
-const maxMessages = 1 << 20
+const (
+	// maxMessages limits the nodes, tensors, attributes and so on in a file. An empty one needs two bytes on disk but several hundred
+	// in memory. A model with a thousand layers has about 20,000.
+	maxMessages = 1 << 20
+	// maxDescription limits the encoded name, shape and type of an initializer, in bytes.
+	maxDescription = 4 << 10
+)
 
-// Decode reads a whole file. The model has a graph. Memory is bounded by a small multiple of the file's size, whatever the file says.
+var errNoGraph = errors.New("not an ONNX file: it has no graph")
+
+// field is the position of a field in a file.
+type field struct {
+	name          protoreflect.Name              // "" if unknown
+	message       protoreflect.MessageDescriptor // the type of its content; nil unless that is a message
+	start, lo, hi int64                          // its tag is at start, and its content at [lo, hi)
+}
+
+// root returns a whole file as a field.
+func root(size int64) field {
+	return field{message: (*ModelProto)(nil).ProtoReflect().Descriptor(), hi: size}
+}
+
+// scanner finds fields in a file without reading their content.
+type scanner struct {
+	r    io.ReaderAt
+	head [20]byte // a tag and a varint
+}
+
+// each calls visit for each field of a message, in order. It does nothing if parent is not a message.
+func (s *scanner) each(parent field, visit func(field) error) error {
+	for at := parent.lo; parent.message != nil && at < parent.hi; {
+		head := s.head[:min(int64(len(s.head)), parent.hi-at)]
+		if n, err := s.r.ReadAt(head, at); n < len(head) {
+			return err
+		}
+		number, wire, n := protowire.ConsumeTag(head)
+		length, k := uint64(0), n
+		if n > 0 && wire == protowire.BytesType {
+			length, k = protowire.ConsumeVarint(head[n:])
+		} else if n > 0 {
+			k = protowire.ConsumeFieldValue(number, wire, head[n:])
+		}
+		f := field{start: at, lo: at + int64(n+k)}
+		if k < 0 || length > uint64(parent.hi-f.lo) {
+			return fmt.Errorf("the file is corrupt or truncated: invalid field at byte %d", at)
+		}
+		f.hi = f.lo + int64(length)
+		if d := parent.message.Fields().ByNumber(number); d != nil {
+			if f.name = d.Name(); wire == protowire.BytesType {
+				f.message = d.Message()
+			}
+		}
+		if err := visit(f); err != nil {
+			return err
+		}
+		at = f.hi
+	}
+	return nil
+}
+
+// Check scans the top-level fields of a file of size bytes, and returns an error if it can't be an ONNX file.
+func Check(r io.ReaderAt, size int64) error {
+	if size > MaxFile {
+		return fmt.Errorf("the file has %d bytes, but an ONNX file has at most %d", size, MaxFile)
+	}
+	fields, result := 0, errNoGraph
+	err := (&scanner{r: r}).each(root(size), func(f field) error {
+		if fields++; fields > maxMessages || f.start == 0 && f.name == "" {
+			return fmt.Errorf("unexpected field at byte %d", f.start)
+		}
+		if f.name == "graph" && f.message != nil {
+			result = nil
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("not an ONNX file: %w", err)
+	}
+	return result
+}
+
+// Decode decodes a whole file; the model that it returns has a graph. Memory use is at most a small multiple of the file's size,
+// whatever sizes the file declares.
 func Decode(file []byte) (*ModelProto, error) {
-	if len(file) > MaxFile {
-		return nil, fmt.Errorf("the file has %d bytes, and an ONNX file has at most %d", len(file), MaxFile)
+	s, size := &scanner{r: bytes.NewReader(file)}, int64(len(file))
+	if err := Check(s.r, size); err != nil {
+		return nil, err
 	}
-	m := &ModelProto{}
-	left := maxMessages
-	if err := count(file, m.ProtoReflect().Descriptor(), &left); err != nil {
-		return nil, fmt.Errorf("not an ONNX file, or damaged: %w", err)
+	m, messages := &ModelProto{}, 0
+	var count func(field) error
+	count = func(f field) error {
+		if f.message != nil {
+			if messages++; messages > maxMessages {
+				return fmt.Errorf("more than %d nodes, tensors and attributes", maxMessages)
+			}
+		}
+		return s.each(f, count)
 	}
-	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(file, m); err != nil {
-		return nil, fmt.Errorf("not an ONNX file, or damaged: %w", err)
+	err := count(root(size))
+	if err == nil {
+		err = proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(file, m)
 	}
-	if m.Graph == nil {
-		return nil, errors.New("not an ONNX file: it has no graph")
+	if err != nil {
+		return nil, fmt.Errorf("invalid ONNX file: %w", err)
 	}
 	return m, nil
 }
 
-// count subtracts the messages in b, which is one of a kind, from left. It fails if they are too many, or cut off.
-func count(b []byte, kind protoreflect.MessageDescriptor, left *int) error {
-	if *left--; *left < 0 {
-		return fmt.Errorf("it has more than %d parts", maxMessages)
-	}
-	for len(b) > 0 {
-		number, wire, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		b = b[n:]
-		size := protowire.ConsumeFieldValue(number, wire, b)
-		if size < 0 {
-			return protowire.ParseError(size)
-		}
-		if field := kind.Fields().ByNumber(number); field != nil && field.Message() != nil && wire == protowire.BytesType {
-			inside, _ := protowire.ConsumeBytes(b) // which ConsumeFieldValue has checked
-			if err := count(inside, field.Message(), left); err != nil {
+// Initializers calls visit for each initializer of the graph without reading its elements, so the file may be larger than memory.
+// Only the name, shape, type and data location of t are set. data is its raw_data, float_data or double_data; nil if it has none.
+func Initializers(r io.ReaderAt, size int64, visit func(t *TensorProto, data *io.SectionReader) error) error {
+	s := &scanner{r: r}
+	var descend func(field) error
+	descend = func(f field) error {
+		switch f.name {
+		case "graph":
+			return s.each(f, descend)
+		case "initializer":
+			t, data, err := s.initializer(f)
+			if err != nil {
 				return err
 			}
+			return visit(t, data)
 		}
-		b = b[size:]
+		return nil
 	}
-	return nil
+	return s.each(root(size), descend)
 }
 
-// Check looks at the parts that a file of size bytes has, without reading them, and returns an error if it can't be an ONNX file.
-func Check(r io.ReaderAt, size int64) error {
-	if size > MaxFile {
-		return fmt.Errorf("the file has %d bytes, and an ONNX file has at most %d", size, MaxFile)
-	}
-	kind := (&ModelProto{}).ProtoReflect().Descriptor()
-	graph := false
-	for at, parts := int64(0), 0; at < size; parts++ {
-		head := make([]byte, min(20, size-at)) // a tag and a length
-		if _, err := r.ReadAt(head, at); err != nil && err != io.EOF {
+// initializer decodes the fields that describe a tensor, and locates its elements.
+func (s *scanner) initializer(tensor field) (t *TensorProto, data *io.SectionReader, err error) {
+	var description []byte
+	err = s.each(tensor, func(f field) error {
+		switch f.name {
+		case "raw_data", "float_data", "double_data":
+			data = io.NewSectionReader(s.r, f.lo, f.hi-f.lo)
+		case "name", "dims", "data_type", "data_location":
+			n := len(description)
+			if int64(n)+f.hi-f.start > maxDescription {
+				return fmt.Errorf("the name and shape of a tensor exceed %d bytes", maxDescription)
+			}
+			description = append(description, make([]byte, f.hi-f.start)...)
+			_, err := s.r.ReadAt(description[n:], f.start)
 			return err
 		}
-		number, wire, n := protowire.ConsumeTag(head)
-		if n < 0 || parts > maxMessages || at == 0 && kind.Fields().ByNumber(number) == nil {
-			return errors.New("not an ONNX file")
-		}
-		at += int64(n)
-		if wire != protowire.BytesType {
-			if n = protowire.ConsumeFieldValue(number, wire, head[n:]); n < 0 {
-				return errors.New("not an ONNX file, or damaged")
-			}
-			at += int64(n)
-			continue
-		}
-		length, k := protowire.ConsumeVarint(head[n:])
-		if at += int64(k); k < 0 || length > uint64(size-at) {
-			return errors.New("not an ONNX file, or damaged: a part of it is longer than the file")
-		}
-		at += int64(length)
-		graph = graph || number == kind.Fields().ByName("graph").Number()
+		return nil
+	})
+	if t = new(TensorProto); err == nil {
+		err = proto.Unmarshal(description, t)
 	}
-	if !graph {
-		return errors.New("not an ONNX file: it has no graph")
-	}
-	return nil
+	return t, data, err
 }

@@ -1,4 +1,4 @@
-// Package onnxpb has the messages of ONNX files, generated from onnxpb.proto.
+// Package onnxpb decodes ONNX files, either whole or one initializer at a time. Its message types are generated from onnxpb.proto.
 package onnxpb
 
 //go:generate ../../../scripts/generate.sh

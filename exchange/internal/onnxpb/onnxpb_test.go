@@ -1,7 +1,9 @@
 package onnxpb
 
 import (
+	"bytes"
 	"encoding/binary"
+	"io"
 	"math"
 	"runtime"
 	"slices"
@@ -22,7 +24,7 @@ func marshal(t *testing.T, m *ModelProto) []byte {
 	return b
 }
 
-func TestWhatIsNoModelIsRefused(t *testing.T) {
+func TestInvalidModelsAreRejected(t *testing.T) {
 	good := marshal(t, &ModelProto{IrVersion: 8, Graph: &GraphProto{Name: "g", Node: []*NodeProto{{OpType: "Relu"}}}})
 	if m, err := Decode(good); err != nil || m.Graph.Node[0].OpType != "Relu" {
 		t.Fatalf("got %v, %v", m, err)
@@ -33,8 +35,8 @@ func TestWhatIsNoModelIsRefused(t *testing.T) {
 		file []byte
 		want string
 	}{
-		"cut off":  {good[:len(good)-1], "damaged: unexpected EOF"},
-		"a claim":  {append(huge, "some bytes"...), "damaged: unexpected EOF"},
+		"cut off":  {good[:len(good)-1], "corrupt or truncated"},
+		"a claim":  {append(huge, "some bytes"...), "corrupt or truncated"},
 		"a text":   {[]byte("name: job\ndata: mnist\n"), "not an ONNX file"},
 		"nothing":  {nil, "it has no graph"},
 		"no graph": {marshal(t, &ModelProto{IrVersion: 8}), "it has no graph"},
@@ -53,11 +55,11 @@ func TestSmallFilesCantTakeMuchMemory(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	_, err := Decode(file)
 	runtime.ReadMemStats(&after)
-	if err == nil || !strings.Contains(err.Error(), "more than 1048576 parts") {
+	if err == nil || !strings.Contains(err.Error(), "more than 1048576 nodes") {
 		t.Errorf("got %v, want an error", err)
 	}
 	if used := after.TotalAlloc - before.TotalAlloc; used > 1<<20 {
-		t.Errorf("refusing %d bytes took %d bytes of memory", len(file), used)
+		t.Errorf("rejecting %d bytes took %d bytes of memory", len(file), used)
 	}
 }
 
@@ -103,7 +105,7 @@ func TestTensorsOfEveryTypeAndForm(t *testing.T) {
 	}
 }
 
-func TestLargeTensorsMayLieInOtherFiles(t *testing.T) {
+func TestLargeTensorsMayBeInExternalFiles(t *testing.T) {
 	files := fstest.MapFS{"model.data": {Data: []byte{9, 9, 9, 9, 0, 0, 0x80, 0x3f, 0, 0, 0, 0x40}}}
 	tensor := func(location, offset string, dims ...int64) *TensorProto {
 		return &TensorProto{
@@ -115,12 +117,12 @@ func TestLargeTensorsMayLieInOtherFiles(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 	for want, bad := range map[string]*TensorProto{
-		"would be the 8 from 8 on":              tensor("model.data", "8", 2),
-		"would be the 4294967296 from 4 on":     tensor("model.data", "4", 1<<30),
-		"want a file in the directory":          tensor("../model.data", "4", 2),
-		"file does not exist":                   tensor("other.data", "4", 2),
-		`the offset "four", which is no number`: tensor("model.data", "four", 2),
-		"is not allowed":                        tensor("model.data", "0", 1<<40, 1<<40),
+		"needs 8 at offset 8":              tensor("model.data", "8", 2),
+		"needs 4294967296 at offset 4":     tensor("model.data", "4", 1<<30),
+		"must be in the model's directory": tensor("../model.data", "4", 2),
+		"file does not exist":              tensor("other.data", "4", 2),
+		`offset "four" is not an integer`:  tensor("model.data", "four", 2),
+		"invalid shape":                    tensor("model.data", "0", 1<<40, 1<<40),
 	} {
 		if _, err := bad.Floats(files); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
@@ -128,5 +130,29 @@ func TestLargeTensorsMayLieInOtherFiles(t *testing.T) {
 	}
 	if _, err := tensor("model.data", "4", 2).Floats(nil); err == nil {
 		t.Error("another file was read without its directory")
+	}
+}
+
+// countingReader counts the bytes that are read.
+type countingReader struct {
+	*bytes.Reader
+	n int
+}
+
+func (r *countingReader) ReadAt(b []byte, at int64) (int, error) {
+	r.n += len(b)
+	return r.Reader.ReadAt(b, at)
+}
+
+func TestInitializersAreListedWithoutReadingTheirData(t *testing.T) {
+	w := &TensorProto{Name: "w", DataType: int32(TensorProto_FLOAT), Dims: []int64{512, 512}, RawData: make([]byte, 1<<20)}
+	r := &countingReader{Reader: bytes.NewReader(marshal(t, &ModelProto{IrVersion: 8, Graph: &GraphProto{Initializer: []*TensorProto{w}}}))}
+	listed := false
+	err := Initializers(r, r.Size(), func(got *TensorProto, data *io.SectionReader) error {
+		listed = got.Name == w.Name && slices.Equal(got.Dims, w.Dims) && got.Type().Name == "float32" && data.Size() == 1<<20
+		return nil
+	})
+	if err != nil || !listed || r.n > 1<<10 {
+		t.Errorf("listed: %t, after reading %d bytes: %v", listed, r.n, err)
 	}
 }

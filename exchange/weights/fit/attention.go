@@ -4,10 +4,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 
-// role returns which projection of attention a tensor belongs to; "" if none.
+// role returns the attention projection that a tensor belongs to, or "".
 func (l layer) role(t nn.Tensor) string {
 	inside := insideOf(t.Name)
 	role := inside[strings.LastIndexByte(inside, '/')+1:]
@@ -17,18 +18,17 @@ func (l layer) role(t nn.Tensor) string {
 	return ""
 }
 
-// third names one of the projections in a tensor that has all of them.
+// third names one projection within a fused query/key/value tensor.
 func third(part string, i int) string { return part + " of " + projections[i] }
 
-// attentionRecipes returns the ways to make a tensor of attention, whose heads have an axis of their own here.
+// attentionRecipes returns the recipes for an attention tensor. In dlnode the heads have their own axis:
 //
 //	query, key, value   kernel [in, heads, dim]   bias [heads, dim]
 //	attention_output    kernel [heads, dim, out]  bias [out]
 func attentionRecipes(t nn.Tensor, role, what string) []recipe {
-	all := asTheyAre(t, what)
+	all := unchanged(t, what)
 	if what == "bias" {
-		flat := []int{t.Len}
-		all = append(all, one("bias", flat, func(x []float32) []float32 { return x }))
+		all = append(all, unchanged(nn.Tensor{Shape: []int{t.Len}}, "bias")...)
 		for i := range projections {
 			all = append(all, one(third("bias", i), []int{3 * t.Len}, func(x []float32) []float32 { return x[i*t.Len : (i+1)*t.Len] }))
 		}
@@ -40,7 +40,7 @@ func attentionRecipes(t nn.Tensor, role, what string) []recipe {
 	}
 	all = append(all,
 		one("kernel", []int{in, out}, func(x []float32) []float32 { return x }),
-		one("weight", []int{out, in}, func(x []float32) []float32 { return permute(x, []int{out, in}, []int{1, 0}) }))
+		one("weight", []int{out, in}, func(x []float32) []float32 { return ndarray.Permute(x, []int{out, in}, 1, 0) }))
 	for i := range projections {
 		all = append(all,
 			one(third("kernel", i), []int{in, 3 * out}, func(x []float32) []float32 {
@@ -51,18 +51,18 @@ func attentionRecipes(t nn.Tensor, role, what string) []recipe {
 				return w
 			}),
 			one(third("weight", i), []int{3 * out, in}, func(x []float32) []float32 {
-				return permute(x[i*t.Len:(i+1)*t.Len], []int{out, in}, []int{1, 0})
+				return ndarray.Permute(x[i*t.Len:(i+1)*t.Len], []int{out, in}, 1, 0)
 			}))
 	}
 	return all
 }
 
-// isPositions reports whether a tensor is a table with a vector for each position.
+// isPositions reports whether a tensor is a position embedding table.
 func (l layer) isPositions(t nn.Tensor) bool {
 	return l.kind == "position_embedding" || insideOf(t.Name) == "position_embedding"
 }
 
-// positionRecipes returns the ways to make a table of positions. Those of files are mostly longer than the samples.
+// positionRecipes returns the recipes for a position embedding table. Pretrained tables are usually longer than the samples.
 func positionRecipes(t nn.Tensor) []recipe {
 	steps, width := t.Shape[0], t.Shape[1]
 	alone := func(part string) recipe {
@@ -80,7 +80,7 @@ func positionRecipes(t nn.Tensor) []recipe {
 	return []recipe{alone("embeddings"), with, alone("weight")}
 }
 
-// firstPositions returns the beginning of a table. RoBERTa's have two rows before those of the positions.
+// firstPositions returns the first rows of a table. RoBERTa's tables start with two reserved rows.
 func firstPositions(x []float32, steps, width int) []float32 {
 	rows := len(x) / width
 	if n := rows - 2; n >= steps && n&(n-1) == 0 {

@@ -11,17 +11,17 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// checkFrozen returns an error for each layer that neither learns nor gets what it needs: it would compute something random
-// until the end. Without scales and biases, layers compute what they should.
+// checkFrozen returns an error for each frozen layer that loads no weights, since it would stay random for the whole run. Missing
+// scales and biases are fine: their initial values are neutral.
 func (p *Plan) checkFrozen(file []weights.Tensor) error {
-	var free []string // layers of the file that no layer of the model takes
+	var free []string // unused layers of the file
 	for _, name := range layersIn(file) {
 		if slices.ContainsFunc(p.Unused, func(tensor string) bool { return parse(tensor).layer == name }) {
 			free = append(free, name)
 		}
 	}
-	var wrong []error
-	var random []string // the names of these layers
+	var errs []error
+	var random []string // names of the offending layers
 	for _, l := range p.Layers {
 		why := l.random()
 		if why == "" {
@@ -31,27 +31,27 @@ func (p *Plan) checkFrozen(file []weights.Tensor) error {
 			why += fmt.Sprintf("; did you mean %s?", near)
 		}
 		random = append(random, l.Name)
-		wrong = append(wrong, fmt.Errorf("layer %s does not learn, and would keep random values: %s", l.Name, why))
+		errs = append(errs, fmt.Errorf("layer %s is frozen and would keep its random initial weights: %s", l.Name, why))
 	}
-	if len(wrong) == 0 {
+	if len(errs) == 0 {
 		return nil
 	}
-	want := "the names of the file, or weights.rename"
+	want := "the layer names of the file, or weights.rename"
 	if rule := p.missingRule(file); rule != "" {
 		want = rule
 	}
-	const most = 5
-	if more := len(wrong) - most; more > 0 {
-		wrong = append(wrong[:most], fmt.Errorf("and %d more such layers", more))
+	const limit = 5
+	if more := len(errs) - limit; more > 0 {
+		errs = append(errs[:limit], fmt.Errorf("and %d more such layers", more))
 	}
 	learn := "see trainable_from and trainable"
-	if p.hasAdapters() { // all layers keep their weights but those that lora names
-		learn = fmt.Sprintf("lora: {trainable: [%s]}", strings.Join(random[:min(len(random), most)], ", "))
+	if p.hasAdapters() { // all layers are frozen except those in lora.trainable
+		learn = fmt.Sprintf("lora: {trainable: [%s]}", strings.Join(random[:min(len(random), limit)], ", "))
 	}
-	return fmt.Errorf("%w\nWant %s, or layers that learn: %s", errors.Join(wrong...), want, learn)
+	return fmt.Errorf("%w\nUse %s, or make the layers trainable: %s", errors.Join(errs...), want, learn)
 }
 
-// random says why a layer that doesn't learn keeps random values; "" if it learns or has what it needs.
+// random returns why a frozen layer would keep random weights, or "" if it is trainable or loads all it needs.
 func (l Layer) random() string {
 	for _, t := range l.Tensors {
 		what := t.Name[strings.LastIndexByte(t.Name, '/')+1:]
@@ -66,8 +66,8 @@ func (l Layer) random() string {
 	return ""
 }
 
-// missingRule returns a rule that removes what most names of the file begin with, such as the module. of PyTorch's
-// DataParallel, if the model has the same names without it; "" if there is none.
+// missingRule returns a rename rule that strips a prefix shared by most names in the file, such as the "module." of PyTorch's
+// DataParallel, if the stripped names match the model's. Otherwise it returns "".
 func (p *Plan) missingRule(file []weights.Tensor) string {
 	theirs := layersIn(file)
 	found := map[string]int{}
@@ -78,7 +78,7 @@ func (p *Plan) missingRule(file []weights.Tensor) string {
 			}
 		}
 	}
-	for _, name := range theirs { // in the order of the file
+	for _, name := range theirs { // in file order
 		for at, c := range name {
 			prefix := name[:at+1]
 			if c != '.' || found[prefix] == 0 {
@@ -98,7 +98,7 @@ func (p *Plan) missingRule(file []weights.Tensor) string {
 	return ""
 }
 
-// layersIn lists the layers of a file, each once.
+// layersIn lists the distinct layer names in a file.
 func layersIn(file []weights.Tensor) (names []string) {
 	for _, t := range file {
 		if name := parse(t.Name).layer; !slices.Contains(names, name) {
@@ -108,7 +108,7 @@ func layersIn(file []weights.Tensor) (names []string) {
 	return names
 }
 
-// checkTargets returns an error for a rule that gives everything names that the model doesn't have.
+// checkTargets returns an error for a rule whose results match no layer of the model.
 func checkTargets(file []weights.Tensor, rules []Rule, layers []layer) error {
 	var names []string
 	for _, l := range layers {
@@ -122,18 +122,18 @@ func checkTargets(file []weights.Tensor, rules []Rule, layers []layer) error {
 			if !used[0] {
 				continue
 			}
-			for _, n := range placesOf(n, full, layers) {
+			for _, n := range targetsOf(n, full, layers) {
 				to, fits = n.layer, fits || slices.Contains(names, n.layer)
 			}
 		}
 		if fits {
 			continue
 		}
-		want := "one of " + some(names)
+		want := "one of " + abbreviate(names)
 		if near := field.Nearest(to, names); near != "" {
 			want = near
 		}
-		return fmt.Errorf("weights.rename: %s: %s: the model has no layer %s with parameters (want %s)", r.From, r.To, to, want)
+		return fmt.Errorf("weights.rename: %s: %s: the model has no layer %s with parameters (expected %s)", r.From, r.To, to, want)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func frozen(name string) *nn.Dense {
 	return l
 }
 
-func TestLayersThatDoNotLearnNeedWeights(t *testing.T) {
+func TestFrozenLayersNeedWeights(t *testing.T) {
 	t.Parallel()
 	f := open(t, "testdata/models/square.pt") // layers 0, 2 and 3
 	last := nn.NewDense(4, "linear")
@@ -25,8 +25,8 @@ func TestLayersThatDoNotLearnNeedWeights(t *testing.T) {
 		o          Options
 	}{
 		{"3", "", Options{}},
-		{"4", "layer 4 does not learn, and would keep random values: the file has no layer of this name; did you mean 2?", Options{SkipMismatch: true}},
-		{"3", "layer 3 does not learn, and would keep random values: it is not in weights.layers", Options{Layers: []string{"0"}}},
+		{"4", "layer 4 is frozen and would keep its random initial weights: no layer of this name in the file; did you mean 2?", Options{SkipMismatch: true}},
+		{"3", "layer 3 is frozen and would keep its random initial weights: not listed in weights.layers", Options{Layers: []string{"0"}}},
 	} {
 		m := build(t, []int{4}, 4, frozen("0"), frozen(c.name), last)
 		p, err := New(m, []int{4}, f, c.o)
@@ -45,7 +45,7 @@ func TestARuleNamesALayerOfTheModel(t *testing.T) {
 	last := nn.NewDense(4, "linear")
 	last.Name = "top"
 	m := build(t, []int{4}, 4, last)
-	if _, err := New(m, []int{4}, f, Options{Rename: []Rule{{"3", "topp"}}}); err == nil || !strings.Contains(err.Error(), "weights.rename: 3: topp: the model has no layer topp with parameters (want top)") {
+	if _, err := New(m, []int{4}, f, Options{Rename: []Rule{{"3", "topp"}}}); err == nil || !strings.Contains(err.Error(), "weights.rename: 3: topp: the model has no layer topp with parameters (expected top)") {
 		t.Error(err)
 	}
 	if _, err := New(m, []int{4}, f, Options{Rename: []Rule{{"3", "top"}}}); err != nil {
@@ -81,7 +81,7 @@ func TestANewLastLayerBesideAdaptersIsNamed(t *testing.T) {
 	for _, c := range []struct {
 		trainable []string
 		want      string
-	}{{nil, "or layers that learn: lora: {trainable: [top]}"}, {[]string{"top"}, ""}} {
+	}{{nil, "or make the layers trainable: lora: {trainable: [top]}"}, {[]string{"top"}, ""}} {
 		first, top := nn.NewDense(4, "linear"), nn.NewDense(4, "linear")
 		first.Name, top.Name = "0", "top"
 		spec := nn.Spec{Layers: []nn.LayerSpec{first, top}, Loss: "mean_squared_error", Lora: &nn.Lora{Rank: 2, Layers: []string{"0"}, Trainable: c.trainable}}
@@ -93,7 +93,7 @@ func TestANewLastLayerBesideAdaptersIsNamed(t *testing.T) {
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.HasSuffix(err.Error(), c.want)) {
 			t.Errorf("trainable %v: got %v, want %q", c.trainable, err, c.want)
 		}
-		if lines := strings.Join(p.Lines(), "\n"); !strings.Contains(lines, "2 tensors of adapters (lora)") || strings.Contains(lines, "lora_kernel") {
+		if lines := strings.Join(p.Lines(), "\n"); !strings.Contains(lines, "2 LoRA adapter tensors") || strings.Contains(lines, "lora_kernel") {
 			t.Errorf("the lines are\n%s", lines)
 		}
 	}

@@ -1,8 +1,9 @@
-// Package fit finds out which layers of a model take which tensors of a file, and turns the numbers into the model's order.
+// Package fit matches the tensors of a pretrained weights file to the layers of a model, and converts them to the model's layout. Most
+// users don't need it: the weights section of a job does this.
 //
-// Layers take what the file has under their names. Names of tensors are those of Keras (dense/kernel, with the axes in our
-// order), of PyTorch (fc.weight, with other axes) or of Flax (Dense_0/scale); which of them is known by the last part of
-// the name, not by the shapes, so that a square matrix isn't taken the wrong way round.
+// Layers are matched by name. Tensor names may follow Keras (dense/kernel, with the same axis order as dlnode), PyTorch (fc.weight,
+// with a different axis order) or Flax (Dense_0/scale). The convention is detected from the last component of the name and not from
+// the shape, so a square matrix is never transposed by mistake.
 package fit
 
 import (
@@ -15,48 +16,48 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Options say what a model takes from a file.
+// Options select what a model loads from a file.
 type Options struct {
-	// Layers are names of layers, or patterns with *, that take something. Without any, all layers do.
+	// Layers lists the layers to load, as names or patterns with *. If it is empty, all layers are loaded.
 	Layers []string
-	// Rename has other names for what is in the file.
+	// Rename maps names in the file to names in the model.
 	Rename []Rule
-	// SkipMismatch says that a layer whose tensors have other shapes in the file starts anew. Otherwise it is an error.
+	// SkipMismatch leaves a layer randomly initialized if its shapes differ from those in the file. Otherwise that is an error.
 	SkipMismatch bool
-	// Inputs are the parts of a sample, if it has several.
+	// Inputs are the model's inputs, if it has several.
 	Inputs []nn.Input
 }
 
-// Plan says what each layer takes.
+// Plan describes what each layer loads.
 type Plan struct {
-	Layers []Layer  // those with parameters, in the model's order
-	Unused []string // tensors of the file that no layer takes
+	Layers []Layer  // the layers with parameters, in model order
+	Unused []string // tensors in the file that no layer loads
 }
 
 // Layer is a layer of the model.
 type Layer struct {
 	Name    string
 	Tensors []Tensor
-	Anew    string // why it takes nothing; "" if it does
+	Anew    string // why the layer stays randomly initialized; "" if it loads weights
 }
 
 // Tensor is a tensor of the model.
 type Tensor struct {
 	nn.Tensor
-	From []weights.Tensor // of the file; none: it keeps its initial values
+	From []weights.Tensor // its sources in the file; if empty, it keeps its initial values
 
 	recipe recipe
 }
 
-// part is a tensor of a file as a part of a layer.
+// part is a tensor in a file with its parsed name.
 type part struct {
 	weights.Tensor
 	name
 }
 
-// New finds out what a model takes from a file. input is the shape of a sample. It fails if shapes differ, unless o says
-// that this is fine, if a layer that doesn't learn would keep random values, if an option is about nothing, and if the model
-// takes nothing at all. The plan is complete also then, to show what is wrong.
+// New plans what a model loads from a file. input is the shape of a sample. It fails if shapes differ (unless o.SkipMismatch is set),
+// if a frozen layer would keep random weights, if an option matches nothing, or if no tensor is loaded at all. The plan is complete
+// even then, for diagnostics.
 func New(m *nn.Model, input []int, f *weights.File, o Options) (*Plan, error) {
 	file, layers := f.Tensors(), layersOf(m, input, o.Inputs)
 	parts, err := rename(file, o.Rename, layers)
@@ -64,11 +65,11 @@ func New(m *nn.Model, input []int, f *weights.File, o Options) (*Plan, error) {
 		err = checkTargets(file, o.Rename, layers)
 	}
 	p := &Plan{}
-	var wrong []error
+	var errs []error
 	for _, l := range layers {
 		layer, err := l.choose(parts[l.name], o)
 		if err != nil {
-			wrong = append(wrong, fmt.Errorf("layer %s: %w", l.name, err))
+			errs = append(errs, fmt.Errorf("layer %s: %w", l.name, err))
 		}
 		p.Layers = append(p.Layers, layer)
 	}
@@ -81,42 +82,42 @@ func New(m *nn.Model, input []int, f *weights.File, o Options) (*Plan, error) {
 	switch {
 	case err != nil:
 		return p, err
-	case len(wrong) > 0:
-		return p, fmt.Errorf("%w\nWith skip_mismatch: true, such a layer starts anew", errors.Join(wrong...))
+	case len(errs) > 0:
+		return p, fmt.Errorf("%w\nWith skip_mismatch: true, such a layer is randomly initialized", errors.Join(errs...))
 	case len(takers) == 0:
-		return p, p.nothing(file)
+		return p, p.noMatch(file)
 	}
 	return p, errors.Join(p.checkFrozen(file), checkSelection(o.Layers, p.Layers))
 }
 
-// nothing says that no layer takes anything, and which names there are.
-func (p *Plan) nothing(file []weights.Tensor) error {
+// noMatch returns the error for a file of which nothing is loaded, with the names on both sides.
+func (p *Plan) noMatch(file []weights.Tensor) error {
 	var ours []string
 	for _, l := range p.Layers {
 		ours = append(ours, l.Name)
 		if strings.Contains(l.Anew, "shape") {
-			return fmt.Errorf("the model takes nothing from the file: layer %s: %s", l.Name, l.Anew)
+			return fmt.Errorf("no weights can be loaded from the file: layer %s: %s", l.Name, l.Anew)
 		}
 	}
-	want := "the same names, or weights.rename"
+	want := "matching names, or weights.rename"
 	if rule := p.missingRule(file); rule != "" {
 		want = rule
 	}
-	return fmt.Errorf("the model takes nothing from the file, which has %s; the layers of the model are %s (want %s)",
-		some(layersIn(file)), some(ours), want)
+	return fmt.Errorf("no weights can be loaded from the file: its layers are %s; the model's layers are %s (use %s)",
+		abbreviate(layersIn(file)), abbreviate(ours), want)
 }
 
-// some lists the first few of several names.
-func some(names []string) string {
-	const most = 6
+// abbreviate lists the first few names.
+func abbreviate(names []string) string {
+	const limit = 6
 	names = slices.Compact(slices.Clone(names))
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	if len(names) > limit {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 	}
 	return strings.Join(names, ", ")
 }
 
-// selected reports whether a layer is in a list of names and patterns. An empty list has all.
+// selected reports whether a layer matches a list of names and patterns. An empty list matches all layers.
 func selected(list []string, layer string) bool {
 	return len(list) == 0 || slices.ContainsFunc(list, func(pattern string) bool {
 		_, ok := match(pattern, layer)
@@ -133,7 +134,7 @@ func checkSelection(list []string, layers []Layer) error {
 	return nil
 }
 
-// Load reads the numbers from the file into the model's parameters. Tensors that take nothing keep theirs.
+// Load reads the weights from the file into the model's parameters. Tensors without a source are left unchanged.
 func (p *Plan) Load(f *weights.File, params []float32) error {
 	for _, l := range p.Layers {
 		for _, t := range l.Tensors {
@@ -167,7 +168,7 @@ func (p *Plan) Filled() map[string]bool {
 	return names
 }
 
-// Params returns how many parameters of the model come from the file.
+// Params returns the number of the model's parameters that come from the file.
 func (p *Plan) Params() (n int) {
 	for _, l := range p.Layers {
 		for _, t := range l.Tensors {

@@ -109,7 +109,7 @@ var recorded = map[string]struct {
 
 var shapes = [][]int{{6, 5, 3}, {4}, {5, 3}, {5}, {9, 3}}
 
-func TestModelsComputeWhatTheOtherProgramDoes(t *testing.T) {
+func TestOutputsMatchTheSourceFramework(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/models.json")
 	if err != nil {
@@ -152,7 +152,7 @@ func TestModelsComputeWhatTheOtherProgramDoes(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotFitIsNamed(t *testing.T) {
+func TestMismatchesAreReported(t *testing.T) {
 	t.Parallel()
 	f := open(t, "testdata/models/square.pt")
 	named := func(name string, units int) *nn.Dense {
@@ -167,10 +167,10 @@ func TestWhatDoesNotFitIsNamed(t *testing.T) {
 		layers     []nn.LayerSpec
 		o          Options
 	}{
-		{"other names", "has 0, 2, 3; the layers of the model are dense, dense_1 (want the same names", []nn.LayerSpec{nn.NewDense(4, "relu"), nn.NewDense(4, "linear")}, Options{}},
-		{"another shape", "layer 3: 3.weight has shape [4 4] in the file; 3/kernel of shape [4 5] needs [5 4]", []nn.LayerSpec{named("0", 4), named("3", 5)}, Options{}},
-		{"no shape fits", "takes nothing from the file: layer 3: 3.weight has shape [4 4]", []nn.LayerSpec{named("3", 5)}, Options{SkipMismatch: true}},
-		{"a bias too many", "the file has 3.bias [4], for which the layer has no tensor", []nn.LayerSpec{plain}, Options{}},
+		{"other names", "are 0, 2, 3; the model's layers are dense, dense_1 (use matching names", []nn.LayerSpec{nn.NewDense(4, "relu"), nn.NewDense(4, "linear")}, Options{}},
+		{"another shape", "layer 3: shape mismatch: 3.weight is [4 4] in the file, but 3/kernel of shape [4 5] needs [5 4]", []nn.LayerSpec{named("0", 4), named("3", 5)}, Options{}},
+		{"no shape fits", "loaded from the file: layer 3: shape mismatch: 3.weight is [4 4]", []nn.LayerSpec{named("3", 5)}, Options{SkipMismatch: true}},
+		{"a bias too many", "unexpected tensor 3.bias [4] in the file", []nn.LayerSpec{plain}, Options{}},
 		{"a rule about nothing", "weights.rename: fc: the file has no such layer or tensor", []nn.LayerSpec{named("0", 4)}, Options{Rename: []Rule{{"fc", "0"}}}},
 		{"a layer that is not there", "weights.layers: 7*: the model has no such layer", []nn.LayerSpec{named("0", 4)}, Options{Layers: []string{"0", "7*"}}},
 	} {
@@ -184,7 +184,7 @@ func TestWhatDoesNotFitIsNamed(t *testing.T) {
 }
 
 // The last layer has other classes, and one is left out.
-func TestLayersThatTakeNothingKeepTheirValues(t *testing.T) {
+func TestUnloadedLayersKeepTheirValues(t *testing.T) {
 	t.Parallel()
 	f := open(t, "testdata/models/square.pt")
 	first, norm, last := nn.NewDense(4, "tanh"), layerNormalization(), nn.NewDense(5, "linear")
@@ -204,9 +204,9 @@ func TestLayersThatTakeNothingKeepTheirValues(t *testing.T) {
 		}
 	}
 	want := []string{
-		"1 of 3 layers take 20 of 53 parameters from the file",
-		"these start anew: 2 (it is not in weights.layers), 3 (3.weight has shape [4 4] in the file; 3/kernel of shape [4 5] needs [5 4])",
-		"the file also has, for no layer: 2.weight, 2.bias, 3.weight, 3.bias",
+		"1 of 3 layers load 20 of 53 parameters from the file",
+		"randomly initialized: 2 (not listed in weights.layers), 3 (shape mismatch: 3.weight is [4 4] in the file, but 3/kernel of shape [4 5] needs [5 4])",
+		"unused tensors in the file: 2.weight, 2.bias, 3.weight, 3.bias",
 	}
 	if got := p.Lines(); !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

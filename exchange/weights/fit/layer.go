@@ -11,12 +11,12 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// layer is a layer of the model, and what decides in which order its tensors are.
+// layer is a layer of the model, with what determines the layout of its tensors.
 type layer struct {
 	name    string
 	kind    string
 	tensors []nn.Tensor
-	in, out places // of the vectors that it takes and returns
+	in, out permutation // of its input and output vectors
 }
 
 // layersOf returns the layers that have tensors.
@@ -40,8 +40,8 @@ func layersOf(m *nn.Model, input []int, parts []nn.Input) (all []layer) {
 	return all
 }
 
-// anew returns the layer with its initial values.
-func (l layer) anew(why string) Layer {
+// uninitialized returns the layer with nothing to load, and the reason.
+func (l layer) uninitialized(why string) Layer {
 	out := Layer{Name: l.name, Anew: why}
 	for _, t := range l.tensors {
 		out.Tensors = append(out.Tensors, Tensor{Tensor: t})
@@ -49,56 +49,56 @@ func (l layer) anew(why string) Layer {
 	return out
 }
 
-// choose returns what the layer takes by the options. parts are those of the file under its name.
+// choose returns what the layer loads, given the options. parts are the file's tensors under the layer's name.
 func (l layer) choose(parts []part, o Options) (Layer, error) {
 	if !selected(o.Layers, l.name) {
-		return l.anew("it is not in weights.layers"), nil
+		return l.uninitialized("not listed in weights.layers"), nil
 	}
-	taken, err := l.take(parts)
+	taken, err := l.assign(parts)
 	if err != nil && o.SkipMismatch {
-		return l.anew(err.Error()), nil
+		return l.uninitialized(err.Error()), nil
 	}
 	return taken, err
 }
 
-// isCounter reports whether a part of a layer is no weight.
+// isCounter reports whether a tensor holds bookkeeping state and not weights.
 func isCounter(part string) bool {
 	return part == "num_batches_tracked" || part == "seed_generator_state"
 }
 
-// take finds a tensor of the file for each of the layer's. It fails if a shape differs, or if the file has more than the
-// layer: without that, it would compute something else.
-func (l layer) take(parts []part) (Layer, error) {
+// assign finds a source in the file for each of the layer's tensors. It fails if a shape differs, or if the file has extra tensors for
+// the layer, without which it would compute something else.
+func (l layer) assign(parts []part) (Layer, error) {
 	if len(parts) == 0 {
-		return l.anew("the file has no layer of this name"), nil
+		return l.uninitialized("no layer of this name in the file"), nil
 	}
-	if !slices.ContainsFunc(parts, func(p part) bool { return p.part == "weight" || p.part == "running_mean" }) { // not of PyTorch
+	if !slices.ContainsFunc(parts, func(p part) bool { return p.part == "weight" || p.part == "running_mean" }) { // not from PyTorch
 		l.in, l.out = nil, nil
 	}
 	out := Layer{Name: l.name}
 	used := make([]bool, len(parts))
-	var wrong []error
+	var errs []error
 	for _, t := range l.tensors {
 		got, err := l.find(t, parts, used)
 		out.Tensors = append(out.Tensors, got)
-		wrong = append(wrong, err)
+		errs = append(errs, err)
 	}
 	for i, p := range parts {
 		if !used[i] && strings.HasPrefix(p.part, "lora_kernel_") {
-			return out, fmt.Errorf("the file has adapters, such as %s, and the layer has none (want lora in the job, or the file that dlnode export RUN FILE.safetensors makes)", p.Name)
+			return out, fmt.Errorf("the file has LoRA adapters, such as %s, but the layer has none (add lora to the job, or merge them with dlnode export RUN FILE.safetensors)", p.Name)
 		}
 		if !used[i] && !isCounter(p.part) {
-			wrong = append(wrong, fmt.Errorf("the file has %s %v, for which the layer has no tensor", p.Name, p.Shape))
+			errs = append(errs, fmt.Errorf("unexpected tensor %s %v in the file: the layer has no such parameter", p.Name, p.Shape))
 		}
 	}
-	return out, errors.Join(wrong...)
+	return out, errors.Join(errs...)
 }
 
-// find returns what a tensor takes, if anything. Where a name stands for several shapes, as a bias for each head or for all of
-// them, the one that fits counts.
+// find returns the sources of a tensor, if any. If a name allows several shapes, such as a bias per head or a flat one, the shape that
+// matches is used.
 func (l layer) find(t nn.Tensor, parts []part, used []bool) (Tensor, error) {
 	inside := insideOf(t.Name)
-	var misfit error
+	var mismatch error
 	for _, r := range l.recipes(t) {
 		var from []weights.Tensor
 		var at []int
@@ -120,7 +120,7 @@ func (l layer) find(t nn.Tensor, parts []part, used []bool) (Tensor, error) {
 		if err == nil {
 			return Tensor{t, from, r}, nil
 		}
-		misfit = cmp.Or(misfit, err)
+		mismatch = cmp.Or(mismatch, err)
 	}
-	return Tensor{Tensor: t}, misfit
+	return Tensor{Tensor: t}, mismatch
 }

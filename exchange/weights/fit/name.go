@@ -10,11 +10,11 @@ import (
 	"github.com/dlnode/dlnode/exchange/weights"
 )
 
-// Rule gives something in a file another name. From is the name of a layer or of a tensor there, To that of a layer or of a
-// tensor of the model. Each * in From stands for any text, which the * at the same place in To repeats.
+// Rule renames a layer or tensor. From is its name in the file and To its name in the model. Each * in From matches any text, which
+// replaces the corresponding * in To.
 type Rule struct{ From, To string }
 
-// match compares a name with a pattern. It returns what each * stands for.
+// match matches a name against a pattern and returns the text that each * matched.
 func match(pattern, name string) (texts []string, ok bool) {
 	expression := "^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, "(.*?)") + "$"
 	found := regexp.MustCompile(expression).FindStringSubmatch(name)
@@ -24,7 +24,7 @@ func match(pattern, name string) (texts []string, ok bool) {
 	return found[1:], true
 }
 
-// apply returns the other name of something, and whether the rule is about it.
+// apply returns the new name, and whether the rule matches.
 func (r Rule) apply(name string) (string, bool) {
 	texts, ok := match(r.From, name)
 	if !ok {
@@ -41,25 +41,25 @@ func (r Rule) apply(name string) (string, bool) {
 	return to, true
 }
 
-// name is the name of a tensor in a file, in parts.
+// name is the parsed name of a tensor in a file.
 type name struct {
 	layer string // "layer1.0.conv1"
-	// inside is the place in a layer that consists of others, such as "self_attention_layer/query". For a bidirectional layer it is
-	// "forward" or "backward", and "" if the name doesn't say.
+	// inside is the path within a composite layer, such as "self_attention_layer/query". For a bidirectional layer it is "forward" or
+	// "backward", or "" if the name has no direction.
 	inside string
 	part   string // "weight"
 }
 
-// recurrentPart matches the tensors of PyTorch's LSTM and GRU, which may consist of several layers: weight_ih_l0_reverse.
+// recurrentPart matches the tensors of PyTorch's LSTM and GRU, which may be stacked: weight_ih_l0_reverse.
 var recurrentPart = regexp.MustCompile(`^((?:weight|bias)_(?:ih|hh))_l(\d+)(_reverse)?$`)
 
-// parse splits the name of a tensor. PyTorch's layers have points in their names. Keras and Flax put the names of models
-// before that of the layer, with strokes, and Keras a cell into recurrent layers: sequential/lstm/lstm_cell/kernel.
+// parse splits the name of a tensor. PyTorch separates components with dots. Keras and Flax prefix the layer with model names,
+// separated by slashes, and Keras adds a cell to recurrent layers: sequential/lstm/lstm_cell/kernel.
 func parse(tensor string) name {
-	path, part := split(strings.TrimSuffix(tensor, ":0")) // TensorFlow's
+	path, part := split(strings.TrimSuffix(tensor, ":0")) // TensorFlow's suffix
 	if m := recurrentPart.FindStringSubmatch(part); m != nil {
 		n := name{layer: path, part: m[1]}
-		if m[2] != "0" { // the second layer of several
+		if m[2] != "0" { // a later layer of a stack
 			n.layer += "_l" + m[2]
 		}
 		if m[3] != "" {
@@ -85,8 +85,8 @@ func split(tensor string) (path, part string) {
 	return tensor[:max(at, 0)], tensor[at+1:]
 }
 
-// rename returns the tensors of a file by layer, under their new names. Where several rules are about a name, the one with the
-// longest pattern counts. A rule about nothing is an error.
+// rename returns the tensors of a file by layer, under their new names. If several rules match a name, the longest pattern wins. A
+// rule that matches nothing is an error.
 func rename(file []weights.Tensor, rules []Rule, layers []layer) (map[string][]part, error) {
 	rules = slices.Clone(rules)
 	slices.SortStableFunc(rules, func(a, b Rule) int { return cmp.Compare(len(b.From), len(a.From)) })
@@ -94,7 +94,7 @@ func rename(file []weights.Tensor, rules []Rule, layers []layer) (map[string][]p
 	parts := map[string][]part{}
 	for _, t := range file {
 		n, full := renamed(t.Name, rules, used)
-		for _, n := range placesOf(n, full, layers) {
+		for _, n := range targetsOf(n, full, layers) {
 			parts[n.layer] = append(parts[n.layer], part{t, n})
 		}
 	}
@@ -104,8 +104,8 @@ func rename(file []weights.Tensor, rules []Rule, layers []layer) (map[string][]p
 	return parts, nil
 }
 
-// renamed applies the first rule that is about a tensor, or about its layer with or without what is before that, or else about one
-// that the layer is in. It also returns the full name, "" if the rule was only about the layer.
+// renamed applies the first rule that matches the tensor, or its layer with or without the leading path, or else an enclosing module.
+// It also returns the full new name, or "" if the rule matched only the layer name.
 func renamed(tensor string, rules []Rule, used []bool) (n name, full string) {
 	n = parse(tensor)
 	path, _ := split(tensor)

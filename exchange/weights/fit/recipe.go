@@ -5,19 +5,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/nn"
 )
 
-// recipe makes a tensor of the model from tensors of a file.
+// recipe builds a model tensor from tensors in a file.
 type recipe struct {
-	parts   []string // last parts of their names
-	shapes  [][]int  // of each
-	longer  bool     // the first axes may be longer: what isn't needed is left out
+	parts   []string // last components of their names
+	shapes  [][]int  // their expected shapes
+	longer  bool     // the first dimension may be larger; extra rows are dropped
 	convert func(x [][]float32) []float32
 }
 
-// check returns an error if a tensor can't be made of those of a file.
+// check returns an error if the file's tensors have the wrong shapes for t.
 func (r recipe) check(t nn.Tensor, from []weights.Tensor) error {
 	for i, f := range from {
 		want := r.shapes[i]
@@ -25,23 +26,23 @@ func (r recipe) check(t nn.Tensor, from []weights.Tensor) error {
 			want = append([]int{f.Shape[0]}, want[1:]...)
 		}
 		if !slices.Equal(f.Shape, want) {
-			return fmt.Errorf("%s has shape %v in the file; %s of shape %v needs %v", f.Name, f.Shape, t.Name, t.Shape, want)
+			return fmt.Errorf("shape mismatch: %s is %v in the file, but %s of shape %v needs %v", f.Name, f.Shape, t.Name, t.Shape, want)
 		}
 	}
 	return nil
 }
 
-// one returns a recipe that takes one tensor.
+// one returns a recipe with a single source.
 func one(part string, shape []int, convert func(x []float32) []float32) recipe {
 	return recipe{parts: []string{part}, shapes: [][]int{shape}, convert: func(x [][]float32) []float32 { return convert(x[0]) }}
 }
 
-// recipes returns the ways to make a tensor. The first whose parts are there counts.
+// recipes returns the ways to build a tensor. The first one whose sources exist is used.
 func (l layer) recipes(t nn.Tensor) []recipe {
 	all := l.recipesOf(t)
 	if len(t.Shape) == 1 && t.Len == len(l.out) {
 		for i, r := range all {
-			all[i].convert = func(x [][]float32) []float32 { return l.out.here(r.convert(x)) }
+			all[i].convert = func(x [][]float32) []float32 { return l.out.apply(r.convert(x)) }
 		}
 	}
 	return all
@@ -49,31 +50,31 @@ func (l layer) recipes(t nn.Tensor) []recipe {
 
 func (l layer) recipesOf(t nn.Tensor) []recipe {
 	what := t.Name[strings.LastIndexByte(t.Name, '/')+1:]
-	if strings.HasPrefix(what, "lora_kernel_") { // an adapter, which begins anew beside pretrained weights
-		return asTheyAre(t, what)
+	if strings.HasPrefix(what, "lora_kernel_") { // an adapter, which pretrained files don't have
+		return unchanged(t, what)
 	}
 	if role := l.role(t); role != "" {
 		return attentionRecipes(t, role, what)
 	}
 	gates, units := l.gates(t)
-	all := asTheyAre(t, what)
+	all := unchanged(t, what)
 	switch what {
 	case "embeddings":
 		if l.isPositions(t) {
 			return positionRecipes(t)
 		}
-		return append(all, asTheyAre(t, "embedding", "weight")...)
+		return append(all, unchanged(t, "embedding", "weight")...)
 	case "gamma":
-		return append(all, asTheyAre(t, "scale", "weight")...)
-	case "alpha": // learned slopes, with axes of length 1 here
+		return append(all, unchanged(t, "scale", "weight")...)
+	case "alpha": // learned slopes, which have extra axes of size 1 in dlnode
 		flat := nn.Tensor{Shape: []int{t.Len}}
-		return append(all, asTheyAre(flat, "weight")...)
+		return append(all, unchanged(flat, "weight")...)
 	case "beta":
-		return append(all, asTheyAre(t, "bias")...)
+		return append(all, unchanged(t, "bias")...)
 	case "moving_mean":
-		return append(all, asTheyAre(t, "running_mean", "mean")...)
+		return append(all, unchanged(t, "running_mean", "mean")...)
 	case "moving_variance":
-		return append(all, asTheyAre(t, "running_var", "var")...)
+		return append(all, unchanged(t, "running_var", "var")...)
 	case "recurrent_kernel":
 		return append(all, ofGates("weight_hh", gates, units, t.Shape[0]))
 	case "bias":
@@ -86,7 +87,7 @@ func (l layer) recipesOf(t nn.Tensor) []recipe {
 	case gates > 0:
 		return append(all, ofGates("weight_ih", gates, units, t.Shape[0]))
 	case strings.Contains(l.kind, "depthwise") && len(t.Shape) == 4:
-		return append(append(all, asTheyAre(t, "kernel", "depthwise_kernel")...), depthwise(t.Shape))
+		return append(append(all, unchanged(t, "kernel", "depthwise_kernel")...), depthwise(t.Shape))
 	case len(t.Shape) == 2:
 		return append(all, l.matrix(t.Shape))
 	case len(t.Shape) > 2:
@@ -95,8 +96,8 @@ func (l layer) recipesOf(t nn.Tensor) []recipe {
 	return all
 }
 
-// asTheyAre takes a tensor of the same shape under one of several names.
-func asTheyAre(t nn.Tensor, names ...string) (all []recipe) {
+// unchanged returns recipes that copy a tensor of the same shape under one of several names.
+func unchanged(t nn.Tensor, names ...string) (all []recipe) {
 	for _, name := range names {
 		all = append(all, one(name, t.Shape, func(x []float32) []float32 { return x }))
 	}
@@ -115,7 +116,7 @@ func (l layer) gates(t nn.Tensor) (gates, units int) {
 	return shape[1] / shape[0], shape[0]
 }
 
-// matrix takes PyTorch's weight of a dense layer, [out, in]; ours is [in, out].
+// matrix converts the weight of a dense layer from PyTorch's [out, in] to [in, out].
 func (l layer) matrix(ours []int) recipe {
 	in, out := ours[0], ours[1]
 	return one("weight", []int{out, in}, func(x []float32) []float32 {
@@ -129,34 +130,32 @@ func (l layer) matrix(ours []int) recipe {
 	})
 }
 
-// convolution takes PyTorch's weight, [out, in, height, width]; ours is [height, width, in, out].
+// convolution converts a weight from PyTorch's [out, in, height, width] to [height, width, in, out].
 func convolution(ours []int) recipe {
 	n := len(ours)
-	theirs, order := append([]int{ours[n-1], ours[n-2]}, ours[:n-2]...), make([]int, 0, n)
-	for axis := 2; axis < n; axis++ {
-		order = append(order, axis)
-	}
-	order = append(order, 1, 0)
-	return one("weight", theirs, func(x []float32) []float32 { return permute(x, theirs, order) })
+	out, in, window := ours[n-1], ours[n-2], ours[:n-2]
+	return one("weight", append([]int{out, in}, window...), func(x []float32) []float32 {
+		return ndarray.Permute(x, []int{out, in, ndarray.Size(window)}, 2, 1, 0)
+	})
 }
 
-// depthwise takes PyTorch's weight of a convolution with a group for each channel, [channels·multiplier, 1, height, width];
-// ours is [height, width, channels, multiplier].
+// depthwise converts the weight of a depthwise convolution from PyTorch's [channels·multiplier, 1, height, width] to [height, width,
+// channels, multiplier].
 func depthwise(ours []int) recipe {
 	h, w, c, m := ours[0], ours[1], ours[2], ours[3]
 	return one("weight", []int{c * m, 1, h, w}, func(x []float32) []float32 {
-		return permute(x, []int{c, m, h, w}, []int{2, 3, 0, 1})
+		return ndarray.Permute(x, []int{c, m, h, w}, 2, 3, 0, 1)
 	})
 }
 
-// ofGates takes PyTorch's weights of the gates, [gates·units, in]; ours are [in, gates·units].
+// ofGates converts gate weights from PyTorch's [gates·units, in] to [in, gates·units].
 func ofGates(name string, gates, units, in int) recipe {
 	return one(name, []int{gates * units, in}, func(x []float32) []float32 {
-		return permute(orderGates(x, gates), []int{gates * units, in}, []int{1, 0})
+		return ndarray.Permute(orderGates(x, gates), []int{gates * units, in}, 1, 0)
 	})
 }
 
-// biasOfGates takes PyTorch's two biases, for the input and for the state before. An LSTM adds them; the GRU here has both.
+// biasOfGates converts PyTorch's input and hidden biases. An LSTM uses their sum; a GRU keeps both.
 func biasOfGates(gates, units int) recipe {
 	shape := []int{gates * units}
 	return recipe{parts: []string{"bias_ih", "bias_hh"}, shapes: [][]int{shape, shape}, convert: func(x [][]float32) []float32 {
@@ -171,32 +170,11 @@ func biasOfGates(gates, units int) recipe {
 	}}
 }
 
-// orderGates returns the gates in our order. That of an LSTM is the same; a GRU of PyTorch has reset before update.
+// orderGates returns the gates in dlnode's order. It is the same for an LSTM; PyTorch's GRU has reset before update.
 func orderGates(x []float32, gates int) []float32 {
 	if gates != 3 {
 		return slices.Clone(x)
 	}
 	n := len(x) / 3
 	return slices.Concat(x[n:2*n], x[:n], x[2*n:])
-}
-
-// permute returns an array of a shape with its axes in another order.
-func permute(x []float32, shape, order []int) []float32 {
-	strides, n := make([]int, len(shape)), 1
-	for i := len(shape) - 1; i >= 0; i-- {
-		strides[i], n = n, n*shape[i]
-	}
-	out := make([]float32, 0, len(x))
-	var axis func(k, at int)
-	axis = func(k, at int) {
-		if k == len(order) {
-			out = append(out, x[at])
-			return
-		}
-		for i := range shape[order[k]] {
-			axis(k+1, at+i*strides[order[k]])
-		}
-	}
-	axis(0, 0)
-	return out
 }

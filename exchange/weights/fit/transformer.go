@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/nn"
 )
 
-// A transformer consists of many small layers, and each family of models has other names for them. Here they are layers inside
-// a block, with the names of Keras Hub:
+// A transformer consists of many small layers, and each model family names them differently. In dlnode they are sublayers of a block,
+// with the names of Keras Hub:
 //
 //	BERT, RoBERTa    encoder.layer.2.attention.self.query.weight    ─┐
 //	DistilBERT       transformer.layer.2.attention.q_lin.weight     ─┤
@@ -17,12 +19,12 @@ import (
 //	PyTorch          layers.2.self_attn.in_proj_weight, the same     ─┤
 //	Keras Hub        transformer_layer_2/self_attention_layer/query/kernel, with a rule for the name of the block
 //
-// So blocks need not have the names of the file: they count from the first one. Names that the model does have go first.
+// Blocks are matched by index, so their names need not match the file's. A name that does match a layer of the model has precedence.
 
-// block matches the names of what is in one of many equal blocks.
+// block matches names within one of a stack of blocks.
 var block = regexp.MustCompile(`(?:^|\.)(?:layer|layers|h)\.(\d+)\.(.+)$`)
 
-// blockLayers has the layers of a block by their names in the families.
+// blockLayers maps each family's sublayer names to dlnode's.
 var blockLayers = map[string]string{
 	"attention.output.LayerNorm": attentionNorm, "sa_layer_norm": attentionNorm, "ln_1": attentionNorm, "norm1": attentionNorm,
 	"intermediate.dense": firstDense, "ffn.lin1": firstDense, "mlp.c_fc": firstDense, "linear1": firstDense,
@@ -30,7 +32,7 @@ var blockLayers = map[string]string{
 	"output.LayerNorm": secondNorm, "output_layer_norm": secondNorm, "ln_2": secondNorm, "norm2": secondNorm,
 }
 
-// The layers of a block.
+// The sublayers of a block.
 const (
 	attentionNorm = "self_attention_layer_norm"
 	firstDense    = "feedforward_intermediate_dense"
@@ -38,7 +40,7 @@ const (
 	secondNorm    = "feedforward_layer_norm"
 )
 
-// attentionLayers has the projections of attention by their names in the families, after that of attention itself.
+// attentionLayers maps each family's projection names, relative to the attention module, to dlnode's.
 var attentionLayers = map[string]string{
 	"self.query": "query", "q_lin": "query", "q_proj": "query",
 	"self.key": "key", "k_lin": "key", "k_proj": "key",
@@ -46,11 +48,11 @@ var attentionLayers = map[string]string{
 	"output.dense": "attention_output", "out_lin": "attention_output", "out_proj": "attention_output", "c_proj": "attention_output",
 }
 
-// projections are those that a file may have in one tensor, in this order.
+// projections lists the parts of a fused query/key/value tensor, in order.
 var projections = []string{"query", "key", "value"}
 
-// aroundBlocks has the layers before and after the blocks, by the ends of their names.
-var aroundBlocks = map[string]func([]layer) (place name, ok bool){
+// aroundBlocks finds the layers before and after the blocks, by the suffix of their names in the file.
+var aroundBlocks = map[string]func([]layer) (target name, ok bool){
 	"word_embeddings": words, "wte": words,
 	"position_embeddings": positions, "wpe": positions,
 	"token_type_embeddings": segments,
@@ -59,13 +61,13 @@ var aroundBlocks = map[string]func([]layer) (place name, ok bool){
 
 func isBlock(l layer) bool { return l.kind == "transformer_encoder" || l.kind == "transformer_decoder" }
 
-// placesOf returns where in the model a tensor of a file belongs. full is its name, "" if a rule has said the layer.
-func placesOf(n name, full string, layers []layer) []name {
+// targetsOf returns where a tensor of the file belongs in the model. full is its name, or "" if a rule has set the layer.
+func targetsOf(n name, full string, layers []layer) []name {
 	path, part := split(strings.TrimSuffix(full, ":0"))
 	for _, l := range layers {
 		if rest, ok := l.cut(path); ok {
-			if places := l.inner(rest, part); places != nil {
-				return places
+			if targets := l.inner(rest, part); targets != nil {
+				return targets
 			}
 		}
 	}
@@ -79,31 +81,38 @@ func placesOf(n name, full string, layers []layer) []name {
 				continue
 			}
 			if at == 0 && err == nil {
-				if places := l.inner(m[2], part); places != nil {
-					return places
+				if targets := l.inner(m[2], part); targets != nil {
+					return targets
 				}
 			}
 			at--
 		}
 		return []name{n}
 	}
-	for end, find := range aroundBlocks { // at most one fits
+	for end, find := range aroundBlocks { // at most one matches
 		if path != end && !strings.HasSuffix(path, "."+end) {
 			continue
 		}
-		if place, ok := find(layers); ok {
-			place.part = cmp.Or(place.part, part)
-			return []name{place}
+		if target, ok := find(layers); ok {
+			target.part = cmp.Or(target.part, part)
+			return []name{target}
 		}
 	}
 	return []name{n}
 }
 
-// words finds the table of the tokens' vectors.
+// words finds the token embedding table.
 func words(layers []layer) (name, bool) {
+	return findTensor(layers, func(l layer, t nn.Tensor) bool { return strings.HasSuffix(t.Name, "/embeddings") && !l.isPositions(t) })
+}
+
+// positions finds the position embedding table.
+func positions(layers []layer) (name, bool) { return findTensor(layers, layer.isPositions) }
+
+func findTensor(layers []layer, matches func(layer, nn.Tensor) bool) (name, bool) {
 	for _, l := range layers {
 		for _, t := range l.tensors {
-			if strings.HasSuffix(t.Name, "/embeddings") && !l.isPositions(t) {
+			if matches(l, t) {
 				return name{layer: l.name, inside: insideOf(t.Name)}, true
 			}
 		}
@@ -111,24 +120,12 @@ func words(layers []layer) (name, bool) {
 	return name{}, false
 }
 
-// positions finds the table of the positions' vectors.
-func positions(layers []layer) (name, bool) {
-	for _, l := range layers {
-		for _, t := range l.tensors {
-			if l.isPositions(t) {
-				return name{layer: l.name, inside: insideOf(t.Name)}, true
-			}
-		}
-	}
-	return name{}, false
-}
-
-// segments finds the place of the vectors for the first and the second of two texts. A model here takes one text, so that the vector of the
-// first is a part of each position's.
+// segments finds the target of the token type embeddings. Models here have a single segment, so the embedding of the first type is
+// added to each position embedding.
 func segments(layers []layer) (name, bool) {
-	place, ok := positions(layers)
-	place.part = "segments"
-	return place, ok
+	target, ok := positions(layers)
+	target.part = "segments"
+	return target, ok
 }
 
 // normBefore finds the normalization before the first block.
@@ -154,9 +151,9 @@ func isNormalization(l layer) bool {
 	return l.kind == "layer_normalization" || l.kind == "rms_normalization"
 }
 
-// cut returns what a path has after the name of a layer that has others inside.
+// cut returns the rest of a path after the name of a composite layer.
 func (l layer) cut(path string) (rest string, ok bool) {
-	if !l.deep() {
+	if !l.composite() {
 		return "", false
 	}
 	for at := 0; at+len(l.name) <= len(path); at++ {
@@ -169,12 +166,12 @@ func (l layer) cut(path string) (rest string, ok bool) {
 	return "", false
 }
 
-// deep reports whether a layer consists of others, with tensors of their own.
-func (l layer) deep() bool {
+// composite reports whether a layer consists of sublayers with their own tensors.
+func (l layer) composite() bool {
 	return isBlock(l) || l.kind == "multi_head_attention" || l.kind == "token_and_position_embedding"
 }
 
-// inner returns what a tensor inside a layer is; nil if it is unknown.
+// inner returns the targets of a tensor inside a layer, or nil if it is unknown.
 func (l layer) inner(rest, part string) []name {
 	rest = strings.ReplaceAll(rest, "/", ".")
 	for _, t := range l.tensors {
@@ -189,7 +186,7 @@ func (l layer) inner(rest, part string) []name {
 	if inside, ok := blockLayers[rest]; ok && isBlock(l) {
 		return []name{{l.name, inside, orientation(rest, part)}}
 	}
-	if isBlock(l) { // what is left is in its attention
+	if isBlock(l) { // the rest belongs to its attention
 		found := false
 		for _, prefix := range []string{"attention", "attn", "self_attn"} {
 			if after, ok := strings.CutPrefix(rest, prefix); ok && (after == "" || after[0] == '.') {
@@ -205,23 +202,23 @@ func (l layer) inner(rest, part string) []name {
 		return []name{{l.name, attention + inside, orientation(rest, part)}}
 	}
 	if joined, ok := strings.CutPrefix(part, "in_proj_"); ok && rest == "" {
-		return threeIn(l.name, attention, joined)
+		return fusedTargets(l.name, attention, joined)
 	}
 	if rest == "c_attn" {
-		return threeIn(l.name, attention, orientation(rest, part))
+		return fusedTargets(l.name, attention, orientation(rest, part))
 	}
 	return nil
 }
 
-// threeIn returns the places of a tensor that has all projections.
-func threeIn(layer, attention, part string) (all []name) {
+// fusedTargets returns the targets of a fused query/key/value tensor.
+func fusedTargets(layer, attention, part string) (all []name) {
 	for i, p := range projections {
 		all = append(all, name{layer, attention + p, third(part, i)})
 	}
 	return all
 }
 
-// orientation returns the name of a part by the order of its axes: GPT-2 has kernels, though it calls them weights.
+// orientation returns the part name that reflects the axis order: GPT-2's "weight" tensors are laid out like kernels.
 func orientation(layer, part string) string {
 	if part == "weight" && strings.HasPrefix(layer[strings.LastIndexByte(layer, '.')+1:], "c_") {
 		return "kernel"
@@ -229,7 +226,7 @@ func orientation(layer, part string) string {
 	return part
 }
 
-// attention returns what the names of a block's tensors have before those of attention's projections.
+// attention returns the prefix of the attention projections among a block's tensor names.
 func (l layer) attention() string {
 	for _, t := range l.tensors {
 		if before, ok := strings.CutSuffix(insideOf(t.Name), "query"); ok {
@@ -239,7 +236,7 @@ func (l layer) attention() string {
 	return ""
 }
 
-// insideOf returns what the name of a tensor has between the layer and the part: see [name].
+// insideOf returns the components of a tensor name between the layer and the part; see [name].
 func insideOf(tensor string) string {
 	scopes := strings.Split(tensor, "/")
 	if len(scopes) < 3 {

@@ -1,0 +1,169 @@
+package onnx
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Input describes an input of an exported model: an array with the batch as its first dimension.
+type Input struct {
+	Name    string
+	Type    string // NumPy dtype
+	Shape   []int  // of one sample
+	Content string // description of a sample; it is also stored in the file's metadata
+	Example string // a Python expression for a batch of one
+}
+
+// numpy maps element types to NumPy dtypes.
+var numpy = map[onnxpb.TensorProto_DataType]string{
+	onnxpb.TensorProto_FLOAT: "float32", onnxpb.TensorProto_DOUBLE: "float64", onnxpb.TensorProto_INT64: "int64",
+	onnxpb.TensorProto_UINT8: "uint8", onnxpb.TensorProto_UINT16: "uint16",
+}
+
+// inputs appends the graph's inputs and their preprocessing. It returns the first input, which feeds the first layer.
+func (e *exporter) inputs(m *Model, parts []nn.Input, prep *dataset.Preprocessing) *value {
+	e.scope = dataName
+	if len(parts) == 0 {
+		parts = []nn.Input{{Name: dataName, Shape: prep.Input}}
+	}
+	lo := 0
+	for i, p := range parts {
+		e.outputs[p.Name] = e.input(m, p, lo, stepsOf(prep.Preprocess, i))
+		lo += volume(p.Shape)
+	}
+	return e.outputs[parts[0].Name]
+}
+
+// stepsOf returns the preprocessing of input i. A table has one input per image column, and one for all other columns.
+func stepsOf(p *dataset.Preprocess, i int) *dataset.Preprocess {
+	switch {
+	case p == nil || p.Table == nil || len(p.Table.Pictures) == 0:
+		return p
+	case i < len(p.Table.Pictures):
+		return &dataset.Preprocess{Image: &p.Table.Pictures[i].Steps}
+	}
+	return &dataset.Preprocess{Table: &dataset.Columns{Columns: p.Table.Columns}}
+}
+
+// input appends one input, which starts at element lo of a sample.
+//
+// The Content strings here and below are written to the file, so rewording them changes the bytes of exported models.
+func (e *exporter) input(m *Model, p nn.Input, lo int, how *dataset.Preprocess) *value {
+	v := &value{shape: p.Shape}
+	in := Input{Name: e.unique(p.Name), Shape: p.Shape, Content: "the numbers of the training data"}
+	kind := floatType
+	switch {
+	case how != nil:
+		kind = e.preprocess(&in, v, how)
+	case e.readsIDs(lo, lo+volume(p.Shape)):
+		kind, v.ids, in.Content = onnxpb.TensorProto_INT64, in.Name, "whole numbers, such as those of words"
+	default:
+		v.last = in.Name
+	}
+	in.Type = numpy[kind]
+	if in.Example == "" {
+		in.Example = fmt.Sprintf("numpy.zeros(%s, %q)", tuple(append([]int{1}, in.Shape...)), in.Type)
+	}
+	e.Input = append(e.Input, port(in.Name, kind, in.Shape))
+	m.Inputs = append(m.Inputs, in)
+	return v
+}
+
+// readsIDs reports whether an embedding layer reads a range of the sample, which is the case if non-integers there are rejected.
+func (e *exporter) readsIDs(lo, hi int) bool {
+	x := make([]float32, e.network.InputLen())
+	for i := range x[lo:hi] {
+		x[lo+i] = 0.5
+	}
+	return e.network.CheckInput(x) != nil
+}
+
+// preprocess appends the operators that convert raw input to a sample.
+func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb.TensorProto_DataType {
+	switch {
+	case p.Image != nil:
+		return e.pixels(in, v, p)
+	case p.Windows != nil:
+		v.ids = in.Name
+		in.Content = fmt.Sprintf("the ids of %d tokens; the entry tokenizer of the metadata is a tokenizer.json", p.Windows.Length)
+		return onnxpb.TensorProto_INT64
+	case p.Text != nil && p.Text.Subwords != nil:
+		v.ids = in.Name
+		in.Content = fmt.Sprintf("the ids of %d tokens, with padding; the entry tokenizer of the metadata is a tokenizer.json", p.Text.MaxLen)
+		in.Example = `numpy.array([tokenizer.encode("TEXT").ids])`
+		return onnxpb.TensorProto_INT64
+	case p.Text != nil:
+		v.ids = in.Name
+		in.Content = fmt.Sprintf("the ids of %d words, 0 for none; metadata has the vocabulary and how a text becomes words", p.Text.MaxLen)
+		return onnxpb.TensorProto_INT64
+	}
+	return e.table(in, v, p.Table)
+}
+
+// pixels scales pixel values to [0, 1].
+func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.TensorProto_DataType {
+	s := p.Image
+	kind, white, mode := onnxpb.TensorProto_UINT8, float32(math.MaxUint8), map[string]string{"rgb": "RGB", "gray": "L"}[s.Color]
+	if s.Levels != 0 {
+		kind, white = onnxpb.TensorProto_UINT16, math.MaxUint16
+	}
+	in.Content = fmt.Sprintf("%s pixels from 0 to %v, resized to height %d and width %d with the filter %s", s.Color, white, s.Height, s.Width, s.Filter)
+	if s.Levels == 0 {
+		in.Example = fmt.Sprintf(`numpy.asarray(PIL.Image.open("FILE").convert(%q).resize((%d, %d), PIL.Image.Resampling.%s))[None]`,
+			mode, s.Width, s.Height, strings.ToUpper(s.Filter))
+		if len(in.Shape) == 3 && s.Color == "gray" {
+			in.Example += "[..., None]"
+		}
+	}
+	v.last = e.on("Div", e.cast(in.Name, onnxpb.TensorProto_FLOAT), e.scalar(white))
+	return kind
+}
+
+// table encodes rows that have one value per column. For a categorical column that is the index of the category; any other value means
+// an unknown category. Missing values are NaN.
+//
+// A sample has one feature per numeric column and one per category. Each feature is computed from its column both ways, standardized
+// and one-hot, and the right result is selected.
+func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.TensorProto_DataType {
+	var from []int
+	var fill, center, scale, name, named []float64
+	for i, c := range t.Columns {
+		missing := math.NaN()
+		if c.Read != nil && c.Read.Fill != nil {
+			missing = *c.Read.Fill
+			if len(c.Names) > 0 {
+				missing = float64(slices.Index(c.Names, ""))
+			}
+		}
+		for j := range max(1, len(c.Names)) {
+			from, fill, name = append(from, i), append(fill, missing), append(name, float64(j))
+			if len(c.Names) > 0 {
+				center, scale, named = append(center, 0), append(scale, 1), append(named, 1)
+			} else {
+				center, scale, named = append(center, c.Center), append(scale, c.Scale), append(named, 0)
+			}
+		}
+	}
+	in.Shape = []int{len(t.Columns)}
+	in.Content = "a number for each column that metadata lists; for a name its place in the list there, from 0; NaN for a missing value"
+	x := e.node("Gather", []string{in.Name, e.ints(from...)}, integer("axis", 1))
+	x = e.on("Where", e.on("IsNaN", x), e.doubles("input/fill", fill...), x)
+	numbers := e.on("Div", e.on("Sub", x, e.doubles("input/center", center...)), e.doubles("input/scale", scale...))
+	if slices.Contains(named, 1) {
+		is := e.cast(e.on("Equal", x, e.doubles("input/name", name...)), onnxpb.TensorProto_DOUBLE)
+		numbers = e.on("Where", e.cast(e.doubles("input/named", named...), onnxpb.TensorProto_BOOL), is, numbers)
+	}
+	v.last = e.cast(numbers, onnxpb.TensorProto_FLOAT)
+	return onnxpb.TensorProto_DOUBLE
+}
+
+// tuple formats a shape as a Python tuple.
+func tuple(shape []int) string {
+	return "(" + strings.ReplaceAll(strings.Trim(fmt.Sprint(shape), "[]"), " ", ", ") + ")"
+}

@@ -1,0 +1,124 @@
+package onnx
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+)
+
+// Model is an exported model that can be written as an ONNX file.
+type Model struct {
+	Inputs  []Input
+	Outputs []Output
+
+	file *onnxpb.ModelProto
+}
+
+// Encode returns the content of the file. It is deterministic: the same checkpoint gives the same bytes.
+func (m *Model) Encode() ([]byte, error) {
+	if size := proto.Size(m.file); size > onnxpb.MaxFile {
+		return nil, fmt.Errorf("the model needs %d bytes, but an ONNX file has at most %d", size, onnxpb.MaxFile)
+	}
+	return proto.MarshalOptions{Deterministic: true}.Marshal(m.file)
+}
+
+// Python returns a Python program that runs the model in the given file with ONNX Runtime.
+func (m *Model) Python(file string) string {
+	modules := "numpy, onnxruntime"
+	var feed []string
+	for _, in := range m.Inputs {
+		if strings.Contains(in.Example, "PIL") {
+			modules = "numpy, onnxruntime, PIL.Image"
+		}
+		feed = append(feed, fmt.Sprintf("%q: %s", in.Name, in.Example))
+	}
+	result := ""
+	if len(m.Outputs) == 1 {
+		result = "[0]"
+	}
+	if slices.ContainsFunc(m.Inputs, func(in Input) bool { return strings.Contains(in.Example, "tokenizer.") }) {
+		return fmt.Sprintf("import numpy, onnxruntime, tokenizers\n"+
+			"model = onnxruntime.InferenceSession(%q)\n"+
+			"tokenizer = tokenizers.Tokenizer.from_str(model.get_modelmeta().custom_metadata_map[\"tokenizer\"])\n"+
+			"x = {%s}\nprint(model.run(None, x)%s)\n", file, strings.Join(feed, ", "), result)
+	}
+	return fmt.Sprintf("import %s\nx = {%s}\nprint(onnxruntime.InferenceSession(%q).run(None, x)%s)\n", modules, strings.Join(feed, ", "), file, result)
+}
+
+// describe adds metadata that callers need and that is not part of the graph.
+func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing) {
+	add := func(key, value string) {
+		m.file.MetadataProps = append(m.file.MetadataProps, &onnxpb.StringStringEntryProto{Key: key, Value: value})
+	}
+	for _, in := range m.Inputs {
+		add(in.Name, in.Content)
+	}
+	for _, out := range m.Outputs {
+		key := "class_names"
+		if len(m.Outputs) > 1 {
+			key += "/" + out.Name
+		}
+		if len(out.Classes) > 0 {
+			add(key, encoded(out.Classes))
+		}
+	}
+	if prep.Preprocess != nil {
+		if t := prep.Preprocess.Table; t != nil {
+			add("columns", encoded(columnsOf(t)))
+		}
+		switch text, windows := prep.Preprocess.Text, prep.Preprocess.Windows; {
+		case windows != nil:
+			add("tokenizer", encoded(windows.Tokenizer))
+		case text != nil && text.Subwords != nil:
+			add("tokenizer", encoded(text.Subwords.ForRows(text.MaxLen)))
+		case text != nil:
+			add("text", encoded(text))
+		}
+	}
+	add("run_fingerprint", hex.EncodeToString(snap.Trajectory[:]))
+	add("step", strconv.FormatUint(snap.Step, 10))
+}
+
+// columnInfo describes a table column in the metadata.
+type columnInfo struct {
+	Name  string   `json:"name"`
+	Is    string   `json:"is,omitempty"`    // meaning of the value, if it is derived from the column
+	Names []string `json:"names,omitempty"` // the categories; the input value is an index into them
+}
+
+func columnsOf(t *dataset.Columns) (all []columnInfo) {
+	for _, c := range t.Columns {
+		one := columnInfo{Name: c.Name, Names: c.Names}
+		switch r := c.Read; {
+		case r == nil:
+		case r.Absent:
+			one.Is = "1 if the value is missing, else 0"
+		case r.Truth:
+			one.Is = "1 for yes, 0 for no"
+		case r.Date == "days":
+			one.Is = "days since 1970-01-01"
+		case r.Date != "":
+			one.Is = "the " + r.Date + " of the date"
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
+// encoded returns the JSON encoding of a value that can always be encoded.
+func encoded(v any) string {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic("onnx: encode metadata: " + err.Error())
+	}
+	return string(b)
+}

@@ -1,0 +1,206 @@
+package onnx
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// node is a node being converted. It records which attributes were read, since an unread one may change the operator's meaning.
+type node struct {
+	*onnxpb.NodeProto
+	r    *importer
+	read map[string]bool
+}
+
+func (n *node) attribute(name string) *onnxpb.AttributeProto {
+	n.read[name] = true
+	for _, a := range n.Attribute {
+		if a.Name == name {
+			return a
+		}
+	}
+	return nil
+}
+
+func (n *node) integer(name string, fallback int) int {
+	if a := n.attribute(name); a != nil {
+		return int(a.GetI())
+	}
+	return fallback
+}
+
+func (n *node) number(name string, fallback float32) float32 {
+	if a := n.attribute(name); a != nil {
+		return a.GetF()
+	}
+	return fallback
+}
+
+func (n *node) str(name, fallback string) string {
+	if a := n.attribute(name); a != nil {
+		return string(a.GetS())
+	}
+	return fallback
+}
+
+// maxWindow is the maximum kernel size, stride, dilation and padding.
+const maxWindow = 1 << 12
+
+// sizes returns an attribute with count integers between least and maxWindow. The default is least.
+func (n *node) sizes(name string, count, least int) ([]int, error) {
+	a := n.attribute(name)
+	if a == nil {
+		return slices.Repeat([]int{least}, count), nil
+	}
+	if len(a.Ints) != count || slices.Min(a.Ints) < int64(least) || slices.Max(a.Ints) > maxWindow {
+		return nil, fmt.Errorf("%s is %v, expected %d integers between %d and %d", name, a.Ints, count, least, maxWindow)
+	}
+	return toInts(a.Ints), nil
+}
+
+func toInts(list []int64) []int {
+	out := make([]int, len(list))
+	for i, v := range list {
+		out[i] = int(v)
+	}
+	return out
+}
+
+func (n *node) pair(name string) (nn.Pair, error) {
+	v, err := n.sizes(name, 2, 1)
+	if err != nil {
+		return nn.Pair{}, err
+	}
+	return nn.Pair(v), nil
+}
+
+// has reports whether input i is present.
+func (n *node) has(i int) bool { return i < len(n.Input) && n.Input[i] != "" }
+
+// term returns an input.
+func (n *node) term(i int) (*term, error) {
+	if !n.has(i) {
+		return nil, fmt.Errorf("input %d is missing", i)
+	}
+	return n.r.terms[n.Input[i]], nil
+}
+
+// values returns an input that is not a constant.
+func (n *node) values(i int) (*term, error) {
+	t, err := n.term(i)
+	if err == nil && (t.constant != nil || t.sizes != nil) {
+		err = fmt.Errorf("input %d must be the output of a layer, not a constant", i)
+	}
+	return t, err
+}
+
+// isConstant reports whether an input is a constant.
+func (n *node) isConstant(i int) bool { return n.has(i) && n.r.terms[n.Input[i]].constant != nil }
+
+// constant returns the elements and the shape of a constant input.
+func (n *node) constant(i int) ([]float32, []int, error) {
+	t, err := n.term(i)
+	if err != nil {
+		return nil, nil, err
+	}
+	if t.constant == nil {
+		return nil, nil, fmt.Errorf("input %d must be a constant", i)
+	}
+	v, err := t.constant.Floats(n.r.files)
+	if err == nil {
+		err = n.r.count(t.constant, len(v))
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("constant %q: %w", n.Input[i], err)
+	}
+	return v, toInts(t.constant.Dims), nil
+}
+
+// count tracks how many elements were copied from constants. It fails if that far exceeds what the file holds: thousands of layers may
+// refer to the same constant, and each would get a copy.
+func (r *importer) count(c *onnxpb.TensorProto, n int) error {
+	if !r.counted[c] {
+		r.counted[c] = true
+		r.distinct += n
+	}
+	r.copied += n
+	const slack = 1 << 22
+	if r.copied > 4*r.distinct+slack {
+		return errors.New("too many layers share the same weights")
+	}
+	return nil
+}
+
+// vector returns a constant input with exactly length elements.
+func (n *node) vector(i, length int) ([]float32, error) {
+	v, _, err := n.constant(i)
+	if err == nil && len(v) != length {
+		err = fmt.Errorf("constant %q has %d elements, expected %d", n.Input[i], len(v), length)
+	}
+	return v, err
+}
+
+// scalar returns a parameter that newer opsets pass as optional input i, and older ones as an attribute.
+func (n *node) scalar(i int, attribute string, fallback float32) (float32, error) {
+	value := n.number(attribute, fallback)
+	if !n.has(i) {
+		return value, nil
+	}
+	v, err := n.vector(i, 1)
+	if err != nil {
+		return 0, err
+	}
+	return v[0], nil
+}
+
+// list returns an input that is an integer constant or was computed from a shape.
+func (n *node) list(i int) ([]int, error) {
+	t, err := n.term(i)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.sizes != nil:
+		return t.sizes, nil
+	case t.constant == nil:
+		return nil, fmt.Errorf("input %d must be a constant", i)
+	}
+	v, err := t.constant.Ints(n.r.files)
+	if err == nil && len(v) > maxAxes {
+		err = errors.New("the list is too long")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("constant %q: %w", n.Input[i], err)
+	}
+	return toInts(v), nil
+}
+
+// maxAxes limits the length of lists of axes and sizes.
+const maxAxes = 64
+
+// axes returns the sorted, non-negative axes in the attribute "axes" or the given input, or nil if there are none.
+func (n *node) axes(input, rank int) ([]int, error) {
+	var list []int
+	if a := n.attribute("axes"); a != nil {
+		list = toInts(a.Ints)
+	} else if n.has(input) {
+		var err error
+		if list, err = n.list(input); err != nil {
+			return nil, err
+		}
+	}
+	out := slices.Clone(list)
+	for i, axis := range out {
+		if axis < 0 {
+			out[i] += rank
+		}
+		if out[i] < 0 || out[i] >= rank {
+			return nil, fmt.Errorf("axis %d is out of range", axis)
+		}
+	}
+	slices.Sort(out)
+	return out, nil
+}

@@ -1,0 +1,168 @@
+package onnx
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/exchange/internal/ndarray"
+	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// term is a value of an ONNX graph and its counterpart in the new model: a constant, or the output of a layer.
+type term struct {
+	name     string // in the graph
+	constant *onnxpb.TensorProto
+	sizes    []int // an integer list computed from a shape; the batch size is openSize
+
+	layer string // the layer that produces it; "" while it is a pending activation (see function)
+	order order
+	shape []int // of a sample, as the layer returns it
+
+	data        bool // it is the input of the model
+	nonNegative bool // no element is negative
+	maker       nn.LayerSpec
+	// A pending activation function of another term. It becomes a layer only in output, because it may be fused into the previous
+	// layer or be part of another function: x·sigmoid(x) is swish.
+	function string
+	of       *term
+}
+
+// openSize stands for the batch size.
+const openSize = -1
+
+// order describes how the axes of a sample in ONNX map to those of a layer's output.
+type order byte
+
+const (
+	plain      order = iota // the same
+	first                   // channels-first in ONNX and channels-last in dlnode, for images or sequences
+	pooled                  // [channels, 1, 1] in ONNX, [channels] in dlnode
+	unitColumn              // [channels, 1] in ONNX, [channels] in dlnode; an intermediate step to or from pooled
+	flat                    // a flattened image or sequence: channels-first in ONNX, channels-last in dlnode
+)
+
+// dims returns the shape of a sample in ONNX.
+func (t *term) dims() []int {
+	switch t.order {
+	case first:
+		last := len(t.shape) - 1
+		return append([]int{t.shape[last]}, t.shape[:last]...)
+	case pooled:
+		return []int{t.shape[0], 1, 1}
+	case unitColumn:
+		return []int{t.shape[0], 1}
+	case flat:
+		return []int{volume(t.shape)}
+	}
+	return t.shape
+}
+
+// volume returns the number of elements of a shape that checkShape has accepted.
+func volume(shape []int) int { return ndarray.Size(shape) }
+
+// maxValues is the maximum number of elements of a sample.
+const maxValues = 1 << 30
+
+func checkShape(shape []int) error {
+	n := 1
+	for _, d := range shape {
+		if d < 1 || d > maxValues/n {
+			return fmt.Errorf("sample shape %v is empty or too large", shape)
+		}
+		n *= d
+	}
+	return nil
+}
+
+// output returns the name of the layer that produces a term, and appends that layer if it is still pending.
+func (r *importer) output(t *term) string {
+	if t.layer != "" {
+		return t.layer
+	}
+	if activation, _ := fusable(t.of.maker); r.uses[t.of.name] == 1 && activation != nil && *activation == "linear" {
+		*activation = t.function
+		t.layer = r.output(t.of)
+	} else {
+		t.layer = r.push(nn.NewActivation(t.function), moduleOf(t.name), t.of)
+	}
+	return t.layer
+}
+
+// fusable returns the activation and bias settings of a layer into which these can be fused, or nil for other layers.
+func fusable(l nn.LayerSpec) (activation *string, useBias *bool) {
+	switch l := l.(type) {
+	case *nn.Conv1D:
+		return &l.Activation, &l.UseBias
+	case *nn.Conv2D:
+		return &l.Activation, &l.UseBias
+	case *nn.Conv2DTranspose:
+		return &l.Activation, &l.UseBias
+	case *nn.DepthwiseConv2D:
+		return &l.Activation, &l.UseBias
+	case *nn.Dense:
+		return &l.Activation, &l.UseBias
+	}
+	return nil, nil
+}
+
+// apply returns a pending activation function of a term.
+func (r *importer) apply(function string, t *term) *term {
+	r.output(t)
+	return &term{
+		function: function, of: t, order: t.order, shape: t.shape,
+		nonNegative: slices.Contains([]string{"relu", "relu6", "sigmoid", "hard_sigmoid", "softmax", "softplus", "exponential"}, function),
+	}
+}
+
+// same returns the term for a node that is the identity.
+func (r *importer) same(n *node, t *term) *term {
+	r.uses[t.name] += r.uses[n.Output[0]] - 1
+	return t
+}
+
+// as appends a layer with the given inputs and returns its output.
+func (r *importer) as(l nn.LayerSpec, name string, order order, shape []int, from ...*term) *term {
+	return &term{layer: r.push(l, name, from...), maker: l, order: order, shape: shape}
+}
+
+// signPreserving is like as, for a layer whose output is non-negative if its input is.
+func (r *importer) signPreserving(l nn.LayerSpec, name string, order order, shape []int, x *term) *term {
+	out := r.as(l, name, order, shape, x)
+	out.nonNegative = x.nonNegative
+	return out
+}
+
+// image returns a term as an image or a sequence, as convolutions require.
+func (r *importer) image(t *term) (*term, error) {
+	switch t.order {
+	case first:
+		return t, nil
+	case pooled, unitColumn:
+		shape := append(slices.Repeat([]int{1}, len(t.dims())-1), t.shape[0])
+		image := r.as(nn.NewReshape(shape...), moduleOf(t.name), first, shape, t)
+		image.name, image.nonNegative = t.name, t.nonNegative
+		return image, nil
+	}
+	return nil, fmt.Errorf("expected images or sequences, got input shape %v", t.dims())
+}
+
+// withUnitAxis reshapes a term that is [channels, 1] in ONNX to the same shape in dlnode.
+func (r *importer) withUnitAxis(t *term) *term {
+	if t.order != unitColumn {
+		return t
+	}
+	shape := []int{t.shape[0], 1}
+	out := r.as(nn.NewReshape(shape...), moduleOf(t.name), plain, shape, t)
+	out.name, out.nonNegative = t.name, t.nonNegative
+	return out
+}
+
+// reorder permutes rows of width elements from ONNX's order to that of the layer's output. A single, broadcast row is unchanged.
+func (t *term) reorder(rows []float32, width int) []float32 {
+	if t.order != flat || len(rows) == width {
+		return rows
+	}
+	last := len(t.shape) - 1
+	return ndarray.Permute(rows, []int{t.shape[last], volume(t.shape[:last]), width}, 1, 0, 2)
+}
