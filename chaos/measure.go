@@ -5,7 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Played is a fault that was injected.
@@ -36,18 +38,15 @@ type Cost struct {
 // moment is a journal entry that begins a view or completes a step.
 type moment struct {
 	at         time.Time
-	known      time.Time // of an opening: when the node knew that the view before was over
-	opening    string    // kind of the event that began a view; "" for a step
-	about      []string  // of an opening: the nodes in the event
+	known      time.Time        // of an opening: when the node knew that the view before was over
+	opening    report.EventKind // kind of the event that began a view; "" for a step
+	about      []string         // of an opening: the nodes in the event
 	generation uint64
 	view       string
 }
 
-// openings are the kinds of events that begin a view.
-var openings = []string{"view", "lost", "link", "joined", "left"}
-
-// losses are those that mean a fault.
-var losses = []string{"lost", "link"}
+// losses are the kinds of events that start a view after a fault.
+var losses = []report.EventKind{report.EventLost, report.EventLink}
 
 // trackOf returns the moments of each node by time.
 func trackOf(all []proc.Incarnation) map[string][]moment {
@@ -55,9 +54,9 @@ func trackOf(all []proc.Incarnation) map[string][]moment {
 	for _, l := range all {
 		for _, r := range l.Records {
 			m := moment{at: r.Time, known: r.Time.Add(-time.Duration(r.Millis * float64(time.Millisecond))), generation: r.Generation, view: r.View}
-			switch {
-			case r.T == "event" && slices.Contains(openings, r.Kind):
-				m.opening, m.about = r.Kind, namesIn(r.About)
+			switch opening, _ := journal.Opening(r.EventKind(), r.About); {
+			case opening:
+				m.opening, m.about = r.EventKind(), namesIn(r.About)
 			case r.T != "step":
 				continue
 			}
@@ -296,7 +295,7 @@ func joins(played []*Played, track map[string][]moment, usual time.Duration) (al
 			if m.opening == "" {
 				last = m.at
 			}
-			if m.opening != "joined" || last.IsZero() {
+			if m.opening != report.EventJoined || last.IsZero() {
 				continue
 			}
 			k := slices.IndexFunc(ms[i:], func(n moment) bool { return n.opening == "" && n.generation >= m.generation })

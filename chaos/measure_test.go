@@ -16,8 +16,8 @@ var begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func at(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
 
-// journal returns the journal of a process.
-func journal(node string, entries ...[]train.Record) proc.Incarnation {
+// incarnation returns the journal of a process.
+func incarnation(node string, entries ...[]train.Record) proc.Incarnation {
 	l := proc.Incarnation{Node: node, Records: []train.Record{{T: "open", Time: begin}}}
 	for _, w := range entries {
 		l.Records = append(l.Records, w...)
@@ -40,10 +40,10 @@ func opening(kind string, generation uint64, ms, after int) []train.Record {
 // node-3 joins again at 2000.
 func killed() []proc.Incarnation {
 	return []proc.Incarnation{
-		journal("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, 1070, 40), stepping(2, 1080, 1990), opening("joined", 3, 2010, 5), stepping(3, 2040, 3000)),
-		journal("node-2", opening("view", 1, 0, 0), stepping(1, 10, 990), opening("lost", 2, 1060, 10), stepping(2, 1090, 1990), opening("joined", 3, 2010, 5), stepping(3, 2050, 3000)),
-		journal("node-3", opening("view", 1, 0, 0), stepping(1, 10, 990)),
-		journal("node-3", opening("view", 3, 2010, 0), stepping(3, 2040, 3000)),
+		incarnation("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, 1070, 40), stepping(2, 1080, 1990), opening("joined", 3, 2010, 5), stepping(3, 2040, 3000)),
+		incarnation("node-2", opening("view", 1, 0, 0), stepping(1, 10, 990), opening("lost", 2, 1060, 10), stepping(2, 1090, 1990), opening("joined", 3, 2010, 5), stepping(3, 2050, 3000)),
+		incarnation("node-3", opening("view", 1, 0, 0), stepping(1, 10, 990)),
+		incarnation("node-3", opening("view", 3, 2010, 0), stepping(3, 2040, 3000)),
 	}
 }
 
@@ -67,8 +67,8 @@ func TestCostOfAKill(t *testing.T) {
 
 func TestAFaultWithoutALossCostsAGap(t *testing.T) {
 	all := []proc.Incarnation{
-		journal("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
-		journal("node-2", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
+		incarnation("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
+		incarnation("node-2", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
 	}
 	x := &Played{Fault: Fault{N: 4, Kind: Pause}, Victims: []string{"node-2"}, Start: at(995), End: at(1390)}
 	got := costs([]*Played{x}, trackOf(all))
@@ -80,7 +80,7 @@ func TestAFaultWithoutALossCostsAGap(t *testing.T) {
 
 func TestAPartitionHasTwoCosts(t *testing.T) {
 	side := func(node string, next int) proc.Incarnation {
-		return journal(node, opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, next-10, 20), stepping(2, next, 4000))
+		return incarnation(node, opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, next-10, 20), stepping(2, next, 4000))
 	}
 	x := &Played{Fault: Fault{N: 2, Kind: Partition}, Victims: []string{"node-3"}, Start: at(1000), End: at(3500), WasCoordinator: true}
 	got := costs([]*Played{x}, trackOf([]proc.Incarnation{side("node-1", 3000), side("node-2", 3100), side("node-3", 2800)}))

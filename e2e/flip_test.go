@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // flipping is a job in which a bit flips at step 100.
@@ -55,9 +56,9 @@ func (f *fleet) fault(faulty string) (fault train.Record, back uint64) {
 	for _, i := range f.journals() {
 		for _, r := range i.Records {
 			switch {
-			case i.Node != faulty && r.Kind == "fault" && r.About == faulty:
+			case i.Node != faulty && r.EventKind() == report.EventFault && r.About == faulty:
 				fault = r
-			case i.Node == faulty && r.Kind == "expelled":
+			case i.Node == faulty && r.EventKind() == report.EventExpelled:
 				expelled = true
 			case i.Node == faulty && expelled && r.T == "step" && back == 0:
 				back = r.Step

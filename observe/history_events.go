@@ -9,10 +9,8 @@ import (
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
-
-// unlisted are the kinds of events that happen all the time, or that a Run has elsewhere.
-var unlisted = []string{"refused", "epoch", "pace", "recent"}
 
 // maxCheckpoints is the number of checkpoints among the events of a run: the newest ones.
 const maxCheckpoints = 100
@@ -24,22 +22,22 @@ const maxEvents = 1000
 // nodes can report one event; then it has one ID. vague is true if another node may know better what happened.
 func NewEvent(node string, e train.Event) (_ Event, vague, ok bool) {
 	out := Event{Step: e.Step, Kind: e.Kind, Node: e.Node, Text: e.Text}
-	opening, vague := journal.Opening(e.Kind, e.Node)
+	opening, vague := journal.Opening(e.EventKind(), e.Node)
 	switch {
 	case opening:
 		out.ID = "view " + cmp.Or(e.View, fmt.Sprintf("%d of step %d", e.Generation, e.Step))
-	case e.Kind == "checkpoint":
+	case e.EventKind() == report.EventCheckpoint:
 		out.ID = fmt.Sprintf("checkpoint %d", e.Step)
 		out.Text = fmt.Sprintf("checkpoint of step %d", e.Step)
-	case e.Kind == "standby": // the members hear of it in different steps
+	case e.EventKind() == report.EventStandby: // the members hear of it in different steps
 		out.ID = fmt.Sprintf("standby %s %s", e.Node, cmp.Or(e.View, fmt.Sprint(e.Step)))
-	case journal.Shared(e.Kind):
+	case journal.Shared(e.EventKind()):
 		out.ID = fmt.Sprintf("%s %s %d", e.Kind, e.View, e.Step)
 	default:
 		out.ID = fmt.Sprintf("%s %s %d", e.Kind, node, e.Time.UnixNano())
 		out.Node, out.Text = node, node+": "+e.Text
 	}
-	return out, vague, !slices.Contains(unlisted, e.Kind)
+	return out, vague, !journal.Routine(e.EventKind())
 }
 
 // events has each event once, by ID.
@@ -78,13 +76,13 @@ func (all *events) add(node string, r *train.Record) {
 
 // forget removes the oldest checkpoint if there are too many.
 func (all *events) forget(newest Event) {
-	if newest.Kind != "checkpoint" {
+	if newest.Kind != string(report.EventCheckpoint) {
 		return
 	}
 	var old *event
 	n := 0
 	for _, e := range *all {
-		if e.Kind == "checkpoint" {
+		if e.Kind == newest.Kind {
 			n++
 			if old == nil || e.Step < old.Step {
 				old = e

@@ -49,13 +49,13 @@ func (f *bitFlip) hasRecovered() bool { return f != nil && f.recovered }
 func (f *bitFlip) mustSurvive(p *process) bool { return f != nil && !f.named && p == f.node }
 
 // reported follows the events that processes report.
-func (f *bitFlip) reported(e replica.Event) {
+func (f *bitFlip) reported(e report.Event) {
 	switch {
 	case f == nil:
-	case e.Kind == "fault" && !f.single && strings.Contains(e.Text, "trains alone"): // it stays a member until an audit shows the fault
-	case e.Kind == "fault" && e.Node == f.node.id:
+	case e.EventKind() == report.EventFault && !f.single && strings.Contains(e.Text, "trains alone"): // it stays a member until an audit shows the fault
+	case e.EventKind() == report.EventFault && e.Node == f.node.id:
 		f.named = true
-	case e.Kind == "recall":
+	case e.EventKind() == report.EventRollback:
 		f.rolledBack = true
 		f.recovered = f.recovered || f.named || !f.node.alive
 	}
@@ -174,7 +174,7 @@ func (f *bitFlip) checkDisk(k *checks, p *process) {
 	if err != nil {
 		k.fail("flip", "%s: %v", p.name(), err)
 	}
-	s, err := replica.LoadState(p.task, store, func(replica.Event) {})
+	s, err := replica.LoadState(p.task, store, func(report.Event) {})
 	if err != nil {
 		k.fail("flip", "%s: %v", p.name(), err)
 	}

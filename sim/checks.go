@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // checks hold what the nodes do against what the simulator has seen itself: samples read, states, files, exits,
@@ -235,18 +236,18 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	}
 }
 
-func (k *checks) reported(p *process, e replica.Event) {
-	p.faultReported = p.faultReported || e.Kind == "fault"
+func (k *checks) reported(p *process, e report.Event) {
+	p.faultReported = p.faultReported || e.EventKind() == report.EventFault
 	k.flipped.reported(e)
 	switch {
-	case e.Kind == "caught up" && p.state().Transition < p.donorVersion:
+	case e.EventKind() == report.EventCaughtUp && p.state().Transition < p.donorVersion:
 		k.fail("join", "%s reports that it has caught up at version %d, but donors reported %d", p.name(), p.state().Transition, p.donorVersion)
-	case e.Kind == "copy" && strings.HasPrefix(e.Text, "copying the state failed"):
+	case e.EventKind() == report.EventCopyFailed && strings.HasPrefix(e.Text, "copying the state failed"):
 		p.donorVersion = 0 // it starts again, maybe with a donor on the other side of a cut
-	case e.Kind == "unfit" && k.flipped == nil:
+	case e.EventKind() == report.EventCopyInvalid && k.flipped == nil:
 		k.fail("join", "%s: %s", p.name(), e.Text)
 	}
-	if e.Kind == "copy" && strings.Contains(e.Text, "is not the state") && k.flipped == nil {
+	if e.EventKind() == report.EventCopyFailed && strings.Contains(e.Text, "is not the state") && k.flipped == nil {
 		k.fail("copy", "%s: %s", p.name(), e.Text)
 	}
 }
@@ -375,7 +376,7 @@ func (k *checks) durableStates() {
 		if err != nil {
 			k.fail("durable", "%s: %v", p.name(), err)
 		}
-		s, err := replica.LoadState(p.task, store, func(replica.Event) {})
+		s, err := replica.LoadState(p.task, store, func(report.Event) {})
 		if err != nil || s.Next != step.Done {
 			k.fail("durable", "%s finished, but after a loss of power its disk has no final state: %v", p.name(), err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // process is one process of a node, from start to exit. It is the World of its Host.
@@ -145,7 +146,7 @@ func (p *process) openDisk() *step.State {
 	var state *step.State
 	if err == nil {
 		p.store = store
-		state, err = replica.LoadState(p.task, store, func(e replica.Event) { p.logf("%s", e.Text) })
+		state, err = replica.LoadState(p.task, store, func(e report.Event) { p.logf("%s", e.Text) })
 		p.c.checks.openFiles(p, "its start")
 	}
 	if err != nil {
@@ -524,9 +525,9 @@ func (p *process) Committed(c replica.Committed) {
 	p.emit(c)
 }
 
-func (p *process) Report(e replica.Event) {
+func (p *process) Report(e report.Event) {
 	p.logf("%s: %s", e.Kind, e.Text)
 	p.c.checks.reported(p, e)
 }
 
-func (p *process) Record(e replica.Event) { p.logf("%s: %s", e.Kind, e.Text) }
+func (p *process) Record(e report.Event) { p.logf("%s: %s", e.Kind, e.Text) }

@@ -12,7 +12,6 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/node/speedup"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -127,34 +126,34 @@ func NewPredictor(from *checkpoint.Snapshot, input []int) (*Predictor, error) {
 
 // What a running node reports: Run calls Config.Line with each Line.
 type (
-	// Line has one of Ready, Progress, Epoch, Event and Result.
+	// Line is one report. Exactly one of its fields Ready, Progress, Epoch, Event and Result is set.
 	Line = agent.Line
-	// Ready has the addresses that a node listens on.
-	Ready = agent.Ready
-	// Progress has the current step and epoch, with loss and metrics.
-	Progress = agent.Progress
-	// EpochEnd has loss and metrics of an epoch that has ended.
-	EpochEnd = agent.EpochEnd
-	// Event is something that happened: a node joined or left, a checkpoint could not be written.
-	Event = replica.Event
-	// Value is a loss or a metric with its name.
+	// Ready reports that a node has started, and its addresses. See [report.Ready].
+	Ready = report.Ready
+	// Progress holds the current step and epoch, with loss and metrics. See [report.Progress].
+	Progress = report.Progress
+	// EpochEnd holds the loss and metrics of an epoch that has ended. See [report.EpochEnd].
+	EpochEnd = report.EpochEnd
+	// Event is something that happened in a run, such as a node failure. See [report.Event] and [report.EventKind].
+	Event = report.Event
+	// Value is a named loss or metric. See [report.Value].
 	Value = report.Value
 )
 
-// What a node answers to "dlnode status".
+// The status of a node, which Config.Status receives and "dlnode status" prints.
 type (
-	// Status is the answer.
-	Status = agent.Status
-	// MemberStatus is the part about one member.
-	MemberStatus = agent.MemberStatus
-	// Speedup says how much faster a cluster is than its fastest node, and what bounds it. Methods: Summary and Advice.
-	Speedup = speedup.Report
-	// PhaseMillis says how long the parts of a step take.
-	PhaseMillis = agent.PhaseMillis
-	// PhaseTotals says how long they took in all steps of the process.
-	PhaseTotals = agent.PhaseTotals
-	// Counters counts events since the process started.
-	Counters = replica.Counters
+	// Status describes a running node and its view of the cluster. See [report.Status].
+	Status = report.Status
+	// MemberStatus describes one node of the cluster. See [report.MemberStatus].
+	MemberStatus = report.MemberStatus
+	// Speedup compares a cluster with its fastest node alone, and names the bottleneck. See [report.Speedup].
+	Speedup = report.Speedup
+	// PhaseMillis breaks the time of a step down by phase. See [report.PhaseMillis].
+	PhaseMillis = report.PhaseMillis
+	// PhaseTotals is the total time of all steps in a process, by phase. See [report.PhaseTotals].
+	PhaseTotals = report.PhaseTotals
+	// Counters holds a node's totals since its process started. See [report.Counters].
+	Counters = report.Counters
 )
 
 // Errors of Run; Fit returns FatalError too.

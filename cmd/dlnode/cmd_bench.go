@@ -97,12 +97,12 @@ const jsonFileUsage = "`file` for the results as JSON"
 // benchProgress prints what is being measured.
 func (m *Main) benchProgress(text string) { fmt.Fprintln(m.Stderr, text) }
 
-// report is the result of a measurement.
-type report interface{ WriteTable(io.Writer) error }
+// benchReport is the result of a measurement.
+type benchReport interface{ WriteTable(io.Writer) error }
 
 // writeReport prints a report. Without an error of the measurement it also writes it to the file of
 // --json.
-func (m *Main) writeReport(r report, file string, failed error) error {
+func (m *Main) writeReport(r benchReport, file string, failed error) error {
 	err := errors.Join(failed, r.WriteTable(m.Stdout))
 	if file == "" || failed != nil {
 		return err

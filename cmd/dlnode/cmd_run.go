@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // runFlags are the flags of dlnode run.
@@ -150,7 +151,7 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	}
 	defer live.close()
 	_, address := f.checkpoints.of(j, cfg.Dir)
-	bucketLog := out.eventLog("bucket")
+	bucketLog := out.eventLog(report.EventBucket)
 	copies, err := m.openCopies(ctx, address, cfg.Checkpoints, j.Checkpoint.Keep, bucketLog)
 	if err != nil {
 		return err
@@ -201,7 +202,7 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 				log.Warn("the run directory does not say where the job file is", "err", err)
 			}
 		}
-		if l.Event != nil && l.Event.Kind == "finished" {
+		if l.Event != nil && l.Event.EventKind() == report.EventFinished {
 			ended.Store(true)
 			if !f.supervised {
 				m.drawOwnCurves(cfg.Dir)

@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // statusFlags are the flags of dlnode status.
@@ -264,7 +265,7 @@ func writeEvents(w io.Writer, all []train.Event, n int) {
 	}
 	for _, e := range all {
 		text := e.Text
-		if e.Kind == "checkpoint" {
+		if e.EventKind() == report.EventCheckpoint {
 			text = "checkpoint " + text // the text is only its path
 		}
 		fmt.Fprintf(w, "%s  %s\n", e.Time.Local().Format("15:04:05.000"), ui.Clean(text))

@@ -7,18 +7,19 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // eventLog returns the log for a part of the process that works beside the node and outlives it. With --events, its warnings are
 // also events of a kind, so that a supervisor shows them.
-func (c *console) eventLog(kind string) *slog.Logger {
+func (c *console) eventLog(kind report.EventKind) *slog.Logger {
 	return slog.New(slog.NewMultiHandler(c.log.Handler(), &warnings{kind: kind, line: c.line}))
 }
 
 // warnings is a slog.Handler that makes an event of each warning and error, and of the next other record after one, which says
 // how it went on.
 type warnings struct {
-	kind   string
+	kind   report.EventKind
 	line   func(train.Line)
 	warned atomic.Bool // by the last record
 }
@@ -46,6 +47,6 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 			text += fmt.Sprintf(": %v", a.Value)
 		}
 	}
-	w.line(train.Line{Event: &train.Event{Time: r.Time, Kind: w.kind, Text: text}})
+	w.line(train.Line{Event: &train.Event{Time: r.Time, Kind: string(w.kind), Text: text}})
 	return nil
 }

@@ -35,7 +35,7 @@ func TestTheStatusSchemaIsCurrent(t *testing.T) {
 	}
 	s.Schema = "https://json-schema.org/draft/2020-12/schema"
 	s.Title = "Status of a dlnode node"
-	commentsIn(t, "agent", "replica", "speedup", "step").describe(s, reflect.TypeFor[train.Status]())
+	reportComments(t).describe(s, reflect.TypeFor[train.Status]())
 	want := new(bytes.Buffer)
 	enc := json.NewEncoder(want)
 	enc.SetEscapeHTML(false)
@@ -52,29 +52,27 @@ func TestTheStatusSchemaIsCurrent(t *testing.T) {
 	}
 }
 
-// comments has the comment of each field that has one, such as "agent.Status.State".
+// comments has the comment of each field that has one, such as "report.Status.State".
 type comments map[string]string
 
-// commentsIn reads the comments of some packages in internal. JSON names stand for the names of fields in them.
-func commentsIn(t *testing.T, packages ...string) comments {
+// reportComments reads the field comments of package report, and replaces the names of fields in them by their JSON names.
+func reportComments(t *testing.T) comments {
 	all, names := comments{}, map[string]string{}
-	for _, name := range packages {
-		files, err := filepath.Glob(filepath.Join("..", "..", "internal", "*", name, "*.go"))
+	files, err := filepath.Glob("../../train/report/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range files {
+		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, path := range files {
-			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
-			if err != nil {
-				t.Fatal(err)
+		ast.Inspect(f, func(n ast.Node) bool {
+			if spec, ok := n.(*ast.TypeSpec); ok {
+				all.read("report."+spec.Name.Name, spec.Type, names)
 			}
-			ast.Inspect(f, func(n ast.Node) bool {
-				if spec, ok := n.(*ast.TypeSpec); ok {
-					all.read(name+"."+spec.Name.Name, spec.Type, names)
-				}
-				return true
-			})
-		}
+			return true
+		})
 	}
 	word := regexp.MustCompile(`\b[A-Z][A-Za-z]+\b`)
 	for field, text := range all {

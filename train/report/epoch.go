@@ -1,5 +1,6 @@
-// Package report defines what a training run reports: the results of its epochs, its events and its status. The types are plain
-// data with a stable JSON encoding. Package train has an alias for each, so most programs don't import this package.
+// Package report defines what a training run reports: the results of its epochs, its progress, its events and its status. The types are
+// plain data with a stable JSON encoding. Package train has an alias for each struct, so most programs need this package only for the
+// event kinds.
 package report
 
 import (
@@ -8,25 +9,25 @@ import (
 	"strconv"
 )
 
-// Epoch holds the figures of one epoch, as Keras prints them after it.
+// Epoch holds the results of one epoch, like an entry of Keras's History.
 type Epoch struct {
-	Epoch      int      `json:"epoch"`                // from 1
-	Step       uint64   `json:"step"`                 // optimizer steps done at its end
-	Samples    uint64   `json:"samples"`              // trained on in it
-	Train      []Number `json:"train"`                // loss and metrics, in the order of Task.Scalars
-	Validation []Number `json:"validation,omitempty"` // likewise, once the epoch is evaluated
-	LR         Number   `json:"learning_rate"`        // of its last step
+	Epoch      int      `json:"epoch"`                // number of the epoch, starting at 1
+	Step       uint64   `json:"step"`                 // number of completed optimizer steps at its end
+	Samples    uint64   `json:"samples"`              // number of training samples in the epoch
+	Train      []Number `json:"train"`                // mean training loss and metrics, in the order of Task.Scalars
+	Validation []Number `json:"validation,omitempty"` // validation loss and metrics in the same order, once the epoch is evaluated
+	LR         Number   `json:"learning_rate"`        // learning rate of its last step
 
-	// WithinRound is set if the epoch ended within a round of local steps, which went on to the end of a later epoch. All epochs
-	// of a round have the same figures: the means over the round, and the validation after it.
+	// WithinRound is set if the epoch ended during a round of local steps that continued to the end of a later epoch. All epochs
+	// of a round have the same results: the means over the round, and the validation after it.
 	WithinRound bool `json:"within_round,omitempty"`
 
-	// Confusion is the matrix of the validation samples, as in Evaluation, if the job has the
-	// metric confusion_matrix. Only the last epoch and the best one keep it.
+	// Confusion is the confusion matrix of the validation set, with a row for each true class, if the job has the metric
+	// confusion_matrix. Only the last and the best epoch keep it.
 	Confusion [][]uint64 `json:"confusion_matrix,omitempty"`
 }
 
-// Number is a float64 that may be NaN or infinite in JSON too.
+// Number is a float64 whose JSON encoding also supports NaN and infinities.
 type Number float64
 
 // MarshalJSON writes a number, or "NaN", "+Inf", "-Inf".
@@ -48,8 +49,8 @@ func (n *Number) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Value is a loss or a metric with its name.
+// Value is a named loss or metric.
 type Value struct {
-	Name  string `json:"name"` // as in job files: "loss", "val_accuracy"
-	Value Number `json:"value"`
+	Name  string `json:"name"`  // as in job files: "loss", "val_accuracy"
+	Value Number `json:"value"` // can be NaN or infinite
 }

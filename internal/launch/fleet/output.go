@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // idle matches the shares of a view in which a node has no work.
@@ -143,22 +144,22 @@ func (o *Output) progress(now time.Time, id string, p *train.Progress) {
 }
 
 func (o *Output) event(now time.Time, id string, e train.Event) {
-	if !journal.Shared(e.Kind) {
+	if !journal.Shared(e.EventKind()) {
 		e.Node, e.Text = id, id+": "+e.Text
 	}
 	key := keyOf(e)
-	if o.seen[key] || e.Kind == "refused" || e.Kind == "recent" { // parts of the protocol
+	if o.seen[key] || e.EventKind() == report.EventViewRejected || e.EventKind() == report.EventStandbySync { // parts of the protocol
 		return
 	}
 	o.seen[key] = true
-	if e.Kind == "pace" { // the shares may change again and again, which is not shown
+	if e.EventKind() == report.EventPace { // the shares may change again and again, which is not shown
 		why := "faster nodes get more"
 		if idle.MatchString(e.Text) {
 			why = "a step ends sooner without the nodes that have 0, as on a machine with fewer free CPUs than nodes"
 		}
 		e.Text += " (for now: " + why + "; the result is the same)"
 	}
-	opening, vague := journal.Opening(e.Kind, e.Node)
+	opening, vague := journal.Opening(e.EventKind(), e.Node)
 	switch {
 	case !opening:
 		o.Print("%s", e.Text)
@@ -172,9 +173,9 @@ func (o *Output) event(now time.Time, id string, e train.Event) {
 func keyOf(e train.Event) eventKey {
 	key := eventKey{kind: e.Kind, generation: e.Generation, node: e.Node}
 	switch {
-	case !journal.Shared(e.Kind):
+	case !journal.Shared(e.EventKind()):
 		key.text = e.Text
-	case e.Kind == "waiting": // each node reports itself as Node
+	case e.EventKind() == report.EventWaiting: // each node reports itself as Node
 		key.node, key.step, key.text = "", e.Step, e.Text
 	case e.Generation == 0:
 		key.step, key.text = e.Step, e.Text

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Summary is what happened in a run and what it cost.
@@ -160,7 +161,7 @@ type generation struct {
 func openingsOf(l *Log, sessions []session) map[generation]Record {
 	why := map[generation]Record{}
 	for _, r := range l.Records {
-		if opening, vague := journal.Opening(r.Kind, r.About); r.T == "event" && opening {
+		if opening, vague := journal.Opening(r.EventKind(), r.About); opening {
 			g := generation{sessionAt(sessions, r.Time), r.Generation}
 			if old := why[g]; old.T == "" || isVague(old) && !vague {
 				why[g] = r
@@ -172,7 +173,7 @@ func openingsOf(l *Log, sessions []session) map[generation]Record {
 
 // isVague reports whether the opening of a generation doesn't say why it began.
 func isVague(r Record) bool {
-	_, vague := journal.Opening(r.Kind, r.About)
+	_, vague := journal.Opening(r.EventKind(), r.About)
 	return vague
 }
 
@@ -185,13 +186,13 @@ type eventKey struct {
 
 func keyOf(r Record, g generation) eventKey {
 	k := eventKey{r.Kind, r.About, r.Node, g, r.Step}
-	if journal.Shared(r.Kind) || r.Kind == "checkpoint" {
+	if journal.Shared(r.EventKind()) || r.EventKind() == report.EventCheckpoint {
 		k.node = ""
 	}
-	if r.Kind == "checkpoint" {
+	if r.EventKind() == report.EventCheckpoint {
 		k.generation.number = 0
 	}
-	if r.Kind == "standby" && r.Generation > 0 { // the members hear of it in different steps
+	if r.EventKind() == report.EventStandby && r.Generation > 0 { // the members hear of it in different steps
 		k.step = 0
 	}
 	return k
@@ -204,9 +205,6 @@ type eventList struct {
 	checkpoints []Record
 	ends        []Record
 }
-
-// uncounted are the kinds of events that are no line: a part of the protocol, and what happens all the time.
-var uncounted = []string{"refused", "epoch", "pace", "recent"}
 
 func eventsOf(l *Log, processes []*process, sessions []session) []Event {
 	t := &eventList{}
@@ -226,7 +224,7 @@ func eventsOf(l *Log, processes []*process, sessions []session) []Event {
 		case "event":
 			g := generation{sessionAt(sessions, r.Time), r.Generation}
 			k := keyOf(r, g)
-			if seen[k] || slices.Contains(uncounted, r.Kind) || isVague(r) && !isVague(why[g]) {
+			if seen[k] || journal.Routine(r.EventKind()) || isVague(r) && !isVague(why[g]) {
 				continue
 			}
 			seen[k] = true
@@ -246,9 +244,9 @@ func eventsOf(l *Log, processes []*process, sessions []session) []Event {
 
 func (t *eventList) addEvent(r Record) {
 	switch {
-	case r.Kind == "checkpoint":
+	case r.EventKind() == report.EventCheckpoint:
 		t.checkpoints = append(t.checkpoints, r)
-	case journal.Shared(r.Kind):
+	case journal.Shared(r.EventKind()):
 		t.add(r.Time, "%s", r.Text)
 	default:
 		t.add(r.Time, "%s: %s", r.Node, r.Text)
@@ -295,9 +293,9 @@ func (s *Summary) count(l *Log, processes []*process) {
 		n := &s.Nodes[slices.Index(l.Nodes, r.Node)]
 		n.Last = r.Time
 		switch {
-		case r.T == "event" && r.Kind == "checkpoint":
+		case r.EventKind() == report.EventCheckpoint:
 			checkpoints[r.Step] = true
-		case r.T == "event" && r.Kind == "pace" && r.Text != s.LastShares:
+		case r.EventKind() == report.EventPace && r.Text != s.LastShares:
 			s.Shares, s.LastShares = s.Shares+1, r.Text
 		}
 		if r.T != "step" {
@@ -343,7 +341,7 @@ func (s *Summary) findChanges(l *Log, sessions []session) {
 	var last Record
 	var idle time.Time // since when no node runs, or too few do; zero if they train
 	for _, r := range l.Records {
-		if idle.IsZero() && r.Kind == "waiting" && strings.Contains(r.Text, "min_nodes") {
+		if idle.IsZero() && r.EventKind() == report.EventWaiting && strings.Contains(r.Text, "min_nodes") {
 			idle = r.Time
 		}
 		if r.T != "step" {
@@ -385,13 +383,13 @@ func (s *Summary) findChanges(l *Log, sessions []session) {
 // describe says why a generation began, by the event that opened it.
 func (c *Change) describe(why Record, g generation) {
 	switch {
-	case why.Kind == "lost", why.Kind == "link":
+	case why.EventKind() == report.EventLost, why.EventKind() == report.EventLink:
 		c.What, c.Failure = why.About+" lost", true
-		if why.Kind == "link" {
+		if why.EventKind() == report.EventLink {
 			c.What = "a link broke"
 		}
 		c.Noticed = max(0, why.Time.Add(-time.Duration(why.Millis*float64(time.Millisecond))).Sub(c.At))
-	case why.Kind == "view" && why.About != "":
+	case why.EventKind() == report.EventView && why.About != "":
 		c.What = why.About + " on standby"
 	case why.About != "":
 		c.What = why.About + " " + why.Kind

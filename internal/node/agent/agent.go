@@ -27,6 +27,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Config says how a node takes part in a run. Only Task determines the trained model.
@@ -93,7 +94,7 @@ type Config struct {
 
 	// Status gets each new Status, twenty times a second, on the goroutine that trains. It must return at once, and nobody may change
 	// the Status. nil is none.
-	Status func(*Status)
+	Status func(*report.Status)
 
 	// Past lets the caller tell other nodes, and ask them, what has happened in the run. nil is a new one.
 	Past *Past

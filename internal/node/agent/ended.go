@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // reportEnd reports once that the run is finished, if the node stays to give the final state to others. Otherwise the result of
@@ -21,6 +21,6 @@ func (a *agent) reportEnd(now time.Time) {
 		until = "until it is stopped"
 	}
 	model, _ := a.host.Digests()
-	a.Report(replica.Event{Time: now, Kind: "finished", Step: n.State().Step, Text: fmt.Sprintf(
+	a.Report(report.Event{Time: now, Kind: string(report.EventFinished), Step: n.State().Step, Text: fmt.Sprintf(
 		"the run is finished, the model has SHA-256 %s; this node stays %s", hex.EncodeToString(model[:]), until)})
 }

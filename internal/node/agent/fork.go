@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // The starting state of a fork comes from a checkpoint that other machines may not have. A node that was started without it
@@ -57,9 +58,9 @@ func (a *agent) adoptFork(ended error) {
 }
 
 // event says where the starting state comes from. By Run, the journal of the node counts as that of one run.
-func (f *joinedFork) event() replica.Event {
-	return replica.Event{
-		Time: time.Now(), Kind: "fork", Node: f.node, Run: hex.EncodeToString(f.run[:]),
+func (f *joinedFork) event() report.Event {
+	return report.Event{
+		Time: time.Now(), Kind: string(report.EventFork), Node: f.node, Run: hex.EncodeToString(f.run[:]),
 		Text: f.node + " trains a fork of a checkpoint; this node takes part with the starting state from there",
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // FromPeers makes the task of a node that has the job but not the data. The node announces itself without a run fingerprint, so
@@ -93,7 +94,7 @@ func (a *agent) findData(ctx context.Context) error {
 			if a.cfg.FromPeers.OwnData {
 				has = " has the starting state"
 			}
-			a.Report(replica.Event{Time: time.Now(), Kind: "data", Node: same.ID, Text: same.ID + has})
+			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventData), Node: same.ID, Text: same.ID + has})
 			return nil
 		case different != nil:
 			return different
@@ -102,13 +103,13 @@ func (a *agent) findData(ctx context.Context) error {
 		if hopeless(reason) {
 			return reason
 		}
-		a.server.status.Store(&Status{
+		a.server.status.Store(&report.Status{
 			Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
-			Progress: Progress{Node: a.self.ID, Waiting: "data: " + reason.Error()},
+			Progress: report.Progress{Node: a.self.ID, Waiting: "data: " + reason.Error()},
 		})
 		if waited := time.Since(begun); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
-			a.Report(replica.Event{Time: time.Now(), Kind: "unreachable", Text: fmt.Sprintf("still looking for a node that has the data: %v", reason)})
+			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: fmt.Sprintf("still looking for a node that has the data: %v", reason)})
 		}
 		select {
 		case <-changed:

@@ -20,8 +20,8 @@ type reporter struct {
 	journal *journal.Writer
 	parent  *lineSender
 
-	events        []replica.Event // the last maxEvents, oldest first
-	epochs        map[int]bool    // numbers of the epochs in the journal
+	events        []report.Event // the last maxEvents, oldest first
+	epochs        map[int]bool   // numbers of the epochs in the journal
 	epochTime     epochTime
 	journalFailed bool // and the error is in the log
 }
@@ -36,12 +36,12 @@ type epochTime struct {
 const maxEvents = 200
 
 // event reports an event everywhere. The log has those that recur at debug level only.
-func (r *reporter) event(e replica.Event) {
+func (r *reporter) event(e report.Event) {
 	level := slog.LevelInfo
-	switch e.Kind {
-	case "pace", "recent":
+	switch e.EventKind() {
+	case report.EventPace, report.EventStandbySync:
 		level = slog.LevelDebug
-	case "damaged", "unreachable":
+	case report.EventCorrupt, report.EventUnreachable:
 		level = slog.LevelWarn
 	}
 	r.log.Log(context.Background(), level, e.Text, "event", e.Kind, "generation", e.Generation, "step", e.Step)
@@ -50,9 +50,9 @@ func (r *reporter) event(e replica.Event) {
 }
 
 // record reports an event in journal and status only.
-func (r *reporter) record(e replica.Event) {
-	if e.Kind == "pace" || e.Kind == "recent" { // the newest says all, and many would push the other events out
-		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old replica.Event) bool { return old.Kind == e.Kind })
+func (r *reporter) record(e report.Event) {
+	if e.EventKind() == report.EventPace || e.EventKind() == report.EventStandbySync { // the newest says all, and many would push the other events out
+		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old report.Event) bool { return old.Kind == e.Kind })
 	}
 	r.events = append(r.events, e)
 	if n := len(r.events); n > maxEvents {

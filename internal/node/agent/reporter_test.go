@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestPaceEventsAreInTheJournalButNotInTheLog(t *testing.T) {
@@ -20,8 +20,8 @@ func TestPaceEventsAreInTheJournalButNotInTheLog(t *testing.T) {
 	}
 	log := &testlog.Text{}
 	r := &reporter{log: slog.New(slog.NewTextHandler(log, nil)), journal: j, parent: newLineSender(nil)}
-	r.event(replica.Event{Kind: "pace", Text: "microbatches by speed: a 1, b 3"})
-	r.event(replica.Event{Kind: "joined", Text: "b joined"})
+	r.event(report.Event{Kind: "pace", Text: "microbatches by speed: a 1, b 3"})
+	r.event(report.Event{Kind: "joined", Text: "b joined"})
 	r.close()
 	text, err := os.ReadFile(filepath.Join(dir, journal.FileName))
 	if err != nil || !strings.Contains(string(text), "a 1, b 3") {
@@ -40,11 +40,11 @@ func TestPaceEventsDoNotPushOthersOutOfTheStatus(t *testing.T) {
 	}
 	r := &reporter{log: slog.New(slog.DiscardHandler), journal: j, parent: newLineSender(nil)}
 	defer r.close()
-	r.event(replica.Event{Kind: "joined"})
+	r.event(report.Event{Kind: "joined"})
 	for i := range 3 * maxEvents {
-		r.event(replica.Event{Kind: "pace", Step: uint64(i)})
+		r.event(report.Event{Kind: "pace", Step: uint64(i)})
 	}
-	r.event(replica.Event{Kind: "left"})
+	r.event(report.Event{Kind: "left"})
 	if n := len(r.events); n != 3 || r.events[0].Kind != "joined" || r.events[1].Step != 3*maxEvents-1 {
 		t.Errorf("%d events: %v", n, r.events[:min(3, n)])
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // saver writes checkpoints in the background, one at a time. The loop owns it.
@@ -49,7 +50,7 @@ func (a *agent) restore(ctx context.Context) error {
 	t := a.task
 	skipped, err := a.cfg.Mirror.Restore(ctx, a.saver.store, t.Trajectory, func(r checkpoint.Run) bool { return t.Earlier(r.ID, r.Job) != nil })
 	for _, s := range skipped {
-		a.Report(replica.Event{Time: time.Now(), Kind: "damaged", Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
+		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
 	}
 	return err
 }

@@ -15,16 +15,17 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // server handles the calls of other nodes and of "dlnode status". Each handler runs on a goroutine of its own. Handlers may use
 // the fields of agent that start sets, but only if running returns nil.
 type server struct {
 	agent  *agent
-	rpc    *rpc.Server            // nil before serve
-	pong   atomic.Pointer[pong]   // nil before there is a Host
-	status atomic.Pointer[Status] // nil before there is anything to report
-	exited atomic.Bool            // the Host has exited, or the node gave up looking for data
+	rpc    *rpc.Server                   // nil before serve
+	pong   atomic.Pointer[pong]          // nil before there is a Host
+	status atomic.Pointer[report.Status] // nil before there is anything to report
+	exited atomic.Bool                   // the Host has exited, or the node gave up looking for data
 	data   sharedData
 }
 

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // With one microbatch a step, a second node gains nothing on any network.
@@ -40,9 +40,9 @@ func TestAUselessNodeIsReadyOnStandbyAndGetsTheFinalState(t *testing.T) {
 			case <-ctx.Done():
 			}
 		}
-		c.Status = func(s *Status) {
-			copied := slices.ContainsFunc(s.Events, func(e replica.Event) bool { return e.Kind == "recent" })
-			i := slices.IndexFunc(s.Others, func(m MemberStatus) bool { return m.Self && m.Lag > 0 })
+		c.Status = func(s *report.Status) {
+			copied := slices.ContainsFunc(s.Events, func(e report.Event) bool { return e.Kind == "recent" })
+			i := slices.IndexFunc(s.Others, func(m report.MemberStatus) bool { return m.Self && m.Lag > 0 })
 			if s.State != "standby" || i < 0 || longtest.Enabled() && !copied {
 				return
 			}

@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // load opens the directory for checkpoints and returns the newest valid state, or the starting state of the task.
@@ -40,9 +41,9 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	if err := a.restore(ctx); err != nil {
 		return nil, err
 	}
-	state, err := replica.LoadState(a.task, saver.store, func(e replica.Event) {
+	state, err := replica.LoadState(a.task, saver.store, func(e report.Event) {
 		e.Time = time.Now()
-		if e.Kind == "damaged" {
+		if e.EventKind() == report.EventCorrupt {
 			a.Report(e)
 		} else {
 			a.Record(e)
@@ -292,7 +293,7 @@ func (a *agent) reportUnanswered(err error) {
 		v, _ := a.host.Node().View()
 		text = unansweredText(failed, v != nil, a.waitsForOthers(a.host.Node().State()), cmp.Or(a.cfg.MinNodes, a.task.Job.MinNodes))
 	}
-	a.Report(replica.Event{Time: time.Now(), Kind: "unreachable", Text: text})
+	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
 }
 
 // unansweredText says which addresses were tried, and what a node does that trains already, or that waits without a limit, or until there are
@@ -319,8 +320,8 @@ func (a *agent) sendReady() {
 	a.report.parent.send(Line{Ready: &r})
 }
 
-func (a *agent) ready() Ready {
-	r := Ready{Node: a.self.ID, Incarnation: a.self.Incarnation, PID: os.Getpid(), GRPC: a.self.Addr, Gossip: a.gossip.Addr(), HTTP: pageAddr(a.cfg.HTTP, a.self.Addr)}
+func (a *agent) ready() report.Ready {
+	r := report.Ready{Node: a.self.ID, Incarnation: a.self.Incarnation, PID: os.Getpid(), GRPC: a.self.Addr, Gossip: a.gossip.Addr(), HTTP: pageAddr(a.cfg.HTTP, a.self.Addr)}
 	if a.task != nil {
 		r.Trajectory = hex.EncodeToString(a.task.Trajectory[:])
 	}

@@ -33,10 +33,10 @@ func (a *agent) updateStatus(now time.Time) {
 			a.speed.rate += float64(f.Speed)
 		}
 	}
-	status := &Status{
+	status := &report.Status{
 		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: a.progress(now), Rate: a.speed.rate,
 		Speedup: a.host.Node().Speedup(),
-		LR:      report.Number(step.LearningRate(a.task, s)), Phases: a.phaseTotals().means(), Totals: a.phaseTotals(),
+		LR:      report.Number(step.LearningRate(a.task, s)), Phases: phaseMeans(a.phaseTotals()), Totals: a.phaseTotals(),
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
 		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
@@ -66,14 +66,14 @@ func (a *agent) sendProgress(now time.Time) {
 	}
 }
 
-func (a *agent) progress(now time.Time) Progress {
+func (a *agent) progress(now time.Time) report.Progress {
 	n := a.host.Node()
 	s := n.State()
 	coordinator, waiting := n.Views().Status(now)
 	if waiting == view.ForOthers && a.unanswered != "" {
 		waiting += " at " + a.unanswered
 	}
-	p := Progress{
+	p := report.Progress{
 		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,
 		Step: s.Step, Epochs: a.task.Job.Epochs, Samples: samplesTrained(s), Values: currentValues(a.task, s),
 		Waiting: cmp.Or(waiting, a.peers.waiting()),
@@ -143,7 +143,7 @@ func stateName(n *replica.Node) string {
 }
 
 // addMembers sets the fields of a Status about the view and other nodes.
-func (a *agent) addMembers(now time.Time, status *Status) {
+func (a *agent) addMembers(now time.Time, status *report.Status) {
 	n := a.host.Node()
 	coordinator, _ := n.Views().Status(now)
 	v, _ := n.View()
@@ -152,7 +152,7 @@ func (a *agent) addMembers(now time.Time, status *Status) {
 		status.View = hex.EncodeToString(name[:])
 	}
 	for _, f := range append(n.Views().Peers(), n.Views().Fact()) {
-		m := MemberStatus{
+		m := report.MemberStatus{
 			Node: f.ID, Addr: f.Addr, Zone: f.Zone, Rank: -1, Transition: f.Transition, Entry: f.Entry,
 			Speed: float64(f.Speed), Self: f.Node() == a.self.Node(), Incarnation: f.Incarnation,
 			Lag: tenths(f.Reserve.Lag), MaxLag: tenths(f.Reserve.MaxLag),
@@ -196,13 +196,22 @@ func allocatedObjects() uint64 {
 }
 
 // phaseTotals returns the times of all steps in this process.
-func (a *agent) phaseTotals() PhaseTotals {
+func (a *agent) phaseTotals() report.PhaseTotals {
 	p, cost := a.host.Node().Phases(), a.host.Costs()
-	return PhaseTotals{Steps: p.Steps, Copies: uint64(cost.Copies), PhaseMillis: PhaseMillis{
+	return report.PhaseTotals{Steps: p.Steps, Copies: uint64(cost.Copies), PhaseMillis: report.PhaseMillis{
 		Data: replica.Millis(p.Input.Waited), Read: replica.Millis(p.Input.Read), Round: replica.Millis(a.engine.RoundTime()),
 		Compute: replica.Millis(p.Compute), Reduce: replica.Millis(p.Reduce), Update: replica.Millis(p.Update),
 		Stall: replica.Millis(cost.Stall),
 	}}
+}
+
+// phaseMeans returns the mean times, rounded to microseconds.
+func phaseMeans(t report.PhaseTotals) report.PhaseMillis {
+	mean := func(sum float64, n uint64) float64 { return math.Round(1000*sum/float64(max(n, 1))) / 1000 }
+	return report.PhaseMillis{
+		Data: mean(t.Data, t.Steps), Read: mean(t.Read, t.Steps), Compute: mean(t.Compute, t.Steps), Round: mean(t.Round, t.Steps),
+		Reduce: mean(t.Reduce, t.Steps), Update: mean(t.Update, t.Steps), Stall: mean(t.Stall, t.Copies),
+	}
 }
 
 // speed measures samples per second: of the run, for people, and of this node, by which the microbatches are divided.

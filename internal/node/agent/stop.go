@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // end stops a node whose Host has exited and returns how the run ended.
@@ -52,7 +53,7 @@ func (a *agent) reportExpelled(err *replica.ExpelledError) error {
 	if !e.Final {
 		text += fmt.Sprintf("; it copies the state and joins again (%d of %d)", a.returns+1, view.MaxReturns)
 	}
-	a.Report(replica.Event{Time: time.Now(), Kind: "expelled", Step: a.host.Node().State().Step, Node: e.Node, Text: text})
+	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventExpelled), Step: a.host.Node().State().Step, Node: e.Node, Text: text})
 	return &e
 }
 
@@ -63,7 +64,7 @@ func (a *agent) result(exit replica.Exit) Result {
 		Node: a.self.ID, Finished: exit.Finished, Reason: exit.Reason, Transition: s.Transition, Step: s.Step,
 		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
-		Phases: a.phaseTotals().means(), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
+		Phases: phaseMeans(a.phaseTotals()), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
 		snapshot: step.Snapshot(a.task, s),
 	}
 	if exit.Err != nil {

@@ -119,18 +119,17 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 }
 
 // Record implements World.
-func (a *agent) Record(e replica.Event) { a.report.record(e) }
+func (a *agent) Record(e report.Event) { a.report.record(e) }
 
 // Report implements World.
-func (a *agent) Report(e replica.Event) {
+func (a *agent) Report(e report.Event) {
 	a.report.event(e)
-	if e.Kind == "copied" {
+	switch e.EventKind() {
+	case report.EventCopied:
 		a.speed.skip()
-	}
-	if e.Kind == "recent" {
+	case report.EventStandbySync:
 		a.catchUpOnStandby(e.Time)
-	}
-	if e.Kind == "view" || e.Kind == "lost" || e.Kind == "joined" || e.Kind == "left" {
+	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft:
 		a.sendProgress(e.Time)
 	}
 }
@@ -175,12 +174,12 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	a.report.epoch(now, a.task, e, later)
 	values := epochValues(a.task, e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
-	a.report.parent.send(Line{Epoch: &EpochEnd{
+	a.report.parent.send(Line{Epoch: &report.EpochEnd{
 		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values,
 	}})
 	text := fmt.Sprintf("epoch %d:", e.Epoch)
 	for _, v := range values {
 		text += fmt.Sprintf(" %s %.4f", v.Name, float64(v.Value))
 	}
-	a.Record(replica.Event{Time: now, Kind: "epoch", Generation: generation, Step: e.Step, Text: text})
+	a.Record(report.Event{Time: now, Kind: string(report.EventEpoch), Generation: generation, Step: e.Step, Text: text})
 }

@@ -1,20 +1,36 @@
 package journal
 
-import "slices"
+import (
+	"slices"
 
-// openings are the kinds of events that begin a generation. shared are those that all nodes report
-// alike; the others concern the node that reports them.
-var (
-	openings = []string{"lost", "left", "joined", "link", "view"}
-	shared   = append([]string{"pace", "nonfinite", "sums", "skipped", "early stop", "waiting", "fault", "recall", "data", "refused", "standby"}, openings...)
+	"github.com/dlnode/dlnode/train/report"
 )
 
-// Opening reports whether an event of this kind begins a generation. It is vague if it doesn't say
-// why: kind and node are those of the event.
-func Opening(kind, node string) (opening, vague bool) {
-	vague = kind == "view" || (kind == "lost" || kind == "link") && (node == "" || node == "the ring")
-	return slices.Contains(openings, kind), vague
+var (
+	openings = []report.EventKind{report.EventLost, report.EventLeft, report.EventJoined, report.EventLink, report.EventView}
+	shared   = append([]report.EventKind{
+		report.EventPace, report.EventNonfinite, report.EventSumMismatch, report.EventSkipped, report.EventEarlyStop, report.EventWaiting,
+		report.EventFault, report.EventRollback, report.EventData, report.EventViewRejected, report.EventStandby,
+	}, openings...)
+	routine = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync}
+)
+
+// Opening reports whether an event of this kind, about this node, starts a generation. It is vague if it doesn't name the cause.
+func Opening(kind report.EventKind, node string) (opening, vague bool) {
+	failure := kind == report.EventLost || kind == report.EventLink
+	return slices.Contains(openings, kind), kind == report.EventView || failure && (node == "" || node == "the ring")
 }
 
-// Shared reports whether all nodes report an event of this kind alike, so that it is needed once.
-func Shared(kind string) bool { return slices.Contains(shared, kind) }
+// Shared reports whether all nodes report the same event of this kind, so that a merged list needs it only once.
+func Shared(kind report.EventKind) bool { return slices.Contains(shared, kind) }
+
+// Routine reports whether events of this kind are too frequent for a summary of a run.
+func Routine(kind report.EventKind) bool { return slices.Contains(routine, kind) }
+
+// EventKind returns the kind of an event record, and "" for any other record.
+func (r *Record) EventKind() report.EventKind {
+	if r.T != "event" {
+		return ""
+	}
+	return report.EventKind(r.Kind)
+}

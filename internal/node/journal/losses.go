@@ -5,6 +5,7 @@ import (
 	"io/fs"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Loss is the mean loss of a step.
@@ -54,10 +55,10 @@ func (l *Losses) take(r *Record) {
 		}
 	case r.T == "start":
 		l.start = r.Step
-	case r.T == "event" && r.Kind == "recall":
+	case r.EventKind() == report.EventRollback:
 		l.undo(r.Step)
 	case r.T == "event":
-		l.expelled = r.Kind == "expelled" && r.About == r.Node
+		l.expelled = r.EventKind() == report.EventExpelled && r.About == r.Node
 	case r.T == "end" && l.expelled: // it has computed wrongly, and does not know since when
 		l.undo(l.start)
 	}

@@ -1,6 +1,10 @@
 package journal
 
-import "time"
+import (
+	"time"
+
+	"github.com/dlnode/dlnode/train/report"
+)
 
 // Undone knows which state changes in the journals of a run are no longer part of it: those before a rollback, and those with
 // which a run ended that went on later with another end. The zero value knows of none.
@@ -22,7 +26,7 @@ func (u *Undone) Add(r *Record, s Start, started bool) bool {
 	if started {
 		return u.start(s, r.Time)
 	}
-	if r.Flawed || r.T != "event" || r.Kind != "recall" {
+	if r.Flawed || r.EventKind() != report.EventRollback {
 		return false
 	}
 	// The nodes may have recorded different steps; the highest is the one that they continued from.

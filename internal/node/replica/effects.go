@@ -85,7 +85,7 @@ type (
 	// EpochEnded reports the state after an epoch, if HostConfig.EpochEnded is set. Its vectors are valid until the next event.
 	EpochEnded struct{ State step.EpochState }
 	// Report reports an event.
-	Report struct{ Event Event }
+	Report struct{ Event report.Event }
 	// Exit ends the node. It is the last effect.
 	Exit struct {
 		Err      error
@@ -93,19 +93,6 @@ type (
 		Reason   string // in words
 	}
 )
-
-// Event is something that happened in a run, for log, journal and status.
-type Event struct {
-	Time       time.Time `json:"time"`
-	Kind       string    `json:"kind"` // such as "lost" or "checkpoint": docs/guides/monitoring.md lists all
-	Generation uint64    `json:"generation"`
-	Step       uint64    `json:"step"`
-	Node       string    `json:"node,omitempty"` // the node that it is about
-	Text       string    `json:"text"`
-	Millis     float64   `json:"ms,omitempty"`   // how long it took
-	View       string    `json:"view,omitempty"` // first 8 bytes of the running view's name, in hex; "" between views
-	Run        string    `json:"run,omitempty"`  // fingerprint of the earlier run that this one continues or replaces, in hex
-}
 
 // Millis returns a duration in milliseconds, as Event has it.
 func Millis(t time.Duration) float64 { return float64(t.Microseconds()) / 1000 }

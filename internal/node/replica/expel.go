@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // ExpelledError ends a node that was proved to be faulty. The others continue without it. Its process may start the node
@@ -48,7 +49,7 @@ func (n *Node) accuse(now time.Time, vd *step.Verdict) {
 	for _, f := range vd.Faults {
 		if !g.atFault(f.Rank) {
 			g.faults = append(g.faults, f)
-			n.report(now, "fault", g.view.Members[f.Rank].ID, f.Evidence, 0)
+			n.report(now, report.EventFault, g.view.Members[f.Rank].ID, f.Evidence, 0)
 		}
 	}
 	n.beginClosing(now, vd)
@@ -89,5 +90,5 @@ func (n *Node) rollBack(now time.Time, r view.Rollback) {
 		n.replaceState(n.task.Start())
 	}
 	text := fmt.Sprintf("rolled back from step %d to step %d, the last state with verified gradients", from, n.state.Step)
-	n.emit(Report{Event{Time: now, Kind: "recall", Generation: r.Generation, Step: n.state.Step, Text: text}})
+	n.emit(Report{report.Event{Time: now, Kind: string(report.EventRollback), Generation: r.Generation, Step: n.state.Step, Text: text}})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // generation is a node's part in one view.
@@ -277,15 +278,15 @@ func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	for rank, r := range g.pace.Assign(step.Microbatches(n.task, g.attempt), 0) {
 		shares = append(shares, fmt.Sprintf("%s %d", g.view.Members[rank].ID, r.Len()))
 	}
-	n.report(now, "pace", "", "microbatches by speed: "+strings.Join(shares, ", "), 0)
+	n.report(now, report.EventPace, "", "microbatches by speed: "+strings.Join(shares, ", "), 0)
 }
 
 func (n *Node) retry(now time.Time, vd *step.Verdict) {
 	if vd.Retry.NonfiniteRetries != n.gen.attempt.NonfiniteRetries {
-		n.report(now, "nonfinite", "", fmt.Sprintf("a result of step %d is not finite; it is computed again, by other nodes if there are any", n.state.Step), 0)
+		n.report(now, report.EventNonfinite, "", fmt.Sprintf("a result of step %d is not finite; it is computed again, by other nodes if there are any", n.state.Step), 0)
 	}
 	if vd.Retry.FaultRetries != n.gen.attempt.FaultRetries {
-		n.report(now, "sums", "", fmt.Sprintf("%s at step %d; the step is computed again", vd.RetryReason, n.state.Step), 0)
+		n.report(now, report.EventSumMismatch, "", fmt.Sprintf("%s at step %d; the step is computed again", vd.RetryReason, n.state.Step), 0)
 	}
 	n.begin(now, vd.Retry)
 }
@@ -359,10 +360,10 @@ func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 	}
 	n.emit(c)
 	if vd.Skip {
-		n.report(now, "skipped", "", fmt.Sprintf("the update of step %d is skipped: its gradient is not finite", a.Step), 0)
+		n.report(now, report.EventSkipped, "", fmt.Sprintf("the update of step %d is skipped: its gradient is not finite", a.Step), 0)
 	}
 	if s.Stopping.Stopped > 0 && a.Kind == step.Evaluate {
-		n.report(now, "early stop", "", fmt.Sprintf("early stopping after epoch %d: %s was best in epoch %d (%.6g)", s.Stopping.Stopped, n.task.Job.EarlyStopping.Monitor, s.Stopping.BestEpoch, float64(s.Stopping.Best)), 0)
+		n.report(now, report.EventEarlyStop, "", fmt.Sprintf("early stopping after epoch %d: %s was best in epoch %d (%.6g)", s.Stopping.Stopped, n.task.Job.EarlyStopping.Monitor, s.Stopping.BestEpoch, float64(s.Stopping.Best)), 0)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // health is what failure detection remembers between views.
@@ -175,7 +176,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		return
 	case o.work.since > limit && !o.work.reported:
 		o.work.reported = true
-		n.report(now, "stuck", n.views.Self().ID, fmt.Sprintf("no progress for %s: %s", limit.Round(time.Second), doing), 0)
+		n.report(now, report.EventStuck, n.views.Self().ID, fmt.Sprintf("no progress for %s: %s", limit.Round(time.Second), doing), 0)
 	}
 	if o.disk.since <= saveLimit {
 		return
@@ -186,6 +187,6 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		n.exit(*n.exiting)
 	} else if !o.disk.reported {
 		o.disk.reported = true
-		n.report(now, "checkpoint failed", "", fmt.Sprintf("a checkpoint is not written yet: the disk has made no progress for %s; training continues", saveLimit), 0)
+		n.report(now, report.EventCheckpointFailed, "", fmt.Sprintf("a checkpoint is not written yet: the disk has made no progress for %s; training continues", saveLimit), 0)
 	}
 }

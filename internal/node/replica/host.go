@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Host runs a Node in a World: it performs the effects of the node and gives it the answers as events.
@@ -39,7 +40,7 @@ type Host struct {
 	saved        checkpoint.Saved // the newest checkpoint that this process has written
 	savedVersion uint64           // of its state; 0 if there is none
 
-	counters Counters
+	counters report.Counters
 }
 
 // HostConfig is the configuration of a node.
@@ -71,25 +72,7 @@ type Costs struct {
 	Copies int
 }
 
-// Counters counts since the start of the process.
-type Counters struct {
-	Steps       uint64 `json:"steps"` // state changes
-	Views       uint64 `json:"views"`
-	Lost        uint64 `json:"lost"` // groups that ended because of a failure
-	Repeats     uint64 `json:"repeated_attempts"`
-	Interrupted uint64 `json:"interrupted_attempts"` // by a failure
-	Checkpoints uint64 `json:"checkpoints"`
-	SaveErrors  uint64 `json:"checkpoint_errors"`
-	BytesIn     uint64 `json:"bytes_in"`
-	BytesOut    uint64 `json:"bytes_out"`
-
-	// Members that the views of this node lost by a failure or an expulsion, that left in order, and that joined.
-	NodesLost   uint64 `json:"nodes_lost"`
-	NodesLeft   uint64 `json:"nodes_left"`
-	NodesJoined uint64 `json:"nodes_joined"`
-}
-
-func (c *Counters) addTraffic(p rpc.GroupProgress) {
+func addTraffic(c *report.Counters, p rpc.GroupProgress) {
 	c.BytesIn += p.BytesIn
 	c.BytesOut += p.BytesOut
 }
@@ -147,12 +130,12 @@ func (h *Host) Digests() (model, state [32]byte) {
 func (h *Host) Pong() view.Pong { return h.node.Pong(h.world.Now()) }
 
 // Counters returns the counters, with those of the running group.
-func (h *Host) Counters() Counters {
+func (h *Host) Counters() report.Counters {
 	c := h.counters
 	c.Repeats = h.node.State().Repeats
 	c.NodesLost, c.NodesLeft, c.NodesJoined = h.node.changes.lost, h.node.changes.left, h.node.changes.joined
 	if h.link != nil {
-		c.addTraffic(h.link.Progress())
+		addTraffic(&c, h.link.Progress())
 	}
 	return c
 }
@@ -370,7 +353,7 @@ func (h *Host) compareRuns(s unanswered) {
 			case s.Senior || e.Fork:
 				h.node.Abort(e)
 			default:
-				h.world.Report(Event{Time: now, Kind: "stranger", Node: s.Fact.ID, Text: e.Error() + "; it can't join"})
+				h.world.Report(report.Event{Time: now, Kind: string(report.EventIncompatible), Node: s.Fact.ID, Text: e.Error() + "; it can't join"})
 			}
 		})
 	})
@@ -442,11 +425,11 @@ func (h *Host) save(e Save) {
 			s := r.Snapshot
 			if r.Err != nil {
 				h.counters.SaveErrors++
-				h.world.Report(Event{Time: now, Kind: "checkpoint failed", Step: s.Step, Text: fmt.Sprintf("the checkpoint of step %d could not be written: %v; training continues", s.Step, r.Err)})
+				h.world.Report(report.Event{Time: now, Kind: string(report.EventCheckpointFailed), Step: s.Step, Text: fmt.Sprintf("the checkpoint of step %d could not be written: %v; training continues", s.Step, r.Err)})
 			} else {
 				h.counters.Checkpoints++
 				h.saved, h.savedVersion = r.Saved, s.Transition
-				h.world.Record(Event{Time: now, Kind: "checkpoint", Step: s.Step, Text: r.Saved.Path, Millis: Millis(r.Took)})
+				h.world.Record(report.Event{Time: now, Kind: string(report.EventCheckpoint), Step: s.Step, Text: r.Saved.Path, Millis: Millis(r.Took)})
 			}
 			h.node.Saved(now, r.Err)
 		})
@@ -503,7 +486,7 @@ func zonesOf(v *view.View) (zones []int) {
 
 func (h *Host) groupDown(v *view.View, link Link, note allreduce.ClosingNote) {
 	h.event(func(now time.Time) {
-		h.counters.addTraffic(link.Progress())
+		addTraffic(&h.counters, link.Progress())
 		if h.linkView == v.Name() {
 			h.link, h.linkView = nil, view.Name{}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // stage connects a few hosts. Messages and facts arrive at once. Computations never end, so a group stays open until a test
@@ -36,7 +37,7 @@ type stageWorld struct {
 	fact     view.Fact
 	describe func() ([]byte, error)
 	pinged   []string
-	events   []Event
+	events   []report.Event
 	groups   []GroupHandlers
 	cfg      allreduce.GroupConfig // of the last group
 	closed   []allreduce.ClosingNote
@@ -176,9 +177,9 @@ func (w *stageWorld) Compute(_ *step.Attempt, _ shard.Range, _ []float32, _ func
 func (w *stageWorld) Save(*checkpoint.Snapshot, func(checkpoint.Result)) {
 	w.t.Error("a snapshot is saved")
 }
-func (w *stageWorld) Committed(Committed) {}
-func (w *stageWorld) Report(e Event)      { w.events = append(w.events, e) }
-func (w *stageWorld) Record(Event)        {}
+func (w *stageWorld) Committed(Committed)   {}
+func (w *stageWorld) Report(e report.Event) { w.events = append(w.events, e) }
+func (w *stageWorld) Record(report.Event)   {}
 
 // end ends the last group of a host.
 func (w *stageWorld) end(note allreduce.ClosingNote) { w.groups[len(w.groups)-1].Down(note) }
@@ -347,7 +348,7 @@ func TestANodeOfAnotherRunIsReportedAndCannotJoin(t *testing.T) {
 	s.on[0].describe = func() ([]byte, error) { return json.Marshal(other) }
 	s.hosts[0].Up(view.Fact{ID: "x", Incarnation: 9, Addr: "addr-x", Trajectory: [32]byte{1}})
 	s.settle()
-	i := slices.IndexFunc(s.on[0].events, func(e Event) bool { return e.Kind == "stranger" })
+	i := slices.IndexFunc(s.on[0].events, func(e report.Event) bool { return e.Kind == "stranger" })
 	if i < 0 || s.hosts[0].Exit() != nil {
 		t.Fatalf("events %+v, exit %v", s.on[0].events, s.hosts[0].Exit())
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // learner copies the state of other nodes, the donors.
@@ -125,12 +126,12 @@ func (n *Node) Learn(now time.Time) (more bool) {
 		n.learningFailed(now, errors.New("no donor has the missing data any more"))
 	case len(l.transfers) > 0 && l.transfers[0].complete() && n.mayAdvance():
 		if err := l.apply(now); err != nil {
-			n.report(now, "unfit", "", fmt.Sprintf("the data copied from %s are wrong: %v", l.donorNames(), err), 0)
+			n.report(now, report.EventCopyInvalid, "", fmt.Sprintf("the data copied from %s are wrong: %v", l.donorNames(), err), 0)
 			n.learningFailed(now, err)
 		}
 	case l.caughtUp():
 		l.caughtUpOnce, n.learning.tries = true, 0
-		n.report(now, "caught up", l.donors[l.stateDonor].ID, fmt.Sprintf("caught up at step %d (%d log entries from %s)", n.state.Step, l.entries, l.donorNames()), now.Sub(l.began))
+		n.report(now, report.EventCaughtUp, l.donors[l.stateDonor].ID, fmt.Sprintf("caught up at step %d (%d log entries from %s)", n.state.Step, l.entries, l.donorNames()), now.Sub(l.began))
 		n.views.Caught(now)
 	default:
 		return false
@@ -247,7 +248,7 @@ func (l *learner) apply(now time.Time) error {
 			}
 		}
 		from := l.donors[l.stateDonor].ID
-		n.report(now, "copied", from, fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, from, how, l.bytes), now.Sub(l.began))
+		n.report(now, report.EventCopied, from, fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, from, how, l.bytes), now.Sub(l.began))
 		if !l.inView && n.state.Next == step.Done { // only a confirmed state is given away
 			n.stopLearning()
 			n.endWith(now, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit})
@@ -331,7 +332,7 @@ func (n *Node) arrive(now time.Time) {
 func (n *Node) learningFailed(now time.Time, err error) {
 	inView, final := n.learner.inView, n.learner.final()
 	n.stopLearning()
-	n.report(now, "copy", "", fmt.Sprintf("copying the state failed: %v", err), 0)
+	n.report(now, report.EventCopyFailed, "", fmt.Sprintf("copying the state failed: %v", err), 0)
 	switch {
 	case inView:
 		n.gen.failedDonors++
@@ -356,7 +357,7 @@ func (n *Node) learningFailed(now time.Time, err error) {
 func (n *Node) joinAsIs(now time.Time, why string) {
 	n.stopLearning()
 	if why != "" {
-		n.report(now, "copy", "", "stopped copying in the background: "+why, 0)
+		n.report(now, report.EventCopyFailed, "", "stopped copying in the background: "+why, 0)
 	}
 	if g := n.gen; n.standby.on {
 		n.views.Resume(now, "it gets no newer state than its own")

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // sendRequests asks each donor for as much as it may be asked for at a time, in turns. It reports whether it sent any.
@@ -175,7 +176,7 @@ func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
 		}
 	}
 	if d.failures++; d.gone() {
-		n.report(now, "copy", d.ID, fmt.Sprintf("stopped copying from %s: %v", d.ID, err), 0)
+		n.report(now, report.EventCopyFailed, d.ID, fmt.Sprintf("stopped copying from %s: %v", d.ID, err), 0)
 		l.drop(r.donor)
 	}
 }
@@ -195,7 +196,7 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 		return false
 	}
 	id := l.donors[silent].ID
-	l.node.report(now, "copy", id, fmt.Sprintf("stopped copying from %s: it does not answer, and other nodes do", id), 0)
+	l.node.report(now, report.EventCopyFailed, id, fmt.Sprintf("stopped copying from %s: it does not answer, and other nodes do", id), 0)
 	l.drop(silent)
 	if silent == l.stateDonor {
 		l.stateDonor = last

@@ -13,14 +13,15 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // LoadState returns the newest state in the store from which the task's run can go on, or the starting state if the store is
-// empty. That may be a state of an earlier run, which differs in nothing but when it ends. report takes events about damaged
+// empty. That may be a state of an earlier run, which differs in nothing but when it ends. notify takes events about damaged
 // files and about the step to resume from; their Time is zero.
-func LoadState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step.State, error) {
+func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event)) (*step.State, error) {
 	if err := store.Sweep(); err != nil {
-		report(Event{Kind: "damaged", Text: fmt.Sprintf("old temporary files are not deleted: %v", err)})
+		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("old temporary files are not deleted: %v", err)})
 	}
 	runs, err := store.Trajectories()
 	if err != nil {
@@ -29,14 +30,14 @@ func LoadState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step
 	own := slices.ContainsFunc(runs, func(r checkpoint.Run) bool { return r.ID == t.Trajectory })
 	var s *step.State
 	if own || len(runs) == 0 {
-		s, err = latestState(t, store, report)
+		s, err = latestState(t, store, notify)
 	} else {
 		s = t.Start()
 	}
 	if err != nil {
 		return nil, err
 	}
-	resumed := Event{Kind: "resume", Step: s.Step, Text: fmt.Sprintf("resumes from the checkpoint of step %d", s.Step)}
+	resumed := report.Event{Kind: string(report.EventResume), Step: s.Step, Text: fmt.Sprintf("resumes from the checkpoint of step %d", s.Step)}
 	l := &longerRun{task: t, store: store, state: s}
 	for _, r := range runs {
 		if r.ID != t.Trajectory && r.Newest.Transition > l.state.Transition {
@@ -45,25 +46,25 @@ func LoadState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step
 	}
 	switch {
 	case l.from != nil:
-		resumed = Event{Kind: "resume", Step: l.state.Step, Run: hex.EncodeToString(l.from[:]), Text: fmt.Sprintf(
+		resumed = report.Event{Kind: string(report.EventResume), Step: l.state.Step, Run: hex.EncodeToString(l.from[:]), Text: fmt.Sprintf(
 			"continues a run of the same job with %s, from the checkpoint of step %d", ending(l.task.Job, l.earlier.Job), l.state.Step)}
 	case !own && errors.Is(l.why, step.ErrWithinRound):
-		report(Event{Kind: "resume", Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from the start: the shorter run of this job " +
+		notify(report.Event{Kind: string(report.EventResume), Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from the start: the shorter run of this job " +
 			"ended within a round of local steps, and has no checkpoint from before that round"})
 	case !own && len(runs) > 0:
 		return nil, l.refuse(runs[0])
 	}
 	if l.state.Transition > 0 {
-		report(resumed)
+		notify(resumed)
 	}
 	return l.state, nil
 }
 
 // latestState returns the newest undamaged state of the run in the store, the starting state if there is none.
-func latestState(t *step.Task, store *checkpoint.Store, report func(Event)) (*step.State, error) {
+func latestState(t *step.Task, store *checkpoint.Store, notify func(report.Event)) (*step.State, error) {
 	snap, skipped, err := store.Latest(t.Trajectory)
 	for _, s := range skipped {
-		report(Event{Kind: "damaged", Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
+		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
 	}
 	if errors.Is(err, checkpoint.ErrNone) {
 		return t.Start(), nil

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/speedup"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // meter measures the updates of a view, for the cost model of package speedup. Every member has one; that of the coordinator
@@ -51,7 +52,7 @@ type rankTiming struct {
 
 // measured is what a node remembers of the speed of its cluster.
 type measured struct {
-	report  *speedup.Report // nil before the first update, and for a single node
+	report  *report.Speedup // nil before the first update, and for a single node
 	own     view.Reserve    // this node's speed and link in its last view
 	alone   price           // when it last trained alone; zero if it has not
 	windows int             // since it last returned from standby
@@ -66,7 +67,7 @@ type undoneRest struct {
 }
 
 // Speedup compares the cluster with its fastest node. It returns nil if there is only one node, or nothing is measured yet.
-func (n *Node) Speedup() *speedup.Report { return n.measured.report }
+func (n *Node) Speedup() *report.Speedup { return n.measured.report }
 
 // measure takes the times of a committed attempt, and lets the coordinator choose at the end of a window.
 func (n *Node) measure(now time.Time, vd *step.Verdict) {

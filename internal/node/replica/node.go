@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Node is one node as a state machine. See the package comment.
@@ -249,18 +250,19 @@ func (n *Node) perform(now time.Time, e view.Effect) {
 	case view.Expelled:
 		n.exit(Exit{Err: &ExpelledError{n.views.Self().ID, e.Reason, e.Final}})
 	case view.Note:
-		if e.Kind == "lost" {
+		kind := report.EventKind(e.Kind)
+		if kind == report.EventLost {
 			n.changes.lost++
 		}
-		n.report(now, e.Kind, e.Node.ID, e.Text, 0)
+		n.report(now, kind, e.Node.ID, e.Text, 0)
 	default:
 		n.emit(e)
 	}
 }
 
 // report emits an event about a node, or "" for none.
-func (n *Node) report(now time.Time, kind, node, text string, took time.Duration) {
-	e := Event{Time: now, Kind: kind, Step: n.state.Step, Node: node, Text: text, Millis: Millis(took)}
+func (n *Node) report(now time.Time, kind report.EventKind, node, text string, took time.Duration) {
+	e := report.Event{Time: now, Kind: string(kind), Step: n.state.Step, Node: node, Text: text, Millis: Millis(took)}
 	if n.gen != nil {
 		name := n.gen.view.Name()
 		e.Generation, e.View = n.gen.view.Generation, hex.EncodeToString(name[:8])

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // standby is the part of a node that is in no view because the members are faster without it. Log entries would cost its link
@@ -224,7 +225,7 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 		// No state outlives this rollback but those that descend from it, so the next view starts from this node's. Its audits
 		// then show which node is at fault, if the fault lasts and there are enough nodes for a majority.
 		n.standby.rehearsal = nil
-		n.report(now, "fault", r.from, fmt.Sprintf("%s, which trains alone, computed %s with another result (%016x) than %s on standby (%016x): "+
+		n.report(now, report.EventFault, r.from, fmt.Sprintf("%s, which trains alone, computed %s with another result (%016x) than %s on standby (%016x): "+
 			"the processor or the memory of one of them is at fault", r.from, what, r.head.Claim.Digest, self, digest), 0)
 		n.rollBack(now, view.Rollback{Generation: n.views.Generation(), At: noVersion})
 		n.views.Moved(n.stateVersion())
@@ -261,7 +262,7 @@ func (n *Node) adopt(now time.Time, threads int, samples uint64) {
 	busy := now.Sub(r.headAt) + r.copying*time.Duration(len(n.views.Standbys()))
 	s.rehearsal, s.stateAt, s.cycle, s.nextCopy = nil, r.headAt.Add(-r.head.Age), now.Sub(r.began), now.Add(max(minCopyInterval, restFactor*busy))
 	n.announceReserve(now)
-	n.report(now, "recent", r.from, fmt.Sprintf("copied the state of step %d from %s, on standby (%d bytes)", n.state.Step, r.from, r.bytes), r.copying)
+	n.report(now, report.EventStandbySync, r.from, fmt.Sprintf("copied the state of step %d from %s, on standby (%d bytes)", n.state.Step, r.from, r.bytes), r.copying)
 	n.keep()
 	n.trySave()
 }

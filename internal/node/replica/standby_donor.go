@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/speedup"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // recentCopy is what a member keeps for nodes on standby: one sound state, while they copy it, and no log entries. Their requests
@@ -30,7 +30,7 @@ type recentHead struct {
 	Rollback view.Rollback   `json:"rollback,omitzero"`
 	Age      time.Duration   `json:"age"` // of the copy when the head was sent
 	World    int             `json:"world"`
-	Speedup  *speedup.Report `json:"speedup,omitempty"`
+	Speedup  *report.Speedup `json:"speedup,omitempty"`
 }
 
 // claim is the digest of a microbatch that the donor has computed from the state, as a part of its next update.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // reportView reports the new view, what changed since the previous one, and how long training stood still.
@@ -19,7 +20,7 @@ func (n *Node) reportView(now time.Time) {
 		nodes, goOn, start = "1 node ("+g.view.Members[0].ID+")", "goes on", "starts"
 	}
 	if old == nil {
-		n.report(now, "view", "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
+		n.report(now, report.EventView, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
 		return
 	}
 	if old.cause == (view.Cause{}) { // the members ended it together, and some may have been asked to leave since
@@ -64,7 +65,7 @@ func (c *memberChanges) count(old *generation, next *view.View) {
 }
 
 // changeTo returns the kind of event, the nodes and the words for the step from this view to the next one.
-func (g *generation) changeTo(next *view.View) (kind, about, what string) {
+func (g *generation) changeTo(next *view.View) (kind report.EventKind, about, what string) {
 	gone := func(m view.Member) bool { return next.Rank(m.Node()) < 0 }
 	left := func(m view.Member) bool { return gone(m) && slices.Contains(g.leaving, m.Node()) }
 	rests := func(m view.Member) bool { return slices.Contains(g.resting, m.Node()) }
@@ -74,27 +75,27 @@ func (g *generation) changeTo(next *view.View) (kind, about, what string) {
 			names = append(names, g.view.Members[f.Rank].ID)
 		}
 		about = strings.Join(names, ", ")
-		return "lost", about, fmt.Sprintf("%s expelled at step %d", about, g.lastStep)
+		return report.EventLost, about, fmt.Sprintf("%s expelled at step %d", about, g.lastStep)
 	}
 	if about, named := namesOf(g.view, func(m view.Member) bool { return gone(m) && !left(m) && !rests(m) }); about != "" {
-		return "lost", about, fmt.Sprintf("%s lost at step %d: %s", named, g.lastStep, cmp.Or(g.cause.Reason, "no answer"))
+		return report.EventLost, about, fmt.Sprintf("%s lost at step %d: %s", named, g.lastStep, cmp.Or(g.cause.Reason, "no answer"))
 	}
 	if about, named := namesOf(g.view, left); about != "" {
-		return "left", about, fmt.Sprintf("%s left at step %d", named, g.lastStep)
+		return report.EventLeft, about, fmt.Sprintf("%s left at step %d", named, g.lastStep)
 	}
 	if about, named := namesOf(g.view, rests); about != "" {
-		return "view", about, fmt.Sprintf("%s on standby since step %d", named, g.lastStep)
+		return report.EventView, about, fmt.Sprintf("%s on standby since step %d", named, g.lastStep)
 	}
 	if about, named := namesOf(next, func(m view.Member) bool { return g.view.Rank(m.Node()) < 0 }); about != "" {
-		return "joined", about, fmt.Sprintf("%s joined at step %d", named, g.lastStep)
+		return report.EventJoined, about, fmt.Sprintf("%s joined at step %d", named, g.lastStep)
 	}
 	switch c := g.cause; {
 	case !c.Blame.IsZero():
-		return "link", c.Blame.ID, fmt.Sprintf("the link between %s and %s broke at step %d: %s", c.By.ID, c.Blame.ID, g.lastStep, c.Reason)
+		return report.EventLink, c.Blame.ID, fmt.Sprintf("the link between %s and %s broke at step %d: %s", c.By.ID, c.Blame.ID, g.lastStep, c.Reason)
 	case c.Reason != "":
-		return "link", "", fmt.Sprintf("the group broke at step %d: %s", g.lastStep, c.Reason)
+		return report.EventLink, "", fmt.Sprintf("the group broke at step %d: %s", g.lastStep, c.Reason)
 	}
-	return "view", "", fmt.Sprintf("generation %d begins at step %d", next.Generation, g.lastStep)
+	return report.EventView, "", fmt.Sprintf("generation %d begins at step %d", next.Generation, g.lastStep)
 }
 
 // namesOf lists the members that match. named also marks the coordinator, for people.

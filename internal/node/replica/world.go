@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // World is the machine and the network that a Host runs on.
@@ -52,9 +53,9 @@ type World interface {
 	// Committed takes each state change, for journal and status.
 	Committed(c Committed)
 	// Report writes an event to log, journal and status.
-	Report(e Event)
+	Report(e report.Event)
 	// Record writes an event to journal and status only.
-	Record(e Event)
+	Record(e report.Event)
 }
 
 // GroupHandlers receives the events of a group.

@@ -4,48 +4,20 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/dlnode/dlnode/train/report"
 )
-
-// Report says how much a cluster gains over its fastest node, and what keeps it from gaining more.
-type Report struct {
-	Step     uint64  `json:"step"`                // up to which it was measured
-	Factor   float64 `json:"factor"`              // speed of the nodes that train, against that of Fastest alone
-	Fastest  string  `json:"fastest_node"`        // its speed alone is estimated from its time for its share
-	Training int     `json:"training"`            // number of nodes that train
-	Standby  int     `json:"standby"`             // number of nodes on standby
-	Bound    string  `json:"bound"`               // the largest loss if all nodes train: network, slow node, units, update, or none
-	Reason   string  `json:"reason"`              // Bound in words, with figures
-	Sync     string  `json:"sync,omitempty"`      // a line for the job that would make it faster; absent if there is none
-	SyncGain float64 `json:"sync_gain,omitempty"` // expected speed with that line, against the present one
-}
-
-// Summary returns the factor and its bound as a sentence.
-func (r *Report) Summary() string {
-	nodes := fmt.Sprintf("%d nodes", r.Training)
-	if r.Standby > 0 {
-		nodes = fmt.Sprintf("%d of %d nodes, the others on standby", r.Training, r.Training+r.Standby)
-	}
-	return fmt.Sprintf("%.2f times as fast as %s alone (%s); %s", r.Factor, r.Fastest, nodes, r.Reason)
-}
-
-// Advice returns Sync and its gain as a sentence, or "".
-func (r *Report) Advice() string {
-	if r.Sync == "" {
-		return ""
-	}
-	return fmt.Sprintf("a new run with %q in the job should train about %s times as many samples a second", r.Sync, figure(r.SyncGain))
-}
 
 // minLoss is the share of an update's time below which a loss is no bound.
 const minLoss = 0.10
 
 // Report compares the nodes that train with the fastest node alone. It returns nil for a cluster of one node.
-func (m *Model) Report() *Report {
+func (m *Model) Report() *report.Speedup {
 	if len(m.Nodes) < 2 {
 		return nil
 	}
 	fastest, training := m.bySpeed(m.Nodes)[0], m.training()
-	r := &Report{
+	r := &report.Speedup{
 		Step: m.Step, Factor: rounded(m.cost([]Node{fastest}).total() / m.Took), Fastest: fastest.Name,
 		Training: len(training), Standby: len(m.Nodes) - len(training),
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Incarnation is what one process wrote into its node's journal.
@@ -76,7 +77,7 @@ func wentBack(all []Incarnation) (bad []string) {
 		var last uint64
 		for _, r := range i.Records {
 			switch {
-			case r.T == "event" && r.Kind == "recall":
+			case r.EventKind() == report.EventRollback:
 				last = 0
 			case r.T == "step":
 				if r.Transition <= last {
@@ -211,7 +212,7 @@ func (i Incarnation) lost(after time.Time, victims []string) (event train.Record
 	for _, r := range i.Records {
 		known = r.Time.Add(-time.Duration(r.Millis * float64(time.Millisecond)))
 		name, _, _ := strings.Cut(r.About, " ") // "the ring"; older versions wrote "node-1 (coordinator)"
-		if r.T == "event" && r.Kind == "lost" && known.After(after) && (name == "the" || slices.Contains(victims, name)) {
+		if r.EventKind() == report.EventLost && known.After(after) && (name == "the" || slices.Contains(victims, name)) {
 			return r, known, true
 		}
 	}
@@ -243,7 +244,7 @@ func ViewPauses(all []Incarnation) map[string][]time.Duration {
 	for _, i := range all {
 		for _, r := range i.Records {
 			switch {
-			case r.T == "event" && slices.Contains([]string{"lost", "left", "joined"}, r.Kind):
+			case slices.Contains([]report.EventKind{report.EventLost, report.EventLeft, report.EventJoined}, r.EventKind()):
 				kinds[r.Generation] = r.Kind
 			case r.T == "step":
 				if b, ok := begins[r.Generation]; !ok || r.Time.Before(b) {

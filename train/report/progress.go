@@ -1,0 +1,38 @@
+package report
+
+// Ready reports that a node has started, and the addresses on which it listens.
+type Ready struct {
+	Node        string `json:"node"`           // name of the node
+	Incarnation uint64 `json:"incarnation"`    // random number that changes each time the node starts
+	PID         int    `json:"pid"`            // process ID
+	GRPC        string `json:"grpc"`           // host:port of the gRPC server, for "dlnode status"
+	Gossip      string `json:"gossip"`         // host:port of the membership protocol, for --join
+	HTTP        string `json:"http,omitempty"` // URL of the live page, such as http://127.0.0.1:7001; absent if there is none
+	Trajectory  string `json:"trajectory"`     // run fingerprint, in hex
+}
+
+// Progress is the progress of a run as one node sees it.
+type Progress struct {
+	Node        string  `json:"node"`              // name of the reporting node
+	Coordinator string  `json:"coordinator"`       // name of the node that coordinates membership changes
+	Generation  uint64  `json:"generation"`        // number of the current view; increases with each membership change
+	World       int     `json:"world"`             // world size: the number of nodes in the current view; 0 between views
+	Transition  uint64  `json:"transition"`        // state version: counts updates, evaluations and other changes of the training state
+	Step        uint64  `json:"step"`              // number of completed steps
+	Steps       uint64  `json:"steps"`             // total number of steps; after early stopping, the number of completed steps
+	Epoch       int     `json:"epoch"`             // current epoch, starting at 1
+	Epochs      int     `json:"epochs"`            // total number of epochs
+	Samples     uint64  `json:"samples"`           // number of samples that all nodes have trained on since step 0
+	Values      []Value `json:"values"`            // running means of loss and metrics in this epoch, followed by the last validation results
+	Waiting     string  `json:"waiting,omitempty"` // what the node is waiting for; absent if it is not waiting
+}
+
+// EpochEnd reports an epoch that has ended, including its validation if the job has one.
+type EpochEnd struct {
+	Node   string  `json:"node"`   // name of the reporting node
+	Epoch  int     `json:"epoch"`  // number of the epoch, starting at 1
+	Epochs int     `json:"epochs"` // total number of epochs
+	Step   uint64  `json:"step"`   // number of completed steps
+	Steps  uint64  `json:"steps"`  // total number of steps
+	Values []Value `json:"values"` // mean training loss and metrics, followed by the validation results
+}

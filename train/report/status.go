@@ -1,0 +1,65 @@
+package report
+
+import "time"
+
+// Status describes a running node and its view of the cluster. "dlnode status --json" prints it.
+type Status struct {
+	Ready
+	Job        string         `json:"job"`                      // name of the job
+	State      string         `json:"state"`                    // starting, waiting, copying, training, evaluating, standby or finished
+	Progress   Progress       `json:"progress"`                 // progress of the run
+	View       string         `json:"view"`                     // name of the current view, in hex; "" between views
+	Members    []MemberStatus `json:"members"`                  // nodes in the current view
+	Others     []MemberStatus `json:"others"`                   // live nodes outside the view
+	Rate       float64        `json:"samples_per_second"`       // throughput of the whole cluster over the last 3 seconds
+	Speedup    *Speedup       `json:"speedup,omitempty"`        // relative to the fastest node alone; absent for one node, and in the first second
+	LR         Number         `json:"learning_rate"`            // learning rate of the last step
+	Phases     PhaseMillis    `json:"phases_ms"`                // mean time per step in this process, by phase
+	Totals     PhaseTotals    `json:"phases_total_ms"`          // total time of these steps, by phase
+	Ahead      string         `json:"ahead"`                    // a constant text, kept for compatibility
+	Counters   Counters       `json:"counters"`                 // totals since the process started
+	CPUSeconds float64        `json:"cpu_seconds"`              // CPU time of this process; 0 if the system doesn't report it
+	Allocated  uint64         `json:"allocated"`                // number of heap objects allocated since the process started
+	Events     []Event        `json:"events"`                   // the last 200 events, oldest first
+	Since      time.Time      `json:"since"`                    // when this incarnation of the node started
+	History    []Epoch        `json:"history"`                  // results of all completed epochs
+	Scalars    []string       `json:"scalars"`                  // names of the loss and the metrics in History, in order
+	ClassNames []string       `json:"class_names,omitempty"`    // labels of the rows and columns of the confusion matrices
+	Checkpoint string         `json:"checkpoint,omitempty"`     // path of the latest checkpoint that this process wrote
+	SavedAt    time.Time      `json:"checkpoint_time,omitzero"` // when that checkpoint was complete
+	CopyError  string         `json:"copy_error,omitempty"`     // why checkpoints currently can't be uploaded to the bucket
+	Model      string         `json:"model_sha256,omitempty"`   // SHA-256 of the final model, once the run is finished and the model is saved
+	Goroutines int            `json:"goroutines"`               // number of goroutines in this process
+}
+
+// MemberStatus describes one node of the cluster, as the reporting node sees it.
+type MemberStatus struct {
+	Node        string  `json:"node"`                      // name of the node
+	Addr        string  `json:"addr"`                      // host:port of its gRPC server
+	Zone        string  `json:"zone,omitempty"`            // its rack or region, if configured
+	Rank        int     `json:"rank"`                      // its rank in the all-reduce; -1 outside the view
+	Role        string  `json:"role"`                      // coordinator, worker, standby, joining, leaving, or finished (it has the final state)
+	Transition  uint64  `json:"transition"`                // its state version
+	Entry       uint64  `json:"entry"`                     // generation in which it became a member; 0 if it is not a member yet
+	Speed       float64 `json:"samples_per_second"`        // its own throughput
+	Self        bool    `json:"self,omitempty"`            // whether it is the reporting node
+	Incarnation uint64  `json:"incarnation"`               // random number that changes each time the node starts
+	Lag         float64 `json:"lag_seconds,omitempty"`     // on standby: age of its state, which is the training time lost if all members fail
+	MaxLag      float64 `json:"max_lag_seconds,omitempty"` // on standby: the lag at which it expects a newer state
+}
+
+// Counters holds a node's totals since its process started.
+type Counters struct {
+	Steps       uint64 `json:"steps"`                // state changes: optimizer steps, evaluations and others
+	Views       uint64 `json:"views"`                // views that the node was a member of
+	Lost        uint64 `json:"lost"`                 // views that ended because of a failure
+	Repeats     uint64 `json:"repeated_attempts"`    // retries of a step, for example after an overflow
+	Interrupted uint64 `json:"interrupted_attempts"` // attempts of a step that a failure interrupted
+	Checkpoints uint64 `json:"checkpoints"`          // checkpoints written
+	SaveErrors  uint64 `json:"checkpoint_errors"`    // checkpoints that could not be written
+	BytesIn     uint64 `json:"bytes_in"`             // bytes received in all-reduces
+	BytesOut    uint64 `json:"bytes_out"`            // bytes sent in all-reduces
+	NodesLost   uint64 `json:"nodes_lost"`           // members of its views that failed or were expelled
+	NodesLeft   uint64 `json:"nodes_left"`           // members that left gracefully
+	NodesJoined uint64 `json:"nodes_joined"`         // members that joined
+}
