@@ -1,9 +1,6 @@
 package observe
 
 import (
-	"cmp"
-	"errors"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -11,21 +8,20 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// History is a run as the journals of its nodes have it. A run in progress can be followed. It holds a few hundred kilobytes,
-// however long the run is. It is not safe for concurrent use.
+// History is a run as recorded in the journals of its nodes. It can follow a run in progress, and needs a few hundred kilobytes
+// regardless of the length of the run. It is not safe for concurrent use.
 type History struct {
 	dir    string
 	now    func() time.Time
-	undone journal.Undone
+	merger *journal.Merger
 	*merged
 }
 
-// merged is what all journals say together, and what Poll has returned of it.
+// merged aggregates the records of all journals, and tracks what Poll has returned.
 type merged struct {
 	journals []*nodeJournal
-	runs     journal.Lineage
-	start    train.Record // the last one
-	newest   time.Time    // time of the newest record
+	start    train.Record // the latest start record
+	newest   time.Time    // time of the latest record
 	over     bool         // the run is finished
 	result   Result       // if it is
 	spans    []*span
@@ -40,7 +36,7 @@ type merged struct {
 // Open reads the journals of a run directory: that of a launch, with a directory for each node, or that of one node. The error is
 // fs.ErrNotExist if there is none, and says so if they are of several runs.
 func Open(dir string) (*History, error) {
-	h := &History{dir: dir, now: time.Now, merged: &merged{}}
+	h := &History{dir: dir, now: time.Now, merger: journal.NewMerger(dir), merged: &merged{}}
 	if err := h.read(); err != nil {
 		return nil, err
 	}
@@ -57,75 +53,38 @@ func (h *History) Poll() (Run, error) {
 	return h.changes(), nil
 }
 
-// read takes the new lines of all journals. If these undo steps that it has taken already, it reads everything again.
+// read adds the new lines of all journals.
 func (h *History) read() error {
-	undone, err := h.readNew()
-	if errors.Is(err, journal.ErrReplaced) {
-		h.undone, undone = journal.Undone{}, true
-	} else if err != nil {
+	if err := h.merger.Update(func() { h.merged = &merged{} }, h.add); err != nil {
 		return err
 	}
-	for undone {
-		h.merged = &merged{}
-		if undone, err = h.readNew(); err != nil {
-			return err
-		}
-	}
 	h.steps.order()
-	return h.runs.Check(h.dir)
+	return h.merger.CheckOneRun()
 }
 
-// readNew reports whether a new line undoes steps.
-func (h *History) readNew() (undone bool, err error) {
-	paths, err := journal.Paths(h.dir)
-	if err != nil {
-		return false, err
+// journal returns the summary of a journal, and creates it if the journal is new.
+func (h *History) journal(s *journal.Source) *nodeJournal {
+	if i := slices.IndexFunc(h.journals, func(j *nodeJournal) bool { return j.Source == s }); i >= 0 {
+		return h.journals[i]
 	}
-	for _, path := range paths {
-		j := h.journal(path)
-		if err := j.tail.Next(func(r *train.Record) { undone = h.take(j, r) || undone }); err != nil {
-			return false, err
-		}
-	}
-	return undone, nil
+	h.journals = append(h.journals, &nodeJournal{Source: s})
+	return h.journals[len(h.journals)-1]
 }
 
-// journal returns the journal at a path, which may be new.
-func (h *History) journal(path string) *nodeJournal {
-	i := slices.IndexFunc(h.journals, func(j *nodeJournal) bool { return j.path == path })
-	if i < 0 {
-		i = len(h.journals)
-		h.journals = append(h.journals, &nodeJournal{path: path, node: filepath.Base(filepath.Dir(path)), tail: journal.NewTail(path)})
-	}
-	return h.journals[i]
-}
-
-// nodeJournal is the journal of a node.
+// nodeJournal summarizes the journal of one node.
 type nodeJournal struct {
-	path   string
-	tail   *journal.Tail
-	origin journal.Origin
-	node   string    // name of the node, as far as it is known
-	span   *span     // in which the node is running
-	step   time.Time // when the state changed last; zero if the process has not changed it yet
-	world  int       // number of nodes in the last step
-	ended  bool      // in order; its last process
+	*journal.Source
+	span  *span     // in which the node is running
+	step  time.Time // when the state changed last; zero if the process has not changed it yet
+	world int       // number of nodes in the last step
+	ended bool      // in order; its last process
 
 	first int     // microbatch of the last step that the node has computed: the greater, the higher its rank
 	work  float64 // microbatches that it computes in a step, as a moving average
 }
 
-// take adds a record. It reports whether that undoes steps.
-func (h *History) take(j *nodeJournal, r *train.Record) (undone bool) {
-	if r.Flawed {
-		return false
-	}
-	start, started := j.origin.Next(r)
-	if started {
-		h.runs.Add(start, filepath.Dir(j.path))
-		j.node = cmp.Or(r.Node, j.node)
-	}
-	undone = h.undone.Add(r, start, started)
+func (h *History) add(s *journal.Source, r *train.Record) {
+	j := h.journal(s)
 	h.measure(j, r)
 	j.ended = r.T == "end"
 	switch r.T {
@@ -135,22 +94,21 @@ func (h *History) take(j *nodeJournal, r *train.Record) (undone bool) {
 			h.start = *r
 		}
 	case "end":
-		if r.Model != "" && j.origin.Run == h.undone.Current() {
+		if r.Model != "" && j.Run == h.merger.Fingerprint() {
 			h.result = Result{ModelSHA256: r.Model, BestEpoch: r.Epoch}
 		}
 	case "event":
-		h.events.add(j.node, r)
+		h.events.add(j.Node, r)
 	case "epoch":
 		if !h.isUndone(j, r) {
 			h.epochs.add(r, j.world)
 		}
 	case "step":
-		h.takeStep(j, r)
+		h.addStep(j, r)
 	}
-	return undone
 }
 
-func (h *History) takeStep(j *nodeJournal, r *train.Record) {
+func (h *History) addStep(j *nodeJournal, r *train.Record) {
 	took := time.Duration(r.Millis * float64(time.Millisecond))
 	if !j.step.IsZero() {
 		took = max(took, r.Time.Sub(j.step)) // with attempts that a failure has interrupted
@@ -169,21 +127,14 @@ func (h *History) takeStep(j *nodeJournal, r *train.Record) {
 }
 
 func (h *History) isUndone(j *nodeJournal, r *train.Record) bool {
-	return h.undone.Ended(j.origin.Run, r) || h.undone.RolledBack(r)
+	return h.merger.Superseded(j.Run, r) || h.merger.RolledBack(r)
 }
 
-// Flaws lists the lines of the journals that were changed, removed, inserted or moved. They are not used.
-func (h *History) Flaws() (all []train.Flaw) {
-	for _, j := range h.journals {
-		all = append(all, j.tail.Flaws()...)
-	}
-	return all
-}
+// Flaws lists the journal lines that were changed, removed, inserted or moved. History ignores them.
+func (h *History) Flaws() []train.Flaw { return h.merger.Flaws() }
 
-// Torn returns the number of lines that killed nodes did not complete. The last line of a run in progress may be one of them.
-func (h *History) Torn() (n int) {
-	for _, j := range h.journals {
-		n += j.tail.Torn()
-	}
-	return n
+// Torn returns the number of lines that killed nodes left incomplete. It can include the last line of a run in progress.
+func (h *History) Torn() int {
+	torn, _ := h.merger.Lines()
+	return torn
 }

@@ -32,7 +32,7 @@ func (h *History) nodes(state string, p *Progress) []Node {
 	var members []int // of all
 	total := 0.0
 	for i, j := range h.journals {
-		all[i] = Node{Name: j.node, Role: h.role(j, state), Rank: -1}
+		all[i] = Node{Name: j.Node, Role: h.role(j, state), Rank: -1}
 		if all[i].Role == worker && h.newest.Sub(j.step) < 2*time.Second+20*h.steps.stepTime() { // journals are written now and then
 			members = append(members, i)
 			total += j.work

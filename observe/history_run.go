@@ -66,7 +66,7 @@ func (m *merged) touch() {
 
 // summary returns a Run without what it has for each epoch, step or event.
 func (h *History) summary(clock clock) Run {
-	r := Run{ID: h.undone.Current(), Name: runName(h.dir), Job: h.start.Job, State: h.state()}
+	r := Run{ID: h.merger.Fingerprint(), Name: runName(h.dir), Job: h.start.Job, State: h.state()}
 	r.Progress = h.progress(clock, r.State)
 	r.Nodes = h.nodes(r.State, r.Progress)
 	if r.State == finished {

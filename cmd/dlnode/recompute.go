@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -125,7 +126,7 @@ func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.S
 // openLog reads the journals of a run, and prints which lines can't be used.
 func (m *Main) openLog(dir string) (*runlog.Log, error) {
 	l, err := runlog.Open(dir)
-	if errors.Is(err, runlog.ErrSeveralRuns) {
+	if errors.Is(err, journal.ErrSeveralRuns) {
 		return nil, exit(codeForeign, err)
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -193,7 +194,7 @@ func TestJournalsOfSeveralRunsAreRefused(t *testing.T) {
 	writeJournal(t, two, "b", start(1, "02"))
 	writeJournal(t, one, "a", start(1, "01"), update(10, 1, 1, 1, 0, 4, ""), start(20, "02"), update(30, 1, 1, 1, 0, 4, ""))
 	for _, dir := range []string{two, one} {
-		if _, err := Open(dir); !errors.Is(err, ErrSeveralRuns) || !strings.Contains(err.Error(), filepath.Join(dir, "a")) {
+		if _, err := Open(dir); !errors.Is(err, journal.ErrSeveralRuns) || !strings.Contains(err.Error(), filepath.Join(dir, "a")) {
 			t.Errorf("opening a log of two runs: %v", err)
 		}
 	}

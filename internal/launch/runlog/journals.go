@@ -1,10 +1,9 @@
-// Package runlog reads the journals of all nodes of a run, compares them with a recomputation of the
-// run's steps (Replay), and summarizes what happened (Explain).
+// Package runlog analyzes the journals of a run: Replay compares them with a recomputation of the steps, and Explain summarizes
+// what happened.
 package runlog
 
 import (
 	"cmp"
-	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -12,98 +11,58 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Log has the journals of all nodes of a run.
+// Log holds the journals of all nodes of a run.
 type Log struct {
 	Dir         string
-	Fingerprint string // of the run, in hex; "" if no node has begun to train; of the last one if it went on with another end
+	Fingerprint string // of the run that started last, in hex; "" if no node has started training
 	Nodes       []string
-	Records     []Record     // by time, without those in Flaws
+	Records     []Record     // ordered by time, without those in Flaws
 	Flaws       []train.Flaw // lines that were changed, moved or removed after they were written
-	Torn        int          // lines that a killed process did not complete
-	Old         int          // lines without a checksum, written by old versions
+	Torn        int          // number of lines that a killed process left incomplete
+	Old         int          // number of lines that old versions wrote without a checksum
 
-	steps map[uint64][]Record // by the state version that they led to, without those rolled back
+	steps map[uint64][]Record // by the state version that they produced, without those that were rolled back
 }
 
 // Record is a line of a node's journal.
 type Record struct {
 	Node string
 	train.Record
-	run string // fingerprint of the run that the process trained; "" before it began
+	source *journal.Source
+	run    string // fingerprint of the run that the process trained; "" before it started
 }
 
-// ErrSeveralRuns is the error for a directory with journals of more than one run.
-var ErrSeveralRuns = journal.ErrSeveralRuns
-
-// Exists reports whether a directory is a run directory, with a journal.
+// Exists reports whether dir is a run directory with a journal.
 func Exists(dir string) bool {
 	_, err := journal.Paths(dir)
 	return err == nil
 }
 
-// Open reads the journals of a run directory: that of a node, or that of a launch with one for each node. The error is
-// fs.ErrNotExist if there is none, and ErrSeveralRuns if they are of different jobs or data.
+// Open reads the journals in the run directory of a node or of a launch. The error wraps fs.ErrNotExist if there is none, and
+// journal.ErrSeveralRuns if they belong to different jobs or datasets.
 func Open(dir string) (*Log, error) {
-	paths, err := journal.Paths(dir)
-	if err != nil {
+	l, m := &Log{Dir: dir, steps: map[uint64][]Record{}}, journal.NewMerger(dir)
+	err := m.ReadAll(func(s *journal.Source, r *train.Record) { l.Records = append(l.Records, Record{"", *r, s, s.Run}) })
+	if err := cmp.Or(err, m.CheckOneRun()); err != nil {
 		return nil, err
 	}
-	l := &Log{Dir: dir, steps: map[uint64][]Record{}}
-	var runs journal.Lineage
-	var undone journal.Undone
-	for _, path := range paths {
-		j, err := journal.Read(path)
-		if err != nil {
-			return nil, err
-		}
-		l.add(j, &runs, &undone)
+	l.Fingerprint, l.Flaws = m.Fingerprint(), m.Flaws()
+	l.Torn, l.Old = m.Lines()
+	for _, s := range m.Sources {
+		l.Nodes = append(l.Nodes, s.Node)
 	}
-	if err := runs.Check(dir); err != nil {
-		return nil, err
-	}
-	l.Fingerprint = undone.Current()
-	l.Records = slices.DeleteFunc(l.Records, func(r Record) bool { return r.T == "step" && undone.Ended(r.run, &r.Record) })
+	l.Records = slices.DeleteFunc(l.Records, func(r Record) bool { return r.T == "step" && m.Superseded(r.run, &r.Record) })
 	slices.SortStableFunc(l.Records, func(a, b Record) int { return a.Time.Compare(b.Time) })
-	l.index(&undone)
-	return l, nil
-}
-
-// add adds the journal of a node. The node's name is that in its start record, or else that of its directory.
-func (l *Log) add(j *train.Journal, runs *journal.Lineage, undone *journal.Undone) {
-	dir := filepath.Dir(j.Path)
-	node := filepath.Base(dir)
-	for _, r := range j.Records {
-		if r.T == "start" && r.Node != "" && !r.Flawed {
-			node = r.Node
-		}
-	}
-	l.Nodes = append(l.Nodes, node)
-	l.Flaws = append(l.Flaws, j.Flaws...)
-	l.Torn += len(j.Torn)
-	l.Old += j.Old
-	var origin journal.Origin
-	for _, r := range j.Records {
-		start, started := origin.Next(&r)
-		if started {
-			runs.Add(start, dir)
-		}
-		undone.Add(&r, start, started)
-		if !r.Flawed {
-			l.Records = append(l.Records, Record{node, r, origin.Run})
-		}
-	}
-}
-
-// index fills in the steps.
-func (l *Log) index(undone *journal.Undone) {
-	for _, r := range l.Records {
-		if r.T == "step" && !undone.RolledBack(&r.Record) {
-			l.steps[r.Transition] = append(l.steps[r.Transition], r)
+	for i := range l.Records {
+		r := &l.Records[i]
+		if r.Node = r.source.Node; r.T == "step" && !m.RolledBack(&r.Record) {
+			l.steps[r.Transition] = append(l.steps[r.Transition], *r)
 		}
 	}
 	for _, records := range l.steps {
 		slices.SortStableFunc(records, func(a, b Record) int { return cmp.Compare(a.Node, b.Node) })
 	}
+	return l, nil
 }
 
 // IsUpdate reports whether a record is that of a training step, not of an evaluation or the like.

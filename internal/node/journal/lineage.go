@@ -7,83 +7,105 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
-// A run that goes on with more epochs gets another fingerprint. Its journals have the records of the shorter run before its
-// own, and count as those of one run.
-
-// Start is what a start record says, with the event before it that names another run.
-type Start struct {
-	Run       string // fingerprint
-	Continues string // that of the run whose state it began with; "" if that was its own
-	Version   uint64 // of that state
-	Step      uint64 // of that state
+// lineage tracks how the runs in a directory continue each other, and which of their state changes were undone. A run that is extended
+// by more epochs gets a new fingerprint, but its journals still count as those of one run. The final state changes of the shorter
+// run are then undone, as are those that a rollback discards.
+type lineage struct {
+	parent    map[string]string // union-find forest of fingerprints; "" for a root
+	dirs      map[string]string // by fingerprint: a directory with a journal of that run
+	continued map[string]point  // by fingerprint: the latest state from which another run continued
+	rollbacks map[uint64]point  // by generation: the state that was restored
+	current   string            // fingerprint of the run that started last
+	started   time.Time         // of current
 }
 
-// Origin finds out to which run the records of a journal belong.
-type Origin struct {
-	Run       string // fingerprint of the run that the process trains; "" before it began
-	continues string // of the run that the next start continues
+// point is a state of a run, and the time of the record that refers to it.
+type point struct {
+	version, step uint64
+	at            time.Time
 }
 
-// Next takes the next record. If it is a start, started is true.
-func (o *Origin) Next(r *Record) (s Start, started bool) {
-	switch {
-	case r.Flawed:
-	case r.T == "open":
-		o.continues = ""
-	case r.T == "event" && r.Run != "":
-		o.continues = r.Run
-	case r.T == "start":
-		o.Run = r.Text
-		return Start{r.Text, o.continues, r.Transition, r.Step}, true
+// addStart adds a start record of s, and reports whether it undoes state changes.
+func (l *lineage) addStart(s *Source, r *Record) (undone bool) {
+	if l.parent == nil {
+		l.parent, l.dirs, l.continued = map[string]string{}, map[string]string{}, map[string]point{}
 	}
-	return Start{}, false
+	l.dirs[s.Run] = cmp.Or(l.dirs[s.Run], s.Dir)
+	root := l.root(s.Run)
+	if r.Time.After(l.started) {
+		undone = l.current != "" && l.current != s.Run
+		l.current, l.started = s.Run, r.Time
+	}
+	if s.continues == "" {
+		return undone
+	}
+	if earlier := l.root(s.continues); earlier != root {
+		l.parent[earlier] = root
+	}
+	if old, known := l.continued[s.continues]; !known || r.Transition > old.version {
+		l.continued[s.continues], undone = point{r.Transition, r.Step, r.Time}, true
+	}
+	return undone
 }
 
-// ErrSeveralRuns is the error for a directory with journals of more than one run.
-var ErrSeveralRuns = errors.New("the journals are of several runs")
-
-// Lineage joins the runs that continue each other.
-type Lineage struct {
-	next map[string]string // from a run to another one of the same lineage; "" for one of each lineage
-	dirs map[string]string // by run: a directory with a journal of it
-}
-
-// Add adds the run of a start in a journal of directory dir, and the run that it continues.
-func (l *Lineage) Add(s Start, dir string) {
-	if l.next == nil {
-		l.next, l.dirs = map[string]string{}, map[string]string{}
+// root returns the representative of a run's lineage. An unknown run starts a new lineage.
+func (l *lineage) root(run string) string {
+	for l.parent[run] != "" {
+		run = l.parent[run]
 	}
-	l.dirs[s.Run] = cmp.Or(l.dirs[s.Run], dir)
-	for _, run := range []string{s.Run, s.Continues} {
-		if _, known := l.next[run]; !known && run != "" {
-			l.next[run] = ""
-		}
-	}
-	if a, b := l.root(s.Run), l.root(s.Continues); s.Continues != "" && a != b {
-		l.next[b] = a
-	}
-}
-
-func (l *Lineage) root(run string) string {
-	for l.next[run] != "" {
-		run = l.next[run]
+	if run != "" {
+		l.parent[run] = ""
 	}
 	return run
 }
 
-// Check returns ErrSeveralRuns if the runs in a directory are not of one lineage.
-func (l *Lineage) Check(dir string) error {
-	number := 0
-	for _, next := range l.next {
-		if next == "" {
-			number++
+// addRollback reports whether an event is a rollback that was not known yet. The nodes may have recorded different steps; they continued
+// from the highest.
+func (l *lineage) addRollback(r *Record) bool {
+	if old, known := l.rollbacks[r.Generation]; r.EventKind() != report.EventRollback || known && r.Step <= old.step {
+		return false
+	}
+	if l.rollbacks == nil {
+		l.rollbacks = map[uint64]point{}
+	}
+	l.rollbacks[r.Generation] = point{step: r.Step, at: r.Time}
+	return true
+}
+
+// Fingerprint returns the fingerprint of the run that started last, or "" if none has started.
+func (l *lineage) Fingerprint() string { return l.current }
+
+// Superseded reports whether a step or epoch of a run lies after the state from which a later run continued it.
+func (l *lineage) Superseded(run string, r *Record) bool {
+	if r.T == "epoch" {
+		return run != l.current && r.Step > l.continued[run].step
+	}
+	return run != l.current && r.Transition > l.continued[run].version
+}
+
+// RolledBack reports whether a later rollback discarded a step or epoch.
+func (l *lineage) RolledBack(r *Record) bool {
+	for generation, to := range l.rollbacks {
+		if r.Generation <= generation && r.Step > to.step && r.Time.Before(to.at) {
+			return true
 		}
 	}
-	if number <= 1 {
+	return false
+}
+
+// ErrSeveralRuns means that a directory has journals of more than one run.
+var ErrSeveralRuns = errors.New("the journals are of several runs")
+
+// CheckOneRun returns an error that wraps ErrSeveralRuns if the journals belong to runs that don't continue each other.
+func (m *Merger) CheckOneRun() error {
+	if roots := slices.DeleteFunc(slices.Collect(maps.Values(m.parent)), func(p string) bool { return p != "" }); len(roots) <= 1 {
 		return nil
 	}
-	in := slices.Compact(slices.Sorted(maps.Values(l.dirs)))
-	return fmt.Errorf("%s: %w (in %s): name the directory of one run", dir, ErrSeveralRuns, strings.Join(in, ", "))
+	in := slices.Compact(slices.Sorted(maps.Values(m.dirs)))
+	return fmt.Errorf("%s: %w (in %s): name the directory of one run", m.dir, ErrSeveralRuns, strings.Join(in, ", "))
 }

@@ -26,7 +26,9 @@ func NewTail(path string) *Tail { return &Tail{path: path, checker: checker{path
 
 // Next calls each for the records that were appended since the last call. The record is valid during the call. Flawed ones
 // are among them. The error is ErrReplaced, or says that the file can't be read or is no journal.
-func (t *Tail) Next(each func(*Record)) error {
+func (t *Tail) Next(each func(*Record)) error { return t.next(false, each) }
+
+func (t *Tail) next(final bool, each func(*Record)) error {
 	info, err := os.Stat(t.path)
 	if err != nil {
 		return err
@@ -47,7 +49,7 @@ func (t *Tail) Next(each func(*Record)) error {
 		return err
 	}
 	// A buffer that holds everything is never full, whatever the length of the last line.
-	return t.scan(bufio.NewReaderSize(io.LimitReader(f, size), int(min(size+1, MaxLine))), false, each)
+	return t.scan(bufio.NewReaderSize(io.LimitReader(f, size), int(min(size+1, MaxLine))), final, each)
 }
 
 // Torn counts the lines that killed processes have left incomplete. The last line of the file may be one that is just being
@@ -63,8 +65,8 @@ func (t *Tail) Torn() int {
 // Flaws lists the lines so far that were changed, removed, inserted or moved.
 func (t *Tail) Flaws() []Flaw { return t.flaws }
 
-// scan reads all lines. Unless whole is set, it leaves the last one if that is not complete.
-func (t *Tail) scan(in *bufio.Reader, whole bool, each func(*Record)) error {
+// scan reads all lines. Unless final is set, it leaves an incomplete last line for the next call.
+func (t *Tail) scan(in *bufio.Reader, final bool, each func(*Record)) error {
 	var r Record
 	for ended := false; !ended; {
 		line, err := in.ReadSlice('\n')
@@ -74,7 +76,7 @@ func (t *Tail) scan(in *bufio.Reader, whole bool, each func(*Record)) error {
 			return fmt.Errorf("%s is no journal: line %d has more than %d bytes", t.path, t.lines+1, MaxLine)
 		case err != nil && !ended:
 			return fmt.Errorf("%s: %w", t.path, err)
-		case ended && !whole:
+		case ended && !final:
 			t.partial = len(line) > 0
 			return nil
 		}

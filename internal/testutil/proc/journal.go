@@ -1,14 +1,16 @@
 package proc
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -19,28 +21,24 @@ type Incarnation struct {
 	Records []train.Record
 }
 
-// ReadJournals reads the journals of nodes, each in the directory of its name in dir. Flaws are lines that were changed.
+// ReadJournals reads the journals of the given nodes, each in the subdirectory of dir with its name. A node that was killed early may have
+// none. flaws lists the corrupt lines of all journals in dir.
 func ReadJournals(dir string, nodes []string) (all []Incarnation, flaws []train.Flaw, err error) {
-	for _, id := range nodes {
-		path := filepath.Join(dir, id, train.JournalName)
-		if _, err := os.Stat(path); os.IsNotExist(err) {
-			continue // killed before it wrote anything
+	m, byNode := journal.NewMerger(dir), map[string][]Incarnation{}
+	if err := m.ReadAll(func(s *journal.Source, r *train.Record) {
+		id := filepath.Base(s.Dir)
+		if r.T == "open" || byNode[id] == nil {
+			byNode[id] = append(byNode[id], Incarnation{Node: id})
 		}
-		j, err := train.ReadJournal(path)
-		if err != nil {
-			return nil, nil, err
-		}
-		first := len(all)
-		for _, r := range j.Records {
-			if r.T == "open" || len(all) == first {
-				all = append(all, Incarnation{Node: id})
-			}
-			last := &all[len(all)-1]
-			last.Records = append(last.Records, r)
-		}
-		flaws = append(flaws, j.Flaws...)
+		last := &byNode[id][len(byNode[id])-1]
+		last.Records = append(last.Records, *r)
+	}); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
 	}
-	return all, flaws, nil
+	for _, id := range nodes {
+		all = append(all, byNode[id]...)
+	}
+	return all, m.Flaws(), nil
 }
 
 // Steps calls visit with the record of each state version that the process reached by itself.
