@@ -42,8 +42,6 @@ type Samples interface {
 	Inherit(observe.Run) // takes what another node shows
 }
 
-const pastTimeout = time.Minute
-
 // NewNode returns the Source of a node.
 func NewNode(cfg NodeConfig) *Node {
 	n := &Node{cfg: cfg, journal: newFollower(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1), read: make(chan struct{}, 1)}
@@ -79,7 +77,7 @@ func (n *Node) Status() *train.Status { return n.status.Load() }
 // Run learns of other nodes until ctx ends: of each once when it appears, and more only while the page is read.
 func (n *Node) Run(ctx context.Context) {
 	var work sync.WaitGroup
-	for _, f := range []func(context.Context){n.peers.run, n.journal.follow, n.inherit, n.inheritOnStandby} {
+	for _, f := range []func(context.Context){n.peers.run, n.journal.follow, n.backfill} {
 		work.Go(func() { f(ctx) })
 	}
 	work.Wait()

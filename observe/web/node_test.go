@@ -246,7 +246,7 @@ func TestANewNodeOfAResumedRunKnowsTheBeginning(t *testing.T) {
 		s := statusOf(map[int]uint64{1: 1, 2: 1, 3: 1})
 		s.Progress.Step = 4
 		n.Report(s)
-		time.Sleep(2 * settled)
+		time.Sleep(2 * settleTime)
 		r := n.past.Load().with(own)
 		if !slices.Equal(r.Steps.Step, []uint64{1, 2, 3, 4}) || !slices.Equal(r.Steps.At, []float64{1, 2, 11, 12}) {
 			t.Errorf("steps %v at %v", r.Steps.Step, r.Steps.At)

@@ -18,19 +18,23 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// past is what a node that has joined late knows from an older one. It is in a file, too, for the time after all nodes were stopped.
+// past is the history of a run that a late node has copied from an older one. It is also saved, so it survives a restart of all nodes.
 type past struct {
-	Run   observe.Run `json:"run"`                        // until it joined
-	Shift float64     `json:"seconds_before_the_journal"` // from the time of this node's journal to that of the run
+	Run   observe.Run `json:"run"`                        // up to the time of the copy
+	Shift float64     `json:"seconds_before_the_journal"` // offset from the time in this node's journal to the time of the run
 }
 
-// pastName is the file of a past in the directory of the node.
-const pastName = "past.json"
-
-// PastName is the name under which nodes ask each other for the past: see train.Past.
+// PastName is the name of the live page's payload in a train.Past.
 const PastName = "page"
 
-// isLate reports whether this node is a member, and whether another one has trained for longer.
+const (
+	pastFile    = "past.json"     // in the directory of the node
+	pastTimeout = time.Minute     // for one backfill
+	maxAsked    = 8               // nodes per backfill
+	settleTime  = 5 * time.Second // until nodes that started together have agreed on the state to resume from
+)
+
+// isLate reports whether this node is a member, and whether another node has been one for longer.
 func isLate(s *train.Status) (member, late bool) {
 	var own uint64
 	first := uint64(math.MaxUint64)
@@ -45,66 +49,41 @@ func isLate(s *train.Status) (member, late bool) {
 	return own > 0, first < cmp.Or(own, math.MaxUint64)
 }
 
-// inherit copies the past from other nodes: as soon as one trains, and again when this node is a member, since its journal has each step
-// from then on.
-func (n *Node) inherit(ctx context.Context) {
-	for known := false; ; {
-		if s := n.status.Load(); s != nil {
-			member, late := isLate(s)
-			if member && !late {
-				n.inheritBeginning(ctx)
-				return
-			}
-			if late && (member || !known) {
-				known = n.askForPast(ctx) || known
-			}
-			if member && known {
-				return
-			}
-		}
+// backfill copies the past from other nodes until ctx ends:
+//
+//   - on a late node, as soon as another node trains, and again when this one is a member, since its journal is complete from then on;
+//   - on a new node among nodes that resume a run together, once they have agreed on the state;
+//   - on standby, when the page is read, but only once for each copied state, which limits the traffic on a slow link.
+func (n *Node) backfill(ctx context.Context) {
+	var settled <-chan time.Time
+	joined, known, version := n.joined, false, uint64(0)
+	for {
 		select {
-		case <-n.joined:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// inheritOnStandby copies the past while the node is on standby and its page is read: once for each state that the node has copied,
-// which bounds the cost to a slow link.
-func (n *Node) inheritOnStandby(ctx context.Context) {
-	for known := uint64(0); ; {
-		select {
+		case <-joined:
+			switch member, late := isLate(n.status.Load()); {
+			case member && !late:
+				joined, settled = nil, time.After(settleTime)
+			case late && (member || !known):
+				if known = n.askForPast(ctx) || known; member && known {
+					joined = nil
+				}
+			}
+		case <-settled:
+			if n.status.Load().Progress.Step > 0 && !hasBeginning(n.past.Load().with(n.journal.now(ctx)).Steps) {
+				n.askForPast(ctx)
+			}
 		case <-n.read:
+			if v := n.status.Load().Progress.Transition; v != version {
+				version = v
+				n.askForPast(ctx)
+			}
 		case <-ctx.Done():
 			return
 		}
-		if version := n.status.Load().Progress.Transition; version != known {
-			known = version
-			n.askForPast(ctx)
-		}
 	}
 }
 
-// settled is how long it takes until nodes that have begun together know the state from which they go on.
-const settled = 5 * time.Second
-
-// inheritBeginning copies the past if all nodes have begun together in the middle of a run, and this one is new.
-func (n *Node) inheritBeginning(ctx context.Context) {
-	select {
-	case <-time.After(settled):
-	case <-ctx.Done():
-		return
-	}
-	if n.status.Load().Progress.Step > 0 && !hasBeginning(n.past.Load().with(n.journal.now(ctx)).Steps) {
-		n.askForPast(ctx)
-	}
-}
-
-// mostAsked is the number of nodes that are asked for the beginning of a run.
-const mostAsked = 8
-
-// askForPast asks other nodes until one knows the beginning of the run. It reports whether any has answered.
+// askForPast asks other nodes until one has the start of the run. It reports whether any node answered.
 func (n *Node) askForPast(ctx context.Context) (known bool) {
 	ctx, cancel := context.WithTimeout(ctx, pastTimeout)
 	defer cancel()
@@ -116,7 +95,7 @@ func (n *Node) askForPast(ctx context.Context) (known bool) {
 		} else {
 			known = true
 		}
-		return known && hasBeginning(n.past.Load().Run.Steps) || asked == mostAsked
+		return known && hasBeginning(n.past.Load().Run.Steps) || asked == maxAsked
 	})
 	return known
 }
@@ -153,12 +132,12 @@ func (p *past) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	return files.Replace(filepath.Join(dir, pastName), b)
+	return files.Replace(filepath.Join(dir, pastFile), b)
 }
 
 // loadPast returns what an earlier process has saved, nil if there is nothing.
 func loadPast(dir string) (*past, error) {
-	b, err := os.ReadFile(filepath.Join(dir, pastName))
+	b, err := os.ReadFile(filepath.Join(dir, pastFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -167,7 +146,7 @@ func loadPast(dir string) (*past, error) {
 		err = json.Unmarshal(b, p)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", pastName, err)
+		return nil, fmt.Errorf("%s: %w", pastFile, err)
 	}
 	return p, nil
 }

@@ -269,7 +269,7 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 	}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.losses = newLosses(filepath.Join(cfg.Dir, journal.FileName), j)
-	cfg.Past.Tell(pastLosses, a.losses.tell)
+	cfg.Past.Tell(pastLosses, a.losses.encode)
 	a.server = newServer(a)
 	return a, nil
 }

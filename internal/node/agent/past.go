@@ -12,26 +12,25 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// Past is how nodes tell each other what has happened in a run beside its state, such as the losses of all steps. A node that joins
-// late, or was away, asks the others for what it lacks. Any goroutine may call the methods.
+// Past lets a node that joins late, or was offline, backfill the history of a run from other nodes: per-step losses, the curves of the live
+// page and TensorBoard summaries. Each kind of history is a named payload. Past is safe for concurrent use.
 type Past struct {
 	mu      sync.Mutex
 	tellers map[string]Teller
-	node    *agent // the running one; nil if there is none
+	node    *agent // the running node; nil if there is none
 }
 
-// Teller returns what a node knows from a number on, such as a step: as much as fits into MaxTold bytes, or a single thing that is larger.
-// The answer is empty if it doesn't know the first.
+// Teller serves a payload, starting at a position such as a step. It returns at most MaxTold bytes, or a single item that is larger.
+// The result is empty if the node doesn't have the first item.
 type Teller func(ctx context.Context, from int64) ([]byte, error)
 
-// MaxTold is about how many bytes a Teller returns.
+// MaxTold is the approximate size limit, in bytes, of what a Teller returns.
 const MaxTold = 4 << 20
 
-// maxAnswer is the greatest number of bytes that a node takes from another one at a time.
-const maxAnswer = 64 << 20
-
-// pastPrefix begins the names under which the server is asked for the answers of Tellers.
-const pastPrefix = "past/"
+const (
+	maxAnswer  = 64 << 20 // size limit for an answer of another node, in bytes
+	pastPrefix = "past/"  // of the names of payloads on the wire
+)
 
 // NewPast returns a Past for the Config of a node.
 func NewPast() *Past { return &Past{tellers: map[string]Teller{}} }

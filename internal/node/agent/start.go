@@ -104,7 +104,7 @@ func (a *agent) start(s *step.State) error {
 	a.cfg.Past.runs(a)
 	a.calls.Go(a.awaitJoined)
 	if a.cfg.AllLosses {
-		a.calls.Go(func() { a.copyLosses(a.ctx) })
+		a.calls.Go(func() { a.keepBackfilling(a.ctx) })
 	}
 	if a.task.Backbone != nil {
 		a.calls.Go(func() { a.takeFeatures(a.ctx) })

@@ -26,7 +26,7 @@ func (a *agent) end() (Result, error) {
 	a.updateStatus(time.Now()) // the last one, for those who watch
 	r := a.result(exit)
 	a.lastPeers = a.gossip.Others()
-	a.copyLastLosses(r.Step)
+	a.finalBackfill(r.Step)
 	a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
 	a.epochs.settle(partSilence) // Config.Epoch may ask other nodes
 	a.stop()
