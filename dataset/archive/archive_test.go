@@ -153,7 +153,7 @@ func TestDirectoriesAndArchivesHaveTheSameFiles(t *testing.T) {
 		if !strings.Contains(strings.Join(files.Dirs, " "), "top/empty") {
 			t.Errorf("%s: directories are %v", name, files.Dirs)
 		}
-		if _, err := files.Read(files.Members[2], 99); err == nil || !strings.HasSuffix(err.Error(), "3.txt: 3000 bytes, want at most 99") {
+		if _, err := files.Read(files.Members[2], 99); err == nil || !strings.HasSuffix(err.Error(), "3.txt: size is 3000 bytes, the limit is 99") {
 			t.Errorf("%s: beyond the limit: %v", name, err)
 		}
 	}
@@ -201,7 +201,7 @@ func TestLinksToFilesAreFollowed(t *testing.T) {
 	}
 }
 
-func TestDamagedArchivesAreErrors(t *testing.T) {
+func TestCorruptArchivesAreErrors(t *testing.T) {
 	whole := asTar(t, names())
 	z := asGzip(t, whole)
 	flipped := bytes.Clone(z)
@@ -212,15 +212,15 @@ func TestDamagedArchivesAreErrors(t *testing.T) {
 		b    []byte
 		want string
 	}{
-		"nothing":        {nil, "offset 0: neither tar, tar.gz nor zip: it starts with "},
-		"text":           {[]byte("hello"), "offset 0: neither tar, tar.gz nor zip: it starts with 68 65 6c 6c"},
-		"short tar":      {whole[:1024+512], `offset 1024: member "top/b/3.txt" has 3000 bytes, but 512 are left`},
+		"nothing":        {nil, "offset 0: not a tar, tar.gz or zip file: it starts with "},
+		"text":           {[]byte("hello"), "offset 0: not a tar, tar.gz or zip file: it starts with 68 65 6c 6c"},
+		"short tar":      {whole[:1024+512], `offset 1024: member "top/b/3.txt" has 3000 bytes, but only 512 remain`},
 		"cut header":     {whole[:512+100], "offset 612: unexpected EOF"},
-		"short gz":       {z[:len(z)/2], "(unpacked): the file ends too early"},
+		"short gz":       {z[:len(z)/2], "(decompressed): the file is truncated"},
 		"flipped gz":     {flipped, "gzip: invalid checksum"},
 		"short zip":      {asZip(t)[:100], "zip: not a valid zip file"},
 		"leading out":    {asTar(t, []string{"../out.txt"}), `member "../out.txt" is outside the archive`},
-		"twice the same": {asTar(t, []string{"top/a/1.txt", "top/a/1.txt"}), `two members are called "top/a/1.txt"`},
+		"twice the same": {asTar(t, []string{"top/a/1.txt", "top/a/1.txt"}), `duplicate member name "top/a/1.txt"`},
 	} {
 		_, err := list(t, file(t, c.b))
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "archive: ") {
@@ -326,8 +326,8 @@ func TestOtherMembersOfATar(t *testing.T) {
 	}{
 		"as it is":            {whole, ""},
 		"one block of zeros":  {whole[:len(whole)-end/2], ""},
-		"cut between members": {whole[:len(whole)-end], "the blocks of zeros that end a tar are missing"},
-		"sparse":              {sparse, `member "x" is sparse (want a plain tar)`},
+		"cut between members": {whole[:len(whole)-end], "end-of-archive marker is missing"},
+		"sparse":              {sparse, `member "x" is sparse (sparse files are not supported)`},
 		"absolute":            {tarOf(t, member{tar.Header{Name: "/etc/x", Typeflag: tar.TypeReg}, "x"}), `member "/etc/x" is outside the archive`},
 		"hidden way out":      {tarOf(t, member{tar.Header{Name: "a/../../x", Typeflag: tar.TypeReg}, "x"}), `member "../x" is outside the archive`},
 		"a way out by a link": {tarOf(t, member{tar.Header{Name: "../x", Typeflag: tar.TypeSymlink, Linkname: "y"}, ""}), `member "../x" is outside the archive`},
@@ -372,7 +372,7 @@ func TestMembersOfAZipAreCheckedAgainstTheirHeaders(t *testing.T) {
 		"as it is":        {func(*zip.FileHeader) {}, ""},
 		"more than said":  {func(h *zip.FileHeader) { h.UncompressedSize64 = 9 }, "a/1.txt: "},
 		"less than said":  {func(h *zip.FileHeader) { h.UncompressedSize64 = 1<<20 + 1 }, "a/1.txt: "},
-		"above the limit": {func(h *zip.FileHeader) { h.UncompressedSize64 = 1 << 40 }, "a/1.txt: 1099511627776 bytes, want at most 2097152"},
+		"above the limit": {func(h *zip.FileHeader) { h.UncompressedSize64 = 1 << 40 }, "a/1.txt: size is 1099511627776 bytes, the limit is 2097152"},
 		"checksum":        {func(h *zip.FileHeader) { h.CRC32++ }, "a/1.txt: zip: checksum error"},
 		"encrypted":       {func(h *zip.FileHeader) { h.Flags |= 1 }, "a/1.txt: the member is encrypted"},
 		"method":          {func(h *zip.FileHeader) { h.Method = 99 }, "a/1.txt: zip: unsupported compression algorithm"},

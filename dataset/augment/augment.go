@@ -1,6 +1,5 @@
-// Package augment changes training images at random, in another way each epoch: rotated,
-// shifted, sheared, zoomed, mirrored, brighter, cropped or with a hole. The fields are those of
-// Keras' ImageDataGenerator, and random crops and cutout.
+// Package augment applies random data augmentation to training images: rotation, shift, shear, zoom, flips, brightness, random
+// crops and cutout. The options match Keras' ImageDataGenerator, plus random crops and cutout.
 //
 //	(seed, epoch, sample id) ── Draw ──► Transform ──► one affine map ─┐
 //	                                                 src [h,w,c] ──► Apply ──► dst [h,w,c]
@@ -8,10 +7,9 @@
 // The result is a pure function of the spec, the image and its key, so every node computes the
 // same pixels.
 //
-// All geometric changes are one affine map from each pixel of the result to a position in the
-// source, where the four pixels around are interpolated. So an image is sampled only once. The
-// coefficients of the map are rounded to 32 fractional bits, and positions are integers: steps
-// from pixel to pixel, flips and crops are exact, and an unchanged image keeps its bits.
+// All geometric transforms are composed into one affine map from each output pixel to a position in the source, which is sampled
+// once, with bilinear interpolation. The coefficients are rounded to 32 fractional bits and positions are fixed-point integers,
+// so pixel steps, flips and crops are exact, and the identity transform is bit-identical to its input.
 //
 // With Keras' order and signs, the position for pixel p is
 //
@@ -19,55 +17,50 @@
 //	R = │cos θ  −sin θ│   S = │1  −sin σ│   Z = │zx    │   on columns (x, to the
 //	    │sin θ   cos θ│       │0   cos σ│       │    zy│   right), rows (y, down)
 //
-// Keras 3 differs in four ways. Its width_shift_range moves rows, and it rotates an image that
-// is not square around a point beside its centre; both are errors there. Its fill mode "wrap"
-// omits a column of each period, against its documentation. Before it changes the brightness, it
-// stretches each image to its own minimum and maximum.
+// Keras 3 differs in four ways. Its width_shift_range shifts vertically, and it rotates non-square images around an off-center
+// point; both are bugs. Its fill mode "wrap" omits one column per period, contrary to its documentation. It also rescales each
+// image to its own minimum and maximum before changing the brightness.
 package augment
 
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec says how much training images are changed. The fields are those of Keras'
-// ImageDataGenerator, besides RandomCrop and Cutout. Each image is changed by random amounts
-// within the ranges, others in each epoch.
+// Spec configures the augmentation of training images. Except for RandomCrop and Cutout, the fields match Keras'
+// ImageDataGenerator. Each image gets a new random transform within these ranges in every epoch.
 type Spec struct {
-	// The largest rotation in either direction, in degrees.
+	// The maximum rotation in either direction, in degrees.
 	RotationRange float64 `yaml:"rotation_range"`
-	// The largest shift to the left or right: a fraction of the width if below 1, else
-	// pixels.
+	// The maximum horizontal shift: a fraction of the width if below 1, otherwise pixels.
 	WidthShiftRange float64 `yaml:"width_shift_range"`
-	// The largest shift up or down, likewise.
+	// The maximum vertical shift: a fraction of the height if below 1, otherwise pixels.
 	HeightShiftRange float64 `yaml:"height_shift_range"`
-	// The largest angle of a shear, in degrees.
+	// The maximum shear angle, in degrees.
 	ShearRange float64 `yaml:"shear_range"`
-	// The range of two factors, for width and height. Above 1 the image gets smaller.
+	// The range of the zoom factors, drawn separately for width and height. Factors above 1 zoom out.
 	ZoomRange Range `yaml:"zoom_range"`
-	// Whether half of the images are mirrored left to right.
+	// Whether images are flipped horizontally with probability 0.5.
 	HorizontalFlip bool `yaml:"horizontal_flip"`
-	// Whether half of the images are mirrored top to bottom.
+	// Whether images are flipped vertically with probability 0.5.
 	VerticalFlip bool `yaml:"vertical_flip"`
-	// The number of pixels that an image is padded with on each side before a part of its
-	// original size is cut out.
+	// The padding in pixels on each side before a random crop of the original size is taken.
 	RandomCrop int `yaml:"random_crop"`
-	// What lies around an image, one of [FillModes].
+	// How points outside the image are filled, one of [FillModes].
 	FillMode string `yaml:"fill_mode"`
-	// The value around an image if FillMode is "constant", and that of a hole. Pixels go from 0 to 1.
+	// The fill value for cutout, and for points outside the image if FillMode is "constant". Pixel values range from 0 to 1.
 	Cval float64 `yaml:"cval"`
-	// The range of the factor that all values are multiplied by. The products are limited
-	// to [0, 1].
+	// The range of the brightness factor that multiplies all values. The results are clipped to [0, 1].
 	BrightnessRange Range `yaml:"brightness_range"`
-	// The side of a square hole, in pixels. Its centre is anywhere in the image, so a part
-	// of it may lie outside (DeVries and Taylor 2017).
+	// The side length of a square that is masked out, in pixels. Its center is anywhere in the image, so it may extend past the
+	// border (DeVries and Taylor 2017).
 	Cutout int `yaml:"cutout"`
 }
 
-// Range is the lower and the upper limit of a random factor. In a job file one number r stands
-// for [1-r, 1+r].
+// Range holds the lower and upper bound of a random factor. In a job file, a single number r means [1-r, 1+r].
 type Range [2]float64
 
 // Around returns [1-r, 1+r].
@@ -78,8 +71,7 @@ func Default() Spec {
 	return Spec{ZoomRange: Range{1, 1}, BrightnessRange: Range{1, 1}, FillMode: "nearest"}
 }
 
-// FillModes lists what may lie around an image. Each comment shows it for an image whose
-// row is a b c d.
+// FillModes returns the valid values of Spec.FillMode. The comments in its source show each for the row a b c d.
 func FillModes() []string {
 	return []string{
 		"nearest",  // the nearest pixel: a a a | a b c d | d d d
@@ -89,18 +81,18 @@ func FillModes() []string {
 	}
 }
 
-// Limits, which keep every position within 31 bits before the point.
+// These limits keep the integer part of every position within 31 bits.
 const (
-	maxSide  = 1 << 14 // pixels
-	maxZoom  = 64
-	minZoom  = 1.0 / 64
-	maxLight = 64
+	maxSide       = 1 << 14 // pixels
+	maxZoom       = 64
+	minZoom       = 1.0 / 64
+	maxBrightness = 64
 )
 
-// Validate returns which fields are out of their range, several errors joined.
+// Validate returns an error for each field that is out of range, joined.
 func (s *Spec) Validate() error {
 	shift := func(name string, x float64) error {
-		return field.Check(x >= 0 && x <= maxSide, name, x, "0 to %d: a fraction below 1, else pixels", maxSide)
+		return field.Check(x >= 0 && x <= maxSide, name, x, "0 to %d: a fraction if below 1, otherwise pixels", maxSide)
 	}
 	return errors.Join(
 		field.Check(s.RotationRange >= 0 && s.RotationRange <= 360, "rotation_range", s.RotationRange, "0 to 360 degrees"),
@@ -111,7 +103,7 @@ func (s *Spec) Validate() error {
 		field.Between("random_crop", s.RandomCrop, 0, maxSide),
 		field.OneOf("fill_mode", s.FillMode, FillModes()...),
 		field.Between("cval", s.Cval, -1e6, 1e6),
-		field.Check(s.BrightnessRange.within(0, maxLight), "brightness_range", s.BrightnessRange, "[lower, upper] from 0 to %d", maxLight),
+		field.Check(s.BrightnessRange.within(0, maxBrightness), "brightness_range", s.BrightnessRange, "[lower, upper] from 0 to %d", maxBrightness),
 		field.Between("cutout", s.Cutout, 0, maxSide))
 }
 
@@ -127,18 +119,7 @@ const (
 	constant
 )
 
-// modeOf returns the mode with a name, or -1.
-func modeOf(name string) mode {
-	for i, known := range FillModes() {
-		if name == known {
-			return mode(i)
-		}
-	}
-	return -1
-}
-
-// Augmenter changes images of one shape. It is immutable: any number of goroutines
-// may use it.
+// Augmenter augments images of one shape. It is immutable and safe for concurrent use.
 type Augmenter struct {
 	spec    Spec
 	mode    mode
@@ -146,21 +127,21 @@ type Augmenter struct {
 	h, w, c int
 }
 
-// New returns an Augmenter for images of a shape, [height width] or [height width channels]. It
-// fails if the spec or the shape is wrong.
+// New returns an Augmenter for images of shape [height width] or [height width channels]. It fails if the spec or the shape is
+// invalid.
 func New(s Spec, shape []int) (*Augmenter, error) {
 	if err := s.Validate(); err != nil {
 		return nil, fmt.Errorf("augment: %w", err)
 	}
 	if len(shape) != 2 && len(shape) != 3 {
-		return nil, fmt.Errorf("augment: samples of shape %v are not images (want [height width] or [height width channels])", shape)
+		return nil, fmt.Errorf("augment: samples of shape %v are not images (expected [height width] or [height width channels])", shape)
 	}
-	a := &Augmenter{spec: s, mode: modeOf(s.FillMode), cval: float32(s.Cval), h: shape[0], w: shape[1], c: 1}
+	a := &Augmenter{spec: s, mode: mode(slices.Index(FillModes(), s.FillMode)), cval: float32(s.Cval), h: shape[0], w: shape[1], c: 1}
 	if len(shape) == 3 {
 		a.c = shape[2]
 	}
 	if min(a.h, a.w, a.c) < 1 || max(a.h, a.w) > maxSide {
-		return nil, fmt.Errorf("augment: images of shape %v (want sides of 1 to %d pixels, and a channel)", shape, maxSide)
+		return nil, fmt.Errorf("augment: invalid image shape %v (height and width must be 1 to %d, channels at least 1)", shape, maxSide)
 	}
 	return a, nil
 }
@@ -168,6 +149,6 @@ func New(s Spec, shape []int) (*Augmenter, error) {
 // Len returns the length of an image, height × width × channels.
 func (a *Augmenter) Len() int { return a.h * a.w * a.c }
 
-// Image writes the changed image of a key to dst. dst and src are [h, w, c] and must not overlap;
-// other lengths panic. It allocates nothing.
+// Image writes the augmented image for key k to dst. dst and src are [h, w, c] and must not overlap; it panics on other lengths.
+// It does not allocate.
 func (a *Augmenter) Image(dst, src []float32, k Key) { a.Apply(dst, src, a.Draw(k)) }

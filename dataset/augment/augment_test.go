@@ -26,7 +26,7 @@ func modes(t *rapid.T) Spec {
 func TestNothingChangesByDefault(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := must(New(modes(t), shapes(t)))
-		src, dst := picture(a), make([]float32, a.Len())
+		src, dst := testImage(a), make([]float32, a.Len())
 		a.Image(dst, src, Key{rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "epoch"), rapid.Uint64().Draw(t, "id")})
 		if !slices.Equal(dst, src) {
 			t.Errorf("the image is %v, want %v", dst, src)
@@ -43,7 +43,7 @@ func TestFlipsAndCropsAreExact(t *testing.T) {
 		move := still
 		move.FlipX, move.FlipY = rapid.Bool().Draw(t, "flip x"), rapid.Bool().Draw(t, "flip y")
 		move.CropX, move.CropY = rapid.IntRange(-9, 9).Draw(t, "crop x"), rapid.IntRange(-9, 9).Draw(t, "crop y")
-		src, dst := picture(a), make([]float32, a.Len())
+		src, dst := testImage(a), make([]float32, a.Len())
 		a.Apply(dst, src, move)
 		for i, got := range dst {
 			x, y, c := i/a.c%a.w+move.CropX, i/a.c/a.w+move.CropY, i%a.c
@@ -97,7 +97,7 @@ func TestRunsAndBordersAgree(t *testing.T) {
 		spec.RotationRange = 180
 		a := must(New(spec, shapes(t)))
 		move := a.Draw(Key{ID: rapid.Uint64().Draw(t, "id")})
-		src, dst, want := picture(a), make([]float32, a.Len()), make([]float32, a.Len())
+		src, dst, want := testImage(a), make([]float32, a.Len()), make([]float32, a.Len())
 		a.Apply(dst, src, move)
 		m := a.affineOf(move)
 		for y := range a.h {
@@ -126,7 +126,7 @@ func TestASpanHasThePixelsWithinItsLimits(t *testing.T) {
 
 func TestPixelsDependOnTheKeyAlone(t *testing.T) {
 	a := must(New(everything(), []int{12, 17, 3}))
-	src := picture(a)
+	src := testImage(a)
 	const n = 6
 	first := make([]float32, n*a.Len())
 	for id := range n {
@@ -193,7 +193,7 @@ func TestFieldsDoNotChangeTheDrawsOfOthers(t *testing.T) {
 	}
 }
 
-func TestBrightnessIsLimited(t *testing.T) {
+func TestBrightnessIsClipped(t *testing.T) {
 	a := must(New(Default(), []int{1, 3}))
 	move := still
 	move.Brightness = 2
@@ -204,7 +204,7 @@ func TestBrightnessIsLimited(t *testing.T) {
 	}
 }
 
-func TestAHoleIsASquareWithinTheImage(t *testing.T) {
+func TestCutoutIsASquareWithinTheImage(t *testing.T) {
 	for _, c := range []struct {
 		side, x, y, want int // pixels in the hole
 	}{{3, 4, 4, 9}, {3, 0, 0, 4}, {2, 0, 0, 1}, {2, 7, 7, 4}, {99, 3, 3, 64}} {
@@ -214,7 +214,7 @@ func TestAHoleIsASquareWithinTheImage(t *testing.T) {
 		move := still
 		move.HoleX, move.HoleY = c.x, c.y
 		dst := make([]float32, a.Len())
-		a.Apply(dst, picture(a), move)
+		a.Apply(dst, testImage(a), move)
 		got := 0
 		for i, v := range dst {
 			if v == 7 && i%2 == 0 {
@@ -227,7 +227,7 @@ func TestAHoleIsASquareWithinTheImage(t *testing.T) {
 	}
 }
 
-func TestSpecsAreRefusedByField(t *testing.T) {
+func TestSpecsAreRejectedByField(t *testing.T) {
 	s := Spec{
 		RotationRange: -1, WidthShiftRange: math.NaN(), HeightShiftRange: 1e9, ShearRange: 90, ZoomRange: Range{2, 1},
 		RandomCrop: -1, FillMode: "mirror", Cval: math.Inf(1), BrightnessRange: Range{-1, 1}, Cutout: -1,
@@ -248,7 +248,7 @@ func TestSpecsAreRefusedByField(t *testing.T) {
 	}
 }
 
-func TestShapesThatAreNotImagesAreRefused(t *testing.T) {
+func TestShapesThatAreNotImagesAreRejected(t *testing.T) {
 	for _, shape := range [][]int{nil, {4}, {4, 4, 3, 1}, {0, 4}, {4, 4, 0}, {1 << 15, 4}} {
 		if _, err := New(Default(), shape); err == nil {
 			t.Errorf("shape %v is taken", shape)
@@ -258,7 +258,7 @@ func TestShapesThatAreNotImagesAreRefused(t *testing.T) {
 
 func TestImagesAllocateNothing(t *testing.T) {
 	a := must(New(everything(), []int{28, 28, 3}))
-	src, dst := picture(a), make([]float32, a.Len())
+	src, dst := testImage(a), make([]float32, a.Len())
 	id := uint64(0)
 	if n := testing.AllocsPerRun(100, func() { a.Image(dst, src, Key{ID: id}); id++ }); n != 0 {
 		t.Errorf("%v allocations an image", n)
@@ -274,7 +274,7 @@ func BenchmarkImage(b *testing.B) {
 	}{{"guide/150x150x3", guide(), []int{150, 150, 3}}, {"guide/28x28x1", guide(), []int{28, 28, 1}}, {"guide/32x32x4", guide(), []int{32, 32, 4}}} {
 		b.Run(c.name, func(b *testing.B) {
 			a := must(New(c.spec, c.shape))
-			src, dst := picture(a), make([]float32, a.Len())
+			src, dst := testImage(a), make([]float32, a.Len())
 			id := uint64(0)
 			for b.Loop() {
 				a.Image(dst, src, Key{ID: id})
@@ -285,7 +285,7 @@ func BenchmarkImage(b *testing.B) {
 	}
 }
 
-// FuzzSpec holds New and Image to: a spec is refused, or every image comes out, of
+// FuzzSpec holds New and Image to: a spec is rejected, or every image comes out, of
 // finite values.
 func FuzzSpec(f *testing.F) {
 	f.Add(40.0, 0.2, 0.2, 0.2, 0.8, 1.2, "nearest", 0.0, 1.0, 1.0, 4, 8, uint64(1), 5, 7)
@@ -301,7 +301,7 @@ func FuzzSpec(f *testing.F) {
 		if err != nil || a.Len() > 1<<12 {
 			return
 		}
-		src, dst := picture(a), make([]float32, a.Len())
+		src, dst := testImage(a), make([]float32, a.Len())
 		for i := range dst {
 			dst[i] = float32(math.NaN())
 		}

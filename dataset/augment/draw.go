@@ -9,19 +9,18 @@ type Key struct {
 	ID    uint64 // of the sample's record
 }
 
-// Transform has the changes of one image.
+// Transform holds the augmentation parameters of one image.
 type Transform struct {
 	Theta, Shear float64 // degrees
-	Dx, Dy       float64 // pixels from the written position to the one that is read, right and down
-	Zx, Zy       float64 // columns and rows of the source for each pixel
-	FlipX, FlipY bool    // whether left and right, top and bottom are exchanged
-	CropX, CropY int     // pixels from the image to the part that is cut out, right and down
-	Brightness   float32 // factor of every value, unless it is 1
-	HoleX, HoleY int     // centre of the hole
+	Dx, Dy       float64 // offset from output to source position in pixels, right and down
+	Zx, Zy       float64 // source columns and rows per output pixel
+	FlipX, FlipY bool    // horizontal and vertical flip
+	CropX, CropY int     // offset of the crop in pixels, right and down
+	Brightness   float32 // multiplies every value; 1 leaves the values unclipped
+	HoleX, HoleY int     // center of the cutout
 }
 
-// The words of a key's stream by their use. Each field has its own, so that it does not change the
-// random numbers of others.
+// Indices of the random words in a key's stream. Each parameter has its own, so that enabling one does not change the others.
 const (
 	drawTheta = iota
 	drawDx
@@ -39,7 +38,7 @@ const (
 	draws
 )
 
-// Draw returns the changes for a key.
+// Draw samples the transform for a key.
 func (a *Augmenter) Draw(k Key) Transform {
 	var words [(draws + 3) / 4 * 4]uint32
 	stream := rng.New(k.Seed, rng.Augment, k.Epoch, k.ID, 0)
@@ -66,7 +65,7 @@ func (a *Augmenter) Draw(k Key) Transform {
 	}
 }
 
-// pixels converts a shift of a job file to pixels.
+// pixels converts a shift range from a job file to pixels.
 func pixels(shift float64, side int) float64 {
 	if shift < 1 {
 		return float64(shift * float64(side))

@@ -69,7 +69,7 @@ func TestPixelsAreTheRecordedOnes(t *testing.T) {
 			spec := everything()
 			spec.FillMode = mode
 			a := must(New(spec, shape))
-			src, dst := picture(a), make([]float32, a.Len())
+			src, dst := testImage(a), make([]float32, a.Len())
 			for id := range uint64(20) {
 				a.Image(dst, src, Key{Seed: 7, Epoch: id % 3, ID: id})
 				if err := binary.Write(hash, binary.LittleEndian, dst); err != nil {
@@ -100,8 +100,8 @@ func guide() Spec {
 	return s
 }
 
-// picture is an image of which no two pixels are alike, in [0, 1).
-func picture(a *Augmenter) []float32 {
+// testImage is an image of which no two pixels are alike, in [0, 1).
+func testImage(a *Augmenter) []float32 {
 	x := make([]float32, a.Len())
 	for i := range x {
 		x[i] = float32(uint32(i)*2654435761>>8) * (1.0 / (1 << 24))

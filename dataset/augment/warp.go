@@ -19,8 +19,8 @@ type affine struct{ ux, uy, u0, vx, vy, v0 int64 }
 // fixed rounds to fixed point.
 func fixed(x float64) int64 { return int64(math.RoundToEven(x * (1 << point))) }
 
-// affineOf composes the geometry of a transform; see the package's comment. Half
-// pixels of the centre are halved last, so they are exact.
+// affineOf composes the geometric part of a transform; see the package comment. The center offset is halved last, so half pixels
+// are exact.
 func (a *Augmenter) affineOf(t Transform) (m affine) {
 	const degree = math.Pi / 180
 	sin, cos := fmath.Sin(float64(t.Theta*degree)), fmath.Cos(float64(t.Theta*degree))
@@ -45,8 +45,8 @@ func (a *Augmenter) affineOf(t Transform) (m affine) {
 	return m
 }
 
-// Apply writes the transformed src to dst. Both are [h, w, c] and must not overlap; other lengths
-// panic. It allocates nothing.
+// Apply writes the transformed src to dst. Both are [h, w, c] and must not overlap; it panics on other lengths. It does not
+// allocate.
 func (a *Augmenter) Apply(dst, src []float32, t Transform) {
 	if len(dst) != a.Len() || len(src) != a.Len() {
 		panic(fmt.Sprintf("augment: images of %d and %d values, want %d", len(dst), len(src), a.Len()))
@@ -60,8 +60,8 @@ func (a *Augmenter) Apply(dst, src []float32, t Transform) {
 	}
 }
 
-// warp computes every pixel of dst. In each row the pixels whose four sources are inside the image
-// are adjacent, and are computed without checks of the border.
+// warp computes every pixel of dst. In each row, the pixels whose four source pixels are inside the image are contiguous, and are
+// computed without border checks.
 func (a *Augmenter) warp(dst, src []float32, m affine) {
 	row := a.w * a.c
 	for y := range a.h {
@@ -110,7 +110,7 @@ func weight(place int64) float32 {
 // mix interpolates from a to b by weight t. It is exactly a if t is 0 or a equals b.
 func mix(a, b, t float32) float32 { return a + float32(t*(b-a)) }
 
-// inner fills dst from positions between four pixels.
+// inner fills dst from positions whose four neighbors are all inside the image.
 func (a *Augmenter) inner(dst, src []float32, u, du, v, dv int64) {
 	switch a.c {
 	case 1:
@@ -174,7 +174,7 @@ func (a *Augmenter) border(dst, src []float32, u, du, v, dv int64) {
 	}
 }
 
-// outside reports whether a position is beyond the centres of the outermost pixels.
+// outside reports whether a position is beyond the centers of the outermost pixels.
 func outside(place int64, n int) bool { return place < 0 || place > int64(n-1)<<point }
 
 func fill(dst []float32, v float32) {
@@ -189,7 +189,7 @@ func (m mode) pair(place int64, n int) (int, int) {
 	return m.pixel(i, n), m.pixel(i+1, n)
 }
 
-// pixel returns which of n pixels is at i, which may be outside 0 .. n-1.
+// pixel maps index i, which may be out of bounds, to 0 .. n-1.
 func (m mode) pixel(i, n int) int {
 	switch m {
 	case reflect:
@@ -209,7 +209,7 @@ func modulo(i, n int) int {
 	return i
 }
 
-// brighten multiplies and limits the products to [0, 1].
+// brighten multiplies x by factor and clips to [0, 1].
 func brighten(x []float32, factor float32) {
 	for i, v := range x {
 		x[i] = max(0, min(1, float32(v*factor)))

@@ -1,6 +1,6 @@
-// Package charset converts texts to UTF-8 and finds out in which encoding they are, where that can be told safely:
-// UTF-8, UTF-16 and UTF-32 by their marks or their zero bytes, and the 8-bit encodings of Windows by the letters of a
-// language that they would make of the text.
+// Package charset is the low-level detection and conversion of text encodings behind package dataset; most users don't need it.
+// It detects an encoding only where that is reliable: UTF-8, UTF-16 and UTF-32 from the byte order mark or the pattern of zero
+// bytes, and the 8-bit Windows code pages by checking which one decodes the text into the alphabet of a known language.
 package charset
 
 import (
@@ -20,7 +20,7 @@ import (
 // UTF8 is the name of the encoding that needs no conversion.
 const UTF8 = "utf-8"
 
-// marks are the byte order marks. That of UTF-32 begins like that of UTF-16.
+// marks are the byte order marks. UTF-32 is tested first, since its mark starts with that of UTF-16.
 var marks = []struct{ bytes, encoding string }{
 	{"\xef\xbb\xbf", UTF8},
 	{"\xff\xfe\x00\x00", "utf-32le"},
@@ -29,7 +29,7 @@ var marks = []struct{ bytes, encoding string }{
 	{"\xfe\xff", "utf-16be"},
 }
 
-// aliases are names that programs use and no standard lists.
+// aliases maps common nonstandard names to standard ones.
 var aliases = map[string]string{
 	"utf8": UTF8, "utf-8-sig": UTF8, "utf-8-bom": UTF8,
 	"utf16": "utf-16", "utf-16-le": "utf-16le", "utf-16-be": "utf-16be", "unicode": "utf-16",
@@ -37,7 +37,7 @@ var aliases = map[string]string{
 	"mac-roman": "macintosh", "macroman": "macintosh", "sjis": "shift_jis", "cp932": "shift_jis", "cp936": "gbk", "cp949": "euc-kr",
 }
 
-// Lookup returns the encoding with a name: that of the web, of IANA or of Python.
+// Lookup returns an encoding by its WHATWG, IANA or Python name.
 func Lookup(name string) (encoding.Encoding, error) {
 	key := strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "_", "-")
 	if alias, ok := aliases[key]; ok {
@@ -46,7 +46,7 @@ func Lookup(name string) (encoding.Encoding, error) {
 	switch key {
 	case UTF8:
 		return unicode.UTF8, nil
-	case "utf-16": // little-endian unless a mark says otherwise, as programs on Windows write it
+	case "utf-16": // little-endian, as on Windows, unless a byte order mark says otherwise
 		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), nil
 	case "utf-32le":
 		return utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM), nil
@@ -61,11 +61,11 @@ func Lookup(name string) (encoding.Encoding, error) {
 			return e, nil
 		}
 	}
-	return nil, fmt.Errorf("no encoding is called %q (want utf-8, utf-16, windows-1252, iso-8859-2, shift_jis or the like)", name)
+	return nil, fmt.Errorf("unknown encoding %q (examples: utf-8, utf-16, windows-1252, iso-8859-2, shift_jis)", name)
 }
 
-// Decode returns a text in UTF-8 without a byte order mark, and the name of the encoding that it had. The name "" stands
-// for the one that Detect finds. The result may share memory with b. Errors have the offset of the first wrong byte.
+// Decode converts b to UTF-8 without a byte order mark, and returns the name of the encoding used. If name is "", the encoding is
+// detected with [Detect]. The result may share memory with b. Errors locate the first invalid byte.
 func Decode(b []byte, name string) (text []byte, used string, err error) {
 	if used = name; name == "" {
 		if used, err = Detect(b); err != nil {
@@ -83,15 +83,15 @@ func Decode(b []byte, name string) (text []byte, used string, err error) {
 		}
 	} else {
 		if text, err = e.NewDecoder().Bytes(b); err != nil && !errors.Is(err, encoding.ErrInvalidUTF8) {
-			return nil, used, fmt.Errorf("not a text in %s: %w", used, err)
+			return nil, used, fmt.Errorf("cannot decode as %s: %w", used, err)
 		}
 		text = bytes.TrimPrefix(text, []byte("\ufeff"))
 		if i := bytes.Index(text, []byte("\ufffd")); i >= 0 {
-			return nil, used, fmt.Errorf("a character after %q is not %s (encoding: sets another)", tail(text[:i]), used)
+			return nil, used, fmt.Errorf("the character after %q is not valid %s (set encoding to use another)", tail(text[:i]), used)
 		}
 	}
 	if i := bytes.IndexByte(text, 0); i >= 0 {
-		return nil, used, fmt.Errorf("a character 0x00 after %q: this is not a text", tail(text[:i]))
+		return nil, used, fmt.Errorf("NUL character after %q: not a text file", tail(text[:i]))
 	}
 	return text, used, nil
 }

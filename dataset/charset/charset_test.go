@@ -22,7 +22,7 @@ var sentences = map[string][]string{
 	"utf-8":        {"plain\n", "日本語\n", "Größe\n"},
 }
 
-func TestEncodingsAreToldApart(t *testing.T) {
+func TestEncodingsAreDetected(t *testing.T) {
 	for name, texts := range sentences {
 		for _, text := range texts {
 			e, err := Lookup(name)
@@ -52,16 +52,16 @@ func TestMarksAreRemoved(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeToldIsAnError(t *testing.T) {
+func TestAnUndetectableEncodingIsAnError(t *testing.T) {
 	for _, c := range []struct{ text, name, want string }{
 		{"M\x84dchen, Stra\xe1e, K\x94ln\n", "", "encoding"},     // DOS
 		{"\x93\xfa\x96{\x8c\xea\x82\xcc\x83e\n", "", "encoding"}, // Shift-JIS
-		{"a\x00\x01\x02\xff\x00\x00\x07\x08", "", "not a text"},
+		{"a\x00\x01\x02\xff\x00\x00\x07\x08", "", "binary file"},
 		{"a text with a zero\x00in it", "", "not a text"},
 		{"ab\x00c", "", "not a text"},
 		{"Größe ist größer als Gr\xf6\xdfe, für Mädchen", "", "not UTF-8"},
 		{"a\xff", "utf-8", "offset 1: byte 0xff"},
-		{"a", "klingon", `no encoding is called "klingon"`},
+		{"a", "klingon", `unknown encoding "klingon"`},
 	} {
 		if got, used, err := Decode([]byte(c.text), c.name); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q is read as %q in %s, %v, want an error with %q", c.text, got, used, err, c.want)
@@ -69,7 +69,7 @@ func TestWhatCannotBeToldIsAnError(t *testing.T) {
 	}
 }
 
-func TestNamesOfOtherProgramsAreKnown(t *testing.T) {
+func TestEncodingAliasesAreKnown(t *testing.T) {
 	for _, name := range []string{"utf-8-sig", "UTF_16", "latin1", "Latin-1", "cp1252", "ISO-8859-15", "Shift_JIS", "cp850", "cp437", "mac_roman", "gbk", "euc-kr", "big5", "koi8-r", "cp1250"} {
 		if _, err := Lookup(name); err != nil {
 			t.Error(err)

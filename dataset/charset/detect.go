@@ -12,11 +12,11 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// ErrUnknown is the error of a text that doesn't show which encoding it is in.
-var ErrUnknown = errors.New("the encoding can't be told safely (set encoding, such as windows-1252 or shift_jis)")
+// ErrUnknown is returned if the encoding of a text cannot be detected reliably.
+var ErrUnknown = errors.New("the encoding cannot be detected reliably (set encoding, such as windows-1252 or shift_jis)")
 
-// Detect returns the name of the encoding of a text. The error of a text whose encoding can't be told names the field
-// encoding. A text in UTF-8 with single wrong bytes is one in UTF-8.
+// Detect returns the name of the encoding of b. If it cannot be detected, the error tells the user to set the encoding field.
+// UTF-8 with a few invalid bytes is still reported as UTF-8.
 func Detect(b []byte) (name string, err error) {
 	for _, m := range marks {
 		if bytes.HasPrefix(b, []byte(m.bytes)) {
@@ -32,8 +32,8 @@ func Detect(b []byte) (name string, err error) {
 	return detectWindows(b)
 }
 
-// detectWide tells UTF-16 without a mark by its blanks, line ends and separators, one byte of which is zero. Texts in any
-// language have some. Where most pairs of bytes are two characters of ASCII, the zero is a stray one.
+// detectWide detects UTF-16 without a byte order mark from its spaces, line endings and separators, which occur in any language
+// and have a zero byte. If most byte pairs are two ASCII characters, the zero is a stray byte.
 func detectWide(b []byte) (string, error) {
 	var little, big, narrow int
 	for i := 0; i+1 < min(len(b), sampleBytes); i += 2 {
@@ -54,21 +54,20 @@ func detectWide(b []byte) (string, error) {
 		return "utf-16be", nil
 	}
 	if sample := b[:min(len(b), sampleBytes)]; 2*bytes.Count(sample, []byte{0}) > len(sample) {
-		return "", errors.New("this is not a text: it has hardly anything but zero bytes (was the file copied completely?)")
+		return "", errors.New("not a text file: it consists mostly of zero bytes (was the file copied completely?)")
 	}
-	if utf8.Valid(b) { // with a few zeros in it, which the reader of the text reports
+	if utf8.Valid(b) { // with a few zero bytes, which the caller reports
 		return UTF8, nil
 	}
-	return "", fmt.Errorf("offset %d: byte 0x00: this is not a text, but a binary file (or set encoding)", bytes.IndexByte(b, 0))
+	return "", fmt.Errorf("offset %d: byte 0x00: this is a binary file, not text (if it is text, set encoding)", bytes.IndexByte(b, 0))
 }
 
 func isASCIIText(c byte) bool { return c >= ' ' && c < 0x7f || c == '\n' || c == '\r' || c == '\t' }
 
-// sampleBytes is how much of a text the detection reads closely.
+// sampleBytes is the number of bytes that detection examines.
 const sampleBytes = 1 << 20
 
-// mostlyUTF8 reports whether most of the bytes that are not ASCII belong to characters in UTF-8. In other encodings such
-// sequences are rare.
+// mostlyUTF8 reports whether most non-ASCII sequences are valid UTF-8. Such sequences are rare in other encodings.
 func mostlyUTF8(b []byte) bool {
 	good, bad := 0, 0
 	for i := 0; i < len(b) && good+bad < sampleChars; {
@@ -87,7 +86,7 @@ func mostlyUTF8(b []byte) bool {
 	return good > 0 && good >= bad
 }
 
-// sampleChars is how many characters beyond ASCII the detection reads.
+// sampleChars is the number of non-ASCII characters that detection examines.
 const sampleChars = 1 << 16
 
 // candidate is an 8-bit encoding with the alphabets of the languages that it is used for, ASCII excepted.
@@ -125,15 +124,14 @@ var candidates = []candidate{
 	{"windows-1253", charmap.Windows1253, []string{"αάβγδεέζηήθιίϊΐκλμνξοόπρσςτυύϋΰφχψωώ"}}, // Greek
 }
 
-// signs are characters beside letters that texts in every language have.
+// signs are the non-letter characters that occur in every language.
 const signs = "€£¥§©®™°²³¹µ½¼¾±×÷«»„“”‚‘’‹›–—…•·¿¡№´`¨\u00a0"
 
-// explained is the share of characters that a language has to explain.
+// explained is the minimum fraction of non-ASCII characters that must belong to one language.
 const explained = 0.95
 
-// detectWindows compares what the encodings make of a text. One language has to explain the letters. Windows-1252 may
-// also have the letters of several, as in a list of names from many countries, unless another encoding explains them
-// better.
+// detectWindows scores the text under each Windows code page. The letters must belong to one language. Windows-1252 may also mix
+// languages, as in a list of international names, unless another encoding fits a single language.
 func detectWindows(b []byte) (string, error) {
 	best, bestScore := "", 0.0
 	var west float64
@@ -156,8 +154,8 @@ func detectWindows(b []byte) (string, error) {
 	return "", fmt.Errorf("offset %d: byte 0x%02x is not UTF-8, and %w", i, b[i], ErrUnknown)
 }
 
-// scores returns the share of the characters beyond ASCII that the best language explains, and the share that all
-// languages of the encoding explain together.
+// scores returns the fraction of non-ASCII characters that belong to the best language of the encoding, and the fraction that
+// belong to any of its languages.
 func (c *candidate) scores(b []byte) (one, all float64) {
 	counts := make([]int, len(c.alphabets))
 	total, together := 0, 0
@@ -174,7 +172,7 @@ func (c *candidate) scores(b []byte) (one, all float64) {
 		total++
 		before, r, after := at(i-1), at(i), at(i+1)
 		if strings.ContainsRune(signs, r) {
-			// No sign but an apostrophe or a point is between two letters.
+			// Only an apostrophe or a middle dot occurs between two letters.
 			if strings.ContainsRune("’´`·", r) || !unicode.IsLetter(before) || !unicode.IsLetter(after) {
 				together++
 				for k := range counts {
@@ -184,7 +182,7 @@ func (c *candidate) scores(b []byte) (one, all float64) {
 			continue
 		}
 		if !unicode.IsLetter(r) || unicode.IsUpper(r) && unicode.IsLower(before) || unicode.Is(unicode.Latin, r) != unicode.Is(unicode.Latin, letterOr(r, before, after)) {
-			continue // a capital inside a word, or two scripts in one
+			continue // an upper-case letter inside a word, or mixed scripts
 		}
 		any := false
 		for k, letters := range c.alphabets {

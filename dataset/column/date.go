@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// Order says whether the day or the month is first in dates such as 1/2/2024.
+// Order specifies whether the day or the month comes first in dates such as 1/2/2024.
 type Order uint8
 
 const (
-	AnyOrder Order = iota // the date has only one reading
+	AnyOrder Order = iota // the date does not determine the order
 	DayFirst
 	MonthFirst
 )
 
-// eastAsian makes 2024-1-31 of 2024年1月31日 and 2024년 1월 31일.
+// eastAsian converts 2024年1月31日 and 2024년 1월 31일 to 2024-1-31.
 var eastAsian = strings.NewReplacer("年", "-", "月", "-", "日", "", "년 ", "-", "월 ", "-", "일", "")
 
-// ParseDate reads a trimmed field that holds a date, with or without a time. Dates such as 1/2/2024
-// are read by the given order; read has the only order by which the date can be read, if it has two
-// numbers before the year.
+// ParseDate parses a trimmed field as a date with an optional time. Ambiguous dates such as 1/2/2024 are parsed in the given
+// order. If only one order is possible, as in 31/1/2024, read is that order; otherwise it is AnyOrder.
 func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 	if len(b) < 6 || len(b) > 40 || !hasDigit(b) {
 		return t, 0, false
@@ -33,7 +32,7 @@ func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 	}
 	var part [3]datePart
 	for i := range part {
-		if i == 2 && s == "" && part[0].digits == 4 && part[1].digits == 2 && part[0].sign == '-' { // 2024-01 is its first day
+		if i == 2 && s == "" && part[0].digits == 4 && part[1].digits == 2 && part[0].sign == '-' { // 2024-01 means the first of the month
 			part[i] = datePart{value: 1, digits: 2}
 			break
 		}
@@ -67,7 +66,7 @@ func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 		}
 	}
 	if year.digits == 2 {
-		if year.value += 1900; year.value < 1970 { // as in POSIX, but 69 is 2069 there, too
+		if year.value += 1900; year.value < 1970 { // as in POSIX, except that 69 is 2069
 			year.value += 100
 		}
 	} else if year.digits != 4 {
@@ -83,7 +82,7 @@ func ParseDate(b []byte, order Order) (t time.Time, read Order, ok bool) {
 	return t.Add(clock), read, true
 }
 
-// TwoOrders reports whether a date can be read in both orders, with different results.
+// TwoOrders reports whether a date is ambiguous: valid in both orders, with different results.
 func TwoOrders(b []byte) bool {
 	d, read, ok := ParseDate(b, DayFirst)
 	m, _, _ := ParseDate(b, MonthFirst)
@@ -95,12 +94,12 @@ type datePart struct {
 	value  int
 	digits int  // 0 for a name
 	name   bool // of a month
-	sign   byte // after it
+	sign   byte // the separator after it
 }
 
 const months = "janfebmaraprmayjunjulaugsepoctnovdec"
 
-// nextPart reads digits, or the name of a month, and the sign after them.
+// nextPart parses digits or a month name, and the separator after it.
 func nextPart(s string) (p datePart, rest string, ok bool) {
 	i := 0
 	for i < len(s) && s[i]-'0' <= 9 {
@@ -133,8 +132,7 @@ func nextPart(s string) (p datePart, rest string, ok bool) {
 	return p, s[i:], true
 }
 
-// parseClock reads the time after a date; "" is midnight. Zones are ignored: people mean the time on
-// their wall.
+// parseClock parses the time of day after a date; "" is midnight. Time zones are ignored: the result is wall-clock time.
 func parseClock(s string) (time.Duration, bool) {
 	s = strings.TrimSpace(strings.TrimSuffix(strings.TrimPrefix(s, "T"), "UTC"))
 	if s == "" {
@@ -160,7 +158,7 @@ func isDay(b []byte) bool {
 	return ok
 }
 
-// dates reports whether all numbers are dates, or the fields that are no numbers, but for a few.
+// dates reports whether all numbers are dates or, in a column without numbers, nearly all distinct values are.
 func (s *Survey) dates() bool {
 	if s.days > 0 && s.days == s.Numbers() && s.Others.N == 0 {
 		return true
@@ -177,8 +175,7 @@ func (s *Survey) dates() bool {
 	return 10*n >= 9*len(s.names)
 }
 
-// Orders returns dates that can only be read with the day first, or the month first, and one that can
-// be read either way.
+// Orders counts the dates that are valid only day-first, those valid only month-first, and the ambiguous ones.
 func (s *Survey) Orders() (dayFirst, monthFirst, either Tally) {
 	for name, t := range s.names {
 		switch _, read, ok := ParseDate([]byte(name), DayFirst); {

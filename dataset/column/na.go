@@ -6,11 +6,11 @@ import (
 	"unicode/utf8"
 )
 
-// Marks are fields that stand for a missing value in a column, such as -999 and unknown.
+// Marks lists additional missing-value markers of a column, such as -999 and unknown.
 type Marks []string
 
-// Has reports whether a trimmed field is one of the marks. Numbers may be written in another way (-999.0), and names in upper
-// or lower case. comma says that decimals have a comma.
+// Has reports whether a trimmed field is one of the markers. Numbers match by value (-999.0), and text ignores case. comma
+// selects a decimal comma.
 func (m Marks) Has(b []byte, comma bool) bool {
 	if len(m) == 0 || len(b) == 0 {
 		return false
@@ -28,17 +28,17 @@ func (m Marks) Has(b []byte, comma bool) bool {
 		return false
 	}
 	return slices.ContainsFunc(m, func(mark string) bool {
-		if mark == "" || b[0]|mark[0] < utf8.RuneSelf && b[0]|0x20 != mark[0]|0x20 { // as most names; folding them takes long
+		if mark == "" || b[0]|mark[0] < utf8.RuneSelf && b[0]|0x20 != mark[0]|0x20 { // fast path: Fold is slow
 			return false
 		}
 		return Fold(mark) == Fold(string(b))
 	})
 }
 
-// probablyMissing are words that often, but not always, stand for a missing value, folded.
+// probablyMissing lists, in folded form, words that often but not always mean a missing value.
 var probablyMissing = strings.Fields("unknown missing undefined unspecified unbekannt fehlt inconnu inconnue desconocido desconhecido sconosciuto nd nr nk n.r n.k")
 
-// MayBeMissing reports whether a trimmed field is a word for a missing value that may have another meaning, too.
+// MayBeMissing reports whether a trimmed field is a word that often means a missing value, but may also be a category.
 func MayBeMissing(b []byte) bool {
 	return len(b) < 20 && slices.Contains(probablyMissing, Fold(string(b)))
 }

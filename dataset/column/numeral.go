@@ -11,27 +11,27 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Mark is what the separators in a number show about its decimal sign.
+// Mark is the decimal separator that a number's notation implies.
 type Mark uint8
 
 const (
-	Whole        Mark = iota // there is none
+	Whole        Mark = iota // no separator
 	Point                    // a point, as in 1.5 and 1,234.5
 	Comma                    // a comma, as in 1,5 and 1.234,5
-	PointOrGroup             // 1.234, which is 1234 where decimals have a comma
-	CommaOrGroup             // 1,234, which is 1234 where decimals have a point
+	PointOrGroup             // 1.234, which is 1234 with a decimal comma
+	CommaOrGroup             // 1,234, which is 1234 with a decimal point
 	numMarks
 )
 
-// Numeral is a number as a field has it.
+// Numeral is a number parsed from a field. Its value may depend on the column's decimal separator.
 type Numeral struct {
 	Mark    Mark
-	Unit    string  // after the number, or a currency before it; in lower case
-	decimal float64 // if the only separator is the decimal sign
-	grouped float64 // if it separates thousands
+	Unit    string  // unit suffix or currency prefix, in lower case
+	decimal float64 // value if the only separator is the decimal separator
+	grouped float64 // value if it is a thousands separator
 }
 
-// Value returns the number. comma says that ambiguous numerals have a decimal comma.
+// Value returns the number. comma selects a decimal comma for ambiguous numerals.
 func (n *Numeral) Value(comma bool) float64 {
 	if n.Mark == PointOrGroup && comma || n.Mark == CommaOrGroup && !comma {
 		return n.grouped
@@ -39,18 +39,18 @@ func (n *Numeral) Value(comma bool) float64 {
 	return n.decimal
 }
 
-// Parse reads a trimmed field that holds a finite number.
+// Parse parses a trimmed field as a finite number.
 func Parse(b []byte) (n Numeral, ok bool) {
-	if n, ok = simple(b); ok || len(b) > maxNumeral || !hasDigit(b) {
+	if n, ok = parseSimple(b); ok || len(b) > maxNumeral || !hasDigit(b) {
 		return n, ok
 	}
-	return written(string(b))
+	return parseFormatted(string(b))
 }
 
-// maxNumeral is the most bytes of a number with its unit.
+// maxNumeral is the maximum length in bytes of a number with its unit.
 const maxNumeral = 64
 
-// hasDigit reports whether a field has an ASCII digit, or may have another one.
+// hasDigit reports whether a field contains an ASCII digit or a non-ASCII byte, which may belong to a digit of another script.
 func hasDigit(b []byte) bool {
 	for _, c := range b {
 		if c-'0' <= 9 || c >= utf8.RuneSelf {
@@ -63,9 +63,9 @@ func hasDigit(b []byte) bool {
 // exactTens has the powers of ten that float64 holds exactly.
 var exactTens = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22}
 
-// simple reads digits with at most one separator, which most numbers are. The result is
-// correctly rounded, since both operands of its only operation are exact.
-func simple(b []byte) (n Numeral, ok bool) {
+// parseSimple is the fast path for digits with at most one separator. The result is correctly rounded, since both operands of its
+// only operation are exact.
+func parseSimple(b []byte) (n Numeral, ok bool) {
 	negative := false
 	if len(b) > 1 && (b[0] == '-' || b[0] == '+') {
 		negative = b[0] == '-'
@@ -100,10 +100,11 @@ func simple(b []byte) (n Numeral, ok bool) {
 }
 
 func signed(digits uint64, negative bool) float64 {
-	if v := float64(int64(digits)); !negative { // as int64, which processors convert at once
-		return v
+	v := float64(int64(digits)) // int64 converts in one instruction
+	if negative {
+		return -v
 	}
-	return -float64(int64(digits))
+	return v
 }
 
 // markOf returns the mark of a number with a single separator.
@@ -120,15 +121,15 @@ func markOf(comma bool, before, after int, zeroFirst bool) Mark {
 	return Point
 }
 
-// plainSigns replaces typographic minus signs and apostrophes, and the separators of Arabic. Normalization has replaced
-// blanks.
+// plainSigns replaces typographic minus signs and apostrophes, and the Arabic separators. NFKC has already replaced special
+// spaces.
 var plainSigns = strings.NewReplacer("\u2212", "-", "\u2013", "-", "\u2019", "'", "\u066a", "%", "\u066b", ".", "\u066c", ",")
 
 // zeros has the digit 0 of scripts that write numbers from left to right with ten digits: Arabic, Persian, Devanagari,
 // Bengali, Gurmukhi, Gujarati, Tamil, Telugu, Kannada, Malayalam, Thai, Lao, Burmese and Khmer.
 var zeros = []rune("٠۰०০੦૦௦౦೦൦๐໐၀០")
 
-// latinDigit returns a digit of another script as one of 0 to 9.
+// latinDigit maps a digit of another script to 0-9.
 func latinDigit(r rune) rune {
 	if r >= zeros[0] {
 		for _, zero := range zeros {
@@ -140,10 +141,10 @@ func latinDigit(r rune) rune {
 	return r
 }
 
-// currencies may be before a number.
+// currencies may precede a number.
 var currencies = []string{"us$", "$", "€", "£", "¥", "₹", "usd", "eur", "gbp", "chf", "jpy", "inr", "rs."}
 
-// hasFootnote reports whether a digit that is raised or in a circle follows another digit: 4¹ is not 41.
+// hasFootnote reports whether a superscript or circled digit follows another digit: 4¹ is not 41.
 func hasFootnote(s string) bool {
 	before := ' '
 	for _, r := range s {
@@ -155,15 +156,15 @@ func hasFootnote(s string) bool {
 	return false
 }
 
-// written reads a number with separators, an exponent, or a unit.
-func written(s string) (n Numeral, ok bool) {
+// parseFormatted parses a number with separators, an exponent or a unit.
+func parseFormatted(s string) (n Numeral, ok bool) {
 	if hasFootnote(s) {
 		return n, false
 	}
 	s = strings.ToLower(strings.Map(latinDigit, plainSigns.Replace(norm.NFKC.String(s))))
-	s = strings.TrimPrefix(s, "'") // of a number that a spreadsheet keeps as a text
+	s = strings.TrimPrefix(s, "'") // spreadsheet prefix for a number stored as text
 	negative := false
-	if inner, found := strings.CutPrefix(s, "("); found { // as accountants write −1
+	if inner, found := strings.CutPrefix(s, "("); found { // accounting notation: (1) is −1
 		if s, found = strings.CutSuffix(inner, ")"); !found {
 			return n, false
 		}
@@ -194,7 +195,7 @@ func written(s string) (n Numeral, ok bool) {
 		n.Mark = Point
 	}
 	unit := strings.TrimLeft(s[end+len(exponent):], " ")
-	if unit == "-" && !negative { // as accounting programs write −5
+	if unit == "-" && !negative { // accounting notation: 5- is −5
 		negative, unit = true, ""
 	}
 	if unit != "" && (n.Unit != "" || !isUnit(unit)) {
@@ -216,9 +217,9 @@ func float(digits string, negative bool) (v float64, ok bool) {
 	return v, !math.IsInf(v, 0) && (err == nil || v == 0) // 1e-400 is 0
 }
 
-// infinite reports whether a field is a number that 64 bits can't hold, or the word for it.
+// infinite reports whether a field overflows float64 or spells infinity.
 func infinite(b []byte) bool {
-	v, _ := strconv.ParseFloat(string(b), 64) // the error is that of another field
+	v, _ := strconv.ParseFloat(string(b), 64) // v is 0 if the field is not a number
 	return math.IsInf(v, 0)
 }
 
@@ -257,8 +258,8 @@ func exponentOf(s string) string {
 	return s[:i]
 }
 
-// separate finds the decimal sign among the separators of a number. decimal has a point for it;
-// grouped is the other reading of an ambiguous number.
+// separate identifies the decimal separator of a number. decimal is the number with a decimal point; grouped is the alternative
+// interpretation of an ambiguous number.
 func separate(s string) (decimal, grouped string, mark Mark, ok bool) {
 	points, commas := strings.Count(s, "."), strings.Count(s, ",")
 	whole, fraction, mark := s, "", Whole
@@ -269,7 +270,7 @@ func separate(s string) (decimal, grouped string, mark Mark, ok bool) {
 		mark = Comma
 	case commas > 1 && points == 0:
 		mark = Point
-	default: // the last separator is the decimal sign
+	default: // the last separator is the decimal separator
 		if strings.Count(s, s[at:at+1]) > 1 {
 			return "", "", 0, false
 		}
@@ -294,8 +295,8 @@ func separate(s string) (decimal, grouped string, mark Mark, ok bool) {
 	return joined, grouped, mark, true
 }
 
-// join removes the separators between groups of digits: three in each but the first, or two as in
-// 12,34,567. groups is -1 if they aren't such groups, and 0 for digits alone.
+// join removes thousands separators. All groups but the first have three digits, or two as in 12,34,567. groups is -1 for invalid
+// grouping, and 0 if there is no separator.
 func join(s string) (digits string, groups int) {
 	i := strings.IndexAny(s, ".,' _")
 	if i < 0 {
@@ -324,10 +325,10 @@ func allDigits(s string) bool {
 	return true
 }
 
-// ordinals are the endings of 1st, 2nd, 3rd and 4th, which are names.
+// ordinals are the suffixes of 1st, 2nd, 3rd and 4th, which are categories.
 var ordinals = []string{"st", "nd", "rd", "th"}
 
-// monthNames are no units: spreadsheets write 3. Jan where 3.1 was typed.
+// monthNames are not units: spreadsheets convert 3.1 to 3. Jan.
 var monthNames = strings.Fields(`jan feb mar apr may jun jul aug sep sept oct nov dec mär mrz mai okt dez janv févr fév avr juil août déc ene abr ago dic
 	january february march april june july august september october november december januar februar märz juni juli oktober dezember
 	janvier février mars avril juin juillet septembre octobre novembre décembre enero febrero marzo abril mayo junio julio agosto septiembre octubre
@@ -338,7 +339,7 @@ func namesMonth(s string) bool {
 	return slices.Contains(monthNames, strings.TrimSuffix(first, "."))
 }
 
-// isUnit reports whether s may be a unit: at most three short words of letters and signs, such as
+// isUnit reports whether s may be a unit: at most three short words of letters and symbols, such as
 // "kw", "%", "°c", "m2" and "eur / month".
 func isUnit(s string) bool {
 	if len(s) > 24 || strings.Count(s, " ") > 2 || slices.Contains(ordinals, s) || namesMonth(s) {
@@ -347,7 +348,7 @@ func isUnit(s string) bool {
 	before := ' '
 	for _, r := range s {
 		switch {
-		case unicode.IsLetter(r) && (before == '2' || before == '3'): // 5m2b is no area
+		case unicode.IsLetter(r) && (before == '2' || before == '3'): // 5m2b is not an area
 			return false
 		case unicode.IsLetter(r), r == ' ', strings.ContainsRune(`%‰°²³µ/·.^"'$€£¥₹`, r):
 		case (r == '2' || r == '3') && (unicode.IsLetter(before) || before == '^'): // m2

@@ -9,28 +9,28 @@ import (
 	"time"
 )
 
-// Reading says how the fields of a column become numbers. It is stored with a model, so that
-// predictions read as training did.
+// Reading specifies how the fields of a column are converted to numbers. It is stored with the model, so that inference parses
+// its input as training did.
 type Reading struct {
-	Comma  bool     `json:"comma,omitempty"`  // decimals have a comma; else a point
-	Open   bool     `json:"open,omitempty"`   // no row had decimals, so Comma says nothing about other files
-	Unit   string   `json:"unit,omitempty"`   // that numbers may have
-	Truth  bool     `json:"truth,omitempty"`  // fields say yes or no: 1 or 0
-	Date   string   `json:"date,omitempty"`   // the part of a date that is the number, one of Parts
-	Months bool     `json:"months,omitempty"` // of 1/2/2024, the month is first; else the day
-	Absent bool     `json:"absent,omitempty"` // the number is 1 where the value is missing, else 0
-	Marks  bool     `json:"marks,omitempty"`  // in a column of names, NA, ? and the like are no names, but missing values
-	NA     Marks    `json:"na,omitempty"`     // other fields that stand for a missing value
-	Fill   *float64 `json:"fill,omitempty"`   // instead of a missing value; nil if that is an error
+	Comma  bool     `json:"comma,omitempty"`  // the decimal separator is a comma rather than a point
+	Open   bool     `json:"open,omitempty"`   // no row had decimals, so Comma does not constrain other files
+	Unit   string   `json:"unit,omitempty"`   // unit that numbers may carry
+	Truth  bool     `json:"truth,omitempty"`  // fields are Booleans, converted to 1 or 0
+	Date   string   `json:"date,omitempty"`   // date component that is extracted, one of Parts
+	Months bool     `json:"months,omitempty"` // in dates such as 1/2/2024, the month comes first rather than the day
+	Absent bool     `json:"absent,omitempty"` // missing-value indicator: 1 if the value is missing, otherwise 0
+	Marks  bool     `json:"marks,omitempty"`  // in a categorical column, NA, ? and the like are missing values, not categories
+	NA     Marks    `json:"na,omitempty"`     // additional missing-value markers
+	Fill   *float64 `json:"fill,omitempty"`   // value imputed for missing values; if nil, they are an error
 }
 
-// Parts lists the parts of a date that can be a number.
+// Parts lists the date components that can be extracted.
 var Parts = []string{"days", "year", "month", "day", "weekday", "hour"}
 
-// ErrMissing is the error of a field that has no value.
+// ErrMissing is returned for a field without a value.
 var ErrMissing = errors.New("the value is missing")
 
-// Number reads a field. missing reports that the number is r.Fill.
+// Number converts a field to a number. missing reports that the value is missing, in which case r.Fill is returned.
 func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 	b := Trim(field)
 	if r.NA.Has(b, r.Comma) {
@@ -42,7 +42,7 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 		}
 		return 0, false, nil
 	}
-	if n, ok := simple(b); ok && !r.Truth && r.Date == "" { // most are
+	if n, ok := parseSimple(b); ok && !r.Truth && r.Date == "" { // fast path
 		return r.value(b, &n)
 	}
 	if IsMissing(b) {
@@ -55,7 +55,7 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 	case r.Truth:
 		yes, ok := ParseTruth(b)
 		if !ok {
-			return 0, false, fmt.Errorf("%q is neither yes nor no", Short(b))
+			return 0, false, fmt.Errorf("%q is not a Boolean (such as yes or no)", Short(b))
 		}
 		if yes {
 			return 1, false, nil
@@ -74,10 +74,10 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 	}
 	n, ok := Parse(b)
 	if !ok && infinite(b) {
-		return 0, false, fmt.Errorf("%q does not fit into 32 bits", Short(b))
+		return 0, false, fmt.Errorf("%q is out of range for float32", Short(b))
 	}
 	if !ok && MayBeMissing(b) {
-		return 0, false, fmt.Errorf("%q is not a number (na_values: [%[1]s] makes it a missing value)", Short(b))
+		return 0, false, fmt.Errorf("%q is not a number (na_values: [%[1]s] treats it as missing)", Short(b))
 	}
 	if !ok {
 		return 0, false, fmt.Errorf("%q is not a number", Short(b))
@@ -88,11 +88,11 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 func (r *Reading) value(b []byte, n *Numeral) (float64, bool, error) {
 	switch {
 	case n.Mark == Point && r.Comma:
-		return 0, false, fmt.Errorf("%q has a decimal point, but the numbers of the column have decimal commas", Short(b))
+		return 0, false, fmt.Errorf("%q has a decimal point, but the column uses decimal commas", Short(b))
 	case n.Mark == Comma && !r.Comma:
-		return 0, false, fmt.Errorf("%q has a decimal comma, but the numbers of the column have decimal points", Short(b))
+		return 0, false, fmt.Errorf("%q has a decimal comma, but the column uses decimal points", Short(b))
 	case n.Unit != r.Unit && n.Unit != "":
-		return 0, false, fmt.Errorf("%q has another unit than the rest of the column", Short(b))
+		return 0, false, fmt.Errorf("%q has a different unit from the rest of the column", Short(b))
 	}
 	return n.Value(r.Comma), false, nil
 }
@@ -113,18 +113,18 @@ func partOf(t time.Time, part string) float64 {
 	return float64(t.Unix()) / 86400
 }
 
-// Validate checks a reading that was decoded.
+// Validate checks a Reading that was decoded from JSON.
 func (r *Reading) Validate() error {
 	if r.Date != "" && !slices.Contains(Parts, r.Date) {
-		return fmt.Errorf("%q is not a part of a date (want %s)", r.Date, strings.Join(Parts, ", "))
+		return fmt.Errorf("%q is not a date component (expected one of %s)", r.Date, strings.Join(Parts, ", "))
 	}
 	if r.Fill != nil && math.Abs(*r.Fill) > math.MaxFloat64 {
-		return fmt.Errorf("missing values become %v, want a finite number", *r.Fill)
+		return fmt.Errorf("the fill value for missing values is %v, but must be finite", *r.Fill)
 	}
 	return nil
 }
 
-// Short shortens a field for a message.
+// Short truncates a field for use in a message.
 func Short(b []byte) string {
 	const most = 60
 	if len(b) <= most {

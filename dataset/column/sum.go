@@ -5,11 +5,11 @@ import (
 	"math/big"
 )
 
-// Sum adds float64 values without rounding, in the way of Neal, "Fast exact summation using small
-// and large superaccumulators" (2015): in a long integer whose limbs are carried late.
+// Sum adds float64 values exactly, following Neal, "Fast exact summation using small and large superaccumulators" (2015): it
+// accumulates into a multi-limb integer and defers carries.
 type Sum struct {
 	first int     // limb i counts units of 2^(32·(first+i) − 1074)
-	limbs []int64 // between the carries, each may hold 2^31 addends
+	limbs []int64 // each can absorb 2^31 addends between carries
 }
 
 // Add adds a finite value.
@@ -41,7 +41,7 @@ func (s *Sum) Add(x float64) {
 	}
 }
 
-// grow makes room for three limbs from a place on, and for the carry above them. It returns their index.
+// grow makes room for three limbs starting at place, plus one for the carry. It returns the index of the first.
 func (s *Sum) grow(place int) int {
 	first, end := place, place+4
 	if len(s.limbs) > 0 {
@@ -80,10 +80,10 @@ func (s *Sum) Rat() *big.Rat {
 	return new(big.Rat).SetFrac(n, new(big.Int).Lsh(big.NewInt(1), 1074))
 }
 
-// Stats describes the numbers of a column.
+// Stats holds summary statistics of a numeric column.
 type Stats struct {
 	N            int64
-	Low, High    float64 // 0 if N is
+	Low, High    float64 // minimum and maximum; 0 if N is 0
 	sum, squares Sum
 }
 
@@ -107,7 +107,7 @@ func (g *Stats) Add(v float64) {
 	}
 }
 
-// Merge adds the numbers of other rows.
+// Merge adds the statistics of other rows.
 func (g *Stats) Merge(o *Stats) {
 	if o.N == 0 {
 		return
@@ -121,8 +121,8 @@ func (g *Stats) Merge(o *Stats) {
 	g.squares.Merge(&o.squares)
 }
 
-// Moments returns mean and standard deviation (of the population) of at least one number, each
-// rounded once, the deviation from the square root of a variance rounded once.
+// Moments returns the mean and the population standard deviation. N must be at least 1. Mean and variance are computed exactly
+// and rounded once.
 func (g *Stats) Moments() (mean, deviation float64) {
 	n := new(big.Rat).SetInt64(g.N)
 	m := new(big.Rat).Quo(g.sum.Rat(), n)
@@ -130,5 +130,5 @@ func (g *Stats) Moments() (mean, deviation float64) {
 	v.Sub(v, new(big.Rat).Mul(m, m))
 	mean, _ = m.Float64()
 	variance, _ := v.Float64()
-	return mean, math.Sqrt(max(0, variance)) // squares below the smallest number are 0
+	return mean, math.Sqrt(max(0, variance)) // tiny squares underflow to 0
 }

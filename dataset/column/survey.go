@@ -1,28 +1,29 @@
 package column
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 )
 
-// Limits of what a Survey remembers. A column that exceeds them has no names, but texts.
+// Limits on what a Survey records. A column that exceeds them is free text, not categorical.
 const (
-	MaxNames  = 1 << 12 // different names in a column
-	maxName   = 256     // bytes of one
+	MaxNames  = 1 << 12 // distinct categories in a column
+	maxName   = 256     // bytes per category
 	maxUnits  = 8
 	fewUnits  = 3
-	fewCodes  = 40 // different spellings of numbers with a unit, up to which these may be names
-	codeTimes = 10 // times that each of them occurs on average
-	fewCopies = 2  // times that a name occurs on average, below which it is no category
+	fewCodes  = 40 // maximum number of distinct numbers with a unit that may still be categories
+	codeTimes = 10 // minimum average frequency of each of those
+	fewCopies = 2  // minimum average frequency of a category
 )
 
-// Tally counts fields of one form.
+// Tally counts fields of one form, and keeps the first as an example.
 type Tally struct {
 	N     int
-	Row   int    // the first row that has one
-	Field string // of that row
+	Row   int    // the first row with such a field
+	Field string // the field in that row
 }
 
 func (t *Tally) add(row int, b []byte) {
@@ -38,29 +39,29 @@ func (t *Tally) merge(o *Tally) {
 	t.N += o.N
 }
 
-// Survey is what the fields of a column are. Its zero value is one of no fields.
+// Survey collects statistics about the fields of a column, from which its type is inferred. The zero value is an empty survey.
 type Survey struct {
-	// Exact surveys count each field as a name that is not empty, also numbers and marks of missing values.
+	// Exact counts every non-empty field as a category, including numbers and missing-value markers.
 	Exact bool
-	// Limit is the most different names; 0 stands for MaxNames.
+	// Limit is the maximum number of distinct categories; 0 means MaxNames.
 	Limit int
 
 	Rows    int
-	Missing Tally // fields that stand for a missing value, "" among them
-	Blank   Tally // those that are ""
+	Missing Tally // missing values, including empty fields
+	Blank   Tally // empty fields
 	Others  Tally // fields that are neither numbers nor missing
-	Endless Tally // numbers that are infinite in 64 bits
+	Endless Tally // numbers that overflow float64
 	marks   [numMarks]Tally
-	zeros   Tally            // whole numbers with zeros in front, such as 007
-	parts   Tally            // numbers that are not whole
-	days    int              // whole numbers that may be dates, such as 20240131
+	zeros   Tally            // integers with leading zeros, such as 007
+	parts   Tally            // non-integers
+	days    int              // integers that may be dates, such as 20240131
 	units   map[string]Tally // of numbers
-	codes   map[string]bool  // numbers with a unit as they are written; more than fewCodes are not all here
+	codes   map[string]bool  // numbers with a unit, as written; incomplete beyond fewCodes
 	names   map[string]*Tally
-	Many    bool // there are more names than Limit, or long ones; Names lacks some
+	Many    bool // there are more than Limit categories, or overlong ones, so Names is incomplete
 
-	plain    Stats    // of numbers with one reading
-	readings [2]Stats // of the others, if decimals have a point, and if they have a comma
+	plain    Stats    // of unambiguous numbers
+	readings [2]Stats // of ambiguous numbers, with a decimal point and with a decimal comma
 }
 
 // Add adds the field of a row. Rows may come in any order.
@@ -73,12 +74,12 @@ func (s *Survey) Add(row int, field []byte) {
 		return
 	}
 	if !s.Exact {
-		if n, ok := simple(b); ok { // and no name
+		if n, ok := parseSimple(b); ok { // fast path
 			s.number(row, b, &n)
 			return
 		}
 	}
-	if t := s.names[string(b)]; t != nil { // most names come again
+	if t := s.names[string(b)]; t != nil { // most categories repeat
 		s.Others.add(row, b)
 		t.add(row, b)
 		return
@@ -88,21 +89,17 @@ func (s *Survey) Add(row int, field []byte) {
 			s.number(row, b, &n)
 			return
 		}
-	}
-	if !s.Exact && IsMissing(b) {
-		s.Missing.add(row, b)
-		return
-	}
-	if !s.Exact && infinite(b) {
-		s.Endless.add(row, b)
-		return
+		if IsMissing(b) {
+			s.Missing.add(row, b)
+			return
+		}
+		if infinite(b) {
+			s.Endless.add(row, b)
+			return
+		}
 	}
 	s.Others.add(row, b)
-	limit := s.Limit
-	if limit == 0 {
-		limit = MaxNames
-	}
-	if len(s.names) >= limit || len(b) > maxName {
+	if len(s.names) >= cmp.Or(s.Limit, MaxNames) || len(b) > maxName {
 		s.Many = true
 		return
 	}
@@ -189,11 +186,7 @@ func (s *Survey) Merge(o *Survey) {
 			s.names[name] = t
 		}
 	}
-	limit := s.Limit
-	if limit == 0 {
-		limit = MaxNames
-	}
-	s.Many = s.Many || o.Many || len(s.names) > limit
+	s.Many = s.Many || o.Many || len(s.names) > cmp.Or(s.Limit, MaxNames)
 	s.plain.Merge(&o.plain)
 	for i := range s.readings {
 		s.readings[i].Merge(&o.readings[i])
@@ -208,10 +201,10 @@ func (s *Survey) Numbers() (n int) {
 	return n
 }
 
-// Seen returns the fields with a mark.
+// Seen counts the numbers with Mark m.
 func (s *Survey) Seen(m Mark) Tally { return s.marks[m] }
 
-// Parts returns the numbers that are not whole, if decimals have a comma or a point.
+// Parts counts the non-integers. comma selects a decimal comma.
 func (s *Survey) Parts(comma bool) Tally {
 	t := s.parts
 	if comma {
@@ -222,10 +215,10 @@ func (s *Survey) Parts(comma bool) Tally {
 	return t
 }
 
-// LeadingZeros returns the whole numbers with zeros in front.
+// LeadingZeros counts the integers with leading zeros.
 func (s *Survey) LeadingZeros() Tally { return s.zeros }
 
-// Stats describes the numbers of the column. comma says that decimals have a comma.
+// Stats returns the statistics of the column's numbers. comma selects a decimal comma.
 func (s *Survey) Stats(comma bool) *Stats {
 	all := Stats{}
 	all.Merge(&s.plain)
@@ -237,23 +230,22 @@ func (s *Survey) Stats(comma bool) *Stats {
 	return &all
 }
 
-// Names returns the names of the column in their order, with their counts.
+// Names returns the categories of the column with their counts.
 func (s *Survey) Names() map[string]*Tally { return s.names }
 
-// Kind is what most fields of a column are.
+// Kind is the inferred type of a column.
 type Kind uint8
 
 const (
 	Nothing Kind = iota // all fields are missing
 	Number
-	Truth // yes or no, in any words
-	Name  // one of some names
+	Truth // Boolean, in any spelling
+	Name  // categorical
 	Date
-	Text // texts that are rarely alike
+	Text // free text: values rarely repeat
 )
 
-// Kind returns what the column is. Up to a fifth of the fields of a column of numbers may be
-// something else.
+// Kind infers the type of the column. Up to a fifth of the fields of a numeric column may be non-numeric.
 func (s *Survey) Kind() Kind {
 	numbers, others := s.Numbers(), s.Others.N
 	switch {
@@ -271,7 +263,8 @@ func (s *Survey) Kind() Kind {
 	return Name
 }
 
-// coded reports whether the numbers are rather names, such as the houses 3a, 3b and 5c, or 1Fam and 2fmCon beside Duplex.
+// coded reports whether numbers with suffixes are really categories, such as the house numbers 3a, 3b and 5c, or 1Fam and 2fmCon
+// next to Duplex.
 func (s *Survey) coded() bool {
 	if len(s.units) > fewUnits {
 		return true
@@ -286,27 +279,22 @@ func (s *Survey) coded() bool {
 	return numbers == 0 && len(s.units)+min(s.Others.N, 1) > 1 && len(s.codes) <= fewCodes && codeTimes*len(s.codes) <= s.Numbers()
 }
 
-// measures has units of which people mix several in a column, so that the numbers differ in scale.
-var measures = func() map[string]bool {
-	units := map[string]bool{}
-	for _, u := range strings.Fields(`
-		mg g kg t lb lbs oz st mm cm m km in inch inches ft foot feet yd mi mile miles ml cl l ltr gal m² m2 qm sqm sqft ha ac acre acres
-		ms s sec min h hr hrs hour hours d day days week weeks month months yr yrs year years w kw mw hp ps bhp v a ah kwh j kj cal kcal
-		°c °f c f k b kb mb gb tb kmh km/h mph kmpl mpg km/kg cc ccm cm³ m³ € $ £ ¥ ₹ eur usd gbp chf jpy cny inr`) {
-		units[u] = true
-	}
-	return units
-}()
+// measures lists the units of measurement that get mixed in one column, so that its numbers differ in scale.
+var measures = setOf(`
+	mg g kg t lb lbs oz st mm cm m km in inch inches ft foot feet yd mi mile miles ml cl l ltr gal m² m2 qm sqm sqft ha ac acre acres
+	ms s sec min h hr hrs hour hours d day days week weeks month months yr yrs year years w kw mw hp ps bhp v a ah kwh j kj cal kcal
+	°c °f c f k b kb mb gb tb kmh km/h mph kmpl mpg km/kg cc ccm cm³ m³ € $ £ ¥ ₹ eur usd gbp chf jpy cny inr`)
 
 func (s *Survey) truths() bool {
 	if s.Many || s.plain.N > 0 && (s.plain.Low < 0 || s.plain.High > 1 || s.parts.N > 0) || s.readings[0].N > 0 {
 		return false
 	}
-	return sayYesOrNo(s.names)
+	return allBooleans(s.names)
 }
 
-// sayYesOrNo reports whether all names say yes or no. The letters T and F don't go with Y and N: F and N are not both no.
-func sayYesOrNo(names map[string]*Tally) bool {
+// allBooleans reports whether all categories are Booleans. T and F must not be mixed with Y and N: then F and N are distinct
+// categories.
+func allBooleans(names map[string]*Tally) bool {
 	letters := ""
 	for name := range names {
 		if _, ok := ParseTruth([]byte(name)); !ok {
@@ -322,7 +310,7 @@ func sayYesOrNo(names map[string]*Tally) bool {
 // Units returns the units of the numbers, sorted.
 func (s *Survey) Units() []string { return slices.Sorted(maps.Keys(s.units)) }
 
-// Unit returns the numbers with a unit; "" for those without.
+// Unit counts the numbers with the given unit, or those without one if unit is "".
 func (s *Survey) Unit(unit string) Tally {
 	if unit != "" {
 		return s.units[unit]
@@ -334,34 +322,23 @@ func (s *Survey) Unit(unit string) Tally {
 	return t
 }
 
-// Scales reports whether a unit changes the number before it, so that 5 % is not 5.
+// Scales reports whether a unit scales the number before it: 5 % is not 5.
 func Scales(unit string) bool { return scaling[unit] }
 
-var scaling = func() map[string]bool {
-	units := map[string]bool{}
-	for _, u := range strings.Fields("% ‰ k thousand tsd tsd. mio mio. million m mrd mrd. bn billion b lakh crore") {
-		units[u] = true
-	}
-	return units
-}()
+var scaling = setOf("% ‰ k thousand tsd tsd. mio mio. million m mrd mrd. bn billion b lakh crore")
 
-// truth has what stands for yes and no, in lower case.
-var truth = func() map[string]bool {
-	words := map[string]bool{}
-	for _, w := range strings.Fields("true yes t y on ja wahr vrai oui verdadero sí si sì vero sim verdadeiro 1 1.0") {
-		words[w] = true
-	}
-	for _, w := range strings.Fields("false no f n off nein falsch faux non falso não 0 0.0") {
-		words[w] = false
-	}
-	return words
-}()
+// The spellings of Booleans, in lower case.
+var (
+	trueWords  = setOf("true yes t y on ja wahr vrai oui verdadero sí si sì vero sim verdadeiro 1 1.0")
+	falseWords = setOf("false no f n off nein falsch faux non falso não 0 0.0")
+)
 
-// ParseTruth reads a trimmed field that says yes or no in some words.
+// ParseTruth parses a trimmed field as a Boolean, such as true, no, 1 or their equivalents in several languages.
 func ParseTruth(b []byte) (yes, ok bool) {
 	if len(b) > 10 {
 		return false, false
 	}
-	yes, ok = truth[strings.ToLower(string(b))]
-	return yes, ok
+	word := strings.ToLower(string(b))
+	yes = trueWords[word]
+	return yes, yes || falseWords[word]
 }

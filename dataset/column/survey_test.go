@@ -87,13 +87,13 @@ func TestASurveyIsTheSameInAnyParts(t *testing.T) {
 	})
 }
 
-func TestNumbersOf20DigitsAreWhole(t *testing.T) {
+func TestNumbersOf20DigitsAreIntegers(t *testing.T) {
 	if parts := surveyOf("18446744073709551615", "1e30", "7").Parts(false); parts.N != 0 {
 		t.Errorf("%d numbers are not whole, such as %s", parts.N, parts.Field)
 	}
 }
 
-func TestNumbersWithAUnitMayBeNames(t *testing.T) {
+func TestNumbersWithAUnitMayBeCategories(t *testing.T) {
 	for _, c := range []struct {
 		fields string // separated by commas, each 20 times
 		want   Kind
@@ -111,7 +111,7 @@ func TestNumbersWithAUnitMayBeNames(t *testing.T) {
 	}
 }
 
-func TestNamesThatDifferByCaseBlanksOrAccentsAreOne(t *testing.T) {
+func TestCategoriesThatDifferByCaseSpacesOrAccentsAreMerged(t *testing.T) {
 	s := surveyOf("Yes", "yes", "yes", "caf\u00e9", "cafe\u0301", "caf\u00e9", "New York", "New  York", "a", "A")
 	same, merged := MergeNames(s.Names(), true)
 	if len(merged) != 3 || same["Yes"] != "yes" || same["cafe\u0301"] != "caf\u00e9" || len(same) != 3 {
@@ -151,7 +151,7 @@ func BenchmarkSurvey(b *testing.B) {
 	}
 }
 
-func TestAZeroWithAUnitIsNoCode(t *testing.T) {
+func TestAZeroWithAUnitIsNotACategory(t *testing.T) {
 	if codes := surveyOf("0 %", "0", "5 %", "007").LeadingZeros(); codes.N != 1 || codes.Field != "007" {
 		t.Errorf("%+v", codes)
 	}

@@ -4,8 +4,8 @@ package pack
 
 import "os"
 
-// Other systems have no such functions.
+// Read-ahead hints are implemented only on Linux.
 
-func atRandom(*os.File) {}
+func adviseRandom(*os.File) {}
 
 func willNeed(*os.File, int64, int64) {}

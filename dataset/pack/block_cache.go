@@ -11,27 +11,25 @@ import (
 	"sync/atomic"
 )
 
-// blockCache is a store of a limited number of blocks, in one file of equal entries. An entry
-// is the number of its block plus one, in 8 bytes, and the block. A restarted process uses
-// the entries whose checksums are right.
+// blockCache stores a bounded number of blocks in one file of fixed-size entries. An entry is the block number plus one (8
+// bytes), followed by the block. A restarted process reuses the entries whose checksums match.
 //
-// Training reads each sample once an epoch, in a new order each time. So the block that was
-// used last is needed again last, and when the file is full, most blocks stay for good: if a
-// share s of the pack fits, a share s of all reads are hits. Removing the least recently used
-// block would leave s²/2. All other blocks share an eighth of the entries, in turn, so that
-// the records of one block can be read one after another.
+// Training reads each sample once per epoch, in a new order each time, so the most recently used block is needed again last. Once
+// the file is full, most blocks are therefore never evicted: if a fraction s of the pack fits, the hit rate is s, whereas LRU
+// would achieve s²/2. All other blocks rotate through one eighth of the entries, so that the records of one block can be read
+// consecutively.
 type blockCache struct {
 	index *Index
 	file  *os.File
 	size  int64           // length of an entry
-	where []atomic.Uint64 // by block: number of its entry plus one, whether it was checked, and the entry's turn; 0 if it is missing
+	where []atomic.Uint64 // by block: entry number plus one, verified bit and the entry's turn; 0 if not cached
 
-	mu    sync.Mutex // for writing the file and for the fields below
+	mu    sync.Mutex // guards writes to the file and the fields below
 	owner []int      // by entry, the number of its block, or vacant
-	turn  []uint32   // by entry, the number of blocks that it has had
-	free  []int      // vacant entries, the first one last
+	turn  []uint32   // by entry, how many blocks it has held
+	free  []int      // stack of vacant entries, lowest on top
 	next  int        // the next entry to reuse when none is free
-	put   []byte     // an entry that is being written
+	put   []byte     // write buffer for one entry
 }
 
 const (
@@ -47,7 +45,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 	s := &blockCache{index: x, size: entryHead + int64(x.blockBytes(0)), where: make([]atomic.Uint64, len(x.Blocks))}
 	n := int(min(limit/s.size, int64(len(x.Blocks)), maxEntries))
 	if n < 1 {
-		return nil, fmt.Errorf("%s: %d bytes are less than one block, want at least %d", path, limit, s.size)
+		return nil, fmt.Errorf("%s: a cache limit of %d bytes is smaller than one block (%d bytes)", path, limit, s.size)
 	}
 	s.owner, s.turn = make([]int, n), make([]uint32, n)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
@@ -55,7 +53,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 		return nil, err
 	}
 	s.file = f
-	atRandom(f)
+	adviseRandom(f)
 	if err = f.Truncate(int64(n) * s.size); err == nil {
 		err = s.restore()
 	}
@@ -65,7 +63,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 	return s, nil
 }
 
-// restore finds the blocks of an earlier process.
+// restore indexes the blocks cached by an earlier process.
 func (s *blockCache) restore() error {
 	head := make([]byte, entryHead)
 	for place := len(s.owner) - 1; place >= 0; place-- {
@@ -84,12 +82,12 @@ func (s *blockCache) restore() error {
 	return nil
 }
 
-// entry returns the value of where for the unchecked block in an entry.
+// entry returns the value of where for the unverified block in an entry.
 func (s *blockCache) entry(place int) uint64 {
 	return uint64(place+1) | uint64(s.turn[place])<<turnBit
 }
 
-// resident returns the number of entries that are not reused.
+// resident returns the number of entries that are never evicted.
 func (s *blockCache) resident() int { return len(s.owner) - (len(s.owner)+7)/8 }
 
 // placeOf returns the number of the entry in a value of where.
@@ -115,7 +113,7 @@ func (s *blockCache) record(i int, rec []byte) (here bool, err error) {
 	if _, err := s.file.ReadAt(rec, s.offset(at, i)); err != nil {
 		return false, fmt.Errorf("%s: record %d: %w", s.file.Name(), i, err)
 	}
-	return s.where[b].Load() == at, nil // else another block has replaced it meanwhile
+	return s.where[b].Load() == at, nil // false if the block was evicted meanwhile
 }
 
 func (s *blockCache) block(b int, dst []byte) error {
@@ -135,7 +133,7 @@ func (s *blockCache) block(b int, dst []byte) error {
 	return fmt.Errorf("%s: %w", s.file.Name(), err)
 }
 
-// drop removes a damaged block.
+// drop evicts a corrupt block.
 func (s *blockCache) drop(b int, at uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +144,7 @@ func (s *blockCache) drop(b int, at uint64) {
 	}
 }
 
-func (s *blockCache) lacks(b int) bool {
+func (s *blockCache) wants(b int) bool {
 	if s.where[b].Load() != 0 {
 		return false
 	}
@@ -159,7 +157,7 @@ func (s *blockCache) keep(b int, block []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.where[b].Load() != 0 {
-		return nil // another goroutine has kept it
+		return nil // another goroutine has stored it
 	}
 	place := s.makeRoom()
 	s.turn[place]++

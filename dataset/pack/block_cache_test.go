@@ -94,7 +94,7 @@ func TestConcurrentReadsThroughASmallCache(t *testing.T) {
 	wg.Wait()
 }
 
-func TestCachedBlocksAreNotFetchedAgain(t *testing.T) {
+func TestCachedBlocksAreNotDownloadedAgain(t *testing.T) {
 	dir, here := t.TempDir(), t.TempDir()
 	sum := write(t, dir, cut, from(0, 60)) // 20 blocks, 2 in a shard
 	src := &counted{Source: open(t, dir)}
@@ -130,12 +130,12 @@ func TestCachedBlocksAreNotFetchedAgain(t *testing.T) {
 	same(t, open(t, here), from(0, 60))
 }
 
-func TestHalfWrittenBlocksAreFetchedAgain(t *testing.T) {
+func TestHalfWrittenBlocksAreDownloadedAgain(t *testing.T) {
 	dir, here := t.TempDir(), t.TempDir()
 	sum := write(t, dir, cut, from(0, 12))
 	src := &counted{Source: open(t, dir)}
 	same(t, bounded(t, src, sum, here, 9), from(0, 12))
-	damage(t, filepath.Join(here, cacheName), func(b []byte) []byte {
+	corrupt(t, filepath.Join(here, cacheName), func(b []byte) []byte {
 		b[entryHead+30] ^= 1                     // a block
 		b[entryHead+63] = 99                     // the number of another, which is none
 		copy(b[2*(entryHead+63):], []byte{4, 0}) // two places that claim one block, or a wrong one
@@ -147,14 +147,14 @@ func TestHalfWrittenBlocksAreFetchedAgain(t *testing.T) {
 		same(t, r, from(0, 12))
 	}
 	if n := src.bytes.Load() / 63; n < 2 || n > 3 {
-		t.Errorf("%d blocks were fetched, want 2 or 3", n)
+		t.Errorf("%d blocks were downloaded, want 2 or 3", n)
 	}
 }
 
-func TestACacheSmallerThanOneBlockIsRefused(t *testing.T) {
+func TestACacheSmallerThanOneBlockIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	sum := write(t, dir, cut, from(0, 12))
-	if _, err := OpenFrom(t.Context(), open(t, dir), sum, Keep{Dir: t.TempDir(), Bytes: 70}); err == nil || !strings.Contains(err.Error(), "70 bytes are less than one block, want at least 71") {
+	if _, err := OpenFrom(t.Context(), open(t, dir), sum, Keep{Dir: t.TempDir(), Bytes: 70}); err == nil || !strings.Contains(err.Error(), "70 bytes is smaller than one block (71 bytes)") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -171,9 +171,9 @@ func TestAReadThatWaitsEndsWithItsContext(t *testing.T) {
 		_, err := r.ReadContext(first, 0, make([]byte, 21))
 		failed <- err
 	}
-	go read() // fetches
+	go read() // downloads
 	<-src.asked
-	go read() // waits for the other, or fetches
+	go read() // waits for the other, or downloads
 	end(why)
 	for range 2 {
 		if err := <-failed; !errors.Is(err, why) {
@@ -256,7 +256,7 @@ func TestAVirtualPackEqualsTheWrittenOne(t *testing.T) {
 func TestASourceReturnsWholeCheckedBlocks(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, cut, from(0, 20))
-	damage(t, filepath.Join(dir, "00001.shard"), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+	corrupt(t, filepath.Join(dir, "00001.shard"), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 	r := open(t, dir)
 	whole := func(int) error { return nil }
 	for _, c := range []struct {
@@ -268,12 +268,12 @@ func TestASourceReturnsWholeCheckedBlocks(t *testing.T) {
 	}{
 		{"00000.shard", 64, 1000, 126, ""},
 		{"00000.shard", 127, 100, 63, ""},
-		{"00001.shard", 64, 126, 63, ""}, // what comes next is damaged
+		{"00001.shard", 64, 126, 63, ""}, // what comes next is corrupt
 		{"00001.shard", 127, 63, 0, "file does not exist"},
 		{"00003.shard", 64, 1000, 42, ""},
-		{"00003.shard", 106, 1000, 0, "offset 106: no block begins there"},
-		{"00000.shard", 0, 63, 0, "offset 0: no block begins there"},
-		{"00000.shard", 64, 62, 0, "62 bytes are less than the block there"},
+		{"00003.shard", 106, 1000, 0, "offset 106: not at a block boundary"},
+		{"00000.shard", 0, 63, 0, "offset 0: not at a block boundary"},
+		{"00000.shard", 64, 62, 0, "62 bytes are less than one block"},
 		{"00004.shard", 64, 63, 0, "not a file of this pack"},
 		{"-0001.shard", 64, 63, 0, "not a file of this pack"},
 		{"0.shard", 64, 63, 0, "not a file of this pack"},

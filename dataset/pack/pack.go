@@ -1,15 +1,14 @@
-// Package pack is the format of packed data sets: records of equal length in a few large
-// files, which are read in place. Checksums cover every byte.
+// Package pack is the low-level on-disk format of packed datasets behind package dataset; most users don't need it. A pack holds
+// fixed-size records in a few large files, which are read in place. Checksums cover every byte.
 //
-//	DIR/index.json   length and number of records, the SHA-256 of every block
+//	DIR/index.json   record size and count, the SHA-256 of every block
 //	DIR/ids          the ids of the records, 8 bytes each; only if they are not consecutive
 //	DIR/weights      the weights of the records, a float32 each; only if there are any
 //	DIR/00000.shard  a header, then the records
 //	DIR/00001.shard  …
 //
-// A record is its id (8 bytes) and a payload, which the writer describes in the field meta
-// of the index. A block has PerBlock records, a shard PerShard; the last of each may have
-// fewer. All numbers are little-endian. The header of a shard has 64 bytes:
+// A record is its id (8 bytes) and a payload, which the writer describes in the meta field of the index. A block holds PerBlock
+// records and a shard PerShard; the last of each may hold fewer. All integers are little-endian. The shard header is 64 bytes:
 //
 //	offset  0  "dlnode pack 1\n", two zero bytes
 //	offset 16  number of the shard, uint32
@@ -18,14 +17,12 @@
 //	offset 32  number of its records, uint64
 //	offset 40  zeros
 //
-// A [Reader] has the index in memory, not the records. It checks a block when it reads one of
-// its records for the first time; Verify checks all blocks. The SHA-256 of the index ([Sum])
-// identifies a pack.
+// A [Reader] keeps the index in memory, but not the records. It verifies a block the first time one of its records is read;
+// Verify checks all blocks. The SHA-256 of the index ([Sum]) identifies a pack.
 //
-// A pack may also be read from a [Source] such as [HTTP]. The reader then keeps the fetched
-// blocks: all in a directory of the same format, or a limited number in one file. It uses a
-// kept block if its checksum is right. A Reader is itself a Source of the blocks that it has,
-// and so is a [Virtual] pack, whose records are made on request.
+// A pack can also be read from a [Source] such as [HTTP]. The reader then caches the downloaded blocks: either all of them, in a
+// directory of the same format, or a bounded number in one file. A cached block is used only if its checksum matches. A Reader is
+// itself a Source of its local blocks, and so is a [Virtual] pack, whose records are generated on demand.
 package pack
 
 import (
@@ -39,7 +36,7 @@ import (
 	"io/fs"
 )
 
-// The names of a pack's files besides the shards.
+// The file names of a pack, apart from the shards.
 const (
 	IndexName   = "index.json"
 	IDsName     = "ids"
@@ -52,8 +49,7 @@ const (
 	idSize     = 8
 	weightSize = 4
 
-	// Limits of the numbers in an index, so that a damaged one does not make a reader
-	// allocate too much memory.
+	// Limits on the values in an index, so that a corrupt one cannot cause huge allocations.
 	maxIndexBytes = 256 << 20
 	maxRecord     = 1 << 30
 	maxBlock      = 1 << 30
@@ -62,7 +58,7 @@ const (
 
 var magic = [16]byte{'d', 'l', 'n', 'o', 'd', 'e', ' ', 'p', 'a', 'c', 'k', ' ', '1', '\n'}
 
-// Sum is a SHA-256. Its text is lower-case hex.
+// Sum is a SHA-256 digest. Its text form is lower-case hex.
 type Sum [32]byte
 
 func (s Sum) String() string { return hex.EncodeToString(s[:]) }
@@ -73,7 +69,7 @@ func (s Sum) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 // UnmarshalText reads 64 hex digits.
 func (s *Sum) UnmarshalText(text []byte) error {
 	if len(text) != 2*len(s) {
-		return fmt.Errorf("a SHA-256 has %d digits, want %d", len(text), 2*len(s))
+		return fmt.Errorf("SHA-256 digest has %d hex digits, want %d", len(text), 2*len(s))
 	}
 	_, err := hex.Decode(s[:], text)
 	return err
@@ -87,9 +83,9 @@ type Index struct {
 	PerBlock int             `json:"records_per_block"` // at least 1
 	PerShard int             `json:"records_per_shard"` // a multiple of PerBlock
 	FirstID  uint64          `json:"first_id"`          // the id of record 0; record i has FirstID+i
-	IDs      *Sum            `json:"ids,omitempty"`     // of the file of ids; FirstID is not used then
-	Weights  *Sum            `json:"weights,omitempty"` // of the file of weights; nil if there are none
-	Blocks   []Sum           `json:"blocks"`            // of each block's records
+	IDs      *Sum            `json:"ids,omitempty"`     // checksum of the ids file; if set, FirstID is unused
+	Weights  *Sum            `json:"weights,omitempty"` // checksum of the weights file; nil if there are no weights
+	Blocks   []Sum           `json:"blocks"`            // checksum of each block
 	Meta     json.RawMessage `json:"meta"`              // the writer's description of the payloads
 }
 
@@ -123,7 +119,7 @@ func (x *Index) validate() error {
 		check(x.Record > idSize && x.Record <= maxRecord, "record", x.Record, fmt.Sprintf("%d to %d bytes", idSize+1, maxRecord)),
 		check(x.Records >= 1 && x.Records <= maxRecords, "records", x.Records, fmt.Sprintf("1 to %d", maxRecords)),
 		check(x.PerBlock >= 1 && x.PerBlock <= maxBlock/max(1, x.Record), "records_per_block", x.PerBlock,
-			fmt.Sprintf("1 or more, of %d bytes at most in all", maxBlock)),
+			fmt.Sprintf("at least 1, with at most %d bytes per block", maxBlock)),
 		check(x.PerShard >= 1 && x.PerShard <= maxRecords && x.PerShard%max(1, x.PerBlock) == 0, "records_per_shard", x.PerShard,
 			"a multiple of records_per_block"),
 		check(len(x.Blocks) == blocks, "number of blocks", len(x.Blocks), fmt.Sprintf("%d for %d records", blocks, x.Records)),
@@ -164,7 +160,7 @@ func (x *Index) checkHeader(s int, got []byte) error {
 	want := x.header(s)
 	for i, b := range got {
 		if b != want[i] {
-			return fmt.Errorf("offset %d: the header of the shard has 0x%02x there, want 0x%02x", i, b, want[i])
+			return fmt.Errorf("offset %d: shard header byte is 0x%02x, want 0x%02x", i, b, want[i])
 		}
 	}
 	return nil
@@ -179,7 +175,7 @@ func (x *Index) blockEnd(b int) int {
 	return min(len(x.Blocks), (b/perShard+1)*perShard)
 }
 
-// run returns the blocks [lo, hi) within length bytes from an offset in a shard on.
+// run returns the blocks [lo, hi) that fit into length bytes starting at offset off of a shard.
 func (x *Index) run(name string, off int64, length int) (lo, hi int, err error) {
 	var s int
 	if _, err := fmt.Sscanf(name, "%d.shard", &s); err != nil || s < 0 || s >= x.shards() || name != shardName(s) {
@@ -187,7 +183,7 @@ func (x *Index) run(name string, off int64, length int) (lo, hi int, err error) 
 	}
 	size := int64(x.PerBlock) * int64(x.Record)
 	if off < headerSize || (off-headerSize)%size != 0 || off >= x.shardBytes(s) {
-		return 0, 0, fmt.Errorf("%s: offset %d: no block begins there", name, off)
+		return 0, 0, fmt.Errorf("%s: offset %d: not at a block boundary", name, off)
 	}
 	lo = s*(x.PerShard/x.PerBlock) + int((off-headerSize)/size)
 	for hi = lo; hi < x.blockEnd(lo) && x.blockBytes(hi) <= length; hi++ {

@@ -224,8 +224,8 @@ type fatals struct{ t *testing.T }
 
 func (f fatals) Fatalf(format string, args ...any) { f.t.Errorf(format, args...) }
 
-// damage changes a file of a pack.
-func damage(t testing.TB, path string, change func([]byte) []byte) {
+// corrupt modifies a file of a pack.
+func corrupt(t testing.TB, path string, change func([]byte) []byte) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err == nil {
@@ -236,16 +236,16 @@ func damage(t testing.TB, path string, change func([]byte) []byte) {
 	}
 }
 
-func TestADamagedBlockIsAnErrorWhenItIsRead(t *testing.T) {
+func TestACorruptBlockIsAnErrorWhenItIsRead(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, cut, from(0, 20))
-	damage(t, filepath.Join(dir, "00001.shard"), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+	corrupt(t, filepath.Join(dir, "00001.shard"), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 	r := open(t, dir)
 	rec := make([]byte, r.RecordLen())
 	if _, err := r.Read(8, rec); err != nil {
-		t.Errorf("a block beside the damaged one: %v", err)
+		t.Errorf("a block beside the corrupt one: %v", err)
 	}
-	const want = "00001.shard: offset 127: block 3 (records 9 to 11) is damaged: its SHA-256 is not that of the index"
+	const want = "00001.shard: offset 127: block 3 (records 9 to 11) is corrupt: its SHA-256 does not match the index"
 	for range 2 {
 		if _, err := r.Read(9, rec); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
@@ -256,7 +256,7 @@ func TestADamagedBlockIsAnErrorWhenItIsRead(t *testing.T) {
 	}
 }
 
-func TestOpenReportsDamagedFiles(t *testing.T) {
+func TestOpenReportsCorruptFiles(t *testing.T) {
 	edit := func(from, to string) func([]byte) []byte {
 		return func(b []byte) []byte { return bytes.Replace(b, []byte(from), []byte(to), 1) }
 	}
@@ -266,8 +266,8 @@ func TestOpenReportsDamagedFiles(t *testing.T) {
 		want   string
 	}{
 		{"00001.shard", func(b []byte) []byte { return b[:len(b)-1] }, "00001.shard: 84 bytes, want 85"},
-		{"00000.shard", func(b []byte) []byte { b[24] = 9; return b }, "offset 24: the header of the shard has 0x09 there, want 0x00"},
-		{"00000.shard", func(b []byte) []byte { b[3] = 'x'; return b }, "offset 3: the header of the shard has 0x78 there, want 0x6f"},
+		{"00000.shard", func(b []byte) []byte { b[24] = 9; return b }, "offset 24: shard header byte is 0x09, want 0x00"},
+		{"00000.shard", func(b []byte) []byte { b[3] = 'x'; return b }, "offset 3: shard header byte is 0x78, want 0x6f"},
 		{"ids", func(b []byte) []byte { b[0] ^= 1; return b }, "ids: SHA-256 is "},
 		{"ids", func(b []byte) []byte { return b[1:] }, "ids: 55 bytes, want 56"},
 		{"ids", func(b []byte) []byte { return append(b, 0) }, "ids: more than 56 bytes"},
@@ -280,11 +280,11 @@ func TestOpenReportsDamagedFiles(t *testing.T) {
 		{"index.json", edit(`"records_per_block":3`, `"records_per_block":99999999`), "records_per_block is 99999999, want"},
 		{"index.json", edit(`"records_per_shard":6`, `"records_per_shard":7`), "records_per_shard is 7, want a multiple of records_per_block"},
 		{"index.json", edit(`"meta"`, `"metal"`), `unknown field "metal"`},
-		{"index.json", edit(`"blocks":["`, `"blocks":["0`), "a SHA-256 has 65 digits, want 64"},
+		{"index.json", edit(`"blocks":["`, `"blocks":["0`), "SHA-256 digest has 65 hex digits, want 64"},
 	} {
 		dir := t.TempDir()
 		write(t, dir, cut, []uint64{1, 2, 3, 4, 5, 6, 9})
-		damage(t, filepath.Join(dir, c.file), c.change)
+		corrupt(t, filepath.Join(dir, c.file), c.change)
 		r, err := Open(dir)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.file, err, c.want)
@@ -357,7 +357,7 @@ func TestAPackBehindAServerIsReadOnce(t *testing.T) {
 	same(t, open(t, here), ids) // what has been read is a pack of its own
 }
 
-func TestADamagedCachedBlockIsFetchedAgain(t *testing.T) {
+func TestACorruptCachedBlockIsDownloadedAgain(t *testing.T) {
 	dir, here := t.TempDir(), t.TempDir()
 	sum := write(t, dir, cut, from(0, 10))
 	src, asked := server(t, dir, nil)
@@ -370,14 +370,14 @@ func TestADamagedCachedBlockIsFetchedAgain(t *testing.T) {
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
 		}
-		damage(t, filepath.Join(here, "00000.shard"), func(b []byte) []byte { b[70] ^= 1; return b })
+		corrupt(t, filepath.Join(here, "00000.shard"), func(b []byte) []byte { b[70] ^= 1; return b })
 	}
 	if got := asked.Load(); got != 1+4+1 {
 		t.Errorf("%d requests, want 6", got)
 	}
 }
 
-func TestFailedRequestsAreRepeated(t *testing.T) {
+func TestFailedRequestsAreRetried(t *testing.T) {
 	dir := t.TempDir()
 	sum := write(t, dir, cut, from(0, 10))
 	src, _ := server(t, dir, func(n int64, w http.ResponseWriter, r *http.Request) bool {
@@ -399,7 +399,7 @@ func TestFailedRequestsAreRepeated(t *testing.T) {
 	same(t, r, from(0, 10))
 }
 
-func TestWrongAnswersOfAServerAreErrors(t *testing.T) {
+func TestInvalidServerResponsesAreErrors(t *testing.T) {
 	dir := t.TempDir()
 	sum := write(t, dir, cut, from(0, 10))
 	src, _ := server(t, dir, func(n int64, w http.ResponseWriter, r *http.Request) bool {
@@ -422,8 +422,8 @@ func TestWrongAnswersOfAServerAreErrors(t *testing.T) {
 	defer r.Close()
 	rec := make([]byte, r.RecordLen())
 	for i, want := range map[int]string{
-		1: "00000.shard: offset 64: block 0 is damaged",
-		7: "00001.shard: offset 64: block 2: the server answered with the whole file",
+		1: "00000.shard: offset 64: block 0 is corrupt",
+		7: "00001.shard: offset 64: block 2: the server returned the whole file",
 	} {
 		if _, err := r.Read(i, rec); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("record %d: %v, want %q", i, err, want)
@@ -440,7 +440,7 @@ func TestWrongAnswersOfAServerAreErrors(t *testing.T) {
 	}
 }
 
-func TestCloseEndsAFetch(t *testing.T) {
+func TestCloseCancelsADownload(t *testing.T) {
 	dir := t.TempDir()
 	sum := write(t, dir, cut, from(0, 10))
 	asked := make(chan struct{})
@@ -514,7 +514,7 @@ func FuzzOpen(f *testing.F) {
 		if err := os.CopyFS(here, os.DirFS(dir)); err != nil {
 			t.Fatal(err)
 		}
-		damage(t, filepath.Join(here, "00000.shard"), func(b []byte) []byte { b[int(at)%len(b)] ^= at; return b })
+		corrupt(t, filepath.Join(here, "00000.shard"), func(b []byte) []byte { b[int(at)%len(b)] ^= at; return b })
 		if err := os.WriteFile(filepath.Join(here, IndexName), text, 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"sync"
 )
 
-// Reader reads the records of a pack in any order, from any number of goroutines. It
-// allocates nothing after each block has been read once.
+// Reader provides random access to the records of a pack. It is safe for concurrent use, and does not allocate once each block
+// has been read.
 type Reader struct {
 	index   *Index
 	sum     Sum
@@ -27,25 +27,22 @@ type Reader struct {
 	blocks  sync.Pool // *[]byte of a whole block
 }
 
-// store has the blocks of a pack that are on this machine.
+// store holds the local blocks of a pack.
 type store interface {
-	// record fills rec with record i, if its block is local and has been checked.
+	// record fills rec with record i, if its block is local and verified.
 	record(i int, rec []byte) (here bool, err error)
-	// block fills dst with block b and checks it. It fails if the block is missing or
-	// damaged.
+	// block fills dst with block b and verifies it. It fails if the block is missing or corrupt.
 	block(b int, dst []byte) error
-	// lacks reports whether block b seems to be missing and could be kept without
-	// removing another one.
-	lacks(b int) bool
-	// keep stores a checked block.
+	// wants reports whether block b appears to be missing and could be stored without evicting another.
+	wants(b int) bool
+	// keep stores a verified block.
 	keep(b int, block []byte) error
-	// prefetch makes the system load record i, if it is local.
+	// prefetch asks the kernel to load record i, if it is local.
 	prefetch(i int)
 	close() error
 }
 
-// Open opens the pack in a directory. It checks lengths and headers of the shards; blocks are
-// checked when they are read.
+// Open opens the pack in a directory. It checks the sizes and headers of the shards; blocks are verified when they are read.
 func Open(dir string) (*Reader, error) {
 	text, err := readFile(filepath.Join(dir, IndexName), maxIndexBytes)
 	if err != nil {
@@ -123,7 +120,7 @@ func (r *Reader) readColumns(read func(name string, want Sum, limit int64) ([]by
 	return nil
 }
 
-// Index returns the index. Don't write to it.
+// Index returns the index. The caller must not modify it.
 func (r *Reader) Index() *Index { return r.index }
 
 // Sum returns the SHA-256 of the index, which identifies the pack.
@@ -137,27 +134,30 @@ func (r *Reader) ID(i int) uint64 {
 	return r.index.FirstID + uint64(i)
 }
 
-// Weights returns the weights of the records, nil if there are none. Don't write to them.
+// Weights returns the record weights, or nil if there are none. The caller must not modify them.
 func (r *Reader) Weights() []float32 { return r.weights }
 
 // RecordLen returns the length of a record with its id, in bytes.
 func (r *Reader) RecordLen() int { return r.index.Record }
+
+// Prefetch asks the operating system to start loading record i, which will be read soon. Disks are faster with several requests
+// in flight.
+func (r *Reader) Prefetch(i int) { r.store.prefetch(i) }
 
 // Read is ReadContext without a context.
 func (r *Reader) Read(i int, rec []byte) (payload []byte, err error) {
 	return r.ReadContext(context.Background(), i, rec)
 }
 
-// ReadContext fills rec [RecordLen] with record i and returns its payload, a part of rec. It
-// fetches the block if necessary, until ctx ends. An error names the file and the damaged
-// block.
+// ReadContext fills rec [RecordLen] with record i and returns its payload, a subslice of rec. It downloads the block if
+// necessary, until ctx is done. Errors name the file and the corrupt block.
 func (r *Reader) ReadContext(ctx context.Context, i int, rec []byte) (payload []byte, err error) {
 	if i < 0 || i >= r.index.Records || len(rec) != r.index.Record {
 		panic(fmt.Sprintf("pack: record %d of %d into %d bytes, want %d", i, r.index.Records, len(rec), r.index.Record))
 	}
 	here, err := r.store.record(i, rec)
 	if !here && err == nil {
-		err = r.touch(ctx, i, rec)
+		err = r.readUnverified(ctx, i, rec)
 	}
 	if err != nil {
 		return nil, err
@@ -165,15 +165,15 @@ func (r *Reader) ReadContext(ctx context.Context, i int, rec []byte) (payload []
 	return rec[idSize:], r.checkID(i, rec)
 }
 
-// touch checks the block of record i, fetches it if necessary, and copies the record. Only one
-// goroutine at a time does so for a block.
-func (r *Reader) touch(ctx context.Context, i int, rec []byte) error {
+// readUnverified verifies the block of record i, downloading it if necessary, and copies the record. Only one goroutine at a time
+// does this for a given block.
+func (r *Reader) readUnverified(ctx context.Context, i int, rec []byte) error {
 	b := i / r.index.PerBlock
 	for {
 		others := r.locks.begin(b)
 		if others == nil {
 			defer r.locks.end(b)
-			return r.take(ctx, b, i, rec)
+			return r.copyRecord(ctx, b, i, rec)
 		}
 		select {
 		case <-others:
@@ -186,8 +186,8 @@ func (r *Reader) touch(ctx context.Context, i int, rec []byte) error {
 	}
 }
 
-// take loads block b and copies record i.
-func (r *Reader) take(ctx context.Context, b, i int, rec []byte) error {
+// copyRecord loads block b and copies record i.
+func (r *Reader) copyRecord(ctx context.Context, b, i int, rec []byte) error {
 	buf := r.blocks.Get().(*[]byte)
 	defer r.blocks.Put(buf)
 	block := (*buf)[:r.index.blockBytes(b)]
@@ -198,33 +198,32 @@ func (r *Reader) take(ctx context.Context, b, i int, rec []byte) error {
 	return nil
 }
 
-// load fills block with block b from the store, or from the source if the store does not have
-// it undamaged.
+// load fills block with block b from the store, or from the source if the local copy is missing or corrupt.
 func (r *Reader) load(ctx context.Context, b int, block []byte) error {
 	err := r.store.block(b, block)
 	if err == nil || r.from == nil {
 		return err
 	}
-	return r.fetch(ctx, b, block)
+	return r.download(ctx, b, block)
 }
 
-// check returns an error if the SHA-256 of block b is not that of the index.
+// check returns an error if the SHA-256 of block b does not match the index.
 func (x *Index) check(b int, block []byte) error {
 	if Sum(sha256.Sum256(block)) == x.Blocks[b] {
 		return nil
 	}
-	return &damagedError{b}
+	return &corruptError{b}
 }
 
-// damagedError is the error of a block with a wrong checksum.
-type damagedError struct{ block int }
+// corruptError reports a checksum mismatch in a block.
+type corruptError struct{ block int }
 
-func (e *damagedError) Error() string {
-	return fmt.Sprintf("block %d is damaged: its SHA-256 is not that of the index", e.block)
+func (e *corruptError) Error() string {
+	return fmt.Sprintf("block %d is corrupt: its SHA-256 does not match the index", e.block)
 }
 
-// Verify checks every block. It calls progress, unless that is nil, after each block with the
-// checked and the total number of bytes.
+// Verify checks every block. If progress is not nil, it is called after each block with the verified and the total number of
+// bytes.
 func (r *Reader) Verify(ctx context.Context, progress func(done, total int64)) error {
 	block := make([]byte, r.index.blockBytes(0))
 	total := int64(r.index.Records) * int64(r.index.Record)
@@ -244,8 +243,8 @@ func (r *Reader) Verify(ctx context.Context, progress func(done, total int64)) e
 	return nil
 }
 
-// Each calls use for records [lo, hi) in their order, with the payload, which is valid until use returns. It reads and checks
-// whole blocks, so that it needs no system call for each record, and the next block while use works on one.
+// Each calls use for the records [lo, hi) in order. The payload is valid until use returns. Each reads and verifies whole blocks,
+// which avoids a system call per record, and loads the next block while use processes the current one.
 func (r *Reader) Each(ctx context.Context, lo, hi int, use func(i int, payload []byte) error) error {
 	if lo < 0 || hi > r.index.Records {
 		panic(fmt.Sprintf("pack: records [%d, %d) of %d", lo, hi, r.index.Records))
@@ -300,15 +299,15 @@ func (r *Reader) Each(ctx context.Context, lo, hi int, use func(i int, payload [
 	return nil
 }
 
-// checkID returns an error if record i has another id than the index.
+// checkID returns an error if the id of record i does not match the index.
 func (r *Reader) checkID(i int, rec []byte) error {
 	if got, want := binary.LittleEndian.Uint64(rec), r.ID(i); got != want {
-		return fmt.Errorf("%s: record %d carries id %d, want %d by the index", r.dir, i, got, want)
+		return fmt.Errorf("%s: record %d has id %d, but the index says %d", r.dir, i, got, want)
 	}
 	return nil
 }
 
-// Close closes the files and cancels fetches. Later reads fail.
+// Close closes the files and cancels downloads. Later reads fail.
 func (r *Reader) Close() error {
 	if r.from != nil {
 		r.from.stop()

@@ -7,8 +7,7 @@ import (
 	"path/filepath"
 )
 
-// A Reader is a source of its local blocks. It checks them before it returns them, and never
-// fetches missing ones.
+// A Reader is a source of its local blocks. It verifies them before returning them, and never downloads missing ones.
 var _ Source = (*Reader)(nil)
 
 func (r *Reader) String() string { return r.dir }
@@ -29,7 +28,7 @@ func (r *Reader) Whole(_ context.Context, name string, limit int64, check func([
 // Part implements Source for whole blocks. The error is fs.ErrNotExist if the first one is not
 // local.
 func (r *Reader) Part(_ context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
-	return r.index.give(name, off, dst, check, func(b int, block []byte) error {
+	return r.index.fillBlocks(name, off, dst, check, func(b int, block []byte) error {
 		if err := r.store.block(b, block); err != nil {
 			return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 		}
@@ -37,14 +36,14 @@ func (r *Reader) Part(_ context.Context, name string, off int64, dst []byte, che
 	})
 }
 
-// give fills dst with blocks, up to the first one that fails.
-func (x *Index) give(name string, off int64, dst []byte, check func(int) error, block func(b int, dst []byte) error) (n int, err error) {
+// fillBlocks fills dst with consecutive blocks, stopping at the first one that fails.
+func (x *Index) fillBlocks(name string, off int64, dst []byte, check func(int) error, block func(b int, dst []byte) error) (n int, err error) {
 	lo, hi, err := x.run(name, off, len(dst))
 	if err != nil {
 		return 0, err
 	}
 	if lo == hi {
-		return 0, fmt.Errorf("%s: offset %d: %d bytes are less than the block there", name, off, len(dst))
+		return 0, fmt.Errorf("%s: offset %d: the requested %d bytes are less than one block", name, off, len(dst))
 	}
 	for b := lo; b < hi; b++ {
 		size := x.blockBytes(b)

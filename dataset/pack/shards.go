@@ -9,13 +9,12 @@ import (
 	"sync/atomic"
 )
 
-// shards is a store of all blocks, in the files of a pack. Blocks that were not fetched yet
-// are holes in the files.
+// shards stores all blocks in the shard files of a pack. Blocks that have not been downloaded yet are holes in the files.
 type shards struct {
 	r     *Reader
 	index *Index
 	files []*os.File
-	seen  []atomic.Uint32 // a bit for each checked block
+	seen  []atomic.Uint32 // one bit per verified block
 }
 
 func newShards(r *Reader) *shards {
@@ -30,7 +29,7 @@ func (s *shards) open() error {
 			return err
 		}
 		s.files = append(s.files, f)
-		atRandom(f)
+		adviseRandom(f)
 		info, err := f.Stat()
 		if err != nil {
 			return err
@@ -49,7 +48,7 @@ func (s *shards) open() error {
 	return nil
 }
 
-// create opens or creates files for fetched blocks.
+// create opens or creates the files for downloaded blocks.
 func (s *shards) create() error {
 	for n := range s.index.shards() {
 		f, err := os.OpenFile(filepath.Join(s.r.dir, shardName(n)), os.O_RDWR|os.O_CREATE, 0o644)
@@ -57,7 +56,7 @@ func (s *shards) create() error {
 			return err
 		}
 		s.files = append(s.files, f)
-		atRandom(f)
+		adviseRandom(f)
 		if _, err := f.WriteAt(s.index.header(n), 0); err != nil {
 			return err
 		}
@@ -72,7 +71,7 @@ func (s *shards) checked(b int) bool { return s.seen[b/32].Load()&(1<<(b%32)) !=
 
 func (s *shards) mark(b int) { s.seen[b/32].Or(1 << (b % 32)) }
 
-// readAt fills dst with the bytes from record i on.
+// readAt fills dst with the bytes starting at record i.
 func (s *shards) readAt(i int, dst []byte) error {
 	n, off := s.index.place(i)
 	got, err := s.files[n].ReadAt(dst, off)
@@ -96,15 +95,15 @@ func (s *shards) block(b int, dst []byte) error {
 	}
 	if s.index.check(b, dst) != nil {
 		n, off := s.index.place(first)
-		return fmt.Errorf("%s: offset %d: block %d (records %d to %d) is damaged: its SHA-256 is not that of the index",
+		return fmt.Errorf("%s: offset %d: block %d (records %d to %d) is corrupt: its SHA-256 does not match the index",
 			s.files[n].Name(), off, b, first, first+s.index.blockRecords(b)-1)
 	}
 	s.mark(b)
 	return nil
 }
 
-// lacks compares the first id of the block, which is wrong in a hole.
-func (s *shards) lacks(b int) bool {
+// wants checks the first id of the block, which does not match in a hole.
+func (s *shards) wants(b int) bool {
 	if s.checked(b) {
 		return false
 	}

@@ -9,8 +9,8 @@ import (
 	"io/fs"
 )
 
-// Virtual is a pack whose records are made on request. It has the same index as the pack that a
-// Writer would write of these records with the same layout.
+// Virtual is a pack whose records are generated on demand. Its index is identical to the one that a Writer would produce for the
+// same records and layout.
 type Virtual struct {
 	index   *Index
 	sum     Sum
@@ -27,7 +27,7 @@ type Records struct {
 	Meta    []byte                        // JSON
 }
 
-// NewVirtual returns a Virtual pack. It makes each record once, for the checksums.
+// NewVirtual returns a Virtual pack. It generates each record once to compute the checksums.
 func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 	x, err := l.index()
 	if err != nil {
@@ -36,7 +36,7 @@ func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 	if x.Records = len(from.IDs); x.Records == 0 {
 		return nil, fmt.Errorf("zero records, want at least 1")
 	}
-	c := columns{append([]uint64(nil), from.IDs...), from.Weights}
+	c := columns{from.IDs, from.Weights}
 	ids, weights, err := c.put(&x)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (v *Virtual) make(b int, dst []byte) error {
 	return nil
 }
 
-// Index returns the index. Don't write to it.
+// Index returns the index. The caller must not modify it.
 func (v *Virtual) Index() *Index { return v.index }
 
 // Sum returns the SHA-256 of the index.
@@ -101,5 +101,5 @@ func (v *Virtual) Whole(_ context.Context, name string, limit int64, check func(
 
 // Part implements Source for whole blocks.
 func (v *Virtual) Part(_ context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
-	return v.index.give(name, off, dst, check, v.make)
+	return v.index.fillBlocks(name, off, dst, check, v.make)
 }

@@ -2,6 +2,7 @@ package pack
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -14,15 +15,15 @@ import (
 	"sync"
 )
 
-// Layout has the sizes of a pack's parts.
+// Layout specifies the record, block and shard sizes of a pack.
 type Layout struct {
 	Payload    int   // length of a record without its id, at least 1
-	BlockBytes int   // approximate length of a block; 0 is 64 KiB
-	ShardBytes int64 // approximate length of a shard; 0 is 1 GiB
+	BlockBytes int   // approximate block size; 0 means 64 KiB
+	ShardBytes int64 // approximate shard size; 0 means 1 GiB
 }
 
-// blockDefault is small, since a whole block is fetched and checked for one record. Adjacent
-// blocks are fetched together, see runBytes.
+// blockDefault is small, since reading one record downloads and verifies its whole block. Adjacent blocks are downloaded
+// together; see runBytes.
 const blockDefault = 64 << 10
 
 // index returns the Index of a pack without records.
@@ -30,13 +31,7 @@ func (l Layout) index() (Index, error) {
 	if l.Payload < 1 || l.Payload > maxRecord-idSize {
 		return Index{}, fmt.Errorf("records of %d bytes, want 1 to %d", l.Payload, maxRecord-idSize)
 	}
-	block, shard := l.BlockBytes, l.ShardBytes
-	if block == 0 {
-		block = blockDefault
-	}
-	if shard == 0 {
-		shard = 1 << 30
-	}
+	block, shard := cmp.Or(l.BlockBytes, blockDefault), cmp.Or(l.ShardBytes, 1<<30)
 	x := Index{Version: version, Record: idSize + l.Payload}
 	x.PerBlock = max(1, block/x.Record)
 	x.PerShard = x.PerBlock * int(max(1, shard/(int64(x.PerBlock)*int64(x.Record))))
@@ -49,12 +44,12 @@ type Writer struct {
 	dir   string
 	index Index
 	columns
-	block []byte   // the records of the present block
+	block []byte   // the records of the current block
 	shard *os.File // the one being written; nil before the first record
 	buf   *bufio.Writer
 }
 
-// Create starts a pack in an existing directory without one.
+// Create starts a pack in an existing directory that does not contain one yet.
 func Create(dir string, l Layout) (*Writer, error) {
 	x, err := l.index()
 	if err != nil {
@@ -63,7 +58,7 @@ func Create(dir string, l Layout) (*Writer, error) {
 	return &Writer{dir: dir, index: x, buf: bufio.NewWriterSize(nil, 256<<10)}, nil
 }
 
-// Add appends a record. Ids must be distinct. The payload is not kept.
+// Add appends a record. Ids must be distinct. The payload is copied.
 func (w *Writer) Add(id uint64, payload []byte) error {
 	x := &w.index
 	if len(payload) != x.Record-idSize {
@@ -83,10 +78,10 @@ func (w *Writer) Add(id uint64, payload []byte) error {
 	return nil
 }
 
-// bytesAtOnce is about how many bytes of blocks AddAll makes together.
+// bytesAtOnce is the approximate size of the blocks that AddAll builds concurrently.
 const bytesAtOnce = 4 << 20
 
-// AddAll appends a record for each id, whose payloads follow each other. It makes several blocks at the same time.
+// AddAll appends one record per id; payloads holds their concatenated payloads. It builds several blocks concurrently.
 func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 	x := &w.index
 	size, block := x.Record-idSize, x.PerBlock*x.Record
@@ -103,8 +98,8 @@ func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 		ids, payloads = ids[n:], payloads[n*size:]
 		return nil
 	}
-	if begun := x.Records % x.PerBlock; begun > 0 {
-		if err := add(min(len(ids), x.PerBlock-begun)); err != nil {
+	if partial := x.Records % x.PerBlock; partial > 0 {
+		if err := add(min(len(ids), x.PerBlock-partial)); err != nil {
 			return err
 		}
 	}
@@ -142,7 +137,7 @@ func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 	return add(len(ids))
 }
 
-// endBlock writes the present block.
+// endBlock writes the current block.
 func (w *Writer) endBlock() error {
 	w.index.Blocks = append(w.index.Blocks, sha256.Sum256(w.block))
 	_, err := w.buf.Write(w.block)
@@ -210,16 +205,15 @@ func (x *Index) encode(meta []byte) ([]byte, error) {
 		return nil, err
 	}
 	if len(text) >= maxIndexBytes {
-		return nil, fmt.Errorf("the index has %d bytes (want less than %d: use larger blocks)", len(text), maxIndexBytes)
+		return nil, fmt.Errorf("the index has %d bytes (the limit is %d; use larger blocks)", len(text), maxIndexBytes)
 	}
 	return append(text, '\n'), nil
 }
 
-// Weigh sets the weights of the records, a finite number of at least 0 for each. Call it before
-// Finish.
+// Weigh sets the record weights, which must be finite and non-negative. Call it before Finish.
 func (w *Writer) Weigh(weights []float32) { w.weights = weights }
 
-// columns are the values of records that are not in the shards.
+// columns holds the per-record values that are stored outside the shards.
 type columns struct {
 	ids     []uint64
 	weights []float32 // nil: none
@@ -260,7 +254,7 @@ func (c *columns) put(x *Index) (ids, weights []byte, err error) {
 // repeated returns an id that occurs twice.
 func repeated(ids []uint64) (id uint64, twice bool) {
 	least, most := slices.Min(ids), slices.Max(ids)
-	if most-least < 64*uint64(len(ids)) { // as in a shuffled file; a bit for each is faster than sorting
+	if most-least < 64*uint64(len(ids)) { // dense ids, as in a shuffled file: a bitset is faster than sorting
 		seen := make([]uint64, (most-least)/64+1)
 		for _, id := range ids {
 			word, bit := &seen[(id-least)/64], uint64(1)<<((id-least)%64)
@@ -292,8 +286,7 @@ func (w *Writer) writeColumns() error {
 	return err
 }
 
-// Close closes the present shard. The caller has to remove a pack without an index. After
-// Finish it does nothing.
+// Close closes the current shard. The caller must remove an unfinished pack. After Finish, Close does nothing.
 func (w *Writer) Close() error {
 	if w.shard == nil {
 		return nil

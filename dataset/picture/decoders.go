@@ -20,18 +20,18 @@ import (
 // decoder decodes one format.
 type decoder struct {
 	config func(io.Reader) (image.Config, error)
-	stream func(io.Reader) (image.Image, error) // decodes from the beginning to the end, or
-	whole  func([]byte) (image.Image, error)    // in any order
-	fast   func([]byte) image.Image             // does what stream does, or returns nil; may be nil
-	// density returns the most pixels that a byte of the file can stand for. A header with more pixels is wrong, and is
-	// refused before memory is allocated. nil is for formats that need next to no bytes for an even colour.
+	stream func(io.Reader) (image.Image, error) // sequential decoder, or
+	whole  func([]byte) (image.Image, error)    // random-access decoder
+	fast   func([]byte) image.Image             // optional fast path for stream; returns nil to fall back
+	// density returns the maximum number of pixels that one byte of the file can encode. A header that claims more is rejected before
+	// memory is allocated. It is nil for formats that compress a solid color to almost nothing.
 	density func(file []byte) int
-	// repair returns a file that the decoder may read in place of one that it has refused, or nil.
+	// repair returns a patched copy of a file that the decoder rejected, or nil.
 	repair func(file []byte, cause error) []byte
 }
 
 var decoders = map[string]*decoder{
-	"JPEG": {config: jpeg.DecodeConfig, stream: jpeg.Decode, fast: photo.Decode, density: jpegDensity, repair: repairJPEG},
+	"JPEG": {config: jpeg.DecodeConfig, stream: jpeg.Decode, fast: photo.Decode, density: func([]byte) int { return jpegPixelsPerByte }, repair: repairJPEG},
 	"PNG":  {config: png.DecodeConfig, stream: png.Decode, density: pngDensity},
 	"GIF":  {config: gif.DecodeConfig, whole: decodeGIF, density: func([]byte) int { return 4096 }}, // a code of LZW
 	"BMP":  {config: bmp.DecodeConfig, stream: bmp.Decode, density: func([]byte) int { return 8 }},
@@ -39,20 +39,18 @@ var decoders = map[string]*decoder{
 	"TIFF": {config: tiff.DecodeConfig, whole: decodeTIFF, density: func([]byte) int { return 8 * inflated }},
 }
 
-// The highest compression: a JPEG needs at least a bit for a block of 8×8; deflate makes at most 1032 bytes of one.
+// Maximum compression ratios: JPEG needs at least one bit per 8×8 block, and deflate expands one byte to at most 1032.
 const (
 	jpegPixelsPerByte = 8 * 64
 	inflated          = 1032
 )
-
-func jpegDensity([]byte) int { return jpegPixelsPerByte }
 
 func pngDensity(file []byte) int { return 8 * inflated / pngDepth(file) }
 
 // Offsets in a PNG file.
 const pngDepthAt, pngColorAt = 24, 25
 
-// pngDepth returns the number of bits of a pixel from the header.
+// pngDepth returns the bits per pixel from the header.
 func pngDepth(file []byte) int {
 	if len(file) <= pngColorAt {
 		return 1
@@ -69,15 +67,15 @@ func pngDepth(file []byte) int {
 	return min(max(1, int(file[pngDepthAt])), 16) * channels
 }
 
-// decode decodes a file of any format, and returns how the picture is to be turned.
+// decode decodes a file of any supported format, and returns its EXIF orientation.
 func decode(file []byte) (image.Image, orientation, error) {
 	if len(file) == 0 {
 		return nil, upright, errEmpty
 	}
-	format := formatOf(file[:min(len(file), HeadBytes)])
+	format := formatOf(file)
 	d := decoders[format]
 	if d == nil {
-		return nil, upright, unread(file)
+		return nil, upright, unsupportedError(file)
 	}
 	img, err := d.decode(file)
 	if err != nil && d.repair != nil {
@@ -91,11 +89,11 @@ func decode(file []byte) (image.Image, orientation, error) {
 	return img, orientationOf(format, file), nil
 }
 
-// Size returns width and height of a picture before it is turned, and whether it is gray. It reads the header only.
+// Size returns the width and height of an image before EXIF rotation, and whether it is grayscale. It reads only the header.
 func Size(file []byte) (w, h int, gray bool, err error) {
-	d := decoders[formatOf(file[:min(len(file), HeadBytes)])]
+	d := decoders[formatOf(file)]
 	if d == nil {
-		return 0, 0, false, unread(file)
+		return 0, 0, false, unsupportedError(file)
 	}
 	c, err := d.config(bytes.NewReader(file))
 	return c.Width, c.Height, c.ColorModel == color.GrayModel || c.ColorModel == color.Gray16Model, err
@@ -109,10 +107,10 @@ func (d *decoder) decode(file []byte) (image.Image, error) {
 		return nil, at(r, err)
 	}
 	if c.Width >= 1 && c.Height >= 1 && c.Width > MaxPixels/c.Height {
-		return nil, fmt.Errorf("the header says %d×%d pixels, which are more than %d (want a smaller copy)", c.Width, c.Height, MaxPixels)
+		return nil, fmt.Errorf("the header declares %d×%d pixels, but the limit is %d (downscale the image)", c.Width, c.Height, MaxPixels)
 	}
 	if c.Width < 1 || c.Height < 1 || d.density != nil && c.Width*c.Height > d.density(file)*len(file) {
-		return nil, fmt.Errorf("the header says %d×%d pixels, which %d bytes can't hold", c.Width, c.Height, len(file))
+		return nil, fmt.Errorf("the header declares %d×%d pixels, which is impossible for a file of %d bytes", c.Width, c.Height, len(file))
 	}
 	if d.whole != nil {
 		return d.whole(file)

@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// HeadBytes is how much of a file Look wants to see.
+// HeadBytes is the number of leading bytes of a file that Look needs.
 const HeadBytes = 32
 
 // Format is the format of a file.
 type Format struct {
-	Name string // such as "JPEG"; "" if the file is no picture
-	Read bool   // Decode reads it
-	Deep bool   // it may hold gray values of 16 bits; Peak tells
+	Name string // such as "JPEG"; "" if the file is not an image
+	Read bool   // Decode supports it
+	Deep bool   // it may be 16-bit grayscale; check with Peak
 }
 
 const pngStart = "\x89PNG\r\n\x1a\n"
@@ -36,7 +36,7 @@ var brands = []struct{ start, name string }{
 	{"hei", "HEIC"}, {"hev", "HEIC"}, {"mif1", "HEIC"}, {"msf1", "HEIC"}, {"avi", "AVIF"}, {"crx", "raw"},
 }
 
-// rawExtensions are those of camera makers. Most such files look like TIFF, which holds a thumbnail.
+// rawExtensions are the extensions of camera raw files. Most of them look like a TIFF file that holds a thumbnail.
 var rawExtensions = strings.Fields(`.3fr .arw .cr2 .cr3 .crw .dcr .dng .erf .fff .iiq .k25 .kdc .mef .mos .mrw .nef .nrw .orf
 	.pef .raf .raw .rw2 .rwl .sr2 .srf .srw .x3f`)
 
@@ -45,7 +45,7 @@ func Extensions() []string {
 	return strings.Fields(".jpg .jpeg .png .webp .gif .bmp .tif .tiff .jpe .jfif .jif .dib")
 }
 
-// Look returns the format of a file by its first HeadBytes, and by its name where they leave it open.
+// Look detects the format of a file from its first HeadBytes, and from its name if those are inconclusive.
 func Look(name string, head []byte) Format {
 	f := formatOf(head)
 	if slices.Contains(rawExtensions, strings.ToLower(path.Ext(name))) && (f == "TIFF" || f == "") {
@@ -81,10 +81,10 @@ func formatOf(head []byte) string {
 
 var errEmpty = errors.New("the file is empty")
 
-// unread returns the error for a file that no decoder reads.
-func unread(file []byte) error {
-	if f := formatOf(file[:min(len(file), HeadBytes)]); f != "" {
-		return fmt.Errorf("%s files are not read (want JPEG, PNG, WebP, GIF, BMP or TIFF)", f)
+// unsupportedError returns the error for a file that no decoder supports.
+func unsupportedError(file []byte) error {
+	if f := formatOf(file); f != "" {
+		return fmt.Errorf("%s files are not supported (use JPEG, PNG, WebP, GIF, BMP or TIFF)", f)
 	}
-	return fmt.Errorf("offset 0: no picture: it starts with % x", file[:min(len(file), 4)])
+	return fmt.Errorf("offset 0: not an image: it starts with % x", file[:min(len(file), 4)])
 }

@@ -7,10 +7,10 @@ import (
 	"image/gif"
 )
 
-// decodeGIF decodes the first frame of a GIF, with the colours that transparent pixels have in the file.
+// decodeGIF decodes the first frame of a GIF. Transparent pixels keep their palette color.
 func decodeGIF(file []byte) (image.Image, error) {
 	file = bytes.Clone(file)
-	around := uncover(file)
+	around := clearTransparency(file)
 	frame, err := gif.Decode(bytes.NewReader(file))
 	if err != nil {
 		return nil, err
@@ -22,9 +22,9 @@ func decodeGIF(file []byte) (image.Image, error) {
 	return frame, nil
 }
 
-// uncover removes the note in a GIF file that a colour of the first frame is transparent, since the decoder replaces such
-// a colour by black. It returns the index of the colour around a frame that is smaller than the picture.
-func uncover(file []byte) (around int) {
+// clearTransparency clears the transparency flag of the first frame, since the decoder would replace that color with black. It
+// returns the palette index of the background around a frame that is smaller than the canvas.
+func clearTransparency(file []byte) (around int) {
 	const header, extension, control = 13, 0x21, 0xf9
 	if len(file) < header {
 		return 0
@@ -38,7 +38,7 @@ func uncover(file []byte) (around int) {
 			file[at+3] &^= 1
 			around = int(file[at+6])
 		}
-		for at += 2; at < len(file) && file[at] != 0; at += int(file[at]) + 1 { // blocks, each after its length
+		for at += 2; at < len(file) && file[at] != 0; at += int(file[at]) + 1 { // length-prefixed blocks
 		}
 		at++
 	}

@@ -6,9 +6,9 @@ import (
 	"image/color"
 )
 
-// Memory returns about how many bytes it takes to decode a file. It is 0 if the decoder refuses the file by its header.
+// Memory estimates the bytes of memory needed to decode a file. It returns 0 if the header is invalid or unsupported.
 func Memory(file []byte) int64 {
-	format := formatOf(file[:min(len(file), HeadBytes)])
+	format := formatOf(file)
 	d := decoders[format]
 	if d == nil {
 		return 0
@@ -27,12 +27,12 @@ func Memory(file []byte) int64 {
 	return int64(perPixel * float64(c.Width*c.Height))
 }
 
-// jpegMemory returns how many bytes the decoder needs for a pixel: one for each sample, and if the file is progressive, four
-// more, since the samples become better from scan to scan.
+// jpegMemory returns the bytes per pixel that the decoder needs: one per sample, plus four per sample in a progressive file,
+// whose coefficients are refined from scan to scan.
 func jpegMemory(file []byte) float64 {
 	const (
-		baseline, extended, progressive = 0xc0, 0xc1, 0xc2 // marks of the segment that describes the samples
-		header                          = 8                // bytes before the description of each colour
+		baseline, extended, progressive = 0xc0, 0xc1, 0xc2 // start-of-frame markers
+		header                          = 8                // bytes before the component descriptions
 	)
 	for at := 2; at+4 <= len(file); {
 		if file[at] != 0xff || file[at+1] == 0xff { // padding
@@ -48,7 +48,7 @@ func jpegMemory(file []byte) float64 {
 		if size > len(data) || size < header {
 			break
 		}
-		samples, most := 0, 1 // of each colour in a square of pixels
+		samples, most := 0, 1 // samples per minimum coded unit: in total, and of the largest component
 		for colour := data[header:size]; len(colour) >= 3; colour = colour[3:] {
 			n := int(colour[1]>>4) * int(colour[1]&15)
 			samples, most = samples+n, max(most, n)

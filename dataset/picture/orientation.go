@@ -7,7 +7,7 @@ import (
 	"github.com/bep/imagemeta"
 )
 
-// orientation is the value of the EXIF tag of that name: how a picture is to be turned to show.
+// orientation is the value of the EXIF Orientation tag: how an image must be rotated and flipped for display.
 type orientation int
 
 const upright orientation = 1
@@ -16,9 +16,9 @@ var metaFormats = map[string]imagemeta.ImageFormat{
 	"JPEG": imagemeta.JPEG, "PNG": imagemeta.PNG, "WebP": imagemeta.WebP, "TIFF": imagemeta.TIFF,
 }
 
-// orientationOf reads the orientation of a file. A picture without EXIF, or with a damaged one, is upright, as in Pillow.
+// orientationOf reads the orientation of a file. An image with missing or corrupt EXIF data is upright, as in Pillow.
 func orientationOf(format string, file []byte) orientation {
-	// Most JPEG files that have been on the web have lost their EXIF, which would come first.
+	// Fast path: most JPEG files from the web have no EXIF segment, which would be near the start.
 	if format == "JPEG" && !bytes.Contains(file[:min(len(file), 1<<17)], []byte("Exif\x00")) {
 		return upright
 	}
@@ -28,14 +28,15 @@ func orientationOf(format string, file []byte) orientation {
 	return upright
 }
 
-// tagsOf returns tags of the first image of a file that are small numbers. It leaves out those that it can't read.
+// tagsOf returns the named uint16 tags of the first image in a file. Unreadable tags are omitted.
 func tagsOf(format string, file []byte, names ...string) map[string]int {
 	found := map[string]int{}
 	kind, has := metaFormats[format]
 	if !has {
 		return found
 	}
-	_, err := imagemeta.Decode(imagemeta.Options{
+	// After an error, the tags that precede the corrupt one are still usable.
+	_, _ = imagemeta.Decode(imagemeta.Options{
 		R: bytes.NewReader(file), ImageFormat: kind, Sources: imagemeta.EXIF,
 		ShouldHandleTag: func(tag imagemeta.TagInfo) bool { return tag.Namespace == "IFD0" && slices.Contains(names, tag.Tag) },
 		HandleTag: func(tag imagemeta.TagInfo) error {
@@ -45,13 +46,10 @@ func tagsOf(format string, file []byte, names ...string) map[string]int {
 			return nil
 		},
 	})
-	if err != nil { // a damaged tag after those found
-		return found
-	}
 	return found
 }
 
-// size returns the size before turning of a picture that is w × h afterwards.
+// size returns the stored size of an image that is w × h after rotation.
 func (o orientation) size(w, h int) (int, int) {
 	if o >= 5 {
 		return h, w
@@ -59,8 +57,8 @@ func (o orientation) size(w, h int) (int, int) {
 	return w, h
 }
 
-// turn writes src to dst, [h, w, ch], as its orientation says.
-func turn[T any](o orientation, dst, src []T, w, h, ch int) {
+// orient writes src to dst [h, w, ch], rotated and flipped according to o.
+func orient[T any](o orientation, dst, src []T, w, h, ch int) {
 	if o == upright {
 		copy(dst, src)
 		return
@@ -72,7 +70,7 @@ func turn[T any](o orientation, dst, src []T, w, h, ch int) {
 			if o >= 5 {
 				sx, sy = y, x
 			}
-			switch o { // from the right, from below, or both
+			switch o { // flip horizontally, vertically, or both
 			case 2, 8:
 				sx = sw - 1 - sx
 			case 4, 6:

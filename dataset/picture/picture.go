@@ -1,10 +1,11 @@
-// Package picture decodes picture files and resizes them to one size, as RGB or gray.
+// Package picture is the low-level image decoding and resizing behind package dataset; most users don't need it. It converts
+// image files to RGB or grayscale pixels of a fixed size.
 //
-// The same file gives the same bytes on every machine. The decoders compute with integers. Resizing uses 22-bit
-// fixed point and gives the same bits as Pillow's Image.resize. Package jpeg reads the usual photographs, and libraries all
-// other files; package pixel has the loops that take the time.
+// Decoding is deterministic: the same file gives the same bytes on every machine. The decoders use integer arithmetic. Resizing
+// uses 22-bit fixed point and is bit-identical to Pillow's Image.resize. Package jpeg decodes typical photographs and libraries
+// decode all other files; package pixel holds the inner loops.
 //
-//	file ─► Look: format ─► decoder ─► rows of pixels ─► resize ─► turn as EXIF says ─► Decode: bytes
+//	file ─► Look: format ─► decoder ─► rows of pixels ─► resize ─► EXIF orientation  ─► Decode: bytes
 //	                                                                                 └► DecodeDeep: 16 bits
 package picture
 
@@ -15,26 +16,26 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// MaxPixels is the limit of the images that are decoded.
+// MaxPixels is the maximum number of pixels of an image that is decoded.
 const MaxPixels = 1 << 26
 
-// Steps are the steps from an image file to pixels. Checkpoints have them for predictions.
+// Steps describes the preprocessing from an image file to pixels. It is stored in checkpoints for inference.
 type Steps struct {
 	Height int    `json:"height"`
 	Width  int    `json:"width"`
 	Color  string `json:"color"`  // "rgb" or "gray"
 	Filter string `json:"filter"` // one of Filters
-	// Numerics is the version of the rules by which files are read. 0 stands for the first release, which read JPEG
-	// and PNG only and left EXIF alone.
+	// Numerics is the numerics version used for decoding. 0 means the first release, which supported only JPEG and PNG and ignored
+	// EXIF.
 	Numerics int `json:"numerics,omitempty"`
-	// Levels is what white is in pictures of 16-bit gray, such as 4095 for those of 12 bits. 0 stands for data of 8 bits.
+	// Levels is the value of white in 16-bit grayscale images, such as 4095 for 12-bit data. 0 means 8-bit data.
 	Levels int `json:"levels,omitempty"`
 }
 
-// Colors returns the values of Steps.Color.
+// Colors returns the valid values of Steps.Color.
 func Colors() []string { return []string{"rgb", "gray"} }
 
-// Channels returns the number of bytes of a pixel.
+// Channels returns the number of channels: 1 or 3.
 func (s Steps) Channels() int {
 	if s.Color == "gray" {
 		return 1
@@ -45,7 +46,7 @@ func (s Steps) Channels() int {
 // Len returns the number of values of an image.
 func (s Steps) Len() int { return s.Height * s.Width * s.Channels() }
 
-// Validate returns what is wrong with the fields, several errors joined.
+// Validate returns an error for each invalid field, joined.
 func (s Steps) Validate() error {
 	const most = 1 << 13
 	return errors.Join(
@@ -55,25 +56,21 @@ func (s Steps) Validate() error {
 		field.Between("levels", s.Levels, 0, 1<<16-1))
 }
 
-// Decode reads an image file into dst [height, width, channels]. It converts gray, CMYK and palettes to RGB and 16 bits
-// to the upper eight, ignores transparency, and turns the picture as its EXIF says. Of several frames or pages it reads
-// the first. PNG files have the same pixels as in Pillow, JPEG files nearly: the tests have the tolerances.
+// Decode decodes an image file into dst [height, width, channels]. It converts grayscale, CMYK and palette images to RGB, keeps
+// the upper 8 of 16 bits, ignores transparency, and applies the EXIF orientation. Of several frames or pages it decodes the
+// first. PNG pixels are identical to Pillow's, and JPEG pixels are close; the tests give the tolerances.
 func (s Steps) Decode(file, dst []byte) error {
 	if len(dst) != s.Len() {
 		panic(fmt.Sprintf("picture: decode into %d bytes, want %d", len(dst), s.Len()))
 	}
 	if s.Numerics == 0 {
-		img, err := decodeReleased(file)
-		if err == nil {
-			copy(dst, resize(rowsOf(img, s.Channels()), s.Width, s.Height, s.Filter))
-		}
-		return err
+		return s.decodeNumerics2(file, dst)
 	}
-	img, turned, err := decode(file)
+	img, exif, err := decode(file)
 	if err != nil {
 		return err
 	}
-	w, h := turned.size(s.Width, s.Height)
-	turn(turned, dst, resize(rowsOf(img, s.Channels()), w, h, s.Filter), s.Width, s.Height, s.Channels())
+	w, h := exif.size(s.Width, s.Height)
+	orient(exif, dst, resize(rowsOf(img, s.Channels()), w, h, s.Filter), s.Width, s.Height, s.Channels())
 	return nil
 }

@@ -125,7 +125,7 @@ func TestBrokenImagesAreErrors(t *testing.T) {
 		"gif":       {[]byte("GIF89a…"), "offset 0: neither JPEG nor PNG: it starts with 47 49 46 38"},
 		"truncated": {good[:len(good)/2], fmt.Sprintf("before offset %d of %[1]d: unexpected EOF", len(good)/2)},
 		"head only": {good[:3], "before offset 3 of 3: "},
-		"promise":   {huge, "the header says 8000×8000 pixels, which"},
+		"promise":   {huge, "the header declares 8000×8000 pixels, which"},
 	} {
 		if err := small.Decode(c.file, make([]byte, small.Len())); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
@@ -250,7 +250,7 @@ func header(w, h uint32, depth, kind byte, n int) []byte {
 }
 
 // A header costs memory only where the file may keep what it says.
-func TestAFalseHeaderAllocatesNoMemory(t *testing.T) {
+func TestAnInvalidHeaderAllocatesNoMemory(t *testing.T) {
 	sof := func(kind byte, n int) []byte { // 8000×8000, three components
 		return append([]byte{0xff, 0xd8, 0xff, kind, 0, 17, 8, 0x1f, 0x40, 0x1f, 0x40, 3, 1, 0x11, 0, 2, 0x11, 0, 3, 0x11, 0}, make([]byte, n)...)
 	}

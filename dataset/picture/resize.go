@@ -2,12 +2,10 @@ package picture
 
 import "github.com/dlnode/dlnode/dataset/picture/pixel"
 
-// Filters returns the filters for resizing. All but nearest use every pixel of the source when an
-// image gets smaller.
+// Filters returns the names of the resampling filters. When downscaling, all but nearest use every source pixel.
 func Filters() []string { return []string{"nearest", "box", "bilinear", "bicubic"} }
 
-// filter is a function of a distance, in pixels of the coarser grid, that is 0
-// beyond its support.
+// filter is a resampling kernel: a function of the distance in pixels of the coarser grid, 0 beyond its support.
 type filter struct {
 	support float64
 	weight  func(x float64) float64
@@ -35,8 +33,7 @@ var filters = map[string]filter{
 	}},
 }
 
-// resize returns the pixels [h, w, ch] of an image with another size: first along rows, then along columns, with
-// bytes between.
+// resize returns the resized pixels [h, w, ch] of an image. It resizes horizontally, rounds to bytes, then resizes vertically.
 func resize(src rows, w, h int, name string) []byte {
 	if name == "nearest" {
 		return nearest(src, w, h)
@@ -63,7 +60,7 @@ func resize(src rows, w, h int, name string) []byte {
 	return taps(src.h, h, f).Rows(narrow, w*src.ch)
 }
 
-// nearest takes the pixel whose centre is nearest, the right one of two.
+// nearest resizes by nearest neighbor. Ties go to the right.
 func nearest(src rows, w, h int) []byte {
 	out, line := make([]byte, 0, w*h*src.ch), make([]byte, src.w*src.ch)
 	for y := range h {
@@ -76,7 +73,7 @@ func nearest(src rows, w, h int) []byte {
 	return out
 }
 
-// taps returns the weights for n elements of m, as Pillow does.
+// taps returns the weights for resizing m elements to n, as Pillow computes them.
 func taps(m, n int, f filter) *pixel.Weights {
 	scale := float64(m) / float64(n)
 	wide := max(scale, 1)
@@ -104,7 +101,7 @@ func taps(m, n int, f filter) *pixel.Weights {
 	return pixel.NewWeights(m, first, weights)
 }
 
-// fixed rounds a weight, halves away from 0.
+// fixed converts a weight to fixed point, rounding half away from zero.
 func fixed(v float64) int32 {
 	v = float64(v * (1 << pixel.Precision)) // exact
 	if v < 0 {

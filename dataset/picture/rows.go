@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture/pixel"
 )
 
-// rows gives the pixels of an image row by row, so that a large one is never converted as a whole.
+// rows yields the pixels of an image row by row, so that a large image is never converted as a whole.
 type rows struct {
 	w, h, ch int
 	row      func(y int, dst []byte) // fills dst [w, ch]
@@ -41,7 +41,7 @@ func rgbRows(img image.Image) func(y int, dst []byte) {
 			}
 		}
 	case *image.YCbCr:
-		shared := 0 // log2 of the pixels in a row that have one colour
+		shared := 0 // log2 of the horizontal chroma subsampling
 		for shared < 2 && img.COffset(b.Min.X+1<<shared, b.Min.Y) == img.COffset(b.Min.X, b.Min.Y) {
 			shared++
 		}
@@ -82,18 +82,18 @@ func gray(dst, rgb []byte) {
 	}
 }
 
-// framed is the first frame of an animation, which may be smaller than the picture.
+// framed is the first frame of an animation, which may be smaller than the canvas.
 type framed struct {
 	image.Image                 // the frame
 	at          image.Point     // of its upper left corner
-	canvas      image.Rectangle // of the picture
+	canvas      image.Rectangle // of the whole image
 	around      color.Color
 }
 
-// Bounds returns the size of the picture.
+// Bounds returns the canvas.
 func (f *framed) Bounds() image.Rectangle { return f.canvas }
 
-// rows returns a function that fills a row of the picture, as rgbRows does.
+// rows returns a function that fills a row of the canvas, as rgbRows does.
 func (f *framed) rows() func(y int, dst []byte) {
 	frame := rgbRows(f.Image)
 	size := f.Image.Bounds().Size()

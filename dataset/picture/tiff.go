@@ -13,7 +13,7 @@ func decodeTIFF(file []byte) (image.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The decoder takes black for white where a fax counts from black.
+	// The decoder inverts fax images whose photometric interpretation is BlackIsZero.
 	const group3, group4, blackIsZero = 3, 4, 1
 	tags := tagsOf("TIFF", file, "Compression", "PhotometricInterpretation")
 	if c := tags["Compression"]; (c == group3 || c == group4) && tags["PhotometricInterpretation"] == blackIsZero {

@@ -37,7 +37,7 @@ func decodeWebP(file []byte) (image.Image, error) {
 	return img, nil
 }
 
-// firstWebP returns the first frame of an animated WebP file as a file of its own, without transparency, and its place.
+// firstWebP returns the first frame of an animated WebP file as a standalone file without alpha, and its position.
 func firstWebP(file []byte) ([]byte, *framed, error) {
 	const frameHeader = 16
 	place := &framed{canvas: image.Rect(0, 0, 1+uint24(file[24:]), 1+uint24(file[27:])), around: color.Black}
@@ -54,7 +54,7 @@ func firstWebP(file []byte) ([]byte, *framed, error) {
 			}
 		}
 	}
-	return nil, nil, errors.New("webp: an animation without a frame")
+	return nil, nil, errors.New("webp: the animation has no frames")
 }
 
 // chunks yields the chunks of a RIFF file, each padded to an even length.
@@ -72,7 +72,7 @@ func chunks(b []byte) func(yield func(name string, data []byte) bool) {
 
 func uint24(b []byte) int { return int(b[0]) | int(b[1])<<8 | int(b[2])<<16 }
 
-// studio is an image whose luma goes from 16 to 235, as in films. WebP has it, and JPEG does not.
+// studio is an image in studio (limited) range, with luma from 16 to 235. WebP uses it; JPEG uses the full range.
 type studio struct{ *image.YCbCr }
 
 // rgb converts as libwebp does, with 14 fractional bits.

@@ -6,22 +6,22 @@ import (
 	"strconv"
 )
 
-// cellFormat is how the cells of workbooks and the values of Parquet files are written down, so that the rest of the package
-// reads them like a text: a line for each row.
+// cellFormat is the text format that workbooks and Parquet files are converted to, one line per row, so that the rest of the
+// package can treat them as delimited text.
 var cellFormat = format{sep: '\x1f', quote: '"'}
 
 // cells is a text in cellFormat.
 type cells struct {
-	text  []byte
-	begun bool // there is a cell in the present row
+	text    []byte
+	started bool // the current row has a cell
 }
 
-// add adds a cell to the row. A line break in it becomes a blank, so that the number of a line is that of the row.
+// add appends a cell to the row. Line breaks become spaces, so that line numbers equal row numbers.
 func (c *cells) add(cell []byte) {
-	if c.begun {
+	if c.started {
 		c.text = append(c.text, cellFormat.sep)
 	}
-	c.begun = true
+	c.started = true
 	if bytes.ContainsAny(cell, "\r\n") {
 		cell = bytes.Join(bytes.FieldsFunc(cell, func(r rune) bool { return r == '\r' || r == '\n' }), []byte{' '})
 	}
@@ -36,10 +36,10 @@ func (c *cells) add(cell []byte) {
 
 func (c *cells) endRow() {
 	c.text = append(c.text, '\n')
-	c.begun = false
+	c.started = false
 }
 
-// appendFloat appends a number. One with three decimals gets another zero, since 1.234 in a text may also mean 1234.
+// appendFloat appends a number. Three decimals get a trailing zero, since 1.234 could also be parsed as 1234.
 func appendFloat(b []byte, v float64, bits int) []byte {
 	if math.IsNaN(v) {
 		return b

@@ -4,21 +4,23 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+
+	"github.com/dlnode/dlnode/dataset/column"
 )
 
-// format is how the fields of a row are written.
+// format is the dialect of a delimited file.
 type format struct {
 	sep   byte
-	quote byte // fields may be in these, which are doubled inside; 0 if none quotes
+	quote byte // quote character, doubled inside a field; 0 for no quoting
 }
 
-// separators are the known ones by name.
+// separators lists the supported separators by name.
 var separators = []struct {
 	name string
 	sep  byte
 }{{"comma", ','}, {"semicolon", ';'}, {"tab", '\t'}, {"bar", '|'}}
 
-// Separator returns the character that a delimiter's name stands for. The character itself is a name, too.
+// Separator returns the separator character for a delimiter name. The character itself is also accepted as a name.
 func Separator(name string) (sep byte, ok bool) {
 	for _, s := range separators {
 		if name == s.name || name == string(s.sep) {
@@ -38,7 +40,7 @@ func separatorName(sep byte) string {
 	return fmt.Sprintf("%q", sep)
 }
 
-// line returns the first line of b, without its end, and the length with it.
+// line returns the first line of b without its line ending, and its length including the line ending.
 func line(b []byte) (line []byte, n int) {
 	n = bytes.IndexByte(b, '\n')
 	if n < 0 {
@@ -51,8 +53,8 @@ func line(b []byte) (line []byte, n int) {
 	return bytes.TrimSuffix(line, []byte{'\r'}), n
 }
 
-// split appends the fields of the row that b begins with to dst. n is the length of the row with its end. A row with an error
-// ends with its first line.
+// split appends the fields of the row at the start of b to dst. n is the length of the row including its line ending. A malformed
+// row ends with its first line.
 func (f format) split(b []byte, dst [][]byte) (fields [][]byte, n int, err error) {
 	row, n := line(b)
 	if f.quote != 0 && bytes.IndexByte(row, f.quote) >= 0 {
@@ -64,7 +66,7 @@ func (f format) split(b []byte, dst [][]byte) (fields [][]byte, n int, err error
 	for {
 		i := 0
 		for i < len(row) && row[i] != f.sep {
-			if i++; i == 16 { // most fields are shorter; for others this is faster
+			if i++; i == 16 { // most fields are shorter; for longer ones IndexByte is faster
 				if n := bytes.IndexByte(row[i:], f.sep); n >= 0 {
 					i += n
 				} else {
@@ -81,8 +83,8 @@ func (f format) split(b []byte, dst [][]byte) (fields [][]byte, n int, err error
 	}
 }
 
-// splitQuoted is split for a row with quotes in its first line, which has n bytes. A quote opens a field only at its
-// beginning, where blanks may stand before it; elsewhere it is a character like any other.
+// splitQuoted is split for a row whose first line, of n bytes, contains a quote. A quote is special only at the start of a field,
+// after optional spaces.
 func (f format) splitQuoted(b []byte, n int, dst [][]byte) ([][]byte, int, error) {
 	for at := 0; ; at++ { // after a separator
 		begin := at
@@ -107,7 +109,7 @@ func (f format) splitQuoted(b []byte, n int, dst [][]byte) ([][]byte, int, error
 	}
 }
 
-// plain returns the field without quotes that b begins with, and the place of the separator or line end after it.
+// plain returns the unquoted field at the start of b, and the offset of the separator or line ending after it.
 func (f format) plain(b []byte) (field []byte, end int) {
 	for end < len(b) && b[end] != f.sep && b[end] != '\n' {
 		end++
@@ -119,8 +121,7 @@ func (f format) plain(b []byte) (field []byte, end int) {
 	return field, end
 }
 
-// quoted returns the content of the field in quotes that b begins with, and the place of the separator or line end after
-// it.
+// quoted returns the content of the quoted field at the start of b, and the offset of the separator or line ending after it.
 func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	b = b[:min(len(b), MaxRow)]
 	doubled := false
@@ -128,7 +129,7 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	for {
 		i := bytes.IndexByte(b[at:], f.quote)
 		if i < 0 {
-			return nil, 0, errors.New("the quote that begins it is never closed")
+			return nil, 0, errors.New("the opening quote is never closed")
 		}
 		if at += i + 1; at == len(b) || b[at] != f.quote {
 			break
@@ -138,7 +139,7 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	}
 	after, n := f.plain(b[at:])
 	if after = bytes.TrimRight(after, " "); len(after) > 0 {
-		return nil, 0, fmt.Errorf("%q stands after the quote that ends it", short(after))
+		return nil, 0, fmt.Errorf("unexpected %q after the closing quote", short(after))
 	}
 	field = b[1 : at-1 : at-1]
 	if doubled {
@@ -150,12 +151,7 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	return field, at + n, nil
 }
 
-// short returns at most the beginning of a field, for a message.
+// short truncates a field or row for use in a message.
 func short(b []byte) string {
-	const most = 60
-	b = bytes.ReplaceAll(b, []byte{cellFormat.sep}, []byte{' '})
-	if len(b) <= most {
-		return string(b)
-	}
-	return fmt.Sprintf("%s… (%d bytes)", bytes.ToValidUTF8(b[:most], nil), len(b))
+	return column.Short(bytes.ReplaceAll(b, []byte{cellFormat.sep}, []byte{' '}))
 }

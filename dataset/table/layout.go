@@ -8,29 +8,29 @@ import (
 	"strconv"
 )
 
-// layout is what the first rows of a text show about the rest.
+// layout is the structure of a table as inferred from its first rows.
 type layout struct {
 	format
 	rows    []headRow
-	width   int // fields that most rows have
-	content int // fields without those at the end that are always empty
-	header  int // place of the header among rows; -1 if there is none
-	misfits int // rows that a table with this separator would not have
+	width   int // the most common number of fields
+	content int // number of fields without the trailing ones that are always empty
+	header  int // index of the header in rows; -1 if there is none
+	misfits int // number of rows that don't fit this separator
 }
 
 // headRow is one of the first rows.
 type headRow struct {
-	at, end, line int      // place in the text, and the line that it begins in
-	fields        [][]byte // none for a row with an error
+	at, end, line int      // offsets in the text, and the first line
+	fields        [][]byte // nil for a malformed row
 }
 
-// The first rows, which decide about the layout.
+// Limits of the sample from which the layout is inferred.
 const (
 	headRows  = 500
 	headBytes = 1 << 20
 )
 
-// head splits the first rows of text from an offset on, which is in a line. Blank ones are left out.
+// head splits the first rows of text, starting at offset at, which is in the given line. Empty rows are skipped.
 func (f format) head(text []byte, at, line int) (rows []headRow) {
 	limit := min(len(text), at+headBytes)
 	for at < limit && len(rows) < headRows {
@@ -50,11 +50,11 @@ func (f format) head(text []byte, at, line int) (rows []headRow) {
 	return rows
 }
 
-// quotes reports whether the quotes of the format are around fields of most of the first rows of text, and none of them
-// begins a field otherwise, as an apostrophe does.
+// quotes reports whether most of the first rows have fields in the format's quote character, and no field merely starts with it,
+// as with an apostrophe.
 func (f format) quotes(text []byte, at int) bool {
 	first := func(row []byte) bool { return row[0] == f.quote || bytes.Contains(row, []byte{f.sep, f.quote}) }
-	if row, n := line(text[at:]); n == 0 || len(row) > 0 && !first(row) { // most tables, and those whose names of columns lack quotes
+	if row, n := line(text[at:]); n == 0 || len(row) > 0 && !first(row) { // most tables, and those with an unquoted header
 		next, _ := line(text[at+n:])
 		if len(next) == 0 || !first(next) {
 			return false
@@ -84,7 +84,7 @@ func filled(fields [][]byte) int {
 
 func isEmpty(field []byte) bool { return len(bytes.TrimSpace(field)) == 0 }
 
-// find finds the layout of the first rows.
+// find infers the layout from the first rows.
 func (f format) find(rows []headRow, noHeader bool) *layout {
 	l := &layout{format: f, rows: rows, width: usualWidth(rows), header: -1}
 	if !noHeader {
@@ -117,28 +117,26 @@ func usualWidth(rows []headRow) int {
 	return best
 }
 
-// mostTitles is the most rows above a header.
-const mostTitles = 30
+// maxTitles is the maximum number of rows above a header.
+const maxTitles = 30
 
-// findHeader returns the place of the row with the names of the columns: the first one, unless it is filled so sparsely as
-// a title is.
+// findHeader returns the index of the header: the first row that is not sparse enough to be a title.
 func (l *layout) findHeader() int {
 	most := 0 // fields of a title
-	for i, r := range l.rows[:min(len(l.rows), mostTitles)] {
+	for i, r := range l.rows[:min(len(l.rows), maxTitles)] {
 		if l.isTitle(i) {
 			most = max(most, len(r.fields))
 			continue
 		}
 		if most > 1 && slices.ContainsFunc(r.fields, isNumber) {
-			return 0 // the first row may be a header that lacks names
+			return 0 // the first row may be a header with missing names
 		}
 		return i
 	}
 	return 0
 }
 
-// isTitle reports whether a row has much fewer fields than the table, is a comment, or names groups of columns, whose own
-// names are in the next row.
+// isTitle reports whether a row has far fewer fields than the table, is a comment, or labels column groups above the header.
 func (l *layout) isTitle(i int) bool {
 	fields, n := l.rows[i].fields, 0
 	if len(fields) > 0 && len(fields) != l.width && bytes.HasPrefix(fields[0], []byte{'#'}) || l.namesGroups(i) {
@@ -158,7 +156,7 @@ func (l *layout) isTitle(i int) bool {
 	return len(fields) <= 1 || n <= 2 && 2*n <= l.width
 }
 
-// namesGroups reports whether a row has texts and gaps above a row of names, with numbers below these.
+// namesGroups reports whether a row labels column groups: it has text and gaps, and is followed by a header and then numbers.
 func (l *layout) namesGroups(i int) bool {
 	fields := l.rows[i].fields
 	if len(fields) != l.width || l.width < 3 || i+2 >= len(l.rows) || !slices.ContainsFunc(fields[:filled(fields)], isEmpty) || slices.ContainsFunc(fields, isNumber) {
@@ -167,12 +165,12 @@ func (l *layout) namesGroups(i int) bool {
 	return l.hasNames(i+1) && slices.ContainsFunc(l.rows[i+2].fields, isNumber)
 }
 
-// hasNames reports whether all fields of a row are texts.
+// hasNames reports whether all fields of a row are non-empty and non-numeric.
 func (l *layout) hasNames(i int) bool {
 	return len(l.rows[i].fields) == l.width && !slices.ContainsFunc(l.rows[i].fields, func(f []byte) bool { return isEmpty(f) || isNumber(f) })
 }
 
-// name returns the names of the columns, one for each field that belongs to the table.
+// name returns the column names, one for each field that belongs to the table.
 func (l *layout) name(t *Table) ([]string, error) {
 	if l.header < 0 {
 		return names(make([][]byte, max(1, l.content)), true)
@@ -180,25 +178,25 @@ func (l *layout) name(t *Table) ([]string, error) {
 	head := l.rows[l.header].fields
 	n := filled(head)
 	switch {
-	case n >= l.content: // rows with fewer fields are broken
+	case n >= l.content: // rows with fewer fields are malformed
 		return names(head[:n], false)
 	case n < l.content && len(head) == l.width: // the last columns have no name
 		return names(head[:l.content], false)
 	case n == l.content-1 && len(head) == n && l.namesRows(t.text):
-		t.note("the header lacks a name for the first column, which has the names or numbers of the rows, as R writes them")
+		t.note("the first column has no header and is treated as row names, as written by R")
 		return names(slices.Insert(slices.Clone(head), 0, nil), false)
 	}
 	hint := ""
 	if slices.ContainsFunc(l.body()[0].fields, func(f []byte) bool { return bytes.HasPrefix(f, []byte("“")) || bytes.HasPrefix(f, []byte("„")) }) {
-		hint = " (“ and ” are no quotes around a field, but \" is)"
+		hint = " (fields must be quoted with \", not with “ and ”)"
 	} else if l.sep == ',' && slices.ContainsFunc(l.body()[0].fields, isNumber) {
-		hint = " (are there commas in numbers without quotes?)"
+		hint = " (do unquoted numbers contain commas?)"
 	}
-	return nil, fmt.Errorf("%d names of columns, but the rows below have %d fields%s", n, l.content, hint)
+	return nil, fmt.Errorf("the header has %d columns, but the rows have %d fields%s", n, l.content, hint)
 }
 
-// namesRows reports whether the first fields of the rows, which are one more than the names of the columns, name or number the
-// rows. They have to be different. A comma may also be in a text or a number instead.
+// namesRows reports whether the first field of each row, in rows with one field more than the header, is a row name or number.
+// These must be distinct. The extra field could also come from a comma inside text or a number.
 func (l *layout) namesRows(text []byte) bool {
 	seen := map[string]bool{}
 	last := 0.0
@@ -213,7 +211,7 @@ func (l *layout) namesRows(text []byte) bool {
 			return false
 		case l.sep != ',' || quoted:
 		case ok && (len(l.body()) == 1 || len(seen) == 0 && v > 1 || len(seen) > 0 && v != last+1):
-			return false // 5,1 and 4,8 are decimals, and 81,734 has a thousand in it
+			return false // 5,1 and 4,8 are decimals, and 81,734 has a thousands separator
 		case !ok && len(r.fields) > 1 && bytes.HasPrefix(r.fields[1], []byte{' '}):
 			return false // Slow, dull
 		}
@@ -223,10 +221,10 @@ func (l *layout) namesRows(text []byte) bool {
 	return true
 }
 
-// names returns the names of the columns.
+// names returns the column names for a header.
 func names(head [][]byte, noHeader bool) ([]string, error) {
 	if len(head) > maxColumns {
-		return nil, fmt.Errorf("%d columns, want at most %d", len(head), maxColumns)
+		return nil, fmt.Errorf("%d columns exceed the limit of %d", len(head), maxColumns)
 	}
 	columns := make([]string, len(head))
 	first := make(map[string]int, len(head))
@@ -245,21 +243,21 @@ func names(head [][]byte, noHeader bool) ([]string, error) {
 			columns[i] = "..." + strconv.Itoa(i+1) // as readr names them
 		}
 		if k, dup := first[columns[i]]; dup {
-			return nil, fmt.Errorf("two columns, %d and %d, are called %q", k+1, i+1, short(field))
+			return nil, fmt.Errorf("columns %d and %d have the same name %q", k+1, i+1, short(field))
 		}
 		first[columns[i]] = i
 	}
 	return columns, nil
 }
 
-// errUnclear is the error of a text whose separator can't be found out.
-var errUnclear = errors.New("the fields may be separated in two ways (set delimiter to comma, semicolon, tab or bar)")
+// errAmbiguous is returned if the separator cannot be detected.
+var errAmbiguous = errors.New("the separator is ambiguous (set delimiter to comma, semicolon, tab or bar)")
 
-// findLayout returns the layout with the format that fits the first rows best. Of two that fit alike, the separators must
-// be the same, or else the first is a comma that is only in numbers.
+// findLayout returns the layout whose format fits the first rows best. A tie between different separators is an error, unless the
+// first is a comma that occurs only inside numbers.
 func findLayout(text []byte, at, line int, candidates []format, noHeader bool) (*layout, error) {
 	var best *layout
-	unclear := false
+	ambiguous := false
 	for _, f := range candidates {
 		rows := f.head(text, at, line)
 		if len(rows) == 0 {
@@ -267,35 +265,35 @@ func findLayout(text []byte, at, line int, candidates []format, noHeader bool) (
 		}
 		switch l := f.find(rows, noHeader); {
 		case best == nil, l.width > 1 && (best.width == 1 || l.misfits < best.misfits):
-			best, unclear = l, false
+			best, ambiguous = l, false
 		case l.width == 1 || l.misfits > best.misfits || l.sep == best.sep:
 		case best.sep == ',' && onlyDecimals(best.rows):
-			best, unclear = l, false
+			best, ambiguous = l, false
 		default:
-			unclear = true
+			ambiguous = true
 		}
 	}
 	switch {
-	case unclear:
-		return nil, errUnclear
-	case best.width == 1 && len(candidates) > 2: // none is declared
+	case ambiguous:
+		return nil, errAmbiguous
+	case best.width == 1 && len(candidates) > 2: // no delimiter was specified
 		if sep := otherSeparator(best.rows, text); sep != "" {
-			return nil, fmt.Errorf("%q seems to separate the fields (want a comma, semicolon, tab or bar)", sep)
+			return nil, fmt.Errorf("the separator appears to be %q, which is not supported (use a comma, semicolon, tab or bar)", sep)
 		}
-		if hasBlankColumns(text, best.rows) {
-			return nil, errBlanks
+		if hasWhitespaceColumns(text, best.rows) {
+			return nil, errWhitespace
 		}
 	}
 	return best, nil
 }
 
-// errBlanks is the error of a table whose columns are divided by blanks, which texts may have, too.
-var errBlanks = errors.New("blanks seem to separate the fields (set delimiter to blank if they do, or to comma if there is a single column)")
+// errWhitespace is returned for a table that appears to be whitespace-separated, but could also be one column of text.
+var errWhitespace = errors.New("the fields appear to be separated by whitespace (set delimiter to blank if they are, or to comma if there is a single column)")
 
-// otherSeparators are those of keyboards for Chinese and Japanese, and of some programs.
+// otherSeparators are unsupported separators: those of Chinese and Japanese keyboards, and of some programs.
 var otherSeparators = []string{"，", "；", "、", "\x01", "^", "~", "¦", ":"}
 
-// otherSeparator returns what is in all rows equally often, although it separates no fields.
+// otherSeparator returns an unsupported separator that occurs equally often in every row, or "".
 func otherSeparator(rows []headRow, text []byte) string {
 	for _, sep := range otherSeparators {
 		n := bytes.Count(text[rows[0].at:rows[0].end], []byte(sep))

@@ -14,12 +14,12 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 )
 
-// mapBytes is the length from which on a file is mapped, so that a large table needs no memory of its own. A smaller one is
-// read, so that a program may change the file meanwhile.
+// mapBytes is the size from which a file is memory-mapped, so that a large table needs no heap memory. A smaller file is read
+// into memory, so that other programs can safely modify it meanwhile.
 const mapBytes = 256 << 20
 
-// Open opens the table in a file, plain or .gz. Temporary files are made in the directory tmp. Each goroutine that reads
-// fields has to do so within Guard.
+// Open opens the table in a file, plain or .gz. Temporary files are created in the directory tmp. Every goroutine that reads
+// fields must do so inside [Guard].
 func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 	if err := CheckFile(path, o); err != nil {
 		return nil, err
@@ -55,30 +55,30 @@ func Open(ctx context.Context, path, tmp string, o Options) (*Table, error) {
 	return t, nil
 }
 
-// watch returns a function that returns an error if the file has been changed since. path is for the message.
+// watch returns a function that fails if the file has been modified since the call. path is used in the message.
 func watch(f *os.File, path string) (unchanged func() error, err error) {
 	before, err := f.Stat()
 	return func() error {
 		now, err := f.Stat()
 		if err == nil && (now.Size() != before.Size() || !now.ModTime().Equal(before.ModTime())) {
-			err = fmt.Errorf("%s has been changed while it was read (start again when it is complete)", path)
+			err = fmt.Errorf("%s was modified while it was being read (try again once it is complete)", path)
 		}
 		return err
 	}, err
 }
 
-// Guard calls use, which reads the fields of tables. Where a mapped file can't be loaded, since another program has shortened
-// it or its disk fails, the system would end the process; Guard returns an error instead.
+// Guard calls use, which reads table fields. If a memory-mapped file cannot be paged in, because it was truncated or the disk
+// failed, Guard returns an error instead of letting the process crash.
 func Guard(use func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
-		case interface { // a fault at an address, unlike the use of a nil pointer
+		case interface { // a memory fault, as opposed to a nil dereference
 			runtime.Error
 			Addr() uintptr
 		}:
-			err = errors.New("a part of a table can't be loaded (has the file been changed, or does its disk fail?)")
+			err = errors.New("cannot read part of a table (the file may have been modified, or the disk may be failing)")
 		default:
 			panic(r)
 		}
@@ -106,7 +106,7 @@ func content(f *os.File) (b []byte, unmap func() error, err error) {
 func readFile(f *os.File, size int) ([]byte, error) {
 	b := make([]byte, size)
 	n, err := f.ReadAt(b, 0)
-	if n == size || err == io.EOF { // it may have become shorter
+	if n == size || err == io.EOF { // the file may have shrunk
 		err = nil
 	}
 	return b[:n], err

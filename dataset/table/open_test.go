@@ -40,10 +40,10 @@ func TestAMappedFileThatIsChangedIsAnError(t *testing.T) {
 	if err := f.Truncate(0); err != nil {
 		t.Fatal(err)
 	}
-	if err := Guard(last); err == nil || !strings.Contains(err.Error(), "has the file been changed") {
+	if err := Guard(last); err == nil || !strings.Contains(err.Error(), "the file may have been modified") {
 		t.Errorf("a missing part: %v", err)
 	}
-	if err := unchanged(); err == nil || !strings.Contains(err.Error(), "a.csv has been changed") {
+	if err := unchanged(); err == nil || !strings.Contains(err.Error(), "a.csv was modified") {
 		t.Errorf("after the change: %v", err)
 	}
 }

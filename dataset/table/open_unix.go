@@ -8,8 +8,7 @@ import (
 	"syscall"
 )
 
-// mapFile returns the content of a file of size bytes without reading it: the system loads the parts that are used, and may
-// drop them again when memory is short.
+// mapFile memory-maps a file of size bytes. The kernel loads pages on demand and may evict them under memory pressure.
 func mapFile(f *os.File, size int) (b []byte, unmap func() error, err error) {
 	if b, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ, syscall.MAP_PRIVATE); err != nil {
 		return nil, nil, fmt.Errorf("map %s: %w", f.Name(), err)

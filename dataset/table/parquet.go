@@ -17,7 +17,7 @@ import (
 	types "github.com/parquet-go/parquet-go/format"
 )
 
-// parquet writes down the values of a Parquet file and sets the columns.
+// parquet converts a Parquet file to cellFormat and sets the columns.
 func (t *Table) parquet(ctx context.Context, b []byte) ([]byte, error) {
 	f, err := parquet.OpenFile(bytes.NewReader(b), int64(len(b)), parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 	if err != nil {
@@ -27,7 +27,7 @@ func (t *Table) parquet(ctx context.Context, b []byte) ([]byte, error) {
 	var head [][]byte
 	for _, c := range f.Root().Columns() {
 		if !c.Leaf() || c.Repeated() {
-			return nil, fmt.Errorf("column %s has lists or groups of values, want one value in each row", c.Name())
+			return nil, fmt.Errorf("column %s is a list or nested group, but only scalar columns are supported", c.Name())
 		}
 		name := c.Name()
 		if strings.HasPrefix(name, "__index_level_") { // the row names of pandas
@@ -72,7 +72,7 @@ func writeGroup(ctx context.Context, group parquet.RowGroup, rows []parquet.Row,
 	}
 }
 
-// valueWriter appends a value as a text.
+// valueWriter appends a value as text.
 type valueWriter func(b []byte, v parquet.Value) []byte
 
 // valueWriterOf returns how the values of a type are written.
@@ -108,7 +108,7 @@ func valueWriterOf(t parquet.Type) valueWriter {
 		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, int64(v.Int32()), 10) }
 	case parquet.Int64:
 		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, v.Int64(), 10) }
-	case parquet.Int96: // a time as Spark writes it: nanoseconds, and the number of the day since 4713 BC
+	case parquet.Int96: // Spark timestamp: nanoseconds and Julian day
 		return func(b []byte, v parquet.Value) []byte {
 			at, first := v.Int96(), time.Unix(0, 0).UTC()
 			return first.AddDate(0, 0, int(at[2])-2440588).Add(time.Duration(at.Int64())).AppendFormat(b, "2006-01-02 15:04:05")
@@ -123,7 +123,7 @@ func valueWriterOf(t parquet.Type) valueWriter {
 	return func(b []byte, v parquet.Value) []byte { return append(b, v.String()...) }
 }
 
-// appendHalf appends a number of 16 bits.
+// appendHalf appends a float16.
 func appendHalf(b []byte, v parquet.Value) []byte {
 	bits := binary.LittleEndian.Uint16(v.ByteArray())
 	exponent, digits := int(bits>>10&31), float64(bits&1023)
@@ -144,7 +144,7 @@ func appendHalf(b []byte, v parquet.Value) []byte {
 	return appendFloat(b, math.Ldexp(digits, exponent-25), 32)
 }
 
-// unitOf returns how many of a unit a second has.
+// unitOf returns the number of units per second.
 func unitOf(u types.TimeUnit) int64 {
 	switch u.Value.(type) {
 	case *types.MilliSeconds:
@@ -155,7 +155,7 @@ func unitOf(u types.TimeUnit) int64 {
 	return 1e9
 }
 
-// decimalWriter writes whole numbers that count units of 10^-scale.
+// decimalWriter writes decimals that are stored as integer multiples of 10^-scale.
 func decimalWriter(scale int) valueWriter {
 	return func(b []byte, v parquet.Value) []byte {
 		n := new(big.Int)
@@ -164,7 +164,7 @@ func decimalWriter(scale int) valueWriter {
 			n.SetInt64(int64(v.Int32()))
 		case parquet.Int64:
 			n.SetInt64(v.Int64())
-		default: // two's complement, the most significant byte first
+		default: // big-endian two's complement
 			raw := v.ByteArray()
 			if n.SetBytes(raw); len(raw) > 0 && raw[0] >= 0x80 {
 				n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))

@@ -14,7 +14,7 @@ import (
 
 const maxColumns = 1 << 20
 
-// lineError is an error of a line.
+// lineError is an error with a line number.
 type lineError struct {
 	line int
 	error
@@ -26,7 +26,7 @@ func (e *lineError) Unwrap() error { return e.error }
 func parse(ctx context.Context, b []byte, name, tmp string, o Options) (t *Table, err error) {
 	t = &Table{name: name}
 	if o.Released {
-		err = t.parseReleased(ctx, b, o)
+		err = t.parseNumerics2(ctx, b, o)
 	} else {
 		err = t.parse(ctx, b, tmp, o)
 	}
@@ -56,7 +56,7 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 			l, err = findLayout(t.text, 0, 1, candidates, o.NoHeader)
 		}
 	case o.Sheet != "" && !o.Lenient:
-		err = errors.New("sheet: this is no Excel workbook")
+		err = errors.New("sheet: the file is not an Excel workbook")
 	default:
 		if o.Lenient && utf8.Valid(b) {
 			o.Encoding = ""
@@ -102,14 +102,14 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 			f, t.format = g, loose
 		}
 	}
-	t.take(f)
-	t.warnOfDamage()
+	t.setRows(f)
+	t.warnGarbled()
 	return t.dropTotals()
 }
 
-// looser returns the format in which a table may be whose rows don't all fit the one that its first rows have.
+// looser returns the fallback format to try if some rows don't fit the format of the first rows.
 func looser(f format, candidates []format) (loose format, ok bool) {
-	if f.quote == '\'' { // an apostrophe begins a name further below
+	if f.quote == '\'' { // a later field starts with an apostrophe
 		return format{f.sep, '"'}, true
 	}
 	loose = format{sep: f.sep}
@@ -124,13 +124,13 @@ func (t *Table) parseParquet(ctx context.Context, b []byte) (err error) {
 	t.format, t.width = cellFormat, len(t.columns)
 	f, err := (&scanner{format: t.format, text: t.text, columns: t.width}).scan(ctx, 0)
 	if err == nil {
-		t.take(f)
-		t.warnOfDamage()
+		t.setRows(f)
+		t.warnGarbled()
 	}
 	return err
 }
 
-// decode sets the text to b in UTF-8.
+// decode converts b to UTF-8 and stores it in t.text.
 func (t *Table) decode(b []byte, encoding string) (err error) {
 	used := encoding
 	switch {
@@ -147,16 +147,16 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 	} else if t.text, used, err = charset.Decode(b, used); err != nil {
 		return err
 	} else if encoding == "" {
-		t.note("the encoding seems to be %s (encoding sets another)", used)
+		t.note("detected encoding %s (set encoding to override)", used)
 	}
-	const most = 512 // bytes that old programs fill up a file with
+	const most = 512 // bytes of padding that old programs append to a file
 	text := bytes.TrimRight(t.text, "\x00\x1a")
 	if n := len(t.text) - len(text); n > most {
 		t.warn("the last %d bytes of the file are zeros (was it copied completely?)", n)
 	}
 	t.text = text
 	if mark := []byte("\n\ufeff"); bytes.Contains(t.text, mark) {
-		t.text = bytes.ReplaceAll(t.text, mark, mark[:1]) // of files that were joined
+		t.text = bytes.ReplaceAll(t.text, mark, mark[:1]) // byte order marks of concatenated files
 	}
 	if returnsEndLines(t.text) {
 		t.text = bytes.ReplaceAll(t.text, []byte{'\r'}, []byte{'\n'})
@@ -164,8 +164,8 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 	return nil
 }
 
-// returnsEndLines reports whether lines end as on old Macs. Excel writes such tables still, with \n for the line breaks
-// in a field. Other programs may have ended the last line.
+// returnsEndLines reports whether lines end with \r, as on classic Mac OS. Excel still writes such files, with \n for line breaks
+// inside a field. Another program may have terminated the last line.
 func returnsEndLines(text []byte) (found bool) {
 	text = bytes.TrimRight(text, "\r\n")
 	quoted := false
@@ -183,8 +183,8 @@ func returnsEndLines(text []byte) (found bool) {
 	return found
 }
 
-// separate finds out what separates the fields. A lenient delimiter counts only for a text that has it; blanks may separate the
-// fields of others, too, since the reader knows which columns there have to be.
+// separate detects the separator. In lenient mode the given delimiter applies only if the text contains it; otherwise whitespace
+// is accepted too, since the caller knows which columns to expect.
 func (t *Table) separate(o Options) (*layout, []format, error) {
 	text := t.text
 	first, _ := line(text)
@@ -196,7 +196,7 @@ func (t *Table) separate(o Options) (*layout, []format, error) {
 	switch found, others, err := t.separateBy(text, "auto", o.NoHeader); {
 	case err == nil && found.width > 1:
 		return found, others, nil
-	case errors.Is(err, errBlanks):
+	case errors.Is(err, errWhitespace):
 		return t.separateBy(text, Blank, o.NoHeader)
 	}
 	return t.separateBy(text, o.Delimiter, o.NoHeader)
@@ -205,7 +205,7 @@ func (t *Table) separate(o Options) (*layout, []format, error) {
 func (t *Table) separateBy(text []byte, delimiter string, noHeader bool) (l *layout, candidates []format, err error) {
 	at := 0
 	if t.text, candidates = text, []format{cellFormat}; delimiter == Blank {
-		t.text = byBlanks(text)
+		t.text = fromWhitespace(text)
 	} else if candidates, at, err = formats(text, delimiter); err != nil {
 		return nil, nil, err
 	}
@@ -213,8 +213,8 @@ func (t *Table) separateBy(text []byte, delimiter string, noHeader bool) (l *lay
 	return l, candidates, err
 }
 
-// formats returns the formats that a text may have by the field delimiter, and the offset of the table: Excel writes and
-// reads a first line that declares the separator.
+// formats returns the candidate formats for a delimiter setting, and the offset where the table starts: Excel supports a first
+// line such as sep=; that declares the separator.
 func formats(text []byte, delimiter string) (candidates []format, at int, err error) {
 	first, n := line(text)
 	if d := strings.ToLower(strings.Trim(string(first), `"`)); len(d) == 5 && strings.HasPrefix(d, "sep=") {
@@ -226,13 +226,13 @@ func formats(text []byte, delimiter string) (candidates []format, at int, err er
 	if sep, ok := Separator(delimiter); ok {
 		candidates = []format{{sep, '"'}}
 	} else if delimiter != "" && delimiter != "auto" {
-		return nil, 0, fmt.Errorf("no separator is called %q (want comma, semicolon, tab, bar or blank)", delimiter)
+		return nil, 0, fmt.Errorf("unknown delimiter %q (expected comma, semicolon, tab, bar or blank)", delimiter)
 	} else {
 		for _, s := range separators {
 			candidates = append(candidates, format{s.sep, '"'})
 		}
 	}
-	for _, f := range slices.Clone(candidates) { // programs that write these often quote nothing
+	for _, f := range slices.Clone(candidates) { // such files are often unquoted
 		if f.sep == '\t' || f.sep == '|' {
 			candidates = append(candidates, format{sep: f.sep})
 		}
@@ -245,7 +245,7 @@ func formats(text []byte, delimiter string) (candidates []format, at int, err er
 	return candidates, at, nil
 }
 
-// noteHead notes how the first rows were understood.
+// noteHead records how the first rows were interpreted.
 func (t *Table) noteHead(l *layout, o Options) {
 	if (o.Delimiter == "" || o.Delimiter == "auto") && t.width > 1 && l.sep != ',' && l.sep != '\t' && l.sep != cellFormat.sep {
 		t.note("the separator is a %s", separatorName(l.sep))
@@ -255,11 +255,11 @@ func (t *Table) noteHead(l *layout, o Options) {
 	}
 	if l.header > 0 {
 		first, last := l.rows[0], l.rows[l.header-1]
-		t.notes = append(t.notes, Note{Skipped: l.header, Text: fmt.Sprintf("%s above the names of the columns skipped: %q",
+		t.notes = append(t.notes, Note{Skipped: l.header, Text: fmt.Sprintf("%s above the header skipped: %q",
 			lines(first.line, last.line), short(bytes.TrimSpace(t.text[first.at:first.end])))})
 	}
 	if l.header >= 0 && len(l.body()) > 0 && l.looksLikeValues() {
-		t.warn("the names of the columns in line %d look like values: %q (set header: false if they are)", l.rows[l.header].line, strings.Join(t.columns[:min(len(t.columns), 5)], ", "))
+		t.warn("the column names in line %d look like values: %q (set header: false if they are)", l.rows[l.header].line, strings.Join(t.columns[:min(len(t.columns), 5)], ", "))
 	}
 	if l.hasUnits() {
 		units := l.body()[0]
@@ -268,7 +268,7 @@ func (t *Table) noteHead(l *layout, o Options) {
 	}
 }
 
-// lines names a range of lines.
+// lines formats a range of lines.
 func lines(first, last int) string {
 	if first == last {
 		return fmt.Sprintf("line %d", first)
@@ -276,8 +276,8 @@ func lines(first, last int) string {
 	return fmt.Sprintf("lines %d to %d", first, last)
 }
 
-// take takes over the rows that a scanner has found.
-func (t *Table) take(f *found) {
+// setRows stores the rows that a scanner found.
+func (t *Table) setRows(f *found) {
 	t.rows = rows{starts: f.starts, gaps: f.gaps, broken: f.broken}
 	c := lineCounter{text: t.text, line: 1}
 	for i := range t.broken {
@@ -286,7 +286,7 @@ func (t *Table) take(f *found) {
 	t.mark(t.text)
 	if n := len(f.repeated); n > 0 {
 		c = lineCounter{text: t.text, line: 1}
-		t.notes = append(t.notes, Note{Skipped: n, Text: fmt.Sprintf("the names of the columns are repeated %d times, first in line %d; these lines are skipped", n, c.to(f.repeated[0]))})
+		t.notes = append(t.notes, Note{Skipped: n, Text: fmt.Sprintf("the header is repeated %d times, first in line %d; these lines are skipped", n, c.to(f.repeated[0]))})
 	}
-	t.dropRemarks(f.brokenAt)
+	t.dropFootnotes(f.brokenAt)
 }

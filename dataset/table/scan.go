@@ -13,17 +13,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// rows has the places of a table's rows.
+// rows holds the positions of a table's rows.
 type rows struct {
 	starts []int64  // offsets in the text
-	gaps   []uint32 // for each broken row, the number of good rows before it
+	gaps   []uint32 // for each malformed row, the number of valid rows before it
 	broken []Broken // the first maxBroken of them
 	marks  []int    // line of each row whose number is a multiple of markEvery
 }
 
 const (
 	maxRows = 1<<31 - 1
-	// MaxRow is the most bytes of a row.
+	// MaxRow is the maximum size of a row, in bytes.
 	MaxRow    = 16 << 20
 	maxBroken = 10_000
 	markEvery = 1024
@@ -35,9 +35,9 @@ func (r *rows) line(text []byte, i int) int {
 	return r.marks[k] + bytes.Count(text[r.starts[k*markEvery]:r.starts[i]], []byte{'\n'})
 }
 
-// remove takes out rows, whose numbers are sorted.
+// remove deletes the rows with the sorted indices out.
 func (r *rows) remove(text []byte, out []int) {
-	before := func(row int) int { // rows taken out before another
+	before := func(row int) int { // number of deleted rows before row
 		n, _ := slices.BinarySearch(out, row)
 		return n
 	}
@@ -59,7 +59,7 @@ func (r *rows) remove(text []byte, out []int) {
 	r.mark(text)
 }
 
-// mark finds the lines of some rows.
+// mark records the line of every markEvery-th row.
 func (r *rows) mark(text []byte) {
 	c := lineCounter{text: text, line: 1}
 	r.marks = r.marks[:0]
@@ -84,8 +84,8 @@ func (c *lineCounter) to(offset int) int {
 type scanner struct {
 	format
 	text    []byte
-	columns int    // fields that a row has; more have to be empty
-	header  []byte // line with the names, which is no row where it is repeated; nil if there is none
+	columns int    // number of fields per row; any further ones must be empty
+	header  []byte // the header line, skipped where it is repeated; nil if there is none
 }
 
 // found is what a scanner has found in a part of the text.
@@ -96,15 +96,14 @@ type found struct {
 	broken     []Broken
 	brokenAt   []int // offsets of broken
 	repeated   []int // offsets of repeated headers
-	blank      int   // rows of empty fields
 }
 
-// partBytes is the length of the parts that are scanned at the same time.
+// partBytes is the size of the parts that are scanned concurrently.
 const partBytes = 4 << 20
 
-// scan finds the rows from an offset on. Parts of the text are scanned at the same time. Each is assumed to begin after a
-// line end; where that turns out to be inside of a field in quotes, the part is scanned again from the right place. So the
-// result is that of a single scan.
+// scan finds the rows starting at offset from. Parts of the text are scanned concurrently, each assuming that it starts after a
+// line ending. If that turns out to be inside a quoted field, the part is rescanned from the correct offset, so the result equals
+// that of a sequential scan.
 func (s *scanner) scan(ctx context.Context, from int) (*found, error) {
 	parts := make([]found, max(1, (len(s.text)-from+partBytes-1)/partBytes))
 	limit := func(k int) int { return min(len(s.text), from+(k+1)*partBytes) }
@@ -149,7 +148,6 @@ func (s *scanner) scan(ctx context.Context, from int) (*found, error) {
 		}
 		all.starts = append(all.starts, p.starts...)
 		all.repeated = append(all.repeated, p.repeated...)
-		all.blank += p.blank
 		parts[k] = found{}
 	}
 	if len(all.starts)+len(all.gaps) > maxRows {
@@ -184,8 +182,7 @@ func (s *scanner) part(at, limit int) found {
 		switch {
 		case err == nil:
 			f.starts = append(f.starts, int64(at))
-		case err == errBlank:
-			f.blank++
+		case err == errEmptyRow:
 		default:
 			f.gaps = append(f.gaps, uint32(len(f.starts)))
 			if len(f.broken) < maxBroken {
@@ -199,8 +196,8 @@ func (s *scanner) part(at, limit int) found {
 	return f
 }
 
-// isRule reports whether a line is only drawn, as by database clients and in Markdown, below the names of the columns and
-// around the table: +----+----+.
+// isRule reports whether a line is a horizontal rule such as +----+----+, which database clients and Markdown draw below the
+// header and around the table.
 func isRule(row []byte) bool {
 	if len(row) == 0 || strings.IndexByte("-+|=", row[0]) < 0 && !bytes.HasPrefix(row, []byte(":--")) || !bytes.Contains(row, []byte("---")) && !bytes.Contains(row, []byte("===")) {
 		return false
@@ -211,8 +208,8 @@ func isRule(row []byte) bool {
 // isText reports whether a row is in UTF-8 without zero bytes.
 func isText(row []byte) bool { return utf8.Valid(row) && bytes.IndexByte(row, 0) < 0 }
 
-// errBlank is the error of a row that has only empty fields.
-var errBlank = errors.New("the row is empty")
+// errEmptyRow marks a row that has only empty fields.
+var errEmptyRow = errors.New("the row is empty")
 
 // check returns an error if a row can't be used.
 func (s *scanner) check(row []byte, fields [][]byte) error {
@@ -223,24 +220,23 @@ func (s *scanner) check(row []byte, fields [][]byte) error {
 		}
 	}
 	if filled(fields) == 0 && (s.columns > 1 || len(row) == 0 || !bytes.Contains(row, []byte{'"'})) {
-		return errBlank
+		return errEmptyRow
 	}
 	return checkFields(len(row), fields[:n], s.columns)
 }
 
-// rowError is an error of a single row, which can be skipped.
+// rowError is an error confined to a single row, which can be skipped.
 type rowError struct{ error }
 
-// widthError is the error of a row with too many or too few fields. A file may have millions of them.
+// widthError reports a row with the wrong number of fields. It is formatted lazily, since a file may have millions.
 type widthError struct{ n, want int }
 
 func (e *widthError) Error() string { return fmt.Sprintf("%d fields, want %d", e.n, e.want) }
 
-// checkFields returns an error if a row of size bytes can't be used. width is the number of fields that it should have; 0
-// is any.
+// checkFields returns an error if a row of size bytes is malformed. width is the expected number of fields; 0 accepts any.
 func checkFields(size int, fields [][]byte, width int) error {
 	if size > MaxRow {
-		return rowError{fmt.Errorf("a row of %d bytes, want at most %d", size, MaxRow)}
+		return rowError{fmt.Errorf("row has %d bytes, the limit is %d", size, MaxRow)}
 	}
 	if width != 0 && len(fields) != width {
 		return rowError{&widthError{len(fields), width}}
@@ -250,7 +246,7 @@ func checkFields(size int, fields [][]byte, width int) error {
 			return rowError{fmt.Errorf("field %d is not UTF-8: %q", i+1, short(v))}
 		}
 		if bytes.IndexByte(v, 0) >= 0 {
-			return rowError{fmt.Errorf("field %d has a byte 0x00 in it: %q (is the file UTF-16?)", i+1, short(v))}
+			return rowError{fmt.Errorf("field %d contains a NUL byte: %q (is the file UTF-16?)", i+1, short(v))}
 		}
 	}
 	return nil

@@ -8,15 +8,15 @@ import (
 	"os"
 )
 
-// Size is how large a table seems to be by its first rows.
+// Size is the size of a table, estimated from its first rows.
 type Size struct {
 	Bytes   int64 // length of the text
 	Rows    int64
 	Columns int
 }
 
-// Estimate estimates the size of the table in a text file without reading more than its beginning. The result is zero for
-// other files, whose length says little.
+// Estimate estimates the size of the table in a text file by reading only its beginning. The result is zero for binary and
+// compressed files, whose size is a poor guide.
 func Estimate(path string) (s Size, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -42,22 +42,22 @@ func Estimate(path string) (s Size, err error) {
 	return s, nil
 }
 
-// Check returns an error if a table has far more rows than can be read, so that nobody has to wait for that. Where the first
-// rows are no measure for the others, reading it shows whether there are too many.
+// Check returns an error if the estimated row count far exceeds the limit, so that callers can fail early. The exact limit is
+// enforced when the table is read.
 func (s Size) Check() error {
 	if s.Rows > 2*maxRows {
-		return fmt.Errorf("about %d million rows, want at most %d million (split the file)", s.Rows/1e6, maxRows/1_000_000)
+		return fmt.Errorf("about %d million rows exceed the limit of %d million (split the file)", s.Rows/1e6, maxRows/1_000_000)
 	}
 	return nil
 }
 
-// Memory returns about how many bytes reading the table takes.
+// Memory estimates the bytes of memory needed to read the table.
 func (s Size) Memory() int64 {
 	const (
-		perRow    = 48      // places, order and ids
-		perColumn = 1 << 10 // what is found out about a column, by each part of the rows
+		perRow    = 48      // offsets, order and ids
+		perColumn = 1 << 10 // column statistics, per chunk of rows
 		partRows  = 1 << 13
-		parts     = 16 // at the same time
+		parts     = 16 // chunks processed concurrently
 	)
 	need := s.Rows*perRow + int64(s.Columns)*perColumn*(1+min(parts, s.Rows/partRows+1))
 	if s.Bytes < mapBytes {

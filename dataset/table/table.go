@@ -1,6 +1,6 @@
-// Package table reads tables: files of text with a separator between the fields, as spreadsheets, databases, pandas and R
-// write them. It finds out what a file leaves open (encoding, separator, header, what stands around the table) and notes
-// it. A [Table] keeps the text of the file and the place of each row; the fields are split when a row is read.
+// Package table is the low-level reader of CSV, TSV, Excel and Parquet tables behind package dataset; most users don't need it.
+// It detects the encoding, the separator, the header and any surrounding titles, footnotes and totals, and reports what it
+// detected as notes. A [Table] keeps the text of the file and the offset of each row; fields are split when a row is read.
 package table
 
 import (
@@ -14,27 +14,27 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 )
 
-// Options say what is known about a file.
+// Options specifies what is known about a file. Anything else is detected.
 type Options struct {
-	Delimiter string // "comma", "semicolon", "tab", "bar" or "blank", or the character itself; "" or "auto" finds it out
-	Encoding  string // name of the encoding; "" finds it out
-	NoHeader  bool   // the first row has values; the columns are called 1, 2, 3, …
-	Sheet     string // name of a workbook's sheet; "" is the first
-	Lenient   bool   // Delimiter, Encoding and Sheet are those of another file: they count only where they fit
-	Released  bool   // read exactly as the first release did: UTF-8, with no row but broken ones left out
+	Delimiter string // "comma", "semicolon", "tab", "bar", "blank" or the character itself; "" or "auto" detects it
+	Encoding  string // name of the encoding; "" detects it
+	NoHeader  bool   // the first row holds values; the columns are named 1, 2, 3, …
+	Sheet     string // name of the worksheet; "" selects the first
+	Lenient   bool   // Delimiter, Encoding and Sheet come from another file, and apply only where they fit
+	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
 }
 
-// Note is a line about how a file was understood, for the user to check.
+// Note reports how a file was interpreted, for the user to check.
 type Note struct {
 	Warning bool // probably a mistake
 	Text    string
-	Skipped int // rows that were left out for it
+	Skipped int // number of rows skipped for this reason
 }
 
-// Broken is a row that can't be used.
+// Broken describes a malformed row.
 type Broken struct {
-	Number int // among all rows, from 0 on
-	Line   int // that it begins in
+	Number int // zero-based index among all rows
+	Line   int // line where the row starts
 	Err    error
 }
 
@@ -42,7 +42,7 @@ type Broken struct {
 type Table struct {
 	name    string
 	columns []string
-	first   string // line of the text
+	first   string // first line of the text
 	notes   []Note
 
 	text      []byte // in UTF-8
@@ -56,14 +56,14 @@ type Table struct {
 // Columns returns the names of the columns.
 func (t *Table) Columns() []string { return t.columns }
 
-// FirstLine returns the first line of the text, whatever it is.
+// FirstLine returns the first line of the text, truncated for use in messages.
 func (t *Table) FirstLine() string { return t.first }
 
-// Len returns the number of rows. Neither the header nor broken rows are among them.
+// Len returns the number of rows, excluding the header and malformed rows.
 func (t *Table) Len() int { return len(t.starts) }
 
-// Row returns the fields of row i, one for each column. They are valid until Close and may not be changed. dst is used
-// for the result if it is large enough; nothing else is allocated but a field with doubled quotes.
+// Row returns the fields of row i, one per column. They are valid until Close and must not be modified. dst is reused if it is
+// large enough; otherwise Row allocates only for fields with escaped quotes.
 func (t *Table) Row(i int, dst [][]byte) ([][]byte, error) {
 	fields, _, err := t.format.split(t.text[t.starts[i]:], dst[:0])
 	if err == nil && len(fields) < t.width {
@@ -75,24 +75,24 @@ func (t *Table) Row(i int, dst [][]byte) ([][]byte, error) {
 	return fields[:t.width], nil
 }
 
-// Number returns the number of row i among all rows of the table, broken ones included, from 0 on.
+// Number returns the zero-based index of row i among all rows of the table, including malformed ones.
 func (t *Table) Number(i int) int {
 	return i + sort.Search(len(t.gaps), func(k int) bool { return int(t.gaps[k]) > i })
 }
 
-// Line returns the line of the file that row i begins in, from 1 on.
+// Line returns the one-based line of the file where row i starts.
 func (t *Table) Line(i int) int { return t.line(t.text, i) }
 
-// Broken returns the first broken rows and the number of them all. The caller decides whether to go on without them.
+// Broken returns the first malformed rows and their total number. The caller decides whether to continue without them.
 func (t *Table) Broken() (first []Broken, n int) { return t.broken, len(t.gaps) }
 
 // Separator returns the character between the fields.
 func (t *Table) Separator() byte { return t.format.sep }
 
-// Notes returns what was understood, skipped, or is probably a mistake.
+// Notes reports what was detected, what was skipped, and what is probably a mistake.
 func (t *Table) Notes() []Note { return slices.Clip(t.notes) }
 
-// Unchanged returns an error if the file has been changed since it was opened, so that rows may be a mixture.
+// Unchanged returns an error if the file was modified since it was opened, in which case the rows may be inconsistent.
 func (t *Table) Unchanged() error {
 	if t.unchanged == nil {
 		return nil
@@ -100,7 +100,7 @@ func (t *Table) Unchanged() error {
 	return t.unchanged()
 }
 
-// Close frees the text. Fields of rows may not be used afterwards.
+// Close frees the text. Fields must not be used afterwards.
 func (t *Table) Close() error {
 	if t.release == nil {
 		return nil
@@ -118,7 +118,7 @@ func (t *Table) warn(format string, args ...any) {
 	t.notes = append(t.notes, Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 }
 
-// Read reads a table from r. name is that of the file, for messages. Temporary files are made in the directory tmp.
+// Read reads a table from r. name is the file name for messages. Temporary files are created in the directory tmp.
 func Read(ctx context.Context, r io.Reader, name, tmp string, o Options) (*Table, error) {
 	r = archive.Interruptible(ctx, r)
 	b, err := io.ReadAll(io.LimitReader(r, kindBytes))

@@ -72,20 +72,20 @@ func TestProgramsWriteTheSameTableInManyWays(t *testing.T) {
 		"all in quotes":            {"\"name\",\"size\"\n\"Ann\",\"1\"\n\"Bo, jr\",\"2\"\n\"Cy\",\"3\"\n\"Di\",\"4\"\n", ""},
 		"single quotes":            {"'name','size'\n'Ann','1'\n'Bo, jr','2'\n'Cy','3'\n'Di','4'\n", "the fields are in single quotes"},
 		"around names alone":       {"name;size\n'Ann';1\n'Bo, jr';2\n'Cy';3\n'Di';4\n", "the fields are in single quotes"},
-		"blanks after commas":      {"name, size\nAnn,1\n \"Bo, jr\",2\nCy,3\nDi,4\n", ""},
+		"spaces after commas":      {"name, size\nAnn,1\n \"Bo, jr\",2\nCy,3\nDi,4\n", ""},
 		"sep= of Excel":            {"sep=;\r\nname;size\r\nAnn;1\r\nBo, jr;2\r\nCy;3\r\nDi;4\r\n", ""},
 		"a separator at the end":   {"name,size,\nAnn,1,\n\"Bo, jr\",2,\nCy,3,\nDi,4,\n", ""},
 		"at the end of rows alone": {"name,size\nAnn,1,\n\"Bo, jr\",2,\nCy,3,\nDi,4,\n", ""},
 		"many empty columns":       {"name,size,,,\nAnn,1,,,\n\"Bo, jr\",2,,,\nCy,3,,,\nDi,4,,,\n", ""},
 		"some empty fields":        {"name,size\nAnn,1\n\"Bo, jr\",2,,\nCy,3\nDi,4\n", ""},
 		"rows of empty fields":     {"name,size\nAnn,1\n,\n\"Bo, jr\",2\nCy,3\nDi,4\n,\n,\n", ""},
-		"a title":                  {"Guests of 2024\n\nname,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\n", `line 1 above the names of the columns skipped: "Guests of 2024"`},
-		"titles of a spreadsheet":  {"Guests;\nof 2024;\n;\nname;size\nAnn;1\nBo, jr;2\nCy;3\nDi;4\n", `lines 1 to 2 above the names of the columns skipped: "Guests;"`},
-		"names repeated":           {"name,size\nAnn,1\n\"Bo, jr\",2\nname,size\nCy,3\nDi,4\n", "the names of the columns are repeated 1 times, first in line 4; these lines are skipped"},
+		"a title":                  {"Guests of 2024\n\nname,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\n", `line 1 above the header skipped: "Guests of 2024"`},
+		"titles of a spreadsheet":  {"Guests;\nof 2024;\n;\nname;size\nAnn;1\nBo, jr;2\nCy;3\nDi;4\n", `lines 1 to 2 above the header skipped: "Guests;"`},
+		"names repeated":           {"name,size\nAnn,1\n\"Bo, jr\",2\nname,size\nCy,3\nDi,4\n", "the header is repeated 1 times, first in line 4; these lines are skipped"},
 		"units":                    {"name,size\n,cm\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\n", `line 2 has units and is skipped: ",cm"`},
 		"units in brackets":        {"name,size\n[-],[cm]\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\n", `line 2 has units and is skipped: "[-],[cm]"`},
-		"a total":                  {"name,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\nTotal,10\n", `! line 6 sums up the others and is skipped: "Total,10"`},
-		"a mean":                   {"name,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\nMittelwert,\"2,5\"\n", `! line 6 sums up the others`},
+		"a total":                  {"name,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\nTotal,10\n", `! skipped totals in line 6: "Total,10"`},
+		"a mean":                   {"name,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\nMittelwert,\"2,5\"\n", `! skipped totals in line 6`},
 		"a remark":                 {"name,size\nAnn,1\n\"Bo, jr\",2\nCy,3\nDi,4\n\nSource: the hotel\n(4 rows)\n", "! line 8 below the table is skipped: \"(4 rows)\"\n! line 7 below the table is skipped: \"Source: the hotel\""},
 	} {
 		tb, got := read(t, c.text, Options{})
@@ -101,7 +101,7 @@ func TestProgramsWriteTheSameTableInManyWays(t *testing.T) {
 	}
 }
 
-func TestALastRowIsNoTotalForOneLikeNumber(t *testing.T) {
+func TestALastRowIsNotATotalForOneMatchingNumber(t *testing.T) {
 	for _, last := range []string{
 		"Di,Average Exposure,2,5", // the word is a value of a column, the number the column's mean
 		"Mean Street,x,2,7",       // only one of the numbers is a mean
@@ -118,7 +118,7 @@ func TestRowNamesOfRHaveAColumn(t *testing.T) {
 	if want := [][]string{{"", "x", "y"}, {"1", "5", "a"}, {"2", "6", "b"}, {"3", "7", "a"}}; !cmp.Equal(want, got) {
 		t.Errorf("got %q", got)
 	}
-	if !strings.Contains(notes(tb), "as R writes") {
+	if !strings.Contains(notes(tb), "as written by R") {
 		t.Errorf("notes are %q", notes(tb))
 	}
 }
@@ -150,8 +150,8 @@ func TestRowsThatDontFitAreBroken(t *testing.T) {
 	}
 	want := `1, line 3: 2 fields, want 3
 2, line 4: 4 fields, want 3
-3, line 5: field 1: "1\"2" stands after the quote that ends it
-4, line 6: field 2: "2" stands after the quote that ends it
+3, line 5: field 1: unexpected "1\"2" after the closing quote
+4, line 6: field 2: unexpected "2" after the closing quote
 5, line 7: field 1 is not UTF-8: "z\xff"
 `
 	if diff := cmp.Diff(want, text.String()); diff != "" {
@@ -162,13 +162,13 @@ func TestRowsThatDontFitAreBroken(t *testing.T) {
 	}
 }
 
-func TestWhatIsUnclearIsAnError(t *testing.T) {
+func TestAnAmbiguousLayoutIsAnError(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                        "no rows",
 		"\n\n":                    "no rows",
-		"a,b\n1,5,2,5\n3,5,4,5\n": "2 names of columns, but the rows below have 4 fields (are there commas in numbers without quotes?)",
-		"a,b,a\n1,2,3\n":          `a.csv:1: two columns, 1 and 3, are called "a"`,
-		"a b c\n1 2 x\n3 4 y\n":   "blanks seem to separate",
+		"a,b\n1,5,2,5\n3,5,4,5\n": "the header has 2 columns, but the rows have 4 fields (do unquoted numbers contain commas?)",
+		"a,b,a\n1,2,3\n":          `a.csv:1: columns 1 and 3 have the same name "a"`,
+		"a b c\n1 2 x\n3 4 y\n":   "separated by whitespace",
 		"x;a|y\n1;b|2\n":          "set delimiter",
 	} {
 		_, err := Read(t.Context(), strings.NewReader(text), "a.csv", t.TempDir(), Options{})

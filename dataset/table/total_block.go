@@ -8,17 +8,17 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 )
 
-// How much proof a row needs, in powers of ten: by chance, an ordinary row is the same as the sums in one of ten to the power
-// of proof tables.
+// The evidence required to treat a row as a total, in powers of ten: an ordinary row matches the sums by chance in one of
+// 10^proof tables.
 const (
-	namedProof   = 0   // a field says that it is a total
+	namedProof   = 0   // a field labels the row as a total
 	meanProof    = 1.3 // or a mean
-	likelyProof  = 2   // a field begins so
-	keylessProof = 2.5 // the first column is empty, which has a value in all other rows
+	likelyProof  = 2   // a field starts with such a label
+	keylessProof = 2.5 // the first column is empty only in this row
 	gapProof     = 5   // likewise another column
-	bareProof    = 7   // nothing but the numbers
+	bareProof    = 7   // only the numbers suggest it
 
-	likely = 0.4 // share of the proof from which on there is a warning
+	likely = 0.4 // fraction of the required evidence that triggers a warning
 )
 
 // numbers describes the numbers of a column in some rows.
@@ -28,7 +28,7 @@ type numbers struct {
 	step           uint64 // greatest common divisor, in units of 1/perUnit
 }
 
-// perUnit is the finest step of numbers that is told apart.
+// perUnit is the resolution at which numbers are distinguished, in steps per unit.
 const perUnit = 1e4
 
 func (c *numbers) add(v float64) {
@@ -66,11 +66,11 @@ func commonDivisor(a, b uint64) uint64 {
 
 // blockColumn is a column in a block of rows.
 type blockColumn struct {
-	read  [2]numbers // if 1.234 has three decimals, and if it is 1234
-	empty int        // fields
+	read  [2]numbers // parsing 1.234 as a decimal, and as 1234
+	empty int        // number of empty fields
 }
 
-// block describes rows without one among them that sums up others.
+// block summarizes consecutive rows that contain no total.
 type block struct {
 	rows    int
 	columns []blockColumn
@@ -103,7 +103,7 @@ func (b *block) merge(o *block) {
 	}
 }
 
-// cell is a field, with its two readings if it is a number.
+// cell is a field, with both interpretations if it is a number.
 type cell struct {
 	value         [2]float64
 	places        int // decimals
@@ -124,7 +124,7 @@ func cellOf(field []byte) (c cell) {
 	return c
 }
 
-// verdict is what the numbers of a row show.
+// verdict is the result of testing a row for being a total.
 type verdict uint8
 
 const (
@@ -157,7 +157,7 @@ func (b *block) judge(row []cell, name label) verdict {
 			means++
 		}
 		growth = max(growth, m.growth)
-		if !slices.ContainsFunc(shares, func(s float64) bool { return math.Abs(s-m.share) <= 1e-9*s }) { // a multiple of another column proves nothing
+		if !slices.ContainsFunc(shares, func(s float64) bool { return math.Abs(s-m.share) <= 1e-9*s }) { // a multiple of another column adds no evidence
 			shares = append(shares, m.share)
 			proof += m.proof
 		}
@@ -175,7 +175,7 @@ func (b *block) judge(row []cell, name label) verdict {
 		return noTotal
 	case row[0].empty && b.columns[0].empty == 0:
 		need = keylessProof
-	case b.lacks(row):
+	case b.hasGap(row):
 		need = gapProof
 	}
 	switch {
@@ -191,8 +191,8 @@ func (b *block) judge(row []cell, name label) verdict {
 	return noTotal
 }
 
-// lacks reports whether a row lacks a field that all rows of the block have.
-func (b *block) lacks(row []cell) bool {
+// hasGap reports whether a row is missing a field that all rows of the block have.
+func (b *block) hasGap(row []cell) bool {
 	for k, c := range row {
 		if c.empty && b.columns[k].empty == 0 {
 			return true
@@ -208,15 +208,15 @@ const (
 	misfit fit = iota
 	fitsSum
 	fitsMean
-	fitsBoth // as 0 does if all are 0, which shows nothing
+	fitsBoth // such as 0 in a column of zeros, which is no evidence
 )
 
-// match is what the comparison of a number with those of its column shows.
+// match is the result of comparing a number with its column.
 type match struct {
 	fit
-	share  float64 // place of the mean in the range, which multiples of a column have in common
-	proof  float64 // see namedProof: how many numbers there might be instead
-	growth float64 // likewise: how much larger than all others it is
+	share  float64 // position of the mean within the range; equal for multiples of a column
+	proof  float64 // log10 of the number of values it could have had; see namedProof
+	growth float64 // log10 of its ratio to the largest value
 }
 
 // match compares a number with the sum and the mean of the column.

@@ -11,16 +11,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// This file finds rows that sum up others, below, above or between them. A row is left out only if its numbers prove it: they
-// are the sums (or means) of the rows since the last such row, or of several such blocks, and ordinary numbers would hardly be
-// the same by chance. How much proof is needed depends on what else speaks for it: a name such as Total, or a missing key. A
-// row that is only likely to be one is kept, with a warning.
+// This file finds total and subtotal rows below, above or between the data. A row is dropped only if its numbers prove it: they
+// are the sums (or means) of the rows since the last total, or of several such blocks, and a match by chance is unlikely. The
+// evidence required depends on other hints: a label such as Total, or a missing key. A row that is only probably a total is kept,
+// with a warning.
 
-// Tables up to smallTable rows are searched row by row. In larger ones, only rows that look like it are compared with the
-// others.
+// In tables of up to smallTable rows, every row is tested. In larger ones, only rows that look like totals are.
 const smallTable = 1 << 15
 
-// dropTotals removes the rows that sum up others.
+// dropTotals removes total and subtotal rows.
 func (t *Table) dropTotals() error {
 	n := t.Len()
 	if n < 3 || t.width < 2 && n < 4 {
@@ -43,13 +42,14 @@ func (t *Table) dropTotals() error {
 			return err
 		}
 	}
-	return f.drop()
+	f.drop()
+	return nil
 }
 
-// totalFinder finds the rows that sum up others.
+// totalFinder finds total and subtotal rows.
 type totalFinder struct {
 	*Table
-	only   []int // rows that are compared with others, sorted; nil for all
+	only   []int // candidate rows, sorted; nil for all
 	rows   map[int]verdict
 	fields [][]byte
 	cells  []cell
@@ -78,9 +78,9 @@ func (f *totalFinder) read(i int) (name label, err error) {
 	return name, nil
 }
 
-// find compares rows with the blocks before them, in an order in which at gives the i-th row.
+// find compares each row with the blocks before it. at(i) is the i-th row in scan order.
 func (f *totalFinder) find(at func(i int) int) error {
-	p := &passed{now: newBlock(f.width), all: newBlock(f.width)}
+	p := &history{now: newBlock(f.width), all: newBlock(f.width)}
 	left := len(f.only)
 	for i := range f.Len() {
 		row := at(i)
@@ -109,14 +109,14 @@ func (f *totalFinder) find(at func(i int) int) error {
 	return nil
 }
 
-// passed has the rows that a total may sum up.
-type passed struct {
+// history holds the rows scanned so far, which a total may sum.
+type history struct {
 	now    *block   // since the last total
-	closed []*block // between the totals before
+	closed []*block // between earlier totals
 	all    *block
 }
 
-func (p *passed) close() {
+func (p *history) close() {
 	if p.now.rows > 0 {
 		p.closed = append(p.closed, p.now)
 		p.now = newBlock(len(p.now.columns))
@@ -124,7 +124,7 @@ func (p *passed) close() {
 }
 
 // judge compares a row with the rows since the last total, with them and the block before, and so on, and with all.
-func (p *passed) judge(row []cell, name label) verdict {
+func (p *history) judge(row []cell, name label) verdict {
 	v := p.now.judge(row, name)
 	if v == isTotal || len(p.closed) == 0 {
 		return v
@@ -132,7 +132,7 @@ func (p *passed) judge(row []cell, name label) verdict {
 	if v = max(v, p.all.judge(row, name)); v == isTotal || name == ordinary && !row[0].empty {
 		return v
 	}
-	const most = 64 // blocks that a total sums up, if it isn't all
+	const most = 64 // maximum number of blocks in a partial total
 	sum := newBlock(len(row))
 	sum.merge(p.now)
 	for _, b := range slices.Backward(p.closed[max(0, len(p.closed)-most):]) {
@@ -174,7 +174,7 @@ func (f *totalFinder) exceeds(row, step int) (bool, error) {
 	return some, nil
 }
 
-// mayStandAbove reports whether there may be totals above the rows that they sum up.
+// mayStandAbove reports whether totals may precede the rows that they sum.
 func (f *totalFinder) mayStandAbove() (bool, error) {
 	name, err := f.read(0)
 	if err != nil || f.rows[0] == isTotal {
@@ -186,8 +186,8 @@ func (f *totalFinder) mayStandAbove() (bool, error) {
 	return f.exceeds(0, 1)
 }
 
-// suspects returns the rows of a large table that may sum up others: those called so, those without a key whose numbers are large
-// enough, and the first and the last one if they are.
+// suspects returns the candidate totals of a large table. Labeled rows, rows without a key, and the first and last row qualify if
+// their numbers are large enough.
 func (f *totalFinder) suspects() ([]int, error) {
 	const piece = 1 << 16
 	n := f.Len()
@@ -210,7 +210,7 @@ func (f *totalFinder) suspects() ([]int, error) {
 		return nil, err
 	}
 	all := slices.Concat(found...)
-	const usual = 100 // one row of so many, from which on it is nothing special
+	const usual = 100 // if more than one row in this many matches, the hint is meaningless
 	if len(all) > n/usual {
 		all = nil
 	}
@@ -235,7 +235,7 @@ func (f *totalFinder) suspects() ([]int, error) {
 	return suspects, nil
 }
 
-// mayBeTotal reports whether the first field of a row is empty or names a total.
+// mayBeTotal reports whether the first field of a row is empty or is the label of a total.
 func (f *totalFinder) mayBeTotal(i int) bool {
 	row := f.text[f.starts[i]:]
 	if row[0] == f.format.sep {
@@ -249,8 +249,8 @@ func (f *totalFinder) mayBeTotal(i int) bool {
 	return end > 0 && labelOf(bytes.Trim(row[:end], `"`)) != ordinary
 }
 
-// drop removes the rows that were found, and notes them.
-func (f *totalFinder) drop() error {
+// drop removes the totals that were found, and reports them.
+func (f *totalFinder) drop() {
 	var sure, unsure []int
 	for i, v := range f.rows {
 		switch v {
@@ -262,29 +262,18 @@ func (f *totalFinder) drop() error {
 	}
 	slices.Sort(sure)
 	slices.Sort(unsure)
-	const usual = 10 // one row of so many, from which on the words are values
+	const usual = 10 // if more than one row in this many matches, the labels are ordinary values
 	if len(unsure) > 0 && len(unsure) <= max(1, f.Len()/usual) {
-		f.warn("%s may sum up the others, but %s read like them: %s", f.linesOf(unsure), isOrAre(len(unsure)), f.excerpt(unsure[0]))
+		f.warn("possible totals in %s, kept as data: %s", f.linesOf(unsure), f.excerpt(unsure[0]))
 	}
 	if len(sure) > 0 {
-		verb := "sums up the others and is"
-		if len(sure) > 1 {
-			verb = "sum up the others and are"
-		}
-		f.notes = append(f.notes, Note{Warning: true, Skipped: len(sure), Text: fmt.Sprintf("%s %s skipped: %s", f.linesOf(sure), verb, f.excerpt(sure[0]))})
+		text := fmt.Sprintf("skipped totals in %s: %s", f.linesOf(sure), f.excerpt(sure[0]))
+		f.notes = append(f.notes, Note{Warning: true, Skipped: len(sure), Text: text})
 		f.remove(f.text, sure)
 	}
-	return nil
 }
 
-func isOrAre(n int) string {
-	if n == 1 {
-		return "is"
-	}
-	return "are"
-}
-
-// linesOf names the lines of rows.
+// linesOf formats the line numbers of rows.
 func (t *Table) linesOf(rows []int) string {
 	const most = 10
 	if len(rows) == 1 {

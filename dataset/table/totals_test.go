@@ -14,7 +14,7 @@ import (
 // houses are rows of towns, rooms, areas and prices.
 var houses = []string{"Ulm,4,81.5,210500", "Bonn,3,64.25,199000", "Jena,5,120,305250", "Ulm,2,40.75,98000", "Bonn,6,151.5,420100", "Jena,3,70,188300"}
 
-func TestTotalsAreNoSamples(t *testing.T) {
+func TestTotalsAreNotSamples(t *testing.T) {
 	const head = "town,rooms,area,price\n"
 	rows := func(from, to int) string { return strings.Join(houses[from:to], "\n") + "\n" }
 	bare := func(s string) string { // without the towns
@@ -30,27 +30,27 @@ func TestTotalsAreNoSamples(t *testing.T) {
 		means               = "Average,3.833,88,236858.33\n"
 	)
 	for name, c := range map[string]struct{ text, note string }{
-		"below":                 {rows(0, 6) + "Total" + both, "line 8 "},
-		"below, without a name": {rows(0, 6) + both, "line 8 "},
-		"above":                 {"Total" + both + rows(0, 6), "line 2 "},
-		"above, without a name": {both + rows(0, 6), "line 2 "},
-		"between":               {rows(0, 3) + "Subtotal" + first + rows(3, 6), "line 5 "},
-		"of groups":             {rows(0, 3) + "Zwischensumme" + first + rows(3, 6) + "Zwischensumme" + second, "lines 5 and 9 "},
-		"of groups and all":     {rows(0, 3) + first + rows(3, 6) + second + both, "lines 5, 9 and 10 "},
-		"above their groups":    {"Grand Total" + both + "A Total" + first + rows(0, 3) + "B Total" + second + rows(3, 6), "lines 2, 3 and 7 "},
-		"and a mean":            {rows(0, 6) + "Total" + both + means, "lines 8 and 9 "},
-		"of another name":       {rows(0, 6) + "Germany" + both, "line 8 "},
+		"below":                 {rows(0, 6) + "Total" + both, "line 8"},
+		"below, without a name": {rows(0, 6) + both, "line 8"},
+		"above":                 {"Total" + both + rows(0, 6), "line 2"},
+		"above, without a name": {both + rows(0, 6), "line 2"},
+		"between":               {rows(0, 3) + "Subtotal" + first + rows(3, 6), "line 5"},
+		"of groups":             {rows(0, 3) + "Zwischensumme" + first + rows(3, 6) + "Zwischensumme" + second, "lines 5 and 9"},
+		"of groups and all":     {rows(0, 3) + first + rows(3, 6) + second + both, "lines 5, 9 and 10"},
+		"above their groups":    {"Grand Total" + both + "A Total" + first + rows(0, 3) + "B Total" + second + rows(3, 6), "lines 2, 3 and 7"},
+		"and a mean":            {rows(0, 6) + "Total" + both + means, "lines 8 and 9"},
+		"of another name":       {rows(0, 6) + "Germany" + both, "line 8"},
 	} {
 		tb, got := read(t, head+c.text, Options{})
 		if _, want := read(t, head+rows(0, 6), Options{}); !cmp.Equal(want, got) {
 			t.Errorf("%s: %s", name, cmp.Diff(want, got))
 		}
-		if !strings.Contains(notes(tb), "! "+c.note) {
+		if !strings.Contains(notes(tb), "! skipped totals in "+c.note+":") {
 			t.Errorf("%s: want %q in\n%s", name, c.note, notes(tb))
 		}
 	}
 	tb, got := read(t, bare(head+rows(0, 6)+both), Options{})
-	if len(got) != 7 || !strings.Contains(notes(tb), "! line 8 ") {
+	if len(got) != 7 || !strings.Contains(notes(tb), "! skipped totals in line 8:") {
 		t.Errorf("only numbers: %q\n%s", got, notes(tb))
 	}
 }
@@ -77,13 +77,13 @@ func TestALargeTableHasTotalsToo(t *testing.T) {
 	}
 	fmt.Fprintf(&b, ",%d\n", sum)
 	tb, _ := read(t, b.String(), Options{})
-	if tb.Len() != n || !strings.Contains(notes(tb), "lines 20002 and 37771 sum up") {
+	if tb.Len() != n || !strings.Contains(notes(tb), "totals in lines 20002 and 37771:") {
 		t.Errorf("%d rows, want %d\n%s", tb.Len(), n, notes(tb))
 	}
 }
 
-// TestOrdinaryRowsAreNoTotals reads many small tables, in which sums occur by chance.
-func TestOrdinaryRowsAreNoTotals(t *testing.T) {
+// TestOrdinaryRowsAreNotTotals reads many small tables, in which sums occur by chance.
+func TestOrdinaryRowsAreNotTotals(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -138,7 +138,7 @@ func TestOrdinaryRowsAreNoTotals(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v:\n%s", err, b.String())
 		}
-		if tb.Len() != rows && strings.Contains(notes(tb), "sum") {
+		if tb.Len() != rows && strings.Contains(notes(tb), "skipped totals") {
 			t.Fatalf("%d of %d rows:\n%s%s", tb.Len(), rows, notes(tb), b.String())
 		}
 	}

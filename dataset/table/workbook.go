@@ -14,10 +14,10 @@ import (
 	"github.com/xuri/excelize/v2"
 )
 
-// maxWorkbook is the most bytes that a workbook may have when it is unpacked. Ten megabytes may become gigabytes.
+// maxWorkbook is the maximum decompressed size of a workbook, in bytes. Ten megabytes can expand to gigabytes.
 const maxWorkbook = 1 << 30
 
-// workbook writes down the cells of a sheet of an Excel workbook, that with a name or else the first shown one with a table.
+// workbook converts a sheet of an Excel workbook to cellFormat: the named sheet, or else the first visible one with a table.
 func (t *Table) workbook(ctx context.Context, b []byte, sheet, tmp string) ([]byte, error) {
 	f, err := excelize.OpenReader(bytes.NewReader(b), excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: 16 << 20, TmpDir: tmp})
 	if err != nil {
@@ -36,7 +36,7 @@ func (t *Table) sheet(ctx context.Context, f *excelize.File, sheet string) ([]by
 	}
 	if sheet != "" {
 		if !slices.Contains(names, sheet) {
-			return nil, fmt.Errorf("sheet: there is no sheet %q (want one of %s)", sheet, strings.Join(names, ", "))
+			return nil, fmt.Errorf("sheet: there is no sheet %q (expected one of %s)", sheet, strings.Join(names, ", "))
 		}
 		return t.readSheet(ctx, f, sheet)
 	}
@@ -45,11 +45,11 @@ func (t *Table) sheet(ctx context.Context, f *excelize.File, sheet string) ([]by
 		if err != nil {
 			return nil, err
 		}
-		if bytes.IndexByte(bytes.TrimSpace(text), '\n') < 0 { // it is empty, or has only a remark
+		if bytes.IndexByte(bytes.TrimSpace(text), '\n') < 0 { // empty, or a single line
 			continue
 		}
 		if len(names) > 1 {
-			t.note("the table is the sheet %s; the others are %s (sheet names another)", name, strings.Join(slices.Delete(names, i, i+1), ", "))
+			t.note("reading sheet %s; the others are %s (set sheet to choose another)", name, strings.Join(slices.Delete(names, i, i+1), ", "))
 		}
 		return text, nil
 	}
@@ -61,8 +61,8 @@ func (t *Table) readSheet(ctx context.Context, f *excelize.File, sheet string) (
 	if err != nil {
 		return nil, err
 	}
-	// A cell has a value, and a format that says whether it is a date. The library gives the value, or the text that is
-	// shown, so both are read.
+	// A cell has a value, and a format that determines whether it is a date. The library returns either the raw value or the
+	// displayed text, so both are read.
 	values, err := f.Rows(sheet)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (t *Table) readSheet(ctx context.Context, f *excelize.File, sheet string) (
 	}
 	text, err := writeCells(ctx, values, shown, merged, props.Date1904 != nil && *props.Date1904)
 	if merged.count > 0 {
-		t.note("%d merged cells have the value of the first one", merged.count)
+		t.note("%d merged cells were filled with the value of their first cell", merged.count)
 	}
 	return text, errors.Join(err, values.Close(), shown.Close())
 }
@@ -113,7 +113,7 @@ func writeCells(ctx context.Context, values, shown *excelize.Rows, merged *merge
 	return out.text, nil
 }
 
-// cellText returns a cell as a text: a number with all its digits, whatever its format shows, but a date as 2024-01-31.
+// cellText returns a cell as text: a number at full precision regardless of its format, or a date as 2024-01-31.
 func cellText(value, shown string, from1904 bool) []byte {
 	v, err := strconv.ParseFloat(value, 64)
 	switch {
@@ -130,7 +130,7 @@ func cellText(value, shown string, from1904 bool) []byte {
 	return appendFloat(nil, v, 64)
 }
 
-// shownDate matches what a cell shows if it is a date or a time: 1/31/24, 31-Jan-24, 12:30.
+// shownDate matches the displayed text of a date or time: 1/31/24, 31-Jan-24, 12:30.
 var shownDate = regexp.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}\b|\d:\d\d|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)`)
 
 // dateText writes a date, a time, or both.

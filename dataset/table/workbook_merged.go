@@ -7,21 +7,21 @@ import (
 	"github.com/xuri/excelize/v2"
 )
 
-// mergedCells are cells that were merged over several rows. A workbook has the value only in the first one, but it holds for
-// all. Cells that were merged over several columns are titles: their value stays in the first column.
+// mergedCells tracks vertically merged cells. The workbook stores the value only in the first row, but it applies to all.
+// Horizontally merged cells are titles: their value stays in the first column.
 type mergedCells struct {
 	all   []mergedCell // by their first row
-	open  []mergedCell // that the present row is in
+	open  []mergedCell // those that span the current row
 	count int          // cells that got a value
 }
 
 type mergedCell struct {
-	column      int // from 0 on
-	first, last int // rows, from 1 on
+	column      int // zero-based
+	first, last int // rows, one-based
 	value       []byte
 }
 
-// findMerged returns the merged cells of a sheet. The library reads the whole sheet for them, so a look at the file comes first.
+// findMerged returns the merged cells of a sheet. The library loads the whole sheet for that, so the raw XML is searched first.
 func findMerged(f *excelize.File, sheet string) (*mergedCells, error) {
 	m, some := &mergedCells{}, false
 	f.Pkg.Range(func(_, part any) bool {
@@ -53,7 +53,7 @@ func findMerged(f *excelize.File, sheet string) (*mergedCells, error) {
 	return m, nil
 }
 
-// fill gives the merged cells in a row their value. Rows come in order.
+// fill copies the values of merged cells into a row. Rows must be passed in order.
 func (m *mergedCells) fill(row int, cells [][]byte) [][]byte {
 	m.open = slices.DeleteFunc(m.open, func(c mergedCell) bool { return c.last < row })
 	for _, c := range m.open {

@@ -68,13 +68,13 @@ func TestWorkbooksHaveTheValuesOfTheirCells(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if tb.Line(0) != 4 || !strings.Contains(notes(tb), "the table is the sheet People; the others are Places") || !strings.Contains(notes(tb), "Guests") {
+	if tb.Line(0) != 4 || !strings.Contains(notes(tb), "reading sheet People; the others are Places") || !strings.Contains(notes(tb), "Guests") {
 		t.Errorf("row 0 is in line %d, notes\n%s", tb.Line(0), notes(tb))
 	}
 	if _, got = read(t, text, Options{Sheet: "Places"}); !cmp.Equal(got, [][]string{{"town", "size"}, {"Ulm", "7"}}) {
 		t.Errorf("the other sheet has %q", got)
 	}
-	if _, err := Read(t.Context(), strings.NewReader(text), "a.xlsx", t.TempDir(), Options{Sheet: "x"}); err == nil || !strings.Contains(err.Error(), "want one of People, Places") {
+	if _, err := Read(t.Context(), strings.NewReader(text), "a.xlsx", t.TempDir(), Options{Sheet: "x"}); err == nil || !strings.Contains(err.Error(), "expected one of People, Places") {
 		t.Errorf("a sheet that is not there: %v", err)
 	}
 }

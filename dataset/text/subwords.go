@@ -7,14 +7,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// checkTokenizer returns an error for options of Keras' Tokenizer that were set although a file says how texts become ids.
-// Padding and Truncating have defaults that can't be told from a choice, and are ignored.
+// checkTokenizer rejects Keras Tokenizer options that are set together with a tokenizer file. Padding and Truncating are ignored,
+// since their defaults cannot be distinguished from explicit values.
 func (o Options) checkTokenizer() error {
 	if o.Tokenizer == "" {
 		return nil
 	}
 	d := Default()
-	const want = "none, as tokenizer is the file that decides"
+	const want = "it unset when tokenizer is set"
 	return errors.Join(
 		field.Check(o.Lower == d.Lower, "lower", o.Lower, want),
 		field.Check(o.Filters == d.Filters, "filters", o.Filters, want),
@@ -23,7 +23,7 @@ func (o Options) checkTokenizer() error {
 		field.Check(o.CharLevel == d.CharLevel, "char_level", o.CharLevel, want))
 }
 
-// fitSubwords makes the options say what the tokenizer does.
+// fitSubwords derives the options from the subword tokenizer.
 func (t *Tokenizer) fitSubwords(longest int) error {
 	if t.MaxLen == 0 {
 		t.MaxLen = max(1, min(longest, cmp.Or(t.Subwords.MaxLength(), maxLen)))
@@ -33,25 +33,25 @@ func (t *Tokenizer) fitSubwords(longest int) error {
 	return t.checkSubwords()
 }
 
-// checkSubwords checks what a checkpoint has.
+// checkSubwords validates a subword tokenizer, such as one loaded from a checkpoint.
 func (t *Tokenizer) checkSubwords() error {
 	if len(t.Words) > 0 {
-		return errors.New("words: there are some, although the text has a tokenizer")
+		return errors.New("words: must be empty when a tokenizer is set")
 	}
 	if _, ok := t.Subwords.PaddingID(); !ok {
-		return errors.New("tokenizer: the file names no token that short texts are filled with (want one with [PAD] or <pad>)")
+		return errors.New("tokenizer: the file defines no padding token (such as [PAD] or <pad>)")
 	}
 	return nil
 }
 
-// Knows reports whether a row has a word of the vocabulary.
+// Knows reports whether a row contains at least one in-vocabulary token.
 func (t *Tokenizer) Knows(row []int32) bool {
 	if t.Subwords != nil {
 		return t.Subwords.Decode(row) != "" // special tokens are left out
 	}
 	least := int32(1)
 	if t.OOV != "" {
-		least = 2 // 1 stands for unknown words
+		least = 2 // 1 is the out-of-vocabulary id
 	}
 	for _, id := range row {
 		if id >= least {

@@ -1,12 +1,12 @@
-// Package text converts texts to rows of word ids, as Keras' Tokenizer and pad_sequences do.
-// More frequent words have lower ids; of equally frequent words, the first one has the lower.
+// Package text is the low-level word tokenizer behind package dataset; most users don't need it. It converts texts to padded
+// sequences of word ids, as Keras' Tokenizer and pad_sequences do. More frequent words get lower ids; ties are broken by first
+// occurrence.
 //
 //	texts ─► Counter ─► Tokenizer (options and words)
-//	text ──────────────► Tokenizer.Encode ─► [MaxLen] ids, 0 where there is no word
+//	text ──────────────► Tokenizer.Encode ─► [MaxLen] ids, padded with 0
 package text
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -15,7 +15,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -27,28 +26,28 @@ const DefaultFilters = "!\"#$%&()*+,-./:;<=>?@[\\]^_`{|}~\t\n"
 const (
 	maxLen   = 1 << 20
 	maxWords = 1 << 24 // ids have to be exact in float32
-	maxSplit = 1 << 8  // bytes: it may replace every character of a text
+	maxSplit = 1 << 8  // bytes; the separator may replace every character of a text
 )
 
-// Options say how a text becomes a row of word ids. Names and meanings are those of
-// Keras' Tokenizer and pad_sequences.
+// Options configures how a text is converted to a sequence of word ids. Names and meanings match Keras' Tokenizer and
+// pad_sequences.
 type Options struct {
-	NumWords   int    `yaml:"num_words" json:"num_words"`                   // ids are below it, so the NumWords - 1 most frequent words are kept; 0 keeps all
+	NumWords   int    `yaml:"num_words" json:"num_words"`                   // maximum vocabulary size, including the padding id: the NumWords - 1 most frequent words are kept; 0 keeps all
 	Lower      bool   `yaml:"lower" json:"lower"`                           // whether texts are converted to lower case
 	Filters    string `yaml:"filters" json:"filters"`                       // characters that are replaced by Split
-	Split      string `yaml:"split" json:"split"`                           // what separates words
-	OOV        string `yaml:"oov_token" json:"oov_token"`                   // a word with id 1 that replaces unknown words; by default they are skipped
-	MaxLen     int    `yaml:"maxlen" json:"maxlen"`                         // length of a row; 0 is that of the longest training text
-	Padding    string `yaml:"padding" json:"padding"`                       // where short rows are filled with zeros: "pre" or "post"
-	Truncating string `yaml:"truncating" json:"truncating"`                 // where long texts are cut: "pre" or "post"
-	CharLevel  bool   `yaml:"char_level,later" json:"char_level,omitempty"` // whether each character is a word, blanks and punctuation included, as for languages without blanks between words; Filters and Split are then not used
+	Split      string `yaml:"split" json:"split"`                           // the word separator
+	OOV        string `yaml:"oov_token" json:"oov_token"`                   // token with id 1 that replaces out-of-vocabulary words; by default they are skipped
+	MaxLen     int    `yaml:"maxlen" json:"maxlen"`                         // sequence length; 0 uses the length of the longest training text
+	Padding    string `yaml:"padding" json:"padding"`                       // where short sequences are padded with zeros: "pre" or "post"
+	Truncating string `yaml:"truncating" json:"truncating"`                 // where long sequences are truncated: "pre" or "post"
+	CharLevel  bool   `yaml:"char_level,later" json:"char_level,omitempty"` // whether every character is a token, including spaces and punctuation, for languages written without spaces; Filters and Split are then ignored
 
-	Tokenizer string `yaml:"tokenizer,later" json:"-"` // file of a tokenizer, tokenizer.json or vocab.txt, or the directory of a model that has one; its ids, cut to MaxLen, then take the place of words, and of the other options
+	Tokenizer string `yaml:"tokenizer,later" json:"-"` // path of a tokenizer.json or vocab.txt, or of a model directory that contains one; its token ids, truncated to MaxLen, replace word ids and the other options
 
-	Subwords *tokenizer.Tokenizer `yaml:"-" json:"tokenizer,omitempty"` // what the file of Tokenizer has
+	Subwords *tokenizer.Tokenizer `yaml:"-" json:"tokenizer,omitempty"` // the tokenizer loaded from Tokenizer
 
-	// Unicode is "NFC" if texts are normalised first, as in [Normalize]; "" takes them as they
-	// are, as the first release did. It is no choice of the user's.
+	// Unicode is "NFC" if texts are normalized first with [Normalize], and "" for numerics version 2, which did not normalize. It is
+	// not a user setting.
 	Unicode string `yaml:"-" json:"unicode,omitempty"`
 }
 
@@ -57,7 +56,7 @@ func Default() Options {
 	return Options{Lower: true, Filters: DefaultFilters, Split: " ", Padding: "pre", Truncating: "pre"}
 }
 
-// Validate returns what is wrong with the fields, several errors joined.
+// Validate returns an error for each invalid field, joined.
 func (o Options) Validate() error {
 	return errors.Join(
 		field.Check(o.NumWords == 0 || o.NumWords >= 2 && o.NumWords <= maxWords, "num_words", o.NumWords, "0 for all, or 2 to %d", maxWords),
@@ -73,7 +72,7 @@ func (o Options) Validate() error {
 func (o Options) words(text string, f func(string)) {
 	split := o.Split
 	if o.Unicode != "" {
-		if !o.CharLevel && !plain(o.Filters) { // what they name may look different afterwards: „ is " then
+		if !o.CharLevel && !plain(o.Filters) { // filter first, since normalization may change the filtered characters: „ becomes "
 			text = replaceAny(text, o.Filters, split)
 		}
 		text, split = Normalize(text), Normalize(split)
@@ -185,10 +184,10 @@ type Counter struct {
 type count struct {
 	word  string
 	n     int
-	first int // number of different words before it
+	first int // number of distinct words seen before it
 }
 
-// NewCounter returns a Counter without texts.
+// NewCounter returns an empty Counter.
 func NewCounter(o Options) *Counter { return &Counter{options: o, words: map[string]*count{}} }
 
 // Add counts the words of a text.
@@ -210,14 +209,14 @@ func (c *Counter) Add(text string) {
 	c.stats.add(text, length, c.options.MaxLen)
 }
 
-// Tokenizer returns the tokenizer for the texts, with their vocabulary and length of rows.
+// Tokenizer returns a tokenizer with the vocabulary and sequence length of the counted texts.
 func (c *Counter) Tokenizer() (*Tokenizer, error) {
 	t := &Tokenizer{Options: c.options}
 	if t.Subwords != nil {
 		return t, t.fitSubwords(c.stats.Longest)
 	}
 	if _, clash := c.words[t.OOV]; clash {
-		return nil, fmt.Errorf("oov_token: %q is a word of the texts (want one that is not)", t.OOV)
+		return nil, fmt.Errorf("oov_token: %q occurs in the texts (choose a token that does not)", t.OOV)
 	}
 	all := make([]*count, 0, len(c.words))
 	for _, k := range c.words {
@@ -239,7 +238,7 @@ func (c *Counter) Tokenizer() (*Tokenizer, error) {
 	return t, t.index()
 }
 
-// Tokenizer converts texts to rows. It is safe for concurrent use. Checkpoints have its JSON.
+// Tokenizer converts texts to sequences of ids. It is safe for concurrent use. Checkpoints store it as JSON.
 type Tokenizer struct {
 	Options
 	Words []string `json:"words"` // the word of id i+1
@@ -247,7 +246,7 @@ type Tokenizer struct {
 	ids map[string]int32
 }
 
-// index makes the map of words.
+// index builds the map from words to ids.
 func (t *Tokenizer) index() error {
 	t.ids = make(map[string]int32, len(t.Words))
 	for i, w := range t.Words {
@@ -270,14 +269,14 @@ func (t *Tokenizer) Ready() error {
 	case t.Subwords != nil:
 		return t.checkSubwords()
 	case len(t.Words) >= maxWords || t.NumWords > 0 && len(t.Words) >= t.NumWords:
-		return fmt.Errorf("words: %d of them, and num_words is %d (want fewer, and fewer than %d)", len(t.Words), t.NumWords, maxWords)
+		return fmt.Errorf("words: %d words are too many (must be fewer than num_words, %d, and than %d)", len(t.Words), t.NumWords, maxWords)
 	case slices.Contains(t.Words, ""):
-		return fmt.Errorf("words: that of id %d is empty", slices.Index(t.Words, "")+1)
+		return fmt.Errorf("words: the word with id %d is empty", slices.Index(t.Words, "")+1)
 	}
 	return t.index()
 }
 
-// Vocabulary returns the number of ids with that of padding, 0: the input_dim of an embedding.
+// Vocabulary returns the vocabulary size including the padding id, which is the input_dim of an embedding.
 func (t *Tokenizer) Vocabulary() int {
 	if t.Subwords != nil {
 		return t.Subwords.Size()
@@ -285,7 +284,7 @@ func (t *Tokenizer) Vocabulary() int {
 	return len(t.Words) + 1
 }
 
-// PaddingID returns the id that short texts are filled with.
+// PaddingID returns the id of the padding token.
 func (t *Tokenizer) PaddingID() int {
 	if t.Subwords == nil {
 		return 0
@@ -322,7 +321,7 @@ func (t *Tokenizer) sequence(text string) []int32 {
 	return ids
 }
 
-// fit cuts ids off or adds zeros.
+// fit truncates or zero-pads ids into row.
 func (t *Tokenizer) fit(ids, row []int32) {
 	if over := len(ids) - len(row); over > 0 && t.Truncating == "pre" {
 		ids = ids[over:]
@@ -354,24 +353,7 @@ func (t *Tokenizer) Decode(row []int32) string {
 	return strings.Join(words, t.Split)
 }
 
-// Clean returns the text of a UTF-8 file as Python reads it: without a byte order mark, and with
-// \n as line ends. The error has the offset of the first byte that is wrong. Zero bytes are
-// errors, since they are in UTF-16 and in binary files, not in texts.
-func Clean(file []byte) (string, error) {
-	if len(file) >= 2 && (file[0] == 0xff && file[1] == 0xfe || file[0] == 0xfe && file[1] == 0xff) {
-		return "", fmt.Errorf("offset 0: the bytes % x are the byte order mark of UTF-16, want UTF-8", file[:2])
-	}
-	zero := bytes.IndexByte(file, 0)
-	if i := charset.Invalid(file); i >= 0 && (zero < 0 || i < zero) {
-		return "", fmt.Errorf("offset %d: byte 0x%02x is not UTF-8", i, file[i])
-	}
-	if zero >= 0 {
-		return "", fmt.Errorf("offset %d: byte 0x00 (is it UTF-16, or not a text?)", zero)
-	}
-	return UnixLines(strings.TrimPrefix(string(file), "\ufeff")), nil
-}
-
-// UnixLines returns a text with \n as line ends.
+// UnixLines converts line endings to \n.
 func UnixLines(s string) string {
 	if strings.Contains(s, "\r") {
 		s = strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")

@@ -95,7 +95,7 @@ func TestErrorsOfATokenizerNameTheField(t *testing.T) {
 	o.OOV = "cat"
 	c := NewCounter(o)
 	c.Add("A cat.")
-	if _, err := c.Tokenizer(); err == nil || !strings.Contains(err.Error(), `"cat" is a word of the texts`) {
+	if _, err := c.Tokenizer(); err == nil || !strings.Contains(err.Error(), `"cat" occurs in the texts`) {
 		t.Errorf("an OOV that is a word: %v", err)
 	}
 	for text, want := range map[string]string{
@@ -166,7 +166,7 @@ func BenchmarkEncode(b *testing.B) {
 	}
 }
 
-// FuzzTokenizer reads any JSON for a tokenizer: it is refused, or its rows hold ids
+// FuzzTokenizer reads any JSON for a tokenizer: it is rejected, or its rows hold ids
 // that it has.
 func FuzzTokenizer(f *testing.F) {
 	f.Add([]byte(`{"num_words":9,"lower":true,"filters":".","split":" ","oov_token":"?","maxlen":4,"padding":"post","truncating":"pre","words":["?","a"]}`), "a b. A ?")
@@ -208,11 +208,11 @@ func FuzzClean(f *testing.F) {
 
 func TestErrorsInTextsNameTheOffset(t *testing.T) {
 	for file, want := range map[string]string{
-		"\xff\xfeh\x00i\x00":     "offset 0: the bytes ff fe are the byte order mark of UTF-16, want UTF-8",
-		"\xfe\xff\x00h":          "offset 0: the bytes fe ff are the byte order mark of UTF-16, want UTF-8",
-		"h\x00i\x00":             "offset 1: byte 0x00 (is it UTF-16, or not a text?)",
+		"\xff\xfeh\x00i\x00":     "offset 0: found a UTF-16 byte order mark (ff fe), but the file must be UTF-8",
+		"\xfe\xff\x00h":          "offset 0: found a UTF-16 byte order mark (fe ff), but the file must be UTF-8",
+		"h\x00i\x00":             "offset 1: byte 0x00 (is the file UTF-16 or binary?)",
 		"caf\xe9 \x00":           "offset 3: byte 0xe9 is not UTF-8",
-		"\x00 caf\xe9":           "offset 0: byte 0x00 (is it UTF-16, or not a text?)",
+		"\x00 caf\xe9":           "offset 0: byte 0x00 (is the file UTF-16 or binary?)",
 		"surrogate \xed\xa0\x80": "offset 10: byte 0xed is not UTF-8",
 	} {
 		if _, err := Clean([]byte(file)); err == nil || err.Error() != want {
@@ -220,8 +220,8 @@ func TestErrorsInTextsNameTheOffset(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		`{"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a",""]}`:                "words: that of id 2 is empty",
-		`{"num_words":2,"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a","b"]}`: "words: 2 of them, and num_words is 2",
+		`{"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a",""]}`:                "words: the word with id 2 is empty",
+		`{"num_words":2,"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a","b"]}`: "words: 2 words are too many",
 		`{"split":"` + strings.Repeat("x", 300) + `","padding":"pre","truncating":"pre","maxlen":3}`:  "(300 bytes) is not allowed (want 1 to 256 bytes)",
 	} {
 		var tok Tokenizer

@@ -8,18 +8,16 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// NFC is the value of Options.Unicode for texts that are normalised.
+// NFC is the value of Options.Unicode for normalized texts.
 const NFC = "NFC"
 
-// Normalize returns a text in one spelling, whichever program it was typed in: Unicode's form NFC,
-// with quotation marks, dashes, dots and blanks as they are in ASCII, without invisible marks, and
-// with ordinary letters for those that only look different.
+// Normalize returns the canonical spelling of a text: Unicode NFC, with ASCII quotation marks, dashes, dots and spaces, without
+// invisible characters, and with ordinary letters in place of presentation forms.
 //
-// NFKC would also make x² the word x2, ½ three words and ① a 1. Unicode's Annex 15 advises against it
-// for texts whose meaning matters, and neither Keras nor scikit-learn does that unless asked. But
-// copies from PDF files and East Asian keyboards have ligatures (ﬁ) and full-width letters for what
-// others type plainly, and a word must have the same id in all of them. Keras' filters know only
-// the punctuation of ASCII, but phones and word processors write “ ” ’ and –.
+// Full NFKC would also turn x² into x2, ½ into three tokens and ① into 1. Unicode Annex 15 advises against it where meaning
+// matters, and neither Keras nor scikit-learn applies it by default. However, text from PDF files and East Asian keyboards
+// contains ligatures (ﬁ) and full-width letters, and a word must get the same id however it was typed. Keras' filters cover only
+// ASCII punctuation, whereas phones and word processors produce “ ” ’ and –.
 func Normalize(s string) string {
 	if plain(s) {
 		return s
@@ -39,8 +37,7 @@ func Normalize(s string) string {
 	return norm.NFC.String(s)
 }
 
-// isForm reports whether a character is another form of one or several ordinary ones, with the same
-// meaning.
+// isForm reports whether a character is a presentation form of one or more ordinary characters.
 func isForm(r rune) bool {
 	return r == '…' ||
 		r >= 0xfb00 && r <= 0xffef || // ligatures, presentation forms of Arabic and Hebrew, full and half width
@@ -57,7 +54,7 @@ func plain(s string) bool {
 	return true
 }
 
-// fold replaces a character by the one of ASCII that is typed for it, if there is one.
+// fold maps a character to its ASCII equivalent, if it has one.
 func fold(r rune) rune {
 	switch r {
 	case '‘', '’', '‚', '‛', '′', 'ʼ', '´':
@@ -80,53 +77,4 @@ func fold(r rune) rune {
 		return -1
 	}
 	return r
-}
-
-// Stats say what was seen in counted texts.
-type Stats struct {
-	Texts   int // counted
-	Empty   int // without a word
-	Cut     int // longer than MaxLen
-	Longest int // length of the longest text
-	Words   int // in all texts
-	Once    int // words that occur once
-	Dense   int // characters of languages without blanks between words
-}
-
-func (s *Stats) add(text string, length, most int) {
-	s.Texts++
-	s.Words += length
-	s.Longest = max(s.Longest, length)
-	if length == 0 {
-		s.Empty++
-	}
-	if most > 0 && length > most {
-		s.Cut++
-	}
-	for _, r := range text {
-		if r >= 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar) {
-			s.Dense++
-		}
-	}
-}
-
-// denseWord is the number of characters above which the mean word of Chinese, Japanese or Thai is not
-// a word but a sentence.
-const denseWord = 5
-
-// Unsplit reports whether most words are probably whole sentences: the language has no blanks
-// between words, or hardly a word occurs again.
-func (s Stats) Unsplit() bool {
-	return s.Words > 0 && (2*s.Once > s.Words || s.Dense > denseWord*s.Words)
-}
-
-// Stats returns what was seen in the texts.
-func (c *Counter) Stats() Stats {
-	s := c.stats
-	for _, k := range c.words {
-		if k.n == 1 {
-			s.Once++
-		}
-	}
-	return s
 }

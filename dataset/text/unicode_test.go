@@ -49,7 +49,7 @@ func TestFiltersNameWhatWasTyped(t *testing.T) {
 	}
 }
 
-// TestUnsplitTextsAreNoticed has reviews as they are written, and with blanks between the words.
+// TestUnsplitTextsAreNoticed has reviews as they are written, and with spaces between the words.
 func TestUnsplitTextsAreNoticed(t *testing.T) {
 	for _, c := range []struct {
 		texts []string

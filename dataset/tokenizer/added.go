@@ -7,24 +7,24 @@ import (
 	"unicode/utf8"
 )
 
-// addedToken is a token that is found in a text before the text is split, such as [MASK].
+// addedToken is a token that is matched before the text is split, such as [MASK].
 type addedToken struct {
 	ID         int32  `json:"id"`
 	Content    string `json:"content"`
-	SingleWord bool   `json:"single_word"` // whether it is found only between characters that are in no word
-	Left       bool   `json:"lstrip"`      // whether it takes the white space on its left
+	SingleWord bool   `json:"single_word"` // match only at word boundaries
+	Left       bool   `json:"lstrip"`      // also consume the whitespace on the left
 	Right      bool   `json:"rstrip"`
-	Normalized bool   `json:"normalized"` // whether it is looked for after the normalizer, which also changes it
-	Special    bool   `json:"special"`    // whether decoding leaves it out
+	Normalized bool   `json:"normalized"` // match the normalized token in the normalized text
+	Special    bool   `json:"special"`    // skip when decoding
 }
 
-// addedTokens finds tokens in texts: the leftmost, and of those the longest.
+// addedTokens finds the leftmost-longest matches of added tokens.
 type addedTokens struct {
 	byText  map[string]*addedToken
 	lengths [256][]int // of the tokens that begin with a byte, longest first
 }
 
-// newAddedTokens returns nil for no tokens. text returns what is looked for.
+// newAddedTokens returns nil if there are no tokens. text returns the string to match for a token.
 func newAddedTokens(tokens []*addedToken, text func(*addedToken) string) *addedTokens {
 	a := &addedTokens{byText: map[string]*addedToken{}}
 	for _, t := range tokens {
@@ -91,15 +91,15 @@ func (a *addedTokens) split(text []byte, between func(part []byte, first bool), 
 	}
 }
 
-// alone reports whether no character of a word is beside text[start:end].
+// alone reports whether text[start:end] has no word character on either side.
 func alone(text []byte, start, end int) bool {
 	before, _ := utf8.DecodeLastRune(text[:start])
 	after, _ := utf8.DecodeRune(text[end:])
 	return (start == 0 || !is(before, word)) && (end == len(text) || !is(after, word))
 }
 
-// numbered checks that the added tokens have the ids that the library gives them: that of the vocabulary, or else the next free
-// one. It returns them in the order of their ids.
+// numbered checks that the added tokens have the ids that Hugging Face assigns: the vocabulary id, or else the next free one. It
+// returns them sorted by id.
 func numbered(added []*addedToken, v vocabulary) ([]*addedToken, error) {
 	next, known := int32(len(v)), map[string]int32{}
 	for i, t := range added {
@@ -119,7 +119,7 @@ func numbered(added []*addedToken, v vocabulary) ([]*addedToken, error) {
 		}
 		known[t.Content] = id
 	}
-	sorted := append([]*addedToken{}, added...) // null would be no list for the library
+	sorted := append([]*addedToken{}, added...) // must be encoded as [], not null
 	slices.SortStableFunc(sorted, func(a, b *addedToken) int { return cmp.Compare(a.ID, b.ID) })
 	return sorted, nil
 }

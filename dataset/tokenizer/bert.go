@@ -6,12 +6,12 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// bertNormalizer is what BERT does with a text before it is split.
+// bertNormalizer is BERT's text normalization.
 type bertNormalizer struct {
 	kind
 	CleanText    bool  `json:"clean_text"`           // whether control characters are removed, and white space becomes spaces
-	Chinese      bool  `json:"handle_chinese_chars"` // whether each Chinese character is a word
-	StripAccents *bool `json:"strip_accents"`        // null is Lowercase
+	Chinese      bool  `json:"handle_chinese_chars"` // whether each Chinese character is a separate word
+	StripAccents *bool `json:"strip_accents"`        // null follows Lowercase
 	Lowercase    bool  `json:"lowercase"`
 }
 
@@ -65,7 +65,7 @@ func (b *bertNormalizer) normalize(dst, text []byte) []byte {
 	return dst
 }
 
-// isChinese reports whether a character is in one of the blocks that BERT takes for Chinese.
+// isChinese reports whether a character is in one of the blocks that BERT treats as Chinese.
 func isChinese(r rune) bool {
 	return r >= 0x4e00 && r <= 0x9fff || r >= 0x3400 && r <= 0x4dbf || r >= 0xf900 && r <= 0xfaff ||
 		r >= 0x20000 && r <= 0x2a6df || r >= 0x2a700 && r <= 0x2b73f || r >= 0x2b740 && r <= 0x2b81f ||

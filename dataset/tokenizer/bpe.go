@@ -8,33 +8,33 @@ import (
 	"unicode/utf8"
 )
 
-// bytePair is the model of GPT-2. It begins with the characters of a word, and joins those two neighbours first that come
-// first in the list of merges.
+// bytePair is byte-pair encoding (BPE), as in GPT-2. It starts from the characters of a word and repeatedly merges the adjacent
+// pair with the lowest rank.
 type bytePair struct {
 	kind
 	Dropout      *float64   `json:"dropout"`
 	Unknown      *string    `json:"unk_token"`
 	Prefix       string     `json:"continuing_subword_prefix"` // of characters that are not the first of a word
 	Suffix       string     `json:"end_of_word_suffix"`        // of the last character
-	FuseUnknown  bool       `json:"fuse_unk"`                  // whether unknown characters together have one id
-	ByteFallback bool       `json:"byte_fallback"`             // whether the bytes of unknown characters have ids, those of "<0x00>" to "<0xFF>"
-	IgnoreMerges bool       `json:"ignore_merges"`             // whether a word that is a token is not put together
+	FuseUnknown  bool       `json:"fuse_unk"`                  // whether consecutive unknown characters share one id
+	ByteFallback bool       `json:"byte_fallback"`             // whether unknown characters are encoded as the byte tokens "<0x00>" to "<0xFF>"
+	IgnoreMerges bool       `json:"ignore_merges"`             // whether a word in the vocabulary bypasses merging
 	Vocab        vocabulary `json:"vocab"`
 	Merges       mergeList  `json:"merges"`
 
 	unknown    int32              // -1: unknown characters are skipped
 	bytes      *[256]int32        // nil without ByteFallback, or if a byte has no token
 	characters [lowRunes]int32    // ids of characters below lowRunes, -1 for none
-	merges     map[[2]int32]merge // of neighbours
+	merges     map[[2]int32]merge // by adjacent pair
 }
 
 // lowRunes is the number of characters that are looked up in a table. All characters of byte-level tokenizers are below it.
 const lowRunes = 0x180
 
-// merge is what two neighbours become, and when: lower ranks come first.
+// merge is the result of merging a pair, and its rank: lower ranks are applied first.
 type merge struct{ rank, id int32 }
 
-// mergeList has pairs of tokens. Old files have a text for each, with a space between the tokens.
+// mergeList lists pairs of tokens. Old files store each pair as one space-separated string.
 type mergeList [][2]string
 
 func (l *mergeList) UnmarshalJSON(raw []byte) error {
@@ -54,7 +54,7 @@ func (l *mergeList) UnmarshalJSON(raw []byte) error {
 		}
 		a, b, ok := strings.Cut(line, " ")
 		if !ok || strings.Contains(b, " ") {
-			return fmt.Errorf("merges[%d]: %q (want two tokens with a space between them)", i, line)
+			return fmt.Errorf("merges[%d]: %q (expected two tokens separated by a space)", i, line)
 		}
 		*l = append(*l, [2]string{a, b})
 	}
@@ -65,7 +65,7 @@ func (m *bytePair) words() vocabulary { return m.Vocab }
 
 func (m *bytePair) check() (err error) {
 	if m.Dropout != nil && *m.Dropout != 0 {
-		return errors.New("dropout: it is not supported, since a text would have other ids each time (want null)")
+		return errors.New("dropout: not supported, since it makes tokenization nondeterministic (set it to null)")
 	}
 	m.Dropout = nil
 	if m.unknown = -1; m.Unknown != nil {

@@ -1,9 +1,9 @@
 package tokenizer
 
-// shortWord is the number of tokens up to which looking at all neighbours again after each merge is faster than a heap.
+// shortWord is the number of tokens up to which a linear scan after each merge is faster than a heap.
 const shortWord = 32
 
-// join merges neighbours in ids until no merge is left, and returns how many ids there are then.
+// join applies merges to ids in place until none applies, and returns the new length.
 func (m *bytePair) join(s *scratch, ids []int32) int {
 	if len(ids) > shortWord {
 		return m.joinLong(s, ids)
@@ -43,7 +43,7 @@ func (m *bytePair) join(s *scratch, ids []int32) int {
 	return len(ids)
 }
 
-// maxRank is that of neighbours which aren't merged.
+// maxRank is the rank of a pair that has no merge.
 const maxRank = 1<<31 - 1
 
 // joinLong is join for long words, in time n log n. Links skip ids that were merged into their left neighbour.
@@ -93,13 +93,13 @@ func (m *bytePair) joinLong(s *scratch, ids []int32) int {
 	return n
 }
 
-// link has the places of the neighbours.
+// link holds the indices of a token's neighbors.
 type link struct{ left, right int32 }
 
-// candidate is a merge of ids a and b, of which a is at a place.
+// candidate is a merge of the ids a and b, where a is at index at.
 type candidate struct{ rank, at, a, b, id int32 }
 
-// Before prefers low ranks, then the place further left.
+// Before orders by rank, then from left to right.
 func (c candidate) Before(other candidate) bool {
 	return c.rank < other.rank || c.rank == other.rank && c.at < other.at
 }

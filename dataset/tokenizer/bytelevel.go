@@ -2,8 +2,8 @@ package tokenizer
 
 import "unicode/utf8"
 
-// byteLevel writes each byte of a text as a printable character, as GPT-2 does, so that a vocabulary of texts has all bytes.
-// It is a pre-tokenizer, a decoder, and a post-processor that changes no id.
+// byteLevel maps each byte to a printable character, as GPT-2 does, so that a vocabulary of strings can cover all bytes. It
+// serves as a pre-tokenizer, a decoder, and a post-processor that leaves the ids unchanged.
 type byteLevel struct {
 	kind
 	AddPrefixSpace bool `json:"add_prefix_space"`
@@ -11,7 +11,7 @@ type byteLevel struct {
 	Regex          bool `json:"use_regex"`    // whether texts are split by the pattern of GPT-2
 }
 
-// byteRunes has the character of each byte: printable ones of Latin-1 stand for themselves, others follow from 0x100 on.
+// byteRunes maps bytes to characters: printable Latin-1 maps to itself, and other bytes to 0x100 and up.
 var byteRunes = func() (runes [256]rune) {
 	next := rune(256)
 	for b := range runes {
@@ -44,7 +44,7 @@ func appendBytesAsRunes(dst, text []byte) []byte {
 	return dst
 }
 
-// appendRunesAsBytes undoes appendBytesAsRunes. A token with another character is taken as it is.
+// appendRunesAsBytes undoes appendBytesAsRunes. A token that contains any other character is appended unchanged.
 func appendRunesAsBytes(dst []byte, token string) []byte {
 	from := len(dst)
 	for _, r := range token {

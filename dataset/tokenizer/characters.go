@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Characters returns a tokenizer whose tokens are the different characters of a text, by their code points. Other
-// characters have no id and are skipped.
+// Characters returns a character-level tokenizer whose vocabulary is the distinct characters of text, in code point order. Other
+// characters are skipped when encoding.
 func Characters(text string) *Tokenizer {
 	seen := make([]bool, utf8.MaxRune+1)
 	for _, r := range text {
@@ -22,7 +22,7 @@ func Characters(text string) *Tokenizer {
 	return mustNew(file{Decoder: &fuse{kind{"Fuse"}}}, v)
 }
 
-// Bytes returns a tokenizer with a token for each of the 256 bytes. The id is the byte.
+// Bytes returns a byte-level tokenizer with 256 tokens. The id of a token is its byte value.
 func Bytes() *Tokenizer {
 	v := vocabulary{}
 	for b, r := range byteRunes {

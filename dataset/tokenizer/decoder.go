@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// A decoder makes a text of tokens.
+// A decoder converts tokens back to text.
 type decoder interface {
-	// decode returns texts that make up the whole when they are joined.
+	// decode returns strings whose concatenation is the text.
 	decode(tokens []string) []string
 }
 
@@ -36,15 +36,8 @@ type decoderSequence struct {
 }
 
 func (s *decoderSequence) check() (err error) {
-	s.parts, err = decoders.list("decoders", s.Decoders)
+	s.parts, err = decoders.list("decoders", &s.Decoders)
 	return err
-}
-
-func (s *decoderSequence) MarshalJSON() ([]byte, error) {
-	return encoded(struct {
-		kind
-		Decoders []decoder `json:"decoders"`
-	}{s.kind, s.parts})
 }
 
 func (s *decoderSequence) decode(tokens []string) []string {
@@ -54,7 +47,7 @@ func (s *decoderSequence) decode(tokens []string) []string {
 	return tokens
 }
 
-// each returns f of each token.
+// each maps f over the tokens.
 func each(tokens []string, f func(i int, token string) string) []string {
 	out := make([]string, len(tokens))
 	for i, t := range tokens {
@@ -122,7 +115,7 @@ type wordPieceDecoder struct {
 	Cleanup bool   `json:"cleanup"`
 }
 
-// cleanups undoes some of what splitting did to English texts, one after the other.
+// cleanups are applied in order, to remove the spaces that splitting added to English text.
 var cleanups = [][2]string{
 	{" .", "."}, {" ?", "?"}, {" !", "!"}, {" ,", ","}, {" ' ", "'"}, {" n't", "n't"}, {" 'm", "'m"},
 	{" do not", " don't"}, {" 's", "'s"}, {" 've", "'ve"}, {" 're", "'re"},
@@ -146,7 +139,7 @@ func (d *wordPieceDecoder) decode(tokens []string) []string {
 	})
 }
 
-// byteFallback makes characters of tokens such as <0xE4>.
+// byteFallback decodes byte tokens such as <0xE4>.
 type byteFallback struct{ kind }
 
 func (*byteFallback) decode(tokens []string) []string {

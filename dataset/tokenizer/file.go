@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// MaxFile is the limit of a tokenizer's file, in bytes. Published ones have up to 40 MB.
+// MaxFile is the maximum size of a tokenizer file, in bytes. Published files are up to 40 MB.
 const MaxFile = 256 << 20
 
 // file is a tokenizer.json.
@@ -24,15 +24,15 @@ type file struct {
 	Model         model         `json:"model"`
 }
 
-// truncation is how long texts may be.
+// truncation is the truncation section of a tokenizer.json.
 type truncation struct {
-	Direction string `json:"direction"` // that is cut: "Left" or "Right"
+	Direction string `json:"direction"` // the side that is truncated: "Left" or "Right"
 	MaxLength int    `json:"max_length"`
 	Strategy  string `json:"strategy"` // for pairs of texts
-	Stride    int    `json:"stride"`   // of the pieces that the library also returns
+	Stride    int    `json:"stride"`   // overlap of the overflowing pieces that Hugging Face also returns
 }
 
-// padding is what short texts are filled with.
+// padding is the padding section of a tokenizer.json.
 type padding struct {
 	Strategy  json.RawMessage `json:"strategy"`
 	Direction string          `json:"direction"`
@@ -42,7 +42,7 @@ type padding struct {
 	Token     string          `json:"pad_token"`
 }
 
-// Parse reads a tokenizer.json of Hugging Face's library, or a vocab.txt of BERT.
+// Parse parses a Hugging Face tokenizer.json or a BERT vocab.txt.
 func Parse(content []byte) (*Tokenizer, error) {
 	t, err := parse(content)
 	if err != nil {
@@ -108,7 +108,7 @@ func newTokenizer(f file) (t *Tokenizer, err error) {
 	t.stages = stagesOf(f.PreTokenizer)
 	if n := len(t.stages); n > 0 {
 		if _, t.bytesAsRunes = t.stages[n-1].(*bytesToRunes); t.bytesAsRunes {
-			t.stages = t.stages[:n-1] // scratch.piece does it, unless it has met the piece before
+			t.stages = t.stages[:n-1] // scratch.piece does it, on cache misses only
 		}
 	}
 	if f.PostProcessor != nil {
@@ -116,7 +116,7 @@ func newTokenizer(f file) (t *Tokenizer, err error) {
 	}
 	for _, id := range append(t.before[:len(t.before):len(t.before)], t.after...) {
 		if _, ok := t.Token(id); !ok {
-			return nil, fmt.Errorf("post_processor: %d is the id of no token", id)
+			return nil, fmt.Errorf("post_processor: no token has the id %d", id)
 		}
 	}
 	t.scratch = &sync.Pool{New: func() any { return newScratch(t) }}
@@ -168,7 +168,7 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 	return nil
 }
 
-// MarshalJSON returns the tokenizer.json. Equal tokenizers have the same bytes.
+// MarshalJSON returns the tokenizer.json. Equal tokenizers are encoded identically.
 func (t *Tokenizer) MarshalJSON() ([]byte, error) { return t.written() }
 
 // UnmarshalJSON is [Parse].

@@ -88,7 +88,7 @@ func FuzzEncode(f *testing.F) {
 	})
 }
 
-func TestRubbishIsRefusedQuickly(t *testing.T) {
+func TestInvalidInputIsRejectedQuickly(t *testing.T) {
 	for name, file := range map[string]string{
 		"nothing":        "",
 		"nested lists":   `{"a":` + strings.Repeat("[", 1<<20),
@@ -114,7 +114,7 @@ func TestRubbishIsRefusedQuickly(t *testing.T) {
 	if err := os.Truncate(big, 10<<30); err != nil {
 		t.Skip("no sparse files:", err)
 	}
-	if _, err := Open(big); err == nil || !strings.Contains(err.Error(), "10737418240 bytes (want at most") {
+	if _, err := Open(big); err == nil || !strings.Contains(err.Error(), "size is 10737418240 bytes, the limit is") {
 		t.Errorf("a file of 10 GiB: %v", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestIdsAreThoseOfTheLibrary has small tokenizers with all parts. golden.json was written by golden.py, beside it.
-func TestIdsAreThoseOfTheLibrary(t *testing.T) {
+// TestIdsAreThoseOfHuggingFace has small tokenizers with all parts. golden.json was written by golden.py, beside it.
+func TestIdsAreThoseOfHuggingFace(t *testing.T) {
 	content, err := os.ReadFile(filepath.Join("testdata", "golden.json"))
 	if err != nil {
 		t.Fatal(err)

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// learner finds the merges of byte pairs: again and again it makes a token of the two neighbours that occur most often, until
-// there are enough tokens (Sennrich and others, 2016).
+// learner learns BPE merges: it repeatedly merges the most frequent adjacent pair until the vocabulary size is reached (Sennrich
+// et al., 2016).
 type learner struct {
 	prefix string // of tokens that are not at the beginning of a word
 	tokens []string
@@ -15,21 +15,21 @@ type learner struct {
 	words  [][]int32 // as tokens
 	counts []int     // of each word
 
-	pairs  map[[2]int32]int     // how often neighbours occur
-	places map[[2]int32][]int32 // words that have neighbours which aren't in the queue yet
-	queue  queue[neighbours]
+	pairs  map[[2]int32]int     // frequency of each adjacent pair
+	places map[[2]int32][]int32 // words that contain pairs not yet in the queue
+	queue  queue[pairCount]
 	merges [][2]int32
 }
 
-// neighbours are two tokens and words in which they are beside each other.
-type neighbours struct {
+// pairCount is an adjacent pair of tokens with its frequency and the words that contain it.
+type pairCount struct {
 	pair  [2]int32
 	count int
 	words []int32
 }
 
-// Before prefers frequent neighbours, then those with lower ids, as the library does.
-func (n neighbours) Before(other neighbours) bool {
+// Before orders by descending frequency, then by id, as Hugging Face does.
+func (n pairCount) Before(other pairCount) bool {
 	return cmp.Or(cmp.Compare(other.count, n.count), cmp.Compare(n.pair[0], other.pair[0]), cmp.Compare(n.pair[1], other.pair[1])) < 0
 }
 
@@ -41,7 +41,7 @@ func newLearner(special []string, prefix string) *learner {
 	return l
 }
 
-// token returns the id of a token, a new one if it has none.
+// token returns the id of a token, adding it if it is new.
 func (l *learner) token(s string) int32 {
 	id, known := l.ids[s]
 	if !known {
@@ -52,8 +52,8 @@ func (l *learner) token(s string) int32 {
 	return id
 }
 
-// alphabet makes tokens of the characters of all words, the most frequent ones if there are more than most, and of those in
-// always. Then it splits the words into them.
+// alphabet adds a token for each character of the words and of always, keeping only the most frequent if there are more than
+// most. It then splits the words into these tokens.
 func (l *learner) alphabet(words []counted, most int, always []rune) {
 	count := map[rune]int{}
 	for _, w := range words {
@@ -92,7 +92,7 @@ func (l *learner) alphabet(words []counted, most int, always []rune) {
 	}
 }
 
-// learn merges until there are size tokens, or all neighbours occur less than least times.
+// learn merges pairs until there are size tokens, or no pair occurs at least least times.
 func (l *learner) learn(size, least int) {
 	for i, w := range l.words {
 		for j := 1; j < len(w); j++ {
@@ -119,7 +119,7 @@ func (l *learner) learn(size, least int) {
 	}
 }
 
-// change adds to the count of neighbours for a word.
+// change updates the frequency of a pair for one word.
 func (l *learner) change(pair [2]int32, word int32, by int) {
 	l.pairs[pair] += by * l.counts[word]
 	if by > 0 {
@@ -129,17 +129,17 @@ func (l *learner) change(pair [2]int32, word int32, by int) {
 	}
 }
 
-// enqueue moves new neighbours to the queue.
+// enqueue moves new pairs to the queue.
 func (l *learner) enqueue() {
-	for pair, words := range l.places { // in any order: the queue has one of its own
+	for pair, words := range l.places { // map order is irrelevant: the queue is totally ordered
 		if n := l.pairs[pair]; n > 0 {
-			l.queue.push(neighbours{pair, n, words})
+			l.queue.push(pairCount{pair, n, words})
 		}
 	}
 	clear(l.places)
 }
 
-// merge replaces neighbours in a word by their token.
+// merge replaces a pair in a word with its token.
 func (l *learner) merge(word int32, pair [2]int32, id int32) {
 	w := l.words[word]
 	n := 0 // tokens of the new word
@@ -164,8 +164,7 @@ func (l *learner) merge(word int32, pair [2]int32, id int32) {
 	l.words[word] = w[:n]
 }
 
-// list returns the merges with the texts of the tokens. Neighbours that were merged twice count the last time, as in the
-// library.
+// list returns the merges as strings. A pair that was merged twice keeps its last rank, as in Hugging Face.
 func (l *learner) list() mergeList {
 	last := map[[2]int32]int{}
 	for i, m := range l.merges {

@@ -15,13 +15,13 @@ type model interface {
 	kindName() string
 }
 
-// vocabulary has the id of each token. Its JSON is in the order of the ids.
+// vocabulary maps tokens to ids. Its JSON is sorted by id.
 type vocabulary map[string]int32
 
 // maxTokens is the limit of ids, which have to be exact in float32.
 const maxTokens = 1 << 24
 
-// tokens returns the token of each id. Ids of no token have "".
+// tokens returns the token of each id, or "" for unused ids.
 func (v vocabulary) tokens() ([]string, error) {
 	size := 0
 	for token, id := range v {
@@ -31,12 +31,12 @@ func (v vocabulary) tokens() ([]string, error) {
 		size = max(size, int(id)+1)
 	}
 	if size > 4*len(v)+1<<16 {
-		return nil, fmt.Errorf("vocab: ids up to %d for %d tokens (want fewer gaps)", size-1, len(v))
+		return nil, fmt.Errorf("vocab: too many gaps: ids go up to %d for %d tokens", size-1, len(v))
 	}
 	tokens := make([]string, size)
 	for token, id := range v {
 		if other := tokens[id]; other != "" {
-			return nil, fmt.Errorf("vocab: %q and %q have the id %d", min(token, other), max(token, other), id)
+			return nil, fmt.Errorf("vocab: %q and %q have the same id %d", min(token, other), max(token, other), id)
 		}
 		tokens[id] = token
 	}

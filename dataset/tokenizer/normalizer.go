@@ -3,13 +3,12 @@ package tokenizer
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
 )
 
-// A normalizer changes a text before it is split.
+// A normalizer transforms a text before it is split.
 type normalizer interface {
 	// normalize appends the changed text to dst, which does not overlap text.
 	normalize(dst, text []byte) []byte
@@ -42,15 +41,8 @@ type normalizerSequence struct {
 }
 
 func (s *normalizerSequence) check() (err error) {
-	s.parts, err = normalizers.list("normalizers", s.Normalizers)
+	s.parts, err = normalizers.list("normalizers", &s.Normalizers)
 	return err
-}
-
-func (s *normalizerSequence) MarshalJSON() ([]byte, error) {
-	return encoded(struct {
-		kind
-		Normalizers []normalizer `json:"normalizers"`
-	}{s.kind, s.parts})
 }
 
 func (s *normalizerSequence) normalize(dst, text []byte) []byte {
@@ -124,30 +116,12 @@ func (s *strip) normalize(dst, text []byte) []byte {
 	return append(dst, text...)
 }
 
-// spaceAtStart returns the length of the white space that a text begins with.
-func spaceAtStart(text []byte) int {
-	i := 0
-	for i < len(text) {
-		r, n := utf8.DecodeRune(text[i:])
-		if !is(r, space) {
-			break
-		}
-		i += n
-	}
-	return i
-}
+// spaceAtStart returns the length of the leading whitespace of text.
+func spaceAtStart(text []byte) int { return run(text, 0, space, space) }
 
-// spaceAtEnd returns the length of the white space that a text ends with.
+// spaceAtEnd returns the length of the trailing whitespace of text.
 func spaceAtEnd(text []byte) int {
-	i := len(text)
-	for i > 0 {
-		r, n := utf8.DecodeLastRune(text[:i])
-		if !is(r, space) {
-			break
-		}
-		i -= n
-	}
-	return len(text) - i
+	return len(text) - len(bytes.TrimRightFunc(text, func(r rune) bool { return is(r, space) }))
 }
 
 type replace struct {
@@ -187,5 +161,3 @@ func findText(s string) finder {
 		return from + i, from + i + len(want)
 	}
 }
-
-var errEmptyPattern = errors.New("pattern: it is empty")

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 )
 
-// fileNames are those of published models' tokenizers.
+// fileNames are the names of tokenizer files in a model directory.
 var fileNames = []string{"tokenizer.json", "vocab.txt"}
 
-// Open reads the file of a tokenizer, or that in the directory of a model.
+// Open reads a tokenizer file, or the tokenizer in a model directory.
 func Open(path string) (*Tokenizer, error) {
 	content, err := read(path)
 	if err != nil {
@@ -43,7 +43,7 @@ func read(path string) (content []byte, err error) {
 	case info.Size() > MaxFile:
 		return nil, fmt.Errorf("%s: %w", path, tooLong(info.Size()))
 	}
-	return io.ReadAll(io.LimitReader(f, MaxFile+1)) // a device or a pipe may have more than its size says
+	return io.ReadAll(io.LimitReader(f, MaxFile+1)) // a device or pipe may be longer than its reported size
 }
 
-func tooLong(size int64) error { return fmt.Errorf("%d bytes (want at most %d)", size, MaxFile) }
+func tooLong(size int64) error { return fmt.Errorf("size is %d bytes, the limit is %d", size, MaxFile) }

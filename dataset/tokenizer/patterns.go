@@ -2,13 +2,14 @@ package tokenizer
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 	"unicode/utf8"
 )
 
-// Patterns of published tokenizers. They need a look ahead, which Go's regular expressions don't have, and cover every text.
+// Patterns of published tokenizers. They need lookahead, which Go's regexp does not support, and their matches cover any text.
 const (
 	gpt2Pattern   = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
 	llama3Pattern = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
@@ -17,12 +18,12 @@ const (
 
 // finder compiles a pattern.
 func (p pattern) finder() (finder, error) {
-	if err := p.check(); err != nil {
-		return nil, err
+	if (p.String == nil) == (p.Regex == nil) {
+		return nil, errors.New("pattern: expected either String or Regex")
 	}
 	if p.String != nil {
 		if *p.String == "" {
-			return nil, errEmptyPattern
+			return nil, errors.New("pattern: must not be empty")
 		}
 		return findText(*p.String), nil
 	}
@@ -40,12 +41,12 @@ func (p pattern) finder() (finder, error) {
 	return simple(*p.Regex)
 }
 
-// simple compiles regular expressions of literal characters, sets, alternatives and repetitions. Classes such as \s mean
-// other characters in Go than in the library, so they are refused.
+// simple compiles regular expressions made of literals, sets, alternatives and repetitions. Classes such as \s match different
+// characters in Go and in Hugging Face, so they are rejected.
 func simple(expression string) (finder, error) {
 	re, err := regexp.Compile(expression)
 	if err != nil || strings.ContainsAny(expression, `\.^$`) || strings.Contains(expression, "(?") || strings.Contains(expression, "[:") || re.Match(nil) {
-		return nil, fmt.Errorf("pattern: %q is not supported (want that of GPT-2, Llama 3 or Qwen 2, or one without classes and anchors)", expression)
+		return nil, fmt.Errorf("pattern: %q is not supported (expected the pattern of GPT-2, Llama 3 or Qwen 2, or one without character classes and anchors)", expression)
 	}
 	return func(text []byte, from int) (int, int) {
 		at := re.FindIndex(text[from:])
@@ -87,7 +88,7 @@ func run(text []byte, at int, class, mask property) int {
 	return at
 }
 
-// spaces returns the end of \s+(?!\S)|\s+ at from: white space, but for the last one before a word.
+// spaces returns the end of \s+(?!\S)|\s+ at from: a run of whitespace, except for the last space before a word.
 func spaces(text []byte, from int) int {
 	end := run(text, from, space, space)
 	if end == len(text) {
@@ -101,7 +102,7 @@ func spaces(text []byte, from int) int {
 
 // contraction returns the length of s, t, re, ve, m, ll or d at the beginning of a text, or 0.
 func contraction(text []byte, anyCase bool) int {
-	if anyCase && bytes.HasPrefix(text, []byte("ſ")) { // s in another case
+	if anyCase && bytes.HasPrefix(text, []byte("ſ")) { // case-folds to s
 		return len("ſ")
 	}
 	var letters [2]byte

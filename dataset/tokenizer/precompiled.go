@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// precompiled is SentencePiece's normalizer: a table of texts and what replaces them.
+// precompiled is SentencePiece's normalizer: a table of strings and their replacements.
 type precompiled struct {
 	kind
 	Map []byte `json:"precompiled_charsmap"`
@@ -23,7 +23,7 @@ func (p *precompiled) check() error {
 	size := int64(binary.LittleEndian.Uint32(p.Map))
 	rest := p.Map[4:]
 	if size%4 != 0 || size == 0 || size > int64(len(rest)) || !utf8.Valid(rest[size:]) {
-		return errors.New("precompiled_charsmap: it is damaged")
+		return errors.New("precompiled_charsmap: the table is corrupt")
 	}
 	for i := int64(0); i < size; i += 4 {
 		p.units = append(p.units, binary.LittleEndian.Uint32(rest[i:]))
@@ -32,7 +32,7 @@ func (p *precompiled) check() error {
 	return nil
 }
 
-// replacement returns what replaces the shortest beginning of a text that is in the table.
+// replacement returns the replacement for the shortest prefix of text that is in the table.
 func (p *precompiled) replacement(text []byte) ([]byte, bool) {
 	offset := func(unit uint32) uint32 { return unit >> 10 << (unit & (1 << 9) >> 6) }
 	at := offset(p.units[0])
@@ -62,14 +62,14 @@ func (p *precompiled) replacement(text []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// maxCluster is the length from which characters that make up one for a reader are looked up one by one.
+// maxCluster is the length in bytes from which the characters of a grapheme cluster are looked up individually.
 const maxCluster = 6
 
 func (p *precompiled) normalize(dst, text []byte) []byte {
 	for len(text) > 0 {
 		n := cluster(text)
 		if n < maxCluster {
-			if r, ok := p.replacement(text[:n]); ok { // also of what follows the beginning that was found
+			if r, ok := p.replacement(text[:n]); ok { // replaces the whole cluster, even if only a prefix matched
 				dst, text = append(dst, r...), text[n:]
 				continue
 			}
@@ -86,8 +86,8 @@ func (p *precompiled) normalize(dst, text []byte) []byte {
 	return dst
 }
 
-// cluster returns the length of the characters at the beginning of a text that a reader takes for one: a character and its
-// marks (Unicode Annex 29). It may be wrong for clusters of maxCluster bytes and more, such as syllables of Hangul.
+// cluster returns the length of the grapheme cluster at the start of text: a character and its marks (Unicode Annex 29). It may
+// be inaccurate for clusters of maxCluster bytes or more, such as Hangul syllables.
 func cluster(text []byte) int {
 	r, n := utf8.DecodeRune(text)
 	switch {

@@ -10,18 +10,18 @@ import (
 
 // A preTokenizer splits a text into pieces, and may change them.
 type preTokenizer interface {
-	// split calls s.next for each piece of text, in order. first says that the text's beginning is that of the input.
+	// split calls s.next for each piece of text, in order. first is true if text is at the start of the input.
 	split(s *stage, text []byte, first bool)
 }
 
-// stage is what one preTokenizer needs while it works on one text. Its pieces go to the next stage.
+// stage is the per-text state of one preTokenizer. Its pieces go to the next stage.
 type stage struct {
 	next  func(piece []byte, first bool)
 	buf   []byte // changed text
 	spans []span
 }
 
-// span is a part of a text. match says that it is a match of the pattern, not what is between two.
+// span is a range of a text: a match of the pattern, or the gap between two.
 type span struct {
 	start, end int
 	match      bool
@@ -52,15 +52,8 @@ type preTokenizerSequence struct {
 }
 
 func (s *preTokenizerSequence) check() (err error) {
-	s.parts, err = preTokenizers.list("pretokenizers", s.PreTokenizers)
+	s.parts, err = preTokenizers.list("pretokenizers", &s.PreTokenizers)
 	return err
-}
-
-func (s *preTokenizerSequence) MarshalJSON() ([]byte, error) {
-	return encoded(struct {
-		kind
-		PreTokenizers []preTokenizer `json:"pretokenizers"`
-	}{s.kind, s.parts})
 }
 
 func (*preTokenizerSequence) split(*stage, []byte, bool) { panic("tokenizer: a sequence has no stage") }
@@ -82,7 +75,7 @@ func stagesOf(p preTokenizer) []preTokenizer {
 	return []preTokenizer{p}
 }
 
-// behavior is what becomes of the matches of a pattern.
+// behavior specifies how the matches of a pattern are treated.
 type behavior string
 
 func (b behavior) check() error {
@@ -93,7 +86,7 @@ func (b behavior) check() error {
 	return fmt.Errorf("behavior: %q (want Removed, Isolated, MergedWithPrevious, MergedWithNext or Contiguous)", string(b))
 }
 
-// cut passes on the spans of a text, which cover it.
+// cut emits the pieces of a text according to b. s.spans must cover the text.
 func (s *stage) cut(text []byte, first bool, b behavior) {
 	spans, joined := s.spans, 0
 	for i := 0; i < len(spans); i = joined {
@@ -109,7 +102,7 @@ func (s *stage) cut(text []byte, first bool, b behavior) {
 			}
 		case "MergedWithPrevious":
 			if !here.match && joined < len(spans) {
-				joined++ // the spans alternate, but for matches that follow each other
+				joined++ // spans alternate, except for adjacent matches
 			}
 		case "MergedWithNext":
 			if here.match && joined < len(spans) && !spans[joined].match {
@@ -122,7 +115,7 @@ func (s *stage) cut(text []byte, first bool, b behavior) {
 	}
 }
 
-// characters makes spans of the single characters for which match is true, and of what is between them.
+// characters sets s.spans to the single characters that match, and the gaps between them.
 func (s *stage) characters(text []byte, match func(rune) bool) {
 	s.spans = s.spans[:0]
 	from := 0
@@ -144,31 +137,21 @@ func (s *stage) characters(text []byte, match func(rune) bool) {
 
 type whitespaceSplit struct{ kind }
 
-func (*whitespaceSplit) split(s *stage, text []byte, first bool) {
-	from := 0
-	for i := 0; i < len(text); {
-		r, n := utf8.DecodeRune(text[i:])
-		if is(r, space) {
-			if from < i {
-				s.next(text[from:i], first && from == 0)
-			}
-			from = i + n
-		}
-		i += n
-	}
-	if from < len(text) {
-		s.next(text[from:], first && from == 0)
-	}
-}
+func (*whitespaceSplit) split(s *stage, text []byte, first bool) { s.splitAt(text, first, space) }
 
-// bertPreTokenizer splits at white space, and makes each punctuation mark a piece.
+// bertPreTokenizer splits at whitespace and isolates punctuation.
 type bertPreTokenizer struct{ kind }
 
 func (*bertPreTokenizer) split(s *stage, text []byte, first bool) {
+	s.splitAt(text, first, space|punctuationMark)
+}
+
+// splitAt splits at characters with a property in mask. Whitespace is dropped; any other such character becomes a piece.
+func (s *stage) splitAt(text []byte, first bool, mask property) {
 	from := 0
 	for i := 0; i < len(text); {
 		r, n := utf8.DecodeRune(text[i:])
-		if p := properties(r); p&(space|punctuationMark) != 0 {
+		if p := properties(r); p&mask != 0 {
 			if from < i {
 				s.next(text[from:i], first && from == 0)
 			}
@@ -230,7 +213,7 @@ func (d *delimiter) split(s *stage, text []byte, first bool) {
 	s.cut(text, first, "Removed")
 }
 
-// whitespace makes pieces of word characters, and of characters that are neither that nor white space.
+// whitespace emits runs of word characters, and runs of other non-whitespace characters.
 type whitespace struct{ kind }
 
 func (*whitespace) split(s *stage, text []byte, first bool) {
@@ -251,7 +234,7 @@ func (*whitespace) split(s *stage, text []byte, first bool) {
 	}
 }
 
-// metaspace replaces spaces by a character, ▁ mostly, and lets pieces begin with it.
+// metaspace replaces spaces with a marker, usually ▁, and starts a piece at each marker.
 type metaspace struct {
 	kind
 	Replacement string `json:"replacement"`
@@ -304,7 +287,7 @@ func (m *metaspace) split(s *stage, text []byte, first bool) {
 	}
 }
 
-// split has a pattern for the pieces, or for what is between them.
+// split splits by a pattern that matches either the pieces or the delimiters.
 type split struct {
 	kind
 	Pattern  pattern  `json:"pattern"`

@@ -2,7 +2,6 @@ package tokenizer
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 )
 
@@ -31,15 +30,8 @@ type processorSequence struct {
 }
 
 func (s *processorSequence) check() (err error) {
-	s.parts, err = postProcessors.list("processors", s.Processors)
+	s.parts, err = postProcessors.list("processors", &s.Processors)
 	return err
-}
-
-func (s *processorSequence) MarshalJSON() ([]byte, error) {
-	return encoded(struct {
-		kind
-		Processors []postProcessor `json:"processors"`
-	}{s.kind, s.parts})
 }
 
 func (s *processorSequence) around() (before, after []int32) {
@@ -50,45 +42,23 @@ func (s *processorSequence) around() (before, after []int32) {
 	return before, after
 }
 
-// namedID is a token and its id: ["[SEP]", 102].
-type namedID struct {
-	token string
-	id    int32
-}
-
-func (n *namedID) UnmarshalJSON(raw []byte) error {
-	var pair []json.RawMessage
-	if err := json.Unmarshal(raw, &pair); err != nil || len(pair) != 2 {
-		return errors.New("want a token and its id")
-	}
-	return errors.Join(json.Unmarshal(pair[0], &n.token), json.Unmarshal(pair[1], &n.id))
-}
-
-func (n namedID) MarshalJSON() ([]byte, error) { return encoded([]any{n.token, n.id}) }
-
 type bertProcessing struct {
 	kind
-	Separator namedID `json:"sep"`
-	Class     namedID `json:"cls"`
+	Separator tokenWith[int32] `json:"sep"`
+	Class     tokenWith[int32] `json:"cls"`
 }
 
 func (p *bertProcessing) around() (before, after []int32) {
-	return []int32{p.Class.id}, []int32{p.Separator.id}
+	return []int32{p.Class.value}, []int32{p.Separator.value}
 }
 
 type robertaProcessing struct {
-	kind
-	Separator      namedID `json:"sep"`
-	Class          namedID `json:"cls"`
-	TrimOffsets    bool    `json:"trim_offsets"`     // no id depends on it
-	AddPrefixSpace bool    `json:"add_prefix_space"` // no id depends on it
+	bertProcessing
+	TrimOffsets    bool `json:"trim_offsets"`     // no id depends on it
+	AddPrefixSpace bool `json:"add_prefix_space"` // no id depends on it
 }
 
-func (p *robertaProcessing) around() (before, after []int32) {
-	return []int32{p.Class.id}, []int32{p.Separator.id}
-}
-
-// templateProcessing has a list of special tokens and texts, for one text and for two.
+// templateProcessing holds templates of special tokens and sequences, for single texts and for pairs.
 type templateProcessing struct {
 	kind
 	Single        []templatePiece           `json:"single"`
@@ -98,7 +68,7 @@ type templateProcessing struct {
 	before, after []int32
 }
 
-// templatePiece is one of both.
+// templatePiece is either a special token or a sequence.
 type templatePiece struct {
 	SpecialToken *templateID `json:"SpecialToken,omitempty"`
 	Sequence     *templateID `json:"Sequence,omitempty"`
@@ -120,7 +90,7 @@ func (p *templateProcessing) check() error {
 	for i, piece := range p.Single {
 		switch {
 		case (piece.SpecialToken == nil) == (piece.Sequence == nil):
-			return fmt.Errorf("single[%d]: want either SpecialToken or Sequence", i)
+			return fmt.Errorf("single[%d]: expected either SpecialToken or Sequence", i)
 		case piece.Sequence != nil:
 			texts++
 		default:
@@ -136,7 +106,7 @@ func (p *templateProcessing) check() error {
 		}
 	}
 	if texts != 1 {
-		return fmt.Errorf("single: the text is in it %d times (want 1)", texts)
+		return fmt.Errorf("single: the template has %d sequences (want 1)", texts)
 	}
 	return nil
 }

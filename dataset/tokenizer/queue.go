@@ -1,6 +1,6 @@
 package tokenizer
 
-// queue is a heap: what is before all others comes first.
+// queue is a binary min-heap ordered by Before.
 type queue[T interface{ Before(T) bool }] []T
 
 func (q *queue[T]) push(item T) {

@@ -5,11 +5,10 @@ import (
 	"sync"
 )
 
-// paddingTokens are those that published models fill short texts with. Models that only continue texts have none, and take
-// the token between texts.
+// paddingTokens are the padding tokens of published models. Causal language models have none, and use the end-of-text token.
 var paddingTokens = []string{"[PAD]", "<pad>", "<|pad|>", "<|endoftext|>"}
 
-// PaddingID returns the id that short texts are filled with, false if the file names none.
+// PaddingID returns the id of the padding token, or false if the file defines none.
 func (t *Tokenizer) PaddingID() (int32, bool) {
 	if p := t.file.Padding; p != nil {
 		if _, there := t.Token(p.ID); there {
@@ -24,7 +23,7 @@ func (t *Tokenizer) PaddingID() (int32, bool) {
 	return 0, false
 }
 
-// MaxLength returns how many ids texts may have, with the special tokens, 0 if the file doesn't say.
+// MaxLength returns the maximum sequence length including special tokens, or 0 if the file sets none.
 func (t *Tokenizer) MaxLength() int {
 	if t.file.Truncation == nil {
 		return 0
@@ -32,17 +31,17 @@ func (t *Tokenizer) MaxLength() int {
 	return t.file.Truncation.MaxLength
 }
 
-// PadsLeft reports whether short texts are filled before the text.
+// PadsLeft reports whether short sequences are padded on the left.
 func (t *Tokenizer) PadsLeft() bool {
 	return t.file.Padding != nil && t.file.Padding.Direction == "Left"
 }
 
-// CutsLeft reports whether long texts lose their beginning.
+// CutsLeft reports whether long sequences are truncated on the left.
 func (t *Tokenizer) CutsLeft() bool {
 	return t.file.Truncation != nil && t.file.Truncation.Direction == "Left"
 }
 
-// Row fills row with the ids of a text and the special tokens around them. It cuts the text to fit, or adds padding.
+// Row fills row with the ids of a text and its special tokens, truncating or padding to fit.
 func (t *Tokenizer) Row(row []int32, text string) {
 	ids := t.Encode(nil, text, false)
 	if over := len(t.before) + len(ids) + len(t.after) - len(row); over > 0 {
@@ -65,10 +64,10 @@ func (t *Tokenizer) Row(row []int32, text string) {
 	}
 }
 
-// RowLength returns how many ids of a row a text needs.
+// RowLength returns the number of ids of a text, including special tokens.
 func (t *Tokenizer) RowLength(text string) int { return len(t.Encode(nil, text, true)) }
 
-// ForRows returns the tokenizer with the length n in its file, so that Hugging Face's library cuts and fills texts as
+// ForRows returns a copy of the tokenizer whose file sets the sequence length n, so that Hugging Face truncates and pads as
 // [Tokenizer.Row] does for rows of n ids.
 func (t *Tokenizer) ForRows(n int) *Tokenizer {
 	side := map[bool]string{true: "Left", false: "Right"}

@@ -2,29 +2,29 @@ package tokenizer
 
 import "unicode/utf8"
 
-// scratch is what encoding one text needs. A Tokenizer has one for each goroutine that encodes at the same time.
+// scratch holds the buffers for encoding one text. A Tokenizer pools them, one per concurrent call.
 type scratch struct {
 	t      *Tokenizer
-	take   func(piece []byte) // takes the pieces of a text
+	take   func(piece []byte) // receives the pieces of a text
 	stages []stage
 	dst    []int32
 	text   []byte // valid UTF-8
 	normal []byte
 	runes  []byte // bytes of a piece as characters
 
-	known map[string]ids // pieces met before
+	known map[string]ids // cache of encoded pieces
 	store []int32        // their ids
 
-	token []byte // for models
-	links []link
-	heap  queue[candidate]
-	ways  []way
+	token   []byte // for models
+	links   []link
+	heap    queue[candidate]
+	lattice []latticeNode
 }
 
-// ids are some in scratch.store.
+// ids is a range of scratch.store.
 type ids struct{ from, to int32 }
 
-// Limits of the pieces that are remembered. Most pieces of a text are frequent words.
+// Limits of the piece cache. Most pieces of a text are frequent words.
 const (
 	maxKnown      = 1 << 15
 	maxKnownBytes = 64 // of a piece
@@ -39,7 +39,7 @@ func newScratch(t *Tokenizer) *scratch {
 	return s
 }
 
-// after returns what takes the pieces of stage i.
+// after returns the function that receives the pieces of stage i.
 func (s *scratch) after(i int) func(piece []byte, first bool) {
 	if i++; i == len(s.t.stages) {
 		return func(piece []byte, _ bool) { s.take(piece) }
@@ -61,7 +61,7 @@ func (s *scratch) encode(dst []int32, text string) []int32 {
 
 func (s *scratch) add(t *addedToken) { s.dst = append(s.dst, t.ID) }
 
-// normalize takes a text between added tokens.
+// normalize processes the text between two added tokens.
 func (s *scratch) normalize(text []byte, first bool) {
 	if n := s.t.file.Normalizer; n != nil {
 		s.normal = n.normalize(s.normal[:0], text)

@@ -1,11 +1,11 @@
-// Package tokenizer converts texts to token ids and back, as Hugging Face's library of this name does, and reads and writes
-// its files.
+// Package tokenizer is the low-level implementation of Hugging Face tokenizers behind package dataset; most users don't need it.
+// It converts texts to token ids and back, trains BPE and WordPiece tokenizers, and reads and writes tokenizer.json files.
 //
 //	text ─► added tokens ─► normalizer ─► pre-tokenizer ─► model ─► post-processor ─► ids
 //	        [MASK]          Café → cafe   words            ca ##fe  [CLS] … [SEP]
 //
-// Each part is in a file of its own, and so is the table of its kinds. What a file has and this package doesn't know is
-// refused, since it could change the ids.
+// Each component has its own source file, with the table of its supported types. Unknown types and fields in a tokenizer file are
+// rejected, since they could change the ids.
 package tokenizer
 
 import (
@@ -25,15 +25,15 @@ type Tokenizer struct {
 	special         map[int32]bool
 	changed         map[int32]string // added tokens that the normalizer changes, as decoders get them
 	stages          []preTokenizer
-	bytesAsRunes    bool // whether the model wants bytes written as characters
+	bytesAsRunes    bool // whether the model expects bytes mapped to characters
 	before, after   []int32
 
 	scratch *sync.Pool             // of *scratch
-	written func() ([]byte, error) // the file; checkpoints have it, and there are many
+	written func() ([]byte, error) // the file, encoded once, since every checkpoint stores it
 }
 
-// Encode appends the ids of a text to dst. special says whether to add the special tokens that models expect around a text.
-// Limits of length that the file has are not applied: see [Tokenizer.Row].
+// Encode appends the ids of a text to dst. If special is set, it adds the special tokens that the model expects around a text. It
+// does not truncate or pad: see [Tokenizer.Row].
 func (t *Tokenizer) Encode(dst []int32, text string, special bool) []int32 {
 	if special {
 		dst = append(dst, t.before...)
@@ -47,7 +47,7 @@ func (t *Tokenizer) Encode(dst []int32, text string, special bool) []int32 {
 	return dst
 }
 
-// Decode returns the text of ids, without special tokens. Ids of no token are skipped.
+// Decode returns the text of ids, without special tokens. Unknown ids are skipped.
 func (t *Tokenizer) Decode(ids []int32) string {
 	tokens := make([]string, 0, len(ids))
 	for _, id := range ids {
@@ -66,7 +66,7 @@ func (t *Tokenizer) Decode(ids []int32) string {
 	return strings.Join(t.file.Decoder.decode(tokens), "")
 }
 
-// Size returns the number of tokens. Every id is below it.
+// Size returns the vocabulary size. Every id is less than it.
 func (t *Tokenizer) Size() int { return len(t.tokens) }
 
 // Token returns the token of an id, as it is in the vocabulary.
@@ -83,7 +83,7 @@ func (t *Tokenizer) ID(token string) (int32, bool) {
 	return id, ok
 }
 
-// Type returns the kind of the model: BPE, WordPiece, Unigram or WordLevel.
+// Type returns the model type: BPE, WordPiece, Unigram or WordLevel.
 func (t *Tokenizer) Type() string { return t.file.Model.kindName() }
 
 // Special returns the special tokens in the order of their ids.

@@ -5,17 +5,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Training says how a tokenizer is made of texts. The names and defaults are those of Hugging Face's trainers.
+// Training configures the training of a tokenizer. Names and defaults match Hugging Face's trainers.
 type Training struct {
-	Type          string   // "bpe", byte pairs as GPT-2 has them, or "wordpiece", as BERT has them
-	VocabSize     int      // most tokens
-	MinFrequency  int      // how often neighbours have to occur to become a token
-	SpecialTokens []string // tokens with the first ids, which aren't learned; nil is <|endoftext|>, or those of BERT
+	Type          string   // "bpe" (byte-level BPE, as in GPT-2) or "wordpiece" (as in BERT)
+	VocabSize     int      // maximum vocabulary size
+	MinFrequency  int      // minimum frequency of a pair for it to be merged
+	SpecialTokens []string // get the first ids; nil means <|endoftext|> for bpe, and BERT's for wordpiece
 	Lowercase     bool     // whether wordpiece converts texts to lower case and removes accents
 }
 
@@ -27,39 +26,39 @@ func DefaultTraining(kind string) Training {
 // bertTokens are the special tokens of BERT, in their usual order.
 var bertTokens = []string{"[PAD]", "[UNK]", "[CLS]", "[SEP]", "[MASK]"}
 
-// maxAlphabet is how many characters of the texts wordpiece has tokens for. The rarest are left out.
+// maxAlphabet is the maximum number of single-character tokens for wordpiece. The rarest characters are dropped.
 const maxAlphabet = 1000
 
-// leastTokens has all bytes for byte pairs.
-var leastTokens = map[string]int{"bpe": 1 + len(byteRunes), "wordpiece": 1 + len(bertTokens)}
+// minVocabSize is the minimum vocabulary size by type. BPE needs a token for every byte.
+var minVocabSize = map[string]int{"bpe": 1 + len(byteRunes), "wordpiece": 1 + len(bertTokens)}
 
-// Validate returns what is wrong with the fields, several errors joined.
+// Validate returns an error for each invalid field, joined.
 func (o Training) Validate() error {
 	errs := []error{
 		field.OneOf("type", o.Type, "bpe", "wordpiece"),
-		field.Between("vocab_size", o.VocabSize, leastTokens[o.Type], maxTokens),
+		field.Between("vocab_size", o.VocabSize, minVocabSize[o.Type], maxTokens),
 		field.AtLeast("min_frequency", o.MinFrequency, 1),
 	}
 	for i, t := range o.SpecialTokens {
 		name := fmt.Sprintf("special_tokens[%d]", i)
-		errs = append(errs, field.Check(t != "" && !slices.Contains(o.SpecialTokens[:i], t), name, t, "a text, each once"))
+		errs = append(errs, field.Check(t != "" && !slices.Contains(o.SpecialTokens[:i], t), name, t, "a unique, non-empty string"))
 	}
 	if o.Type == "wordpiece" && o.SpecialTokens != nil {
 		for _, t := range bertTokens {
-			errs = append(errs, field.Check(slices.Contains(o.SpecialTokens, t), "special_tokens", o.SpecialTokens, "%s among them", t))
+			errs = append(errs, field.Check(slices.Contains(o.SpecialTokens, t), "special_tokens", o.SpecialTokens, "a list that includes %s", t))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// A Trainer makes a tokenizer of the texts that it is given.
+// A Trainer trains a subword tokenizer on the texts added to it.
 type Trainer struct {
 	o     Training
 	split *scratch
 	words map[string]int // how often each occurs
 }
 
-// NewTrainer returns a Trainer without texts.
+// NewTrainer returns an empty Trainer.
 func NewTrainer(o Training) (*Trainer, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -78,11 +77,11 @@ func NewTrainer(o Training) (*Trainer, error) {
 	return t, nil
 }
 
-// Add counts the words of a text. The library splits files after each line, so to get its result, add single lines with their
-// line ends.
+// Add counts the words of a text. Hugging Face splits files after each line, so to reproduce its result, add one line at a time,
+// with its line ending.
 func (t *Trainer) Add(text string) { t.split.encode(nil, text) }
 
-// Tokenizer returns the tokenizer for the texts.
+// Tokenizer trains and returns the tokenizer.
 func (t *Trainer) Tokenizer() (*Tokenizer, error) {
 	special := t.o.SpecialTokens
 	if t.o.Type == "wordpiece" {
@@ -122,10 +121,10 @@ type counted struct {
 	n    int
 }
 
-// counted returns the words in the order of their bytes.
+// counted returns the words in byte order.
 func (t *Trainer) counted(asRunes bool) []counted {
 	all := make([]counted, 0, len(t.words))
-	for _, w := range slices.SortedFunc(maps.Keys(t.words), strings.Compare) {
+	for _, w := range slices.Sorted(maps.Keys(t.words)) {
 		word := w
 		if asRunes {
 			word = string(appendBytesAsRunes(nil, []byte(w)))

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestMergesAreThoseOfTheLibrary learns from the texts of golden.json.
-func TestMergesAreThoseOfTheLibrary(t *testing.T) {
+// TestMergesAreThoseOfHuggingFace learns from the texts of golden.json.
+func TestMergesAreThoseOfHuggingFace(t *testing.T) {
 	content, err := os.ReadFile(filepath.Join("testdata", "golden.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestRowsKeepTheSpecialTokens(t *testing.T) {
 	}
 }
 
-func TestLowerCaseIsFoundOutFromAVocabulary(t *testing.T) {
+func TestLowerCaseIsInferredFromAVocabulary(t *testing.T) {
 	for _, c := range []struct {
 		tokens string
 		want   int32 // id of "THE"

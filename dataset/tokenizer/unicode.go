@@ -8,33 +8,33 @@ import (
 	"unicode/utf8"
 )
 
-// property is a set of what is known of a character.
+// property is a bit set of character properties.
 type property uint16
 
-// Each property has a letter in unicode.txt. Some differ only for characters that are newer than one of the library's tables.
+// Each property has a letter in unicode.txt. Some differ only for characters newer than one of Hugging Face's tables.
 const (
 	letter          property = 1 << iota // L: \p{L} in patterns
 	number                               // N: \p{N} in patterns
 	space                                // s: white space
 	word                                 // w: \w
-	numeric                              // n: what Digits takes for a digit
+	numeric                              // n: a digit for the Digits pre-tokenizer
 	mark                                 // M: what StripAccents removes
-	nonspacing                           // m: what BERT takes for an accent
+	nonspacing                           // m: an accent for BERT
 	punctuationMark                      // P
 	control                              // C: what BERT removes
-	unknown                              // x: newer than the library's Unicode forms
+	unknown                              // x: newer than Hugging Face's normalization tables
 	upper                                // has a lower-case character
 )
 
 const propertyLetters = "LNswnMmPCx"
 
-// unicodeTable has the characters' properties as the library sees them. Go's own tables have another version of Unicode, and
-// the next release of Go may have one more, while the ids of a text have to stay.
+// unicodeTable holds the character properties that Hugging Face uses. Go's own tables follow another Unicode version and change
+// between Go releases, whereas token ids must be stable.
 //
 //go:embed unicode.txt
 var unicodeTable string
 
-// characterTable has the properties of all characters in blocks of 256. Equal blocks are one.
+// characterTable holds the properties of all characters in blocks of 256. Equal blocks are shared.
 type characterTable struct {
 	blocks [(utf8.MaxRune + 1) >> 8]*[256]property
 	lower  map[rune]rune

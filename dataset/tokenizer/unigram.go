@@ -1,7 +1,7 @@
 package tokenizer
 
 import (
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// unigram is the model of SentencePiece, T5 and XLM-RoBERTa. Each token has a score, the logarithm of its probability, and a piece
-// becomes the tokens whose scores have the greatest sum (Kudo, 2018).
+// unigram is the Unigram model of SentencePiece, T5 and XLM-RoBERTa. Each token has a score, its log probability, and a piece is
+// segmented into the tokens with the highest total score (Kudo, 2018).
 type unigram struct {
 	kind
 	Unknown      *int32        `json:"unk_id"`
@@ -19,7 +19,7 @@ type unigram struct {
 
 	ids     vocabulary
 	sorted  []sortedToken // in the order of their texts
-	first   [257]int32    // where in sorted the tokens begin that begin with a byte
+	first   [257]int32    // by byte, the index in sorted of the first token that starts with it
 	unknown float64       // score of a character without a token
 }
 
@@ -28,28 +28,14 @@ type sortedToken struct {
 	id    int32
 }
 
-// scoredToken is written as a list of both.
-type scoredToken struct {
-	token string
-	score float64
-}
-
-func (t *scoredToken) UnmarshalJSON(raw []byte) error {
-	var pair []json.RawMessage
-	if err := json.Unmarshal(raw, &pair); err != nil || len(pair) != 2 {
-		return errors.New("want a token and its score")
-	}
-	return errors.Join(json.Unmarshal(pair[0], &t.token), json.Unmarshal(pair[1], &t.score))
-}
-
-func (t scoredToken) MarshalJSON() ([]byte, error) { return encoded([]any{t.token, t.score}) }
+type scoredToken = tokenWith[float64]
 
 // unknownPenalty is how much less the score of an unknown character is than that of any token.
 const unknownPenalty = 10
 
 func (m *unigram) check() error {
 	if m.Unknown == nil || *m.Unknown < 0 || int(*m.Unknown) >= len(m.Vocab) {
-		return errors.New("unk_id: want the id of a token")
+		return errors.New("unk_id: must be the id of a token")
 	}
 	m.ids = make(vocabulary, len(m.Vocab))
 	for id, t := range m.Vocab {
@@ -61,12 +47,7 @@ func (m *unigram) check() error {
 			m.sorted = append(m.sorted, sortedToken{t.token, int32(id)})
 		}
 	}
-	m.unknown = slices.MinFunc(m.Vocab, func(a, b scoredToken) int {
-		if a.score < b.score {
-			return -1
-		}
-		return 1
-	}).score - unknownPenalty
+	m.unknown = slices.MinFunc(m.Vocab, func(a, b scoredToken) int { return cmp.Compare(a.value, b.value) }).value - unknownPenalty
 	slices.SortFunc(m.sorted, func(a, b sortedToken) int { return strings.Compare(a.token, b.token) })
 	for _, t := range m.sorted {
 		m.first[int(t.token[0])+1]++
@@ -87,7 +68,7 @@ func (m *unigram) prefixes(text []byte, f func(id int32, length int)) {
 		n += size
 		in = in[notBefore(in, text[:n]):]
 		if len(in) == 0 || !strings.HasPrefix(in[0].token, string(text[:n])) {
-			return // no token begins with so much of the text
+			return // no token has this prefix
 		}
 		if len(in[0].token) == n {
 			f(in[0].id, n)
@@ -95,7 +76,7 @@ func (m *unigram) prefixes(text []byte, f func(id int32, length int)) {
 	}
 }
 
-// notBefore returns the index of the first token that is text or comes after it. It is mostly a low one.
+// notBefore returns the index of the first token >= text. It uses galloping search, since the index is usually small.
 func notBefore(in []sortedToken, text []byte) int {
 	high := 1
 	for high <= len(in) && in[high-1].token < string(text) {
@@ -113,30 +94,30 @@ func notBefore(in []sortedToken, text []byte) int {
 	return low
 }
 
-// way is the best way to the place in a piece that it is for.
-type way struct {
+// latticeNode is the best segmentation that ends at one offset of a piece (Viterbi).
+type latticeNode struct {
 	score float64
-	from  int32 // where its last token begins; -1 if there is no way yet
+	from  int32 // start of its last token; -1 if not reached yet
 	id    int32
 }
 
 func (m *unigram) encode(s *scratch, dst []int32, piece []byte) []int32 {
-	s.ways = append(s.ways[:0], way{})
+	s.lattice = append(s.lattice[:0], latticeNode{})
 	for range piece {
-		s.ways = append(s.ways, way{from: -1})
+		s.lattice = append(s.lattice, latticeNode{from: -1})
 	}
-	ways := s.ways
+	lattice := s.lattice
 	for at := 0; at < len(piece); {
-		here := ways[at].score
+		here := lattice[at].score
 		try := func(end int, score float64, id int32) {
-			if to := &ways[end]; to.from < 0 || score > to.score {
-				*to = way{score, int32(at), id}
+			if to := &lattice[end]; to.from < 0 || score > to.score {
+				*to = latticeNode{score, int32(at), id}
 			}
 		}
 		_, size := utf8.DecodeRune(piece[at:])
 		single := false
 		m.prefixes(piece[at:], func(id int32, length int) {
-			try(at+length, m.Vocab[id].score+here, id)
+			try(at+length, m.Vocab[id].value+here, id)
 			single = single || length == size
 		})
 		if !single {
@@ -146,11 +127,11 @@ func (m *unigram) encode(s *scratch, dst []int32, piece []byte) []int32 {
 	}
 	from := len(dst)
 	for end := len(piece); end > 0; {
-		w := ways[end]
+		w := lattice[end]
 		start := w.from
-		if w.id == *m.Unknown { // unknown characters beside each other are one
-			for start > 0 && ways[start].id == *m.Unknown {
-				start = ways[start].from
+		if w.id == *m.Unknown { // adjacent unknown characters are fused
+			for start > 0 && lattice[start].id == *m.Unknown {
+				start = lattice[start].from
 			}
 			dst = m.appendUnknown(dst, piece[start:end])
 		} else {
@@ -162,7 +143,7 @@ func (m *unigram) encode(s *scratch, dst []int32, piece []byte) []int32 {
 	return dst
 }
 
-// appendUnknown appends the ids of characters without a token, last first.
+// appendUnknown appends the ids of out-of-vocabulary characters, in reverse order.
 func (m *unigram) appendUnknown(dst []int32, text []byte) []int32 {
 	if id, known := m.ids[string(text)]; known {
 		return append(dst, id)

@@ -2,8 +2,8 @@ package tokenizer
 
 import "unicode/utf8"
 
-// cleanUTF8 appends text with U+FFFD in place of each sequence of bytes that is no UTF-8. As in Python and Rust, the first
-// bytes of a character whose rest is missing are one sequence.
+// cleanUTF8 appends text with each invalid UTF-8 sequence replaced by U+FFFD. As in Python and Rust, the bytes of a truncated
+// character count as one sequence.
 func cleanUTF8(dst, text []byte) []byte {
 	for len(text) > 0 {
 		r, n := utf8.DecodeRune(text)
@@ -18,7 +18,7 @@ func cleanUTF8(dst, text []byte) []byte {
 	return dst
 }
 
-// brokenPrefix returns how many bytes a text that begins with no character has of one, at least 1 (Unicode 16.0, table 3-8).
+// brokenPrefix returns the length of the invalid sequence at the start of text, at least 1 (Unicode 16.0, table 3-8).
 func brokenPrefix(text []byte) int {
 	low, high, length := byte(0x80), byte(0xbf), 0
 	switch b := text[0]; {

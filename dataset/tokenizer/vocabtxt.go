@@ -9,11 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// parseVocabulary reads a vocab.txt of BERT: a token in each line, its id is the number of the line. Texts are converted to
-// lower case if no token has a capital letter.
+// parseVocabulary parses a BERT vocab.txt: one token per line, with the zero-based line number as its id. Texts are lowercased if
+// no token has an upper-case letter.
 func parseVocabulary(content []byte) (*Tokenizer, error) {
 	if !bytes.Contains(content, []byte("[UNK]")) || !utf8.Valid(content) {
-		return nil, errors.New("this is neither a tokenizer.json nor a vocab.txt of BERT")
+		return nil, errors.New("this is neither a tokenizer.json nor a BERT vocab.txt")
 	}
 	m := &wordPiece{kind: kind{"WordPiece"}, Unknown: "[UNK]", Prefix: "##", MaxWord: 100, Vocab: vocabulary{}}
 	id, lower := int32(0), true
@@ -29,12 +29,12 @@ func parseVocabulary(content []byte) (*Tokenizer, error) {
 		}
 	}
 	if _, other := m.Vocab["</s>"]; other {
-		return nil, errors.New("this vocab.txt has the special tokens of MPNet too (want the model's tokenizer.json, which says how it uses them)")
+		return nil, errors.New("this vocab.txt also has MPNet's special tokens (use the model's tokenizer.json, which defines how they are used)")
 	}
 	return newBERT(m, bertTokens, lower)
 }
 
-// newBERT returns a tokenizer with BERT's other parts. The special tokens have at least those of BERT.
+// newBERT returns a tokenizer with BERT's standard components. specialTokens must include those of BERT.
 func newBERT(m *wordPiece, specialTokens []string, lower bool) (*Tokenizer, error) {
 	if err := m.check(); err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func newBERT(m *wordPiece, specialTokens []string, lower bool) (*Tokenizer, erro
 	for _, token := range specialTokens {
 		id, there := m.Vocab[token]
 		if !there {
-			return nil, fmt.Errorf("the vocabulary has no %s (want a vocab.txt of BERT)", token)
+			return nil, fmt.Errorf("the vocabulary has no %s (expected a BERT vocab.txt)", token)
 		}
 		f.AddedTokens = append(f.AddedTokens, &addedToken{ID: id, Content: token, Special: true})
 		if token == "[CLS]" || token == "[SEP]" {
@@ -66,7 +66,7 @@ func newBERT(m *wordPiece, specialTokens []string, lower bool) (*Tokenizer, erro
 	return newTokenizer(f)
 }
 
-// bertParts has the parts of BERT that don't depend on the vocabulary.
+// bertParts returns the components of BERT that don't depend on the vocabulary.
 func bertParts(lower bool) file {
 	return file{
 		Version:      "1.0",

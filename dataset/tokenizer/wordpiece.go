@@ -5,8 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// wordPiece is the model of BERT. It takes the longest token that a word begins with, then the longest one that the rest
-// begins with, and so on.
+// wordPiece is the WordPiece model of BERT. It segments a word greedily, longest match first.
 type wordPiece struct {
 	kind
 	Unknown string     `json:"unk_token"`
@@ -15,7 +14,7 @@ type wordPiece struct {
 	Vocab   vocabulary `json:"vocab"`
 
 	unknown int32
-	longest int // bytes of a token
+	longest int // length of the longest token, in bytes
 }
 
 func (m *wordPiece) check() (err error) {
@@ -43,10 +42,7 @@ func (m *wordPiece) encode(s *scratch, dst []int32, word []byte) []int32 {
 		}
 		prefix := len(s.token)
 		s.token = append(s.token, rest...)
-		end := len(s.token)
-		for end > m.longest {
-			end--
-		}
+		end := min(len(s.token), m.longest)
 		for end < len(s.token) && end > prefix && !utf8.RuneStart(s.token[end]) {
 			end--
 		}

@@ -5,25 +5,25 @@ import "encoding/binary"
 // peek is how many bits of a code are looked up at once.
 const peek = 10
 
-// codes decodes one Huffman table. An entry of its lookup table is for the next bits of the file:
+// codes decodes one Huffman table. Its lookup table is indexed by the next bits of the stream; an entry holds:
 //
-//	bits 0-7    how many of them the code and the coefficient's bits take, 31 at most
-//	bits 8-15   how many coefficients further the next one is
-//	bits 16-31  as many ones as the coefficient has bits
+//	bits 0-7    length of the code plus the coefficient's bits, at most 31
+//	bits 8-15   distance to the next coefficient
+//	bits 16-31  mask of the coefficient's bits
 //
-// It is 0 if the code is longer, or stands for nothing in a baseline file.
+// An entry is 0 if the code is longer than peek bits, or invalid in a baseline file.
 type codes struct {
 	lookup [1 << peek]uint32
-	// Of the codes of each length: the first one after them, and what to add to a code for the index of its symbol. Codes
-	// are compared as the upper bits of 16.
+	// By code length: the first code after those of that length, and the offset from a code to its symbol index. Codes are compared
+	// left-aligned in 16 bits.
 	after   [18]uint32
 	offset  [17]int32
 	symbols [256]byte
-	ac      bool // symbols have a run of zeros, too
+	ac      bool // symbols also encode a run of zeros
 	defined bool
 }
 
-// huffman reads tables of codes.
+// huffman parses a DHT segment.
 func (d *decoder) huffman(b []byte) bool {
 	for len(b) > 17 {
 		kind, id, counts := b[0]>>4, b[0]&15, b[1:17]
@@ -42,7 +42,7 @@ func (d *decoder) huffman(b []byte) bool {
 	return len(b) == 0
 }
 
-// define takes the number of codes of each length and the symbols.
+// define builds the table from the number of codes of each length and the symbols.
 func (c *codes) define(counts, symbols []byte, ac bool) bool {
 	*c = codes{defined: true, ac: ac}
 	copy(c.symbols[:], symbols)
@@ -74,10 +74,10 @@ func (c *codes) fill(code, length int, symbol byte) {
 	}
 }
 
-// mostBits is the greatest number of bits of a coefficient.
-const mostBits = 15
+// maxBits is the maximum number of bits of a coefficient.
+const maxBits = 15
 
-// Symbols of AC coefficients that stand for no coefficient.
+// AC symbols that do not encode a coefficient.
 const endOfBlock, sixteenZeros = 0x00, 0xf0
 
 // entry returns the entry for a code of some length.
@@ -92,21 +92,21 @@ func (c *codes) entry(length int, symbol byte) uint32 {
 	default:
 		forward, size = int(symbol>>4)+1, int(symbol&15)
 	}
-	if size > mostBits {
+	if size > maxBits {
 		return 0
 	}
 	return uint32((1<<size-1)<<16 | forward<<8 | (length + size))
 }
 
-// valueOf returns the coefficient that follows the code of an entry in the first bits. Those that begin with a 0 are negative.
-// It has no branch, which the processor could not foresee.
+// valueOf returns the coefficient that follows the code of entry e in bits. A leading 0 means a negative value. It is
+// branch-free, since the sign is unpredictable.
 func valueOf(e uint32, bits uint64) int32 {
 	ones := int32(e >> 16)
 	v := int32(bits>>(-e&63)) & ones
 	return v - ones&((2*v-ones-1)>>31)
 }
 
-// long returns the entry for a code that the lookup table has none for, or 0 if there is no such code.
+// long returns the entry for a code that is too long for the lookup table, or 0 if the code is invalid.
 func (c *codes) long(bits uint64) uint32 {
 	code, length := uint32(bits>>48), peek
 	for code >= c.after[length] {
@@ -120,19 +120,19 @@ func (c *codes) long(bits uint64) uint32 {
 
 // reader reads the bits between two markers.
 type reader struct {
-	bits uint64 // the next ones, the upper ones first
-	n    int    // of bits that are valid
+	bits uint64 // upcoming bits, most significant first
+	n    int    // number of valid bits
 	next int    // index into data of what follows them
 	data []byte // without stuffing, and with padding at its end
 }
 
-// padding is how many bytes of 0 end reader.data.
+// padding is the number of zero bytes at the end of reader.data.
 const padding = 16
 
-// more returns bits and n with at least 56 valid ones.
+// more refills bits and n to at least 56 valid bits.
 func (r *reader) more(bits uint64, n int) (uint64, int) {
 	if r.next+8 > len(r.data) {
-		r.next = len(r.data) - 8 // more than was there has been read: ended finds that
+		r.next = len(r.data) - 8 // read past the end, which ended detects
 	}
 	bits |= binary.BigEndian.Uint64(r.data[r.next:]) >> (n & 63)
 	r.next += (63 - n) >> 3

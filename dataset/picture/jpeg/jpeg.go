@@ -1,9 +1,9 @@
-// Package jpeg reads the JPEG files that photographs usually are, baseline with one scan, several times faster than the
-// standard library, and to the same pixels.
+// Package jpeg is the low-level fast path for decoding JPEG photographs behind package picture; most users don't need it. It
+// decodes single-scan baseline files several times faster than the standard library, with identical pixels.
 //
 //	file ─► segments: tables and sizes ─► bits without stuffing ─► Huffman codes ─► blocks of 8×8 ─► inverse DCT ─► planes
 //
-// It leaves every other file, and every damaged one, to the standard library, which also has the words for what is wrong.
+// Other files, including corrupt ones, are left to the standard library, which also reports the errors.
 package jpeg
 
 import (
@@ -15,19 +15,18 @@ const (
 	sof0 = 0xc0 // baseline
 	dht  = 0xc4
 	rst0 = 0xd0
-	rst7 = 0xd7
 	soi  = 0xd8
 	eoi  = 0xd9
 	sos  = 0xda
 	dqt  = 0xdb
 	dri  = 0xdd
 	app0 = 0xe0
-	appE = 0xee // Adobe's, which may say that the colours are not Y'CbCr
+	appE = 0xee // Adobe segment, which may declare a color space other than Y'CbCr
 	appF = 0xef
 	com  = 0xfe
 )
 
-// component is a colour: Y', Cb or Cr.
+// component is a color channel: Y', Cb or Cr.
 type component struct {
 	id     byte
 	h, v   int // blocks in a minimum coded unit
@@ -35,10 +34,10 @@ type component struct {
 	dc, ac *codes
 	plane  []byte
 	stride int
-	last   int32 // DC coefficient of the block before
+	last   int32 // DC coefficient of the previous block
 }
 
-// decoder has what the segments of a file say.
+// decoder holds the parsed header segments of a file.
 type decoder struct {
 	w, h     int
 	parts    []component
@@ -48,7 +47,7 @@ type decoder struct {
 	tables   [2][2]codes  // for DC and AC coefficients
 }
 
-// Decode returns the image of a file: *image.YCbCr or *image.Gray. It returns nil for a file that it leaves to others.
+// Decode decodes a file to an *image.YCbCr or *image.Gray. It returns nil if the file is unsupported or corrupt.
 func Decode(file []byte) image.Image {
 	d := &decoder{}
 	if len(file) < 2 || file[0] != 0xff || file[1] != soi {
@@ -72,7 +71,7 @@ func Decode(file []byte) image.Image {
 	return nil
 }
 
-// read takes in a segment before the scan, and returns false if the file is to be left to others.
+// read parses a segment before the scan. It returns false if the file is unsupported.
 func (d *decoder) read(marker byte, b []byte) bool {
 	switch {
 	case marker == sof0:
@@ -93,7 +92,7 @@ func (d *decoder) read(marker byte, b []byte) bool {
 	return marker > app0 && marker <= appF || marker == com
 }
 
-// frame reads the size of the image and how its colours are sampled.
+// frame parses the image size and the chroma subsampling.
 func (d *decoder) frame(b []byte) bool {
 	if d.parts != nil || len(b) < 6 || b[0] != 8 || len(b) != 6+3*int(b[5]) || b[5] != 1 && b[5] != 3 {
 		return false
@@ -108,7 +107,7 @@ func (d *decoder) frame(b []byte) bool {
 		d.parts = append(d.parts, c)
 	}
 	if len(d.parts) == 1 {
-		d.parts[0].h, d.parts[0].v = 1, 1 // whatever it says: there is nothing to interleave
+		d.parts[0].h, d.parts[0].v = 1, 1 // sampling factors are irrelevant for a single component
 		return d.w > 0 && d.h > 0
 	}
 	y, cb, cr := d.parts[0], d.parts[1], d.parts[2]
@@ -116,14 +115,14 @@ func (d *decoder) frame(b []byte) bool {
 		y.id != cb.id && cb.id != cr.id && y.id != cr.id && (d.jfif || y.id != 'R' || cb.id != 'G' || cr.id != 'B')
 }
 
-// quantization reads tables of factors.
+// quantization parses a DQT segment.
 func (d *decoder) quantization(b []byte) bool {
 	for len(b) > 64 {
-		if b[0] > 3 { // or factors of 16 bits
+		if b[0] > 3 { // also rejects 16-bit tables
 			return false
 		}
 		for i, q := range b[1:65] {
-			if q == 0 { // a coefficient beyond the block would be taken for none: see block
+			if q == 0 { // 0 would hide a coefficient beyond the block: see block
 				return false
 			}
 			d.quants[b[0]][i] = int32(q)
@@ -133,7 +132,7 @@ func (d *decoder) quantization(b []byte) bool {
 	return len(b) == 0
 }
 
-// planes allocates the image: whole minimum coded units, of which only what the file has is seen.
+// planes allocates whole minimum coded units, and returns them cropped to the image size.
 func (d *decoder) planes(across, down int) image.Image {
 	seen := image.Rect(0, 0, d.w, d.h)
 	y := &d.parts[0]

@@ -110,9 +110,9 @@ func TestEverySizeAndQualityHasThePixelsOfTheStandardLibrary(t *testing.T) {
 	}
 }
 
-// Bytes of files are changed, left out and doubled. Decode must read no file that the standard library refuses or reads
+// Bytes of files are changed, left out and doubled. Decode must read no file that the standard library rejects or reads
 // otherwise.
-func TestDamagedFilesAreReadAsTheStandardLibraryReadsThem(t *testing.T) {
+func TestCorruptFilesAreReadAsTheStandardLibraryReadsThem(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -121,35 +121,35 @@ func TestDamagedFilesAreReadAsTheStandardLibraryReadsThem(t *testing.T) {
 	read := 0
 	for name, file := range files {
 		for range 300 {
-			damaged := bytes.Clone(file)
+			corrupt := bytes.Clone(file)
 			for range 1 + random.IntN(3) {
-				at := random.IntN(len(damaged) - 1)
+				at := random.IntN(len(corrupt) - 1)
 				switch random.IntN(4) {
 				case 0:
-					damaged = damaged[:at+1]
+					corrupt = corrupt[:at+1]
 				case 1:
-					damaged = append(damaged[:at], damaged[at+1:]...)
+					corrupt = append(corrupt[:at], corrupt[at+1:]...)
 				default:
-					damaged[at] = byte(random.Uint32())
+					corrupt[at] = byte(random.Uint32())
 				}
-				if len(damaged) < 2 {
+				if len(corrupt) < 2 {
 					break
 				}
 			}
-			if tooLarge(damaged) {
+			if tooLarge(corrupt) {
 				continue
 			}
-			if standard(t, name, damaged) {
+			if standard(t, name, corrupt) {
 				read++
 			}
 		}
 	}
 	if read == 0 {
-		t.Error("no damaged file is read")
+		t.Error("no corrupt file is read")
 	}
 }
 
-// tooLarge says that a damaged header makes an image that takes long to decode.
+// tooLarge says that a corrupt header makes an image that takes long to decode.
 func tooLarge(file []byte) bool {
 	c, err := jpeg.DecodeConfig(bytes.NewReader(file))
 	return err != nil || c.Width*c.Height > 1<<20

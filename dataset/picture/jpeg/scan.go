@@ -7,8 +7,8 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture/pixel"
 )
 
-// zigzag has the place of each coefficient in a pixel.Block, by its number in the file: from low frequencies to high ones, and
-// column by column. Numbers from 64 on are beyond the block: of the symbol that ends it, or of damaged files.
+// zigzag maps the position of a coefficient in the file, from low to high frequencies, to its index in a column-major
+// pixel.Block. Positions from 64 up are beyond the block: they come from the end-of-block symbol or from corrupt files.
 var zigzag = func() (places [128]byte) {
 	n := 0
 	for diagonal := range 15 {
@@ -60,7 +60,7 @@ func (d *decoder) scan(segment, data []byte) image.Image {
 	return img
 }
 
-// choose reads which tables the components use, and returns false unless they are all there.
+// choose parses which tables the components use. It returns false if one is undefined.
 func (d *decoder) choose(b []byte) bool {
 	n := len(d.parts)
 	if n == 0 || len(b) != 4+2*n || int(b[0]) != n {

@@ -2,12 +2,12 @@ package pixel
 
 import "image/color"
 
-// RGB writes a row of pixels, three bytes each, of which each pair of cb and cr is for 1<<shared pixels.
+// RGB converts a row of Y'CbCr pixels to RGB, three bytes each. Each cb and cr sample covers 1<<shared pixels.
 func RGB(dst, y, cb, cr []byte, shared int) {
 	dst = dst[:3*len(y)]
 	done := 0
 	if accelerated && shared <= 1 {
-		// The assembly writes 8 pixels and 4 bytes more at a time.
+		// The assembly writes 8 pixels at a time, plus 4 extra bytes.
 		if done = max(0, len(dst)-4) / 24 * 8; done > 0 {
 			if shared == 0 {
 				toRGB1(&dst[0], &y[0], &cb[0], &cr[0], done)

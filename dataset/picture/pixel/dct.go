@@ -2,14 +2,14 @@ package pixel
 
 import "encoding/binary"
 
-// Block has the 64 coefficients of a block of 8×8, column by column: that of horizontal frequency x and vertical frequency y is at
-// 8x + y. The elements after them are for callers who write without looking.
+// Block holds the 64 coefficients of an 8×8 block in column-major order: horizontal frequency x and vertical frequency y are at
+// 8x + y. The extra elements let callers write without a bounds check.
 type Block [72]int32
 
-// Beyond is the index of the first element that is no coefficient.
+// Beyond is the index of the first element after the coefficients.
 const Beyond = 64
 
-// Constants of the transform, with so many fractional bits.
+// Constants of the transform. The suffix is the number of fractional bits.
 const (
 	cos6x18, sin6x18 = 70936, 171254 // of 6π/16, divided by √2
 	cos6x12, sin6x12 = 1108, 2676
@@ -18,9 +18,9 @@ const (
 	halfx8, halfx14  = 181, 11585 // 1/√2
 )
 
-// InverseDCT writes the pixels of a block to dst, whose rows are stride apart. It has the results of package image/jpeg in Go 1.26,
-// where the algorithm is explained: that of Loeffler, Ligtenberg and Moschytz, "Practical fast 1-D DCT algorithms with 11
-// multiplications", ICASSP 1989. Sums may overflow in damaged files, and wrap around.
+// InverseDCT writes the pixels of a block to dst, whose rows are stride apart. The results are identical to those of image/jpeg
+// in Go 1.26, which explains the algorithm: Loeffler, Ligtenberg and Moschytz, "Practical fast 1-D DCT algorithms with 11
+// multiplications", ICASSP 1989. In corrupt files, sums may overflow and wrap around.
 func InverseDCT(dst []byte, stride int, b *Block) {
 	_ = dst[7*stride+7]
 	if accelerated {
@@ -60,9 +60,9 @@ func transformRow(x [8]int32) [8]int32 {
 	return [8]int32{x0 + x7, x1 + x6, x2 + x5, x3 + x4, x3 - x4, x2 - x5, x1 - x6, x0 - x7}
 }
 
-// transformColumn takes rows as transformRow returns them, and returns pixels less 128.
+// transformColumn transforms a column of transformRow's results, and returns pixel values minus 128.
 func transformColumn(x [8]int32) [8]int32 {
-	x[0] += 1 << 19 // a half in the results
+	x[0] += 1 << 19 // rounds the results to nearest
 	x0, x1 := (x[0]+x[4])>>2, (x[0]-x[4])>>2
 	x2, x3 := rotate(x[2]>>13, x[6]>>13, cos6x12, -sin6x12)
 	x1, x2 = x1+x2, x1-x2
@@ -81,13 +81,13 @@ func transformColumn(x [8]int32) [8]int32 {
 	return y
 }
 
-// rotate turns (x, y) by an angle with three multiplications; cos and sin may have a scale.
+// rotate rotates (x, y) with three multiplications; cos and sin may be scaled.
 func rotate(x, y, cos, sin int32) (int32, int32) {
 	sum := cos * (x + y)
 	return sum + (sin-cos)*y, sum - (cos+sin)*x
 }
 
-// Flat is InverseDCT for a block whose only coefficient is the first.
+// Flat is InverseDCT for a block that has only a DC coefficient.
 func Flat(dst []byte, stride int, first int32) {
 	const ones = 0x0101010101010101
 	v := uint64(clip((first<<17+1<<19)>>2>>18+128)) * ones

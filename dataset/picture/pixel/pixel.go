@@ -1,6 +1,6 @@
-// Package pixel has the loops that most of the time goes into when pictures are read: the inverse cosine transform of JPEG, colours,
-// and resizing. They compute with integers, so they have the same results on every processor: in portable Go, which defines them, and
-// in assembly for AVX2, which the package gen writes.
+// Package pixel is the low-level set of image kernels behind package picture; most users don't need it. It implements the JPEG
+// inverse DCT, color conversion and resizing. The kernels use integer arithmetic, so their results are identical on every
+// processor. The portable Go code is the specification; package gen generates the AVX2 assembly.
 package pixel
 
 //go:generate sh -c "cd gen && go run . -out ../avx2_amd64.s -stubs ../avx2_amd64.go -pkg pixel"

@@ -107,7 +107,7 @@ func TestResizingIsThePortableOne(t *testing.T) {
 }
 
 // A neighbour more, with a weight of 0, must not change a sum, nor must it lie outside of the row.
-func TestWeightsAreFilledUp(t *testing.T) {
+func TestWeightsArePadded(t *testing.T) {
 	w := NewWeights(6, []int{0, 4}, [][]int32{{1 << Precision}, {1 << (Precision - 1), 1 << (Precision - 1)}})
 	got := make([]byte, 2)
 	if w.Gray(got, []byte{10, 20, 30, 40, 50, 60}); got[0] != 10 || got[1] != 55 || w.Each != 4 {

@@ -4,19 +4,19 @@ package pixel
 // bytes fits into 32 bits.
 const Precision = 32 - 8 - 2
 
-// half is added before a sum loses its fractional bits.
+// half is added to round a sum to nearest.
 const half = 1 << (Precision - 1)
 
-// Weights say how the elements of a row become those of another one: each is the sum of so many times as many neighbours.
+// Weights is a one-dimensional resampling filter: each output element is a weighted sum of consecutive input elements.
 type Weights struct {
-	Each  int     // neighbours of one element
-	First []int32 // for each element of the result, the first of its neighbours
-	All   []int32 // their weights
+	Each  int     // taps per output element
+	First []int32 // by output element, the index of its first input element
+	All   []int32 // the weights, Each per output element
 	fours []int32 // each weight four times, if the assembly can use them
 }
 
-// NewWeights returns weights for rows of m elements. Element i of the result has the neighbours from first[i] on, as many as there are
-// weights[i]. Fewer than others have are filled up with weights of 0.
+// NewWeights returns the filter for input rows of m elements. Output element i applies weights[i] to the input starting at
+// first[i]. Shorter weight lists are padded with zeros.
 func NewWeights(m int, first []int, weights [][]int32) *Weights {
 	w := &Weights{First: make([]int32, len(first))}
 	for _, of := range weights {
@@ -38,15 +38,15 @@ func NewWeights(m int, first []int, weights [][]int32) *Weights {
 	return w
 }
 
-// Len returns the number of elements of the result.
+// Len returns the number of output elements.
 func (w *Weights) Len() int { return len(w.First) }
 
-// Of returns the first neighbour of an element, and the weights of all.
+// Of returns the first input index and the weights of output element i.
 func (w *Weights) Of(i int) (first int, weights []int32) {
 	return int(w.First[i]), w.All[i*w.Each:][:w.Each]
 }
 
-// Gray resizes a row of one byte a pixel.
+// Gray resizes a row with one byte per pixel.
 func (w *Weights) Gray(dst, src []byte) {
 	for i := range w.First {
 		first, weights := w.Of(i)
@@ -59,14 +59,15 @@ func (w *Weights) Gray(dst, src []byte) {
 	}
 }
 
-// Spare is how many bytes after its rows RGB can make use of.
+// Spare is the number of extra bytes after a row that [Weights.RGB] can use.
 const Spare = 4
 
-// RGB resizes a row of three bytes a pixel. It is faster if dst and src have Spare more bytes, of which those of dst may change.
+// RGB resizes a row with three bytes per pixel. It is faster if dst and src have Spare extra bytes; those of dst may be
+// overwritten.
 func (w *Weights) RGB(dst, src []byte) {
 	done := 0
 	if w.fours != nil {
-		// The assembly reads four pixels and 4 bytes more at a time, and writes four bytes for a pixel.
+		// The assembly reads four pixels plus 4 bytes at a time, and writes four bytes per pixel.
 		for done = min(w.Len(), (len(dst)-1)/3); done > 0 && 3*(int(w.First[done-1])+w.Each)+4 > len(src); done-- {
 		}
 		if done > 0 {
@@ -85,7 +86,7 @@ func (w *Weights) RGB(dst, src []byte) {
 	}
 }
 
-// Rows returns the weighted sums of rows of src, n bytes each, for all elements of the result.
+// Rows resizes vertically: it returns the weighted sums of the rows of src, which have n bytes each.
 func (w *Weights) Rows(src []byte, n int) []byte {
 	out := make([]byte, w.Len()*n)
 	var sums []int32

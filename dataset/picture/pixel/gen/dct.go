@@ -64,7 +64,7 @@ func put(rows VecVirtual, dst, stride Register) {
 	LEAQ(Mem{Base: dst, Index: stride, Scale: 2}, dst)
 }
 
-// step is what the transforms of rows and of columns differ in.
+// step holds the parameters in which the row and column transforms differ.
 type step struct {
 	begin      func(x0, x4 VecVirtual) (sum, difference VecVirtual)
 	shift      uint8 // to the right, before multiplications
@@ -116,7 +116,7 @@ func rotate(x, y VecVirtual, cos, sin int32) (VecVirtual, VecVirtual) {
 	return add(sum, y), sub(sum, x)
 }
 
-// transpose changes rows and columns of 8×8.
+// transpose transposes an 8×8 block.
 func transpose(x []VecVirtual) {
 	pairs := func(i, j int, low, high func(...Op)) {
 		t := YMM()

@@ -38,7 +38,7 @@ func words(name string, values ...uint32) Mem {
 	return m
 }
 
-// all returns a register's size of memory with v in each element of 32 bits.
+// all returns a vector constant with v in every 32-bit lane.
 func all(v int32) Mem {
 	return words(fmt.Sprintf("all%08x", uint32(v)), slices.Repeat([]uint32{uint32(v)}, 8)...)
 }
@@ -49,7 +49,7 @@ func finish() {
 	RET()
 }
 
-// add returns x + y, and sub x - y, in registers of their own.
+// add returns x + y in a new register; sub returns x - y.
 func add(x, y VecVirtual) VecVirtual {
 	z := YMM()
 	VPADDD(y, x, z)

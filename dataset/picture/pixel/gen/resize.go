@@ -56,7 +56,8 @@ func resizeRGB() {
 	finish()
 }
 
-// pair makes two of the four pixels at the beginning of a half register three integers each, and a 0.
+// pair returns the shuffle mask that widens two of the first four pixels of a half register to three 32-bit integers and a 0
+// each.
 func pair(i int) Mem {
 	var from []uint32
 	for pixel := range uint32(2) {
@@ -66,7 +67,8 @@ func pair(i int) Mem {
 	return words([]string{"pixels01", "pixels23"}[i], from...)
 }
 
-// addRows adds up count rows of n bytes, 32 columns at a time. The last 32 begin where they end with the row.
+// addRows computes the weighted sum of count rows of n bytes, 32 columns at a time. The last 32 are aligned to the end of the
+// row.
 func addRows() {
 	TEXT("addRows", NOSPLIT, "func(dst, src *byte, weights *int32, count, n int)")
 	Pragma("noescape")
@@ -117,5 +119,5 @@ func addRows() {
 	finish()
 }
 
-// eights orders groups of 4 bytes, which packing has taken from the lower halves of four registers and then from the upper ones.
+// eights returns the permutation that restores the order of 4-byte groups after packing, which interleaves register halves.
 func eights() Mem { return words("eights", 0, 4, 1, 5, 2, 6, 3, 7) }

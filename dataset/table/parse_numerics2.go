@@ -11,14 +11,14 @@ import (
 	"strings"
 )
 
-// This file reads tables by the rules of the first release, for runs that began with it: UTF-8 only, separated by commas
-// and quoted strictly, or separated by tabs and never quoted; every line that is not empty is a row.
+// This file parses tables as numerics version 2 did, for runs that started with it: UTF-8 only, either comma-separated with
+// strict quoting or tab-separated without quoting. Every non-empty line is a row.
 
-// parseReleased finds the rows of a file's content.
-func (t *Table) parseReleased(ctx context.Context, b []byte, o Options) error {
+// parseNumerics2 finds the rows of a file's content.
+func (t *Table) parseNumerics2(ctx context.Context, b []byte, o Options) error {
 	t.format = format{sep: ',', quote: '"'}
 	if bytes.HasPrefix(b, []byte{0xff, 0xfe}) || bytes.HasPrefix(b, []byte{0xfe, 0xff}) {
-		return fmt.Errorf("offset 0: the bytes % x are the byte order mark of UTF-16, want UTF-8", b[:2])
+		return fmt.Errorf("offset 0: found a UTF-16 byte order mark (% x), but the file must be UTF-8", b[:2])
 	}
 	t.text = bytes.TrimPrefix(b, []byte("\ufeff"))
 	if o.Delimiter == "tab" || o.Delimiter == "auto" && hasTabs(t.name) {
@@ -48,38 +48,38 @@ func (t *Table) parseReleased(ctx context.Context, b []byte, o Options) error {
 			}
 		}
 		if err != nil && (t.columns == nil || !errors.As(err, new(*csv.ParseError)) && !errors.As(err, new(rowError))) {
-			return &lineError{s.begun, err}
+			return &lineError{s.started, err}
 		}
-		if err := t.add(begin, s.begun, err); err != nil {
-			return &lineError{s.begun, err}
+		if err := t.add(begin, s.started, err); err != nil {
+			return &lineError{s.started, err}
 		}
 	}
 }
 
-// hasTabs reports whether a file's name is that of a table with tabs.
+// hasTabs reports whether a file name has the extension of a tab-separated table.
 func hasTabs(name string) bool {
 	ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz"))
 	return ext == ".tsv" || ext == ".tab"
 }
 
-// strictRows reads rows as encoding/csv does. That package reads those with quotes.
+// strictRows reads rows as encoding/csv does, and uses that package for rows with quotes.
 type strictRows struct {
 	format
-	text  []byte
-	end   int // of the last row
-	begun int // line that the last row begins in
-	line  int // after it
+	text    []byte
+	end     int // of the last row
+	started int // first line of the last row
+	line    int // after it
 
 	fields [][]byte
 	in     bytes.Reader
 	buf    *bufio.Reader
 }
 
-// readAhead is how many bytes the first release read at once beyond the limit of a row.
+// readAhead is the number of bytes that numerics version 2 buffered beyond the row size limit.
 const readAhead = 64 << 10
 
-// next returns the row that begins at an offset or after empty lines there, and its place: the end of the text if there is
-// none.
+// next returns the first non-empty row at or after offset at, and its offset. If there is none, the offset is the end of the
+// text.
 func (s *strictRows) next(at int) (fields [][]byte, begin int, err error) {
 	for ; ; s.line++ {
 		row, n := line(s.text[at:])
@@ -97,7 +97,7 @@ func (s *strictRows) next(at int) (fields [][]byte, begin int, err error) {
 			return fields, at, err
 		}
 		s.fields, _, _ = s.split(s.text[at:at+n], s.fields[:0])
-		s.end, s.begun = at+n, s.line
+		s.end, s.started = at+n, s.line
 		s.line++
 		return s.fields, at, nil
 	}
@@ -116,17 +116,17 @@ func (s *strictRows) quoted(at int) ([][]byte, error) {
 	r.FieldsPerRecord = -1
 	texts, err := r.Read()
 	n := int(r.InputOffset())
-	s.begun = s.line
+	s.started = s.line
 	s.end = at + n
 	s.line += bytes.Count(rest[:n], []byte{'\n'})
 	if n == len(rest) && s.end < len(s.text) {
-		return nil, fmt.Errorf("a row of more than %d bytes (is a quote never closed, or a line never ended?)", MaxRow)
+		return nil, fmt.Errorf("row exceeds %d bytes (unclosed quote or missing line ending?)", MaxRow)
 	}
 	if p := (*csv.ParseError)(nil); errors.As(err, &p) {
-		p.StartLine += s.begun - 1
-		p.Line += s.begun - 1
+		p.StartLine += s.started - 1
+		p.Line += s.started - 1
 		if p.Line > p.StartLine { // can't be skipped, since the rows in between would be missing
-			return nil, fmt.Errorf("a quote that begins in line %d is broken in line %d, column %d: %w", p.StartLine, p.Line, p.Column, p.Err)
+			return nil, fmt.Errorf("the quoted field that starts in line %d is malformed in line %d, column %d: %w", p.StartLine, p.Line, p.Column, p.Err)
 		}
 	}
 	s.fields = s.fields[:0]
@@ -136,7 +136,7 @@ func (s *strictRows) quoted(at int) ([][]byte, error) {
 	return s.fields, err
 }
 
-// add adds the row at an offset, which is in a line. A row with an error is a broken one.
+// add adds the row at offset at, which starts in the given line. If err is not nil, the row is recorded as malformed.
 func (r *rows) add(at, line int, err error) error {
 	if err == nil {
 		if len(r.starts)%markEvery == 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestSpellingsOfANameAreMerged(t *testing.T) {
+func TestSpellingsOfACategoryAreMerged(t *testing.T) {
 	names := map[string]*Tally{}
 	for name, n := range map[string]int{"<=50K": 9, "<=50K.": 4, ">50K": 5, "Sa\u0303o  Paulo": 1, "São Paulo": 3, "são paulo": 2, "A": 1, "a": 1, ".": 1, "hEd": 9, "hed": 8, "MacNeil": 9, "Macneil": 1} {
 		names[name] = &Tally{N: n}
@@ -22,7 +22,7 @@ func TestSpellingsOfANameAreMerged(t *testing.T) {
 	}
 }
 
-func TestSpellingsOfNumbersAndOfYesAndNoAreMerged(t *testing.T) {
+func TestSpellingsOfNumbersAndBooleansAreMerged(t *testing.T) {
 	for _, c := range []struct{ names, want []string }{
 		{[]string{"1", "1.0", "2.00", "2", "10"}, []string{"1.0=1", "2.00=2"}},
 		{[]string{"True", "1", "False", "0", "no"}, []string{"False=0", "True=1", "no=0"}},

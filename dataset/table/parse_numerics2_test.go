@@ -35,7 +35,7 @@ func referenceRows(text string, tab bool) (rows []string) {
 			err = checkFields(0, asBytes(fields), 0)
 		}
 		if p := (*csv.ParseError)(nil); errors.As(err, &p) && p.Line > p.StartLine {
-			return append(rows, fmt.Sprintf("line %d: a quote that begins in line %d is broken in line %d, column %d: %v", line, p.StartLine, p.Line, p.Column, p.Err))
+			return append(rows, fmt.Sprintf("line %d: the quoted field that starts in line %d is malformed in line %d, column %d: %v", line, p.StartLine, p.Line, p.Column, p.Err))
 		}
 		switch {
 		case err != nil && width == 0:
@@ -91,7 +91,7 @@ func asBytes(fields []string) (all [][]byte) {
 }
 
 // releasedRows returns what this package makes of the text, in the form of referenceRows.
-func releasedRows(t *testing.T, text string, tab bool) (rows []string) {
+func numerics2Rows(t *testing.T, text string, tab bool) (rows []string) {
 	o := Options{Delimiter: "comma", NoHeader: true, Released: true}
 	if tab {
 		o.Delimiter = "tab"
@@ -117,12 +117,12 @@ func releasedRows(t *testing.T, text string, tab bool) (rows []string) {
 	return rows
 }
 
-func TestReleasedRulesAreThoseOfTheFirstRelease(t *testing.T) {
+func TestNumerics2ParsesAsTheFirstRelease(t *testing.T) {
 	pieces := []string{"a", "b", " ", ",", ",", ",", "\n", "\n", "\r\n", "\r", "\t", "\t", `"`, `"x"`, `"y,""z"""`, "\"\r\n\"", "é", "\xff", "\x00", ";", "#"}
 	rapid.Check(t, func(r *rapid.T) {
 		text := strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 40).Draw(r, "text"), "")
 		for _, tab := range []bool{false, true} {
-			got, want := releasedRows(t, text, tab), referenceRows(text, tab)
+			got, want := numerics2Rows(t, text, tab), referenceRows(text, tab)
 			if len(want) > 0 && strings.HasPrefix(want[len(want)-1], "line ") { // such an error ends the reading
 				want = want[len(want)-1:]
 			}

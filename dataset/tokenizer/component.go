@@ -3,17 +3,18 @@ package tokenizer
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 )
 
-// kinds has a constructor for each part that a section of tokenizer.json may name as its type. The constructor sets the
-// defaults of fields that old files lack.
+// kinds maps the type names in a section of tokenizer.json to constructors. A constructor sets the defaults of fields that old
+// files omit.
 type kinds[T any] map[string]func() T
 
-// decode reads a part of a section and checks it. null is no part.
+// decode parses and validates a component. It returns the zero value for null.
 func (k kinds[T]) decode(section string, raw json.RawMessage) (part T, err error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return part, nil
@@ -42,40 +43,54 @@ func (k kinds[T]) decode(section string, raw json.RawMessage) (part T, err error
 	return part, nil
 }
 
-// list decodes the parts of a sequence.
-func (k kinds[T]) list(section string, raw []json.RawMessage) ([]T, error) {
-	parts := make([]T, 0, len(raw))
-	for i, r := range raw {
+// list decodes the components of a sequence, and rewrites *raw in canonical form, so that equal tokenizers marshal identically.
+func (k kinds[T]) list(section string, raw *[]json.RawMessage) (parts []T, err error) {
+	canonical := []json.RawMessage{}
+	for i, r := range *raw {
 		part, err := k.decode(fmt.Sprintf("%s[%d]", section, i), r)
 		if err != nil {
 			return nil, err
 		}
-		if any(part) != nil {
-			parts = append(parts, part)
+		if any(part) == nil {
+			continue
 		}
+		if r, err = encoded(part); err != nil {
+			return nil, err
+		}
+		parts, canonical = append(parts, part), append(canonical, r)
 	}
+	*raw = canonical
 	return parts, nil
 }
 
-// kind is the name of a part's type, its first field.
+// kind is the type name of a component, and its first field.
 type kind struct {
 	Type string `json:"type"`
 }
 
 func (k kind) kindName() string { return k.Type }
 
-// pattern is a text or a regular expression.
+// pattern is a literal string or a regular expression.
 type pattern struct {
 	String *string `json:"String,omitempty"`
 	Regex  *string `json:"Regex,omitempty"`
 }
 
-func (p pattern) check() error {
-	if (p.String == nil) == (p.Regex == nil) {
-		return fmt.Errorf("pattern: want either String or Regex")
-	}
-	return nil
+// tokenWith is a token and its id or score, encoded as a list: ["[SEP]", 102].
+type tokenWith[T any] struct {
+	token string
+	value T
 }
+
+func (t *tokenWith[T]) UnmarshalJSON(raw []byte) error {
+	var pair []json.RawMessage
+	if err := json.Unmarshal(raw, &pair); err != nil || len(pair) != 2 {
+		return errors.New("expected a list of a token and a number")
+	}
+	return errors.Join(json.Unmarshal(pair[0], &t.token), json.Unmarshal(pair[1], &t.value))
+}
+
+func (t tokenWith[T]) MarshalJSON() ([]byte, error) { return encoded([]any{t.token, t.value}) }
 
 // maxDepth is the limit of nested objects and arrays. Published files have 5.
 const maxDepth = 32
@@ -93,7 +108,7 @@ func checkDepth(file []byte) error {
 			}
 		case '{', '[':
 			if depth++; depth > maxDepth {
-				return fmt.Errorf("offset %d: more than %d objects and lists inside each other", i, maxDepth)
+				return fmt.Errorf("offset %d: JSON is nested more than %d levels deep", i, maxDepth)
 			}
 		case '}', ']':
 			depth--
@@ -102,7 +117,7 @@ func checkDepth(file []byte) error {
 	return nil
 }
 
-// encoded is json.Marshal, but leaves < and > as they are, which many special tokens have.
+// encoded is json.Marshal without HTML escaping, since many special tokens contain < and >.
 func encoded(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

@@ -8,11 +8,11 @@ import (
 	"testing/iotest"
 )
 
-func TestOtherFilesAreNamed(t *testing.T) {
+func TestOtherFileTypesAreReported(t *testing.T) {
 	for text, want := range map[string]string{
 		"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1": "save it as .xlsx",
 		"%PDF-1.7\n":                       "PDF",
-		"\x89PNG\r\n\x1a\n":                "picture",
+		"\x89PNG\r\n\x1a\n":                "an image",
 		"\n<!DOCTYPE html>\n<html>":        "web page",
 		"[{\"a\": 1}]":                     "JSON",
 		"PK\x03\x04mimetypeapplication/vnd.oasis.opendocument.spreadsheetPK": "OpenDocument",
@@ -27,12 +27,12 @@ func TestOtherFilesAreNamed(t *testing.T) {
 	}
 }
 
-// Nobody should wait until a large file is read that is no table.
-func TestOtherFilesAreRefusedByTheirBeginning(t *testing.T) {
+// A large file that is not a table is rejected without reading all of it.
+func TestOtherFilesAreRejectedByTheirBeginning(t *testing.T) {
 	for _, head := range []string{strings.Repeat("\x00", kindBytes), "%PDF-1.7" + strings.Repeat("x", kindBytes)} {
 		rest := iotest.ErrReader(errors.New("the rest is read"))
 		_, err := Read(t.Context(), io.MultiReader(strings.NewReader(head), rest), "a.csv", t.TempDir(), Options{})
-		if err == nil || !strings.Contains(err.Error(), "a.csv: this is ") {
+		if err == nil || !strings.Contains(err.Error(), "a.csv: this is ") && !strings.Contains(err.Error(), "a.csv: not a text file") {
 			t.Errorf("%q…: %v", head[:8], err)
 		}
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture/pixel"
 )
 
-// white is the greatest value of 16 bits.
+// white is the maximum 16-bit value.
 const white = 1<<16 - 1
 
-// Peak returns the brightest value of a file of 16-bit gray, and false for any other file.
+// Peak returns the maximum value of a 16-bit grayscale image. deep is false for any other file.
 func Peak(file []byte) (peak int, deep bool) {
 	img, _, err := decode(file)
 	if err != nil {
-		return 0, false // Decode names the error
+		return 0, false // Decode reports the error
 	}
 	g, deep := img.(*image.Gray16)
 	if !deep {
@@ -30,7 +30,7 @@ func Peak(file []byte) (peak int, deep bool) {
 	return peak, true
 }
 
-// LevelsFor returns Steps.Levels for pictures whose brightest value is peak. Cameras and scanners put 10, 12 or 14 bits into 16.
+// LevelsFor returns Steps.Levels for images whose maximum value is peak. Cameras and scanners store 10, 12 or 14 bits in 16.
 func LevelsFor(peak int) int {
 	for _, bits := range []int{8, 10, 12, 14} {
 		if peak < 1<<bits {
@@ -40,17 +40,17 @@ func LevelsFor(peak int) int {
 	return white
 }
 
-// DecodeDeep is Decode for data with Levels: black is 0 and white is 65535. Pictures of 8 bits have the same shades as with
-// Decode.
+// DecodeDeep is like Decode for 16-bit data, which has Levels set: black is 0 and white is 65535. 8-bit images are scaled to that
+// range.
 func (s Steps) DecodeDeep(file []byte, dst []uint16) error {
 	if len(dst) != s.Len() {
 		panic(fmt.Sprintf("picture: decode into %d values, want %d", len(dst), s.Len()))
 	}
-	img, turned, err := decode(file)
+	img, exif, err := decode(file)
 	if err != nil {
 		return err
 	}
-	w, h := turned.size(s.Width, s.Height)
+	w, h := exif.size(s.Width, s.Height)
 	b, ch := img.Bounds(), s.Channels()
 	pix := make([]uint16, 0, b.Dx()*b.Dy()*ch)
 	if g, ok := img.(*image.Gray16); ok {
@@ -69,7 +69,7 @@ func (s Steps) DecodeDeep(file []byte, dst []uint16) error {
 			}
 		}
 	}
-	turn(turned, dst, resizeDeep(pix, b.Dx(), b.Dy(), w, h, ch, s.Filter), s.Width, s.Height, ch)
+	orient(exif, dst, resizeDeep(pix, b.Dx(), b.Dy(), w, h, ch, s.Filter), s.Width, s.Height, ch)
 	return nil
 }
 

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// appendForm appends text in a form of Unicode. Characters that are newer than the library's tables stay as they are, and
-// nothing moves past them.
+// appendForm appends text in a Unicode normalization form. Characters newer than Hugging Face's tables are left unchanged, and
+// nothing is reordered across them.
 func appendForm(dst, text []byte, form norm.Form) []byte {
 	from := 0
 	for i := 0; i < len(text); {
@@ -28,10 +28,10 @@ func appendForm(dst, text []byte, form norm.Form) []byte {
 	return append(dst, known(text[from:], form)...)
 }
 
-// joiner is U+034F. Package norm puts it between marks when there are more than 30 on one character, and the library doesn't.
+// joiner is U+034F. Package norm inserts it after 30 combining marks on one character; Hugging Face does not.
 var joiner = []byte("\u034f")
 
-// known returns a form of a text without unknown characters.
+// known normalizes a text that has no unknown characters.
 func known(text []byte, form norm.Form) []byte {
 	if b := form.Bytes(text); bytes.Count(b, joiner) == bytes.Count(text, joiner) {
 		return b

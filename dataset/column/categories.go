@@ -12,11 +12,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Fold returns what names that differ only by case, blanks, the composition of accents, a period at the end or the zeros
-// of a whole number (1 and 1.0) have in common.
+// Fold returns the canonical form of a category. It ignores case, whitespace, Unicode normalization, a trailing period and the
+// trailing zeros of an integer (1 and 1.0).
 func Fold(name string) string {
-	folded := strings.ToLower(strings.Join(strings.FieldsFunc(norm.NFKC.String(name), isBlank), " "))
-	if whole, ok := strings.CutSuffix(folded, "."); ok && whole != "" { // test sets may end their labels so: <=50K.
+	folded := strings.ToLower(strings.Join(strings.FieldsFunc(norm.NFKC.String(name), isSpace), " "))
+	if whole, ok := strings.CutSuffix(folded, "."); ok && whole != "" { // some test sets end their labels with a period: <=50K.
 		return whole
 	}
 	if i := strings.LastIndexAny(folded, ".,"); i > 0 && allDigits(folded[:i]) && strings.Trim(folded[i+1:], "0") == "" && folded[i:] != ",000" {
@@ -25,10 +25,10 @@ func Fold(name string) string {
 	return folded
 }
 
-// foldTruth returns what the spellings of yes and no have in common, such as True and 1, if names are nothing else, and
-// nil otherwise.
+// foldTruth returns a function that canonicalizes Boolean spellings such as True and 1, or nil unless all categories are
+// Booleans.
 func foldTruth(names map[string]*Tally) func(string) string {
-	if len(names) < 3 || !sayYesOrNo(names) {
+	if len(names) < 3 || !allBooleans(names) {
 		return nil
 	}
 	return func(name string) string {
@@ -37,12 +37,11 @@ func foldTruth(names map[string]*Tally) func(string) string {
 	}
 }
 
-// Merged lists spellings of one name, the most frequent first.
+// Merged lists the spellings of one category, most frequent first.
 type Merged []string
 
-// MergeNames finds names that Fold makes the same, and if truths, also those that say yes or no in other words. same has the
-// most frequent spelling for each of the others. Single letters are kept apart if both cases occur: A and a are often classes
-// of their own.
+// MergeNames groups the categories that are equal under [Fold] and, if truths is set, equivalent Boolean spellings. same maps
+// each variant to the most frequent spelling. Single letters keep their case, since A and a are often distinct classes.
 func MergeNames(names map[string]*Tally, truths bool) (same map[string]string, merged []Merged) {
 	groups := map[string]Merged{}
 	var truth func(string) string
@@ -65,7 +64,7 @@ func MergeNames(names map[string]*Tally, truths bool) (same map[string]string, m
 			continue
 		}
 		slices.SortStableFunc(g, func(a, b string) int { return names[b].N - names[a].N })
-		g = slices.DeleteFunc(g, func(name string) bool { return name != g[0] && isOwn(name, g[0], names) })
+		g = slices.DeleteFunc(g, func(name string) bool { return name != g[0] && isDistinct(name, g[0], names) })
 		if len(g) == 1 {
 			continue
 		}
@@ -77,9 +76,9 @@ func MergeNames(names map[string]*Tally, truths bool) (same map[string]string, m
 	return same, merged
 }
 
-// isOwn reports whether a name is a class of its own, although Fold makes it the same as the usual one: both are frequent, and
-// one has a capital letter inside of a word, as hEd beside hed.
-func isOwn(name, usual string, names map[string]*Tally) bool {
+// isDistinct reports whether a spelling is a separate class although it folds to the same form as the usual one: both are
+// frequent, and one has an upper-case letter inside a word, as with hEd and hed.
+func isDistinct(name, usual string, names map[string]*Tally) bool {
 	const frequent, share = 5, 4
 	n := names[name].N
 	return n >= frequent && share*n >= names[usual].N && (hasInnerCapital(name) || hasInnerCapital(usual))
@@ -96,7 +95,7 @@ func hasInnerCapital(name string) bool {
 	return false
 }
 
-// Sort sorts names, by value if all are numbers.
+// Sort sorts categories: numerically if all are numbers, otherwise lexically.
 func Sort(names []string) {
 	values := make(map[string]float64, len(names))
 	for _, name := range names {

@@ -9,43 +9,43 @@ import (
 	"unicode/utf8"
 )
 
-// This file finds letters that were lost before the table was read: some program saved it in an encoding that lacks them,
-// or read it in another one than it was saved in.
+// This file detects garbled characters (mojibake): the table was saved in an encoding that cannot represent them, or was decoded
+// with the wrong encoding, before it got here.
 
 const (
-	damageBytes = 16 << 20 // of a table that are searched
-	damageFound = 10_000   // places that are looked at closely
-	shortField  = 5        // words; a question mark inside of a word of a longer field may also lack the blank after it
+	garbledBytes   = 16 << 20 // bytes of a table that are searched
+	garbledMatches = 10_000   // maximum number of matches examined
+	shortField     = 5        // words; in a longer field, a question mark inside a word may just be missing its space
 )
 
-// damage is what one column has lost.
-type damage struct {
+// garbledColumn describes the garbled characters in one column.
+type garbledColumn struct {
 	column  int
 	sure    bool
-	fields  int // with a damaged word
+	fields  int // number of fields with a garbled word
 	example string
 	at      int // offset of the example
 }
 
-// warnOfDamage warns of each column with damaged letters.
-func (t *Table) warnOfDamage() {
+// warnGarbled warns about each column with garbled characters.
+func (t *Table) warnGarbled() {
 	if t.Len() == 0 {
 		return
 	}
-	var all []*damage
-	text, found := t.text[:min(len(t.text), damageBytes)], 0
+	var all []*garbledColumn
+	text, found := t.text[:min(len(t.text), garbledBytes)], 0
 	rows := sort.Search(t.Len(), func(i int) bool { return int(t.starts[i]) >= len(text) })
 	var fields [][]byte
 	for i, c := range text {
-		if c != '?' && c != 0xc2 && c != 0xc3 && c != 0xef || !isDamaged(text, i) {
+		if c != '?' && c != 0xc2 && c != 0xc3 && c != 0xef || !isGarbled(text, i) {
 			continue
 		}
-		if found++; found == damageFound {
+		if found++; found == garbledMatches {
 			rows = sort.Search(rows, func(k int) bool { return int(t.starts[k]) >= i })
 			break
 		}
 		word := t.wordAt(text, i)
-		if text[i] == '?' && bytes.ContainsAny(word, "/=&:@.") { // an address, which has a question mark in it
+		if text[i] == '?' && bytes.ContainsAny(word, "/=&:@.") { // a URL
 			continue
 		}
 		row := sort.Search(rows, func(k int) bool { return int(t.starts[k]) > i }) - 1
@@ -58,37 +58,37 @@ func (t *Table) warnOfDamage() {
 			var n int
 			var err error
 			if fields, n, err = t.format.split(t.text[t.starts[row]:], fields[:0]); err != nil || i >= int(t.starts[row])+n {
-				continue // in a row that is no sample
+				continue // in a skipped row
 			}
 		}
 		k := slices.IndexFunc(fields, func(f []byte) bool { return bytes.Contains(f, word) })
 		if k < 0 || k >= t.width {
 			continue
 		}
-		at := slices.IndexFunc(all, func(d *damage) bool { return d.column == k })
+		at := slices.IndexFunc(all, func(d *garbledColumn) bool { return d.column == k })
 		if at < 0 {
 			at = len(all)
-			all = append(all, &damage{column: k, example: short(word), at: i})
+			all = append(all, &garbledColumn{column: k, example: short(word), at: i})
 		}
 		all[at].fields++
 		all[at].sure = all[at].sure || text[i] != '?' || len(bytes.Fields(fields[k])) <= shortField
 	}
-	all = slices.DeleteFunc(all, func(d *damage) bool { return !d.sure && 10*d.fields < rows })
+	all = slices.DeleteFunc(all, func(d *garbledColumn) bool { return !d.sure && 10*d.fields < rows })
 	c := lineCounter{text: t.text, line: 1}
-	const most = 5 // columns that are named
+	const most = 5 // columns reported individually
 	for i, d := range all {
 		if i == most {
-			t.warn("letters seem to be lost in %d more columns", len(all)-most)
+			t.warn("%d more columns appear to contain garbled characters", len(all)-most)
 			break
 		}
-		t.warn("column %s: letters seem to be lost, such as in %q in line %d (was the file saved in a wrong encoding? export it again as UTF-8)",
+		t.warn("column %s: characters appear to be garbled, as in %q in line %d (the file may have been saved in the wrong encoding; export it again as UTF-8)",
 			short([]byte(t.columns[d.column])), d.example, c.to(d.at))
 	}
 }
 
-// isDamaged reports whether the character at offset i shows a lost letter. It is a question mark between letters, U+FFFD, a
-// control character beyond ASCII, or the beginning of UTF-8 that was read as windows-1252.
-func isDamaged(text []byte, i int) bool {
+// isGarbled reports whether the character at offset i is a sign of an encoding error: a question mark between letters, U+FFFD, a
+// C1 control character, or the lead byte of UTF-8 that was decoded as windows-1252.
+func isGarbled(text []byte, i int) bool {
 	r, n := utf8.DecodeRune(text[i:])
 	next, _ := utf8.DecodeRune(text[i+n:])
 	switch {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// This file finds rows that programs and people add to a table and that are no samples: the units of the columns below the
-// header, and remarks below the table. Totals are in totals.go.
+// This file finds rows that are not samples: a row of units below the header, and footnotes below the table. Totals are handled
+// in totals.go.
 
 // isNumber reports whether a field is written as a number, with a decimal point or comma.
 func isNumber(b []byte) bool {
@@ -29,8 +29,8 @@ func number(b []byte) (float64, bool) {
 	return v, err == nil
 }
 
-// hasUnits reports whether the row after the header has the units of the columns: something that looks like one in each
-// column of numbers that it fills, and in the others nothing but brackets.
+// hasUnits reports whether the row after the header holds units: each of its non-empty fields is either a plausible unit in a
+// numeric column, or in brackets.
 func (l *layout) hasUnits() bool {
 	body := l.body()
 	if l.header < 0 || len(body) < 3 || len(body[0].fields) != l.width {
@@ -48,7 +48,7 @@ func (l *layout) hasUnits() bool {
 		switch numbers, others := l.count(body[1:], i); {
 		case numbers > 0 && numbers >= 4*others && isUnit(string(unit)):
 			units++
-		case string(unit) == "-": // a number without a unit
+		case string(unit) == "-": // dimensionless
 			dashes++
 		case !bracketed:
 			return false
@@ -57,7 +57,7 @@ func (l *layout) hasUnits() bool {
 	return units > 0 || dashes > 0 || brackets == l.width
 }
 
-// looksLikeValues reports whether the header has a number above each column of numbers.
+// looksLikeValues reports whether the header has a number above every numeric column.
 func (l *layout) looksLikeValues() bool {
 	numeric := 0
 	for i, name := range l.rows[l.header].fields[:min(l.width, len(l.rows[l.header].fields))] {
@@ -71,7 +71,7 @@ func (l *layout) looksLikeValues() bool {
 	return numeric > 0
 }
 
-// count returns how many rows have a number in a column, and how many something else.
+// count returns the number of numeric and non-numeric fields in a column.
 func (l *layout) count(rows []headRow, column int) (numbers, others int) {
 	for _, r := range rows {
 		switch {
@@ -85,19 +85,19 @@ func (l *layout) count(rows []headRow, column int) (numbers, others int) {
 	return numbers, others
 }
 
-// noUnits are marks for missing values and the like, in lower case.
+// noUnits lists missing-value markers and similar words that are not units, in lower case.
 var noUnits = strings.Fields("na n/a nan null nil none ? - -- . missing unknown inf true false yes no x")
 
-// isUnit reports whether a field in a column of numbers may be its unit.
+// isUnit reports whether a field in a numeric column may be its unit.
 func isUnit(s string) bool {
 	const longest = 16
 	return len(s) <= longest && !isNumber([]byte(s)) && s[0] != '#' && !slices.Contains(noUnits, strings.ToLower(s))
 }
 
-// dropRemarks removes broken rows at the end of the table that are a remark: they have only one field, or are in brackets, such as
-// (60 rows). at has the offsets of the broken rows.
-func (t *Table) dropRemarks(at []int) {
-	const most = 5 // lines; more are rows that lack something
+// dropFootnotes removes trailing malformed rows that are footnotes: they have a single field, or are in parentheses, such as (60
+// rows). at holds the offsets of the malformed rows.
+func (t *Table) dropFootnotes(at []int) {
+	const most = 5 // lines; any more are probably incomplete rows
 	n, notes := len(t.gaps), t.notes
 	for ; n > 0 && n <= len(at) && int(t.gaps[n-1]) == len(t.starts) && t.width > 1; n-- {
 		row, _ := line(t.text[at[n-1]:])

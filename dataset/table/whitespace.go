@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// This file reads texts whose columns are divided by blanks, as R's write.table and many older data sets have them. Texts may
-// have blanks, too, so they are read only if the delimiter says so.
+// This file reads whitespace-separated tables, as written by R's write.table and found in many older datasets. Since text fields
+// may contain spaces too, this format is used only if the delimiter selects it.
 
-// Blank is the name of the delimiter for any number of blanks.
+// Blank is the delimiter name for any run of spaces and tabs.
 const Blank = "blank"
 
-// byBlanks writes a text down in cellFormat, a line for each line.
-func byBlanks(text []byte) []byte {
+// fromWhitespace converts a whitespace-separated table to cellFormat, line by line.
+func fromWhitespace(text []byte) []byte {
 	out := cells{text: make([]byte, 0, len(text))}
 	var fields [][]byte
 	for len(text) > 0 {
 		row, n := line(text)
-		if fields = splitBlanks(row, fields[:0]); !isRule(row) {
+		if fields = splitWhitespace(row, fields[:0]); !isRule(row) {
 			for _, f := range fields {
 				out.add(f)
 			}
@@ -28,9 +28,9 @@ func byBlanks(text []byte) []byte {
 	return out.text
 }
 
-// splitBlanks appends the fields of a line to dst. A field in quotes may have blanks, and quotes that are doubled or have a
-// backslash before them.
-func splitBlanks(row []byte, dst [][]byte) [][]byte {
+// splitWhitespace appends the fields of a line to dst. A quoted field may contain spaces, and quotes that are doubled or escaped
+// with a backslash.
+func splitWhitespace(row []byte, dst [][]byte) [][]byte {
 	for {
 		if row = bytes.TrimLeft(row, " \t"); len(row) == 0 {
 			return dst
@@ -47,7 +47,7 @@ func splitBlanks(row []byte, dst [][]byte) [][]byte {
 	}
 }
 
-// inQuotes returns the field in quotes that b begins with, and its length with them. A blank or the end has to follow.
+// inQuotes returns the quoted field at the start of b, and its length including the quotes. Whitespace or the end must follow.
 func inQuotes(b []byte) (field []byte, n int, ok bool) {
 	if b[0] != '"' {
 		return nil, 0, false
@@ -68,13 +68,13 @@ func inQuotes(b []byte) (field []byte, n int, ok bool) {
 	return nil, 0, false
 }
 
-// hasBlankColumns reports whether blanks divide nearly all rows into the same number of fields, and the first one, too, which
-// may lack the name of the first column.
-func hasBlankColumns(text []byte, rows []headRow) bool {
+// hasWhitespaceColumns reports whether whitespace splits nearly all rows into the same number of fields. The header may omit the
+// name of the first column.
+func hasWhitespaceColumns(text []byte, rows []headRow) bool {
 	counts := make([]int, len(rows))
 	var fields [][]byte
 	for i, r := range rows {
-		fields = splitBlanks(bytes.TrimRight(text[r.at:r.end], "\r\n"), fields[:0])
+		fields = splitWhitespace(bytes.TrimRight(text[r.at:r.end], "\r\n"), fields[:0])
 		counts[i] = len(fields)
 	}
 	if len(rows) < 3 || counts[0] < 2 {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestLinesAroundTheRowsAreNoRows(t *testing.T) {
+func TestLinesAroundTheRowsAreNotRows(t *testing.T) {
 	want := [][]string{{"town", "size"}, {"Ulm", "5"}, {"Bonn", "6"}, {"Jena", "7"}}
 	for name, text := range map[string]string{
 		"SQL Server":   "town,size\n----,----\nUlm,5\nBonn,6\nJena,7\n",
@@ -25,7 +25,7 @@ func TestLinesAroundTheRowsAreNoRows(t *testing.T) {
 	}
 }
 
-func TestNamesOfGroupsAreNoColumns(t *testing.T) {
+func TestGroupLabelsAreNotColumnNames(t *testing.T) {
 	_, got := read(t, "place,,money\ntown,size,price\nUlm,5,7\nBonn,6,8\n", Options{})
 	if want := [][]string{{"town", "size", "price"}, {"Ulm", "5", "7"}, {"Bonn", "6", "8"}}; !cmp.Equal(want, got) {
 		t.Error(cmp.Diff(want, got))
@@ -39,8 +39,8 @@ func TestColumnsWithoutNamesGetTheirNumbers(t *testing.T) {
 	}
 }
 
-// TestBlanksSeparateFieldsIfTheDelimiterSaysSo reads what R, pandas and SQL Server print.
-func TestBlanksSeparateFieldsIfTheDelimiterSaysSo(t *testing.T) {
+// TestWhitespaceSeparatesFieldsIfTheDelimiterSaysSo reads what R, pandas and SQL Server print.
+func TestWhitespaceSeparatesFieldsIfTheDelimiterSaysSo(t *testing.T) {
 	named, plain := [][]string{{"", "town", "size"}, {"1", "Ulm", "5"}, {"2", "Bad Ems", "6"}, {"3", "Jena", "7"}}, [][]string{{"town", "size"}, {"Ulm", "5"}, {"Bonn", "6"}, {"Jena", "7"}}
 	for text, want := range map[string][][]string{
 		"\"town\" \"size\"\n\"1\" \"Ulm\" 5\n\"2\" \"Bad Ems\" 6\n\"3\" \"Jena\" 7\n":  named,
@@ -60,15 +60,15 @@ func TestBlanksSeparateFieldsIfTheDelimiterSaysSo(t *testing.T) {
 	}
 }
 
-func TestWhatSeparatesNoFieldsIsNamed(t *testing.T) {
+func TestUnsupportedSeparatorsAreReported(t *testing.T) {
 	for text, want := range map[string]string{
-		"town，size\nUlm，5\nBonn，6\n":                       `"，" seems to separate the fields`,
-		"km,price\n81,734,5\n120,100,6\n95,500,7\n":        "2 names of columns, but the rows below have 3 fields (are there commas",
-		"km,price\n81,734,5\n":                             "2 names of columns, but the rows below have 3 fields (are there commas",
-		"width,kind\n5,1,a\n4,8,b\n6,3,a\n":                "2 names of columns, but the rows below have 3 fields (are there commas",
-		"text,kind\nSlow, dull,bad\nFine, good,good\n":     "2 names of columns, but the rows below have 3 fields",
-		"town^size\nUlm^5\nBonn^6\n":                       `"^" seems to separate the fields`,
-		"text,kind\n“Slow, dull”,bad\n“Fine, good”,good\n": "“ and ” are no quotes",
+		"town，size\nUlm，5\nBonn，6\n":                       `the separator appears to be "，"`,
+		"km,price\n81,734,5\n120,100,6\n95,500,7\n":        "the header has 2 columns, but the rows have 3 fields (do unquoted numbers",
+		"km,price\n81,734,5\n":                             "the header has 2 columns, but the rows have 3 fields (do unquoted numbers",
+		"width,kind\n5,1,a\n4,8,b\n6,3,a\n":                "the header has 2 columns, but the rows have 3 fields (do unquoted numbers",
+		"text,kind\nSlow, dull,bad\nFine, good,good\n":     "the header has 2 columns, but the rows have 3 fields",
+		"town^size\nUlm^5\nBonn^6\n":                       `the separator appears to be "^"`,
+		"text,kind\n“Slow, dull”,bad\n“Fine, good”,good\n": "not with “ and ”",
 	} {
 		if _, err := Read(t.Context(), strings.NewReader(text), "", t.TempDir(), Options{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
@@ -76,7 +76,7 @@ func TestWhatSeparatesNoFieldsIsNamed(t *testing.T) {
 	}
 }
 
-func TestExcelForMacWritesItsOwnLetters(t *testing.T) {
+func TestExcelForMacUsesMacRoman(t *testing.T) {
 	_, got := read(t, "town,size\rK\x9aln,5\rBonn,6\r", Options{})
 	if want := [][]string{{"town", "size"}, {"Köln", "5"}, {"Bonn", "6"}}; !cmp.Equal(want, got) {
 		t.Error(cmp.Diff(want, got))

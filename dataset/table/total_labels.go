@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// totalWords are names of rows that sum up others, in lower case. meanWords are those of means.
+// totalWords and meanWords are the labels of total and mean rows, in lower case.
 var (
 	totalWords = wordSet(`total totals subtotal subtotals sum sums count all summe zwischensumme gesamt gesamtsumme gesamtergebnis
 		ergebnis insgesamt somme ensemble suma totale totaal soma razem итого всего сумма 合計 小計 合计 小计 总计`)
@@ -26,13 +26,13 @@ type label uint8
 
 const (
 	ordinary    label = iota
-	namesTotal        // "Total sales" and "All", which may be names, too
+	namesTotal        // "Total sales" and "All", which may also be categories
 	endsInTotal       // "Bonn Total"
 	onlyTotal         // "Total", "Grand total:"
 	onlyMean          // "Average"
 )
 
-// weakWords are totalWords that names of people and things begin or end with, too.
+// weakWords are totalWords that also start or end ordinary names.
 var weakWords = wordSet("sum sums count all ensemble")
 
 // labelOf finds totalWords and meanWords at the beginning and at the end of a field.

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// repairJPEG returns a JPEG that the decoder reads in place of one that lacks what other programs do without: the mark
-// at the end, Adobe's note that four colours are CMYK, or the usual Huffman tables, which cameras leave out of films.
+// repairJPEG patches omissions that other decoders tolerate: the end-of-image marker, the Adobe segment that declares four
+// channels as CMYK, or the standard Huffman tables, which Motion JPEG frames omit. It returns nil for other errors.
 func repairJPEG(file []byte, cause error) []byte {
 	text := ""
 	if unsupported := jpeg.UnsupportedError(""); errors.As(cause, &unsupported) {
@@ -26,22 +26,22 @@ func repairJPEG(file []byte, cause error) []byte {
 		const transform = 0 // none: the colours are CMYK
 		return insert(file, 0xee, append([]byte("Adobe\x00\x64\x00\x00\x00\x00"), transform))
 	case text == "uninitialized Huffman table":
-		return insert(file, 0xc4, usualTables())
+		return insert(file, 0xc4, standardTables())
 	}
 	return nil
 }
 
-// usualTables returns the Huffman tables of the JPEG standard, which the encoder writes into each file.
-func usualTables() []byte {
+// standardTables returns the Huffman tables of the JPEG standard, which the encoder writes into every file.
+func standardTables() []byte {
 	var b bytes.Buffer
 	if err := jpeg.Encode(&b, image.NewYCbCr(image.Rect(0, 0, 1, 1), image.YCbCrSubsampleRatio444), nil); err != nil {
-		return nil // never: a buffer takes everything
+		return nil // unreachable: writes to a buffer don't fail
 	}
 	_, tables, _ := bytes.Cut(b.Bytes(), []byte{0xff, 0xc4})
 	return tables[2:binary.BigEndian.Uint16(tables)]
 }
 
-// insert puts a segment after the mark that begins a JPEG.
+// insert adds a segment after the start-of-image marker.
 func insert(file []byte, mark byte, data []byte) []byte {
 	out := append(make([]byte, 0, len(file)+len(data)+4), 0xff, 0xd8, 0xff, mark)
 	out = binary.BigEndian.AppendUint16(out, uint16(len(data)+2))

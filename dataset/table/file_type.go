@@ -13,30 +13,30 @@ import (
 	"github.com/dlnode/dlnode/dataset/charset"
 )
 
-// foreign are the beginnings of files that are no tables, with what they are.
+// foreign lists the signatures of files that are not tables, with the error for each.
 var foreign = []struct{ head, what string }{
-	{"\xd0\xcf\x11\xe0", "this is an old workbook (.xls), or one with a password: save it as .xlsx or CSV"},
+	{"\xd0\xcf\x11\xe0", "this is a legacy (.xls) or password-protected workbook: save it as .xlsx or CSV"},
 	{"%PDF", "this is a PDF document, not a table: save the table as CSV"},
-	{"\x89PNG", "this is a picture, not a table"},
-	{"\xff\xd8\xff", "this is a picture, not a table"},
-	{"GIF8", "this is a picture, not a table"},
+	{"\x89PNG", "this is an image, not a table"},
+	{"\xff\xd8\xff", "this is an image, not a table"},
+	{"GIF8", "this is an image, not a table"},
 	{"{\\rtf", "this is a text document (RTF), not a table: save it as CSV"},
 	{"SQLite format 3", "this is an SQLite database: export the table as CSV"},
 	{"\x89HDF", "this is an HDF5 file: save the table as CSV or Parquet"},
 	{"ARROW1", "this is a Feather file: save the table as CSV or Parquet"},
 	{"\x93NUMPY", "this is a NumPy array: use the kind npz"},
-	{"\x28\xb5\x2f\xfd", "the file is compressed with zstd: unpack it, or use gzip"},
-	{"BZh", "the file is compressed with bzip2: unpack it, or use gzip"},
-	{"\xfd7zXZ", "the file is compressed with xz: unpack it, or use gzip"},
-	{"7z\xbc\xaf", "this is an archive (7z): unpack it"},
-	{"Rar!", "this is an archive (RAR): unpack it"},
+	{"\x28\xb5\x2f\xfd", "the file is compressed with zstd: decompress it, or use gzip"},
+	{"BZh", "the file is compressed with bzip2: decompress it, or use gzip"},
+	{"\xfd7zXZ", "the file is compressed with xz: decompress it, or use gzip"},
+	{"7z\xbc\xaf", "this is an archive (7z): extract it"},
+	{"Rar!", "this is an archive (RAR): extract it"},
 }
 
-// kindBytes is how much of a file shows whether it can be a table.
+// kindBytes is the number of leading bytes used to detect the file type.
 const kindBytes = 64 << 10
 
-// CheckFile returns an error if the first bytes of a file, which may be compressed, show that it is no table. So nobody waits for
-// the rest.
+// CheckFile returns an error if the first bytes of a file, which may be gzip-compressed, show that it is not a table. It lets
+// callers fail early, before reading the whole file.
 func CheckFile(path string, o Options) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -51,7 +51,7 @@ func CheckFile(path string, o Options) error {
 	}
 	head, err := io.ReadAll(io.LimitReader(in, kindBytes))
 	if err != nil {
-		return nil // whoever reads it all says why it can't be read
+		return nil // the full read reports the error
 	}
 	if err := checkHead(head, o); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -59,14 +59,14 @@ func CheckFile(path string, o Options) error {
 	return nil
 }
 
-// checkHead returns an error if the first bytes of a table, kindBytes or all, are those of another file.
+// checkHead returns an error if head, the first kindBytes of a file or all of it, belongs to another file type.
 func checkHead(head []byte, o Options) error {
 	if o.Released || bytes.HasPrefix(head, []byte("PK\x03\x04")) || bytes.HasPrefix(head, []byte("PAR1")) {
 		return nil
 	}
 	err := checkKind(head)
 	if err == nil && o.Encoding == "" && bytes.IndexByte(head, 0) >= 0 {
-		if _, err = charset.Detect(head); charset.Invalid(head) > len(head)-utf8.UTFMax { // a character that is cut off
+		if _, err = charset.Detect(head); charset.Invalid(head) > len(head)-utf8.UTFMax { // head ends inside a character
 			err = nil
 		}
 	}
@@ -78,10 +78,10 @@ func isWorkbook(b []byte) bool {
 	return bytes.HasPrefix(b, []byte("PK\x03\x04")) && bytes.Contains(b, []byte("xl/workbook"))
 }
 
-// errWebPage is the error of a page that a web server sent instead of a file.
-var errWebPage = errors.New("this is a web page, not a table (was a page saved instead of the file behind it?)")
+// errWebPage is returned for an HTML page, which a web server may have sent instead of the file.
+var errWebPage = errors.New("this is a web page, not a table (was the page downloaded instead of the raw file?)")
 
-// checkKind returns an error for a file that is no table, as its first bytes show.
+// checkKind returns an error if the first bytes of a file show that it is not a table.
 func checkKind(b []byte) error {
 	for _, f := range foreign {
 		if bytes.HasPrefix(b, []byte(f.head)) {
@@ -92,7 +92,7 @@ func checkKind(b []byte) error {
 		if bytes.Contains(b[:min(len(b), 128)], []byte("opendocument")) {
 			return errors.New("this is an OpenDocument file: save it as .xlsx or CSV")
 		}
-		return errors.New("this is a zip archive: unpack it")
+		return errors.New("this is a zip archive: extract it")
 	}
 	head := strings.ToLower(string(bytes.TrimSpace(bytes.TrimPrefix(b[:min(len(b), 512)], []byte("\ufeff")))))
 	for _, tag := range []string{"<!doctype html", "<html", "<head", "<body", "<table"} {

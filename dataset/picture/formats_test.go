@@ -42,17 +42,17 @@ func TestFilesOfCamerasAndProgramsAreReadAsByPillow(t *testing.T) {
 	}
 }
 
-func TestPicturesAreTurnedAfterResizing(t *testing.T) {
+func TestImagesAreOrientedAfterResizing(t *testing.T) {
 	s := Steps{Height: 3, Width: 2, Color: "gray", Filter: "box"}
 	src := []byte{1, 2, 3, 4, 5, 6} // [2, 3]
 	dst := make([]byte, 6)
-	turn(6, dst, src, s.Width, s.Height, 1)
+	orient(6, dst, src, s.Width, s.Height, 1)
 	if want := []byte{4, 1, 5, 2, 6, 3}; !slices.Equal(dst, want) {
 		t.Errorf("%v, want %v", dst, want)
 	}
 }
 
-func TestFormatsThatAreNotReadAreNamed(t *testing.T) {
+func TestUnsupportedFormatsAreReported(t *testing.T) {
 	for start, want := range map[string]Format{
 		"\x00\x00\x00\x18ftypheic\x00\x00\x00\x00": {Name: "HEIC"},
 		"\x00\x00\x00\x18ftypmif1\x00\x00\x00\x00": {Name: "HEIC"},
@@ -61,7 +61,7 @@ func TestFormatsThatAreNotReadAreNamed(t *testing.T) {
 		"\xff\x0a\x00\x00":                         {Name: "JPEG XL"},
 		"II*\x00\x10\x00\x00\x00CR\x02":            {Name: "raw"},
 		"II*\x00\x08\x00\x00\x00":                  {Name: "TIFF", Read: true, Deep: true},
-		"BM is no picture, but a text":             {},
+		"BM is text, not an image":                 {},
 		"":                                         {},
 	} {
 		if got := Look("x", []byte(start)); got != want {
@@ -71,7 +71,7 @@ func TestFormatsThatAreNotReadAreNamed(t *testing.T) {
 			continue
 		}
 		s := Steps{Height: 1, Width: 1, Color: "gray", Filter: "box", Numerics: 3}
-		if err := s.Decode([]byte(start), make([]byte, 1)); err == nil || !strings.Contains(err.Error(), want.Name+" files are not read") {
+		if err := s.Decode([]byte(start), make([]byte, 1)); err == nil || !strings.Contains(err.Error(), want.Name+" files are not supported") {
 			t.Errorf("%q: %v", start, err)
 		}
 	}
@@ -108,8 +108,8 @@ func TestGrayOfSixteenBitsKeepsItsLevels(t *testing.T) {
 	}
 }
 
-// A picture of 8 bits has the same shades in data of 16 bits, whatever the size.
-func TestDataOfSixteenBitsTakeOtherPictures(t *testing.T) {
+// An 8-bit image has the same shades in 16-bit data, whatever the size.
+func TestSixteenBitDataAcceptsOtherImages(t *testing.T) {
 	file := asPNG(t, pixels(40, 30))
 	for _, filter := range Filters() {
 		s := Steps{Height: 7, Width: 11, Color: "rgb", Filter: filter, Numerics: 3}

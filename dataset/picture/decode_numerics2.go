@@ -1,0 +1,19 @@
+package picture
+
+import "fmt"
+
+// decodeNumerics2 is Decode for numerics version 2: only JPEG and PNG, without repair or EXIF orientation.
+func (s Steps) decodeNumerics2(file, dst []byte) error {
+	if len(file) == 0 {
+		return errEmpty
+	}
+	format := formatOf(file)
+	if format != "JPEG" && format != "PNG" {
+		return fmt.Errorf("offset 0: neither JPEG nor PNG: it starts with % x", file[:min(len(file), 4)])
+	}
+	img, err := decoders[format].decode(file)
+	if err == nil {
+		copy(dst, resize(rowsOf(img, s.Channels()), s.Width, s.Height, s.Filter))
+	}
+	return err
+}
