@@ -6,29 +6,29 @@ import (
 	"time"
 )
 
-// crew shares the parts of products out among goroutines. To wake one takes as long as a small
-// product, so a helper that has nothing left to do looks out for the next product for a while.
+// crew distributes the parts of matrix products among worker goroutines. Waking a goroutine takes as long as a small product, so
+// an idle worker polls briefly for the next product before it exits.
 type crew struct {
-	free   atomic.Int32 // helpers that look out, less those that a product has claimed
-	offers chan *job    // one for each claimed helper
+	free   atomic.Int32 // polling workers that no product has claimed
+	offers chan *job    // one job for each claimed worker
 }
 
 var helpers = crew{offers: make(chan *job, 1024)}
 
-// patience is how long a helper looks out for work, and the caller for the end of the last part.
+// patience is how long a worker polls for work, and the caller for the end of the last part.
 const patience = 100 * time.Microsecond
 
-// job is a product in parts. Whoever is free takes the next one.
+// job is a matrix product split into parts. Any idle worker takes the next part.
 type job struct {
 	do    func(part int)
 	parts int32
-	next  atomic.Int32  // the first part that nobody has taken
-	left  atomic.Int32  // parts that are not done
-	done  chan struct{} // gets a value when none is left
+	next  atomic.Int32  // the first unclaimed part
+	left  atomic.Int32  // number of unfinished parts
+	done  chan struct{} // receives a value when all parts are finished
 }
 
-// run calls do for each of so many parts and returns when all are done. If helpers must be woken it
-// makes late parts instead, which are smaller: the caller does those for which they come too late.
+// run calls do for each part and returns when all are finished. If workers must be woken first, it splits the work into late parts
+// instead. These are smaller, so the caller can compute those that the workers don't reach in time.
 func (c *crew) run(helpers, parts, late int, do func(part, parts int)) {
 	claimed := 0
 	for claimed < helpers && c.claim() {
@@ -51,7 +51,7 @@ func (c *crew) run(helpers, parts, late int, do func(part, parts int)) {
 	}
 }
 
-// work does parts until none is left to take.
+// work computes parts until none is left.
 func (j *job) work() {
 	for {
 		p := j.next.Add(1) - 1
@@ -65,7 +65,7 @@ func (j *job) work() {
 	}
 }
 
-// claim takes a helper that looks out, if there is one.
+// claim reserves a polling worker, if there is one.
 func (c *crew) claim() bool {
 	for {
 		n := c.free.Load()
@@ -78,12 +78,12 @@ func (c *crew) claim() bool {
 	}
 }
 
-// help works on j, and on what comes while it looks out.
+// help works on j, and then on any job that arrives while it polls.
 func (c *crew) help(j *job) {
 	for j != nil {
 		j.work()
 		if int(c.free.Load()) >= runtime.GOMAXPROCS(0)-1 {
-			return // enough others look out
+			return // enough other workers are polling
 		}
 		c.free.Add(1)
 		j = nil
@@ -95,13 +95,12 @@ func (c *crew) help(j *job) {
 			return j != nil
 		})
 		if j == nil && !c.claim() {
-			j = <-c.offers // another goroutine has claimed this helper
+			j = <-c.offers // another goroutine has claimed this worker
 		}
 	}
 }
 
-// await asks again and again, for as long as patience, whether something has happened.
-// Meanwhile other goroutines may run.
+// await polls a condition for at most patience. It yields to other goroutines between polls.
 func await(happened func() bool) bool {
 	for start := time.Now(); time.Since(start) < patience; runtime.Gosched() {
 		for range 50 {

@@ -1,13 +1,12 @@
-// Package gonumblas gives gonum the matrix product of dlnode: about as fast as
-// OpenBLAS, in Go without cgo, and with the same bits on every CPU and for any
-// number of threads.
+// Package gonumblas plugs dlnode's float32 matrix multiplication into gonum's BLAS. It is about as fast as OpenBLAS, needs no cgo,
+// and gives bit-identical results on every CPU and for any number of threads.
 //
 //	blas32.Use(gonumblas.Implementation{})
 //
-// From then on blas32.Gemm runs on these kernels. Package mat computes in float64 and gains
-// nothing. Of dlnode, a program gets only the kernels with this package.
+// After this call blas32.Gemm uses dlnode's kernels. Package mat computes in float64 and is not affected. Importing this package
+// links only the kernels of dlnode.
 //
-// Everything but Sgemm is gonum's own code.
+// All routines other than Sgemm are gonum's own.
 package gonumblas
 
 import (
@@ -20,33 +19,30 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Implementation is a blas.Float32. The zero value is ready, and any number of
-// goroutines may use it.
+// Implementation implements blas.Float32. The zero value is ready to use and safe for concurrent use.
 type Implementation struct{ gonum.Implementation }
 
 var _ blas.Float32 = Implementation{}
 
-// scratches holds packing buffers for later calls.
+// scratches is a pool of packing buffers.
 var scratches = sync.Pool{New: func() any { return new(work) }}
 
-// work is what one goroutine needs for a product.
+// work holds the buffers of one goroutine.
 type work struct {
 	kernel.Scratch
-	product []float32 // of a product that alpha multiplies
+	product []float32 // the product before it is scaled by alpha
 }
 
 // Sgemm computes
 //
 //	C = alpha * op(A) * op(B) + beta * C
 //
-// where op(X) is X or its transpose. Each element of a product is one chain of
-// fused multiply-adds, k ascending: from +0, or with alpha = 1 from beta*C. With
-// another alpha the product is multiplied by alpha and added to beta*C. beta = 0
-// means that C is not read. Unlike gonum, it does not skip factors that are 0: as in IEEE 754,
-// 0 times Inf or NaN is NaN.
+// where op(X) is X or its transpose. Each element of the product is accumulated by fused multiply-adds in ascending order of k,
+// starting from beta*C if alpha is 1. For any other alpha it starts from +0, and the result is multiplied by alpha and added to
+// beta*C. If beta is 0, C is not read. Unlike gonum, Sgemm does not skip zero factors: as in IEEE 754, 0 times Inf or NaN is NaN.
 //
-// Large products run on GOMAXPROCS goroutines, which divide the rows or columns of C. For 100 µs
-// after a product they look out for the next one, since it takes long to wake them.
+// Large products run on GOMAXPROCS goroutines, which split the rows or columns of C. They poll for 100 µs after each product,
+// because waking them is slow.
 func (i Implementation) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int) {
 	rowsA, colsA, rowsB, colsB := m, k, k, n
 	transA, transB := tA != blas.NoTrans, tB != blas.NoTrans
@@ -61,7 +57,7 @@ func (i Implementation) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32,
 		i.Implementation.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc) // little to do, or a panic
 		return
 	}
-	if cost(m, n, k) < 2*enough { // even to ask for the number of threads would take a noticeable part of its time
+	if cost(m, n, k) < 2*enough { // too small even to pay for querying the number of threads
 		sgemm(transA, transB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
 		return
 	}
@@ -73,7 +69,7 @@ func (i Implementation) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32,
 
 func known(t blas.Transpose) bool { return t == blas.NoTrans || t == blas.Trans || t == blas.ConjTrans }
 
-// fits reports whether x holds a matrix of so many rows, stride apart.
+// fits reports whether x is long enough for a matrix with the given rows and stride.
 func fits(x []float32, stride, rows, cols int) bool {
 	return stride >= max(1, cols) && len(x) >= (rows-1)*stride+cols
 }
@@ -98,9 +94,9 @@ const (
 	tileCols = 32
 )
 
-// byColumns reports whether parts of C [m, n] are columns rather than rows. Each part of rows
-// copies all of B, each part of columns may copy all of A. So C is cut along its longer side. To
-// copy a transposed B takes longest, so then a shorter side will do if there are columns for all.
+// byColumns reports whether C [m, n] is split by columns rather than rows. Each block of rows copies all of B, and each block of
+// columns may copy all of A, so C is split along its longer side. Copying a transposed B is slowest, so in that case it is split
+// by columns whenever there are enough for all threads.
 func byColumns(m, n int, transB bool) bool {
 	return n > m || transB && 4*n > m && n >= tileCols*runtime.GOMAXPROCS(0)
 }
@@ -108,14 +104,14 @@ func byColumns(m, n int, transB bool) bool {
 // cost estimates the time of a product, in multiplications. Storing an element of C takes as long as 16.
 func cost(m, n, k int) int { return m * n * (k + 16) }
 
-// enough is the least cost of a part: 5 to 10 µs.
+// enough is the minimum cost of a part: 5 to 10 µs.
 const enough = 1 << 19
 
 // share calls f for parts that make up C [m, n], in as many goroutines as the size of the product
 // justifies.
 //
-// The kernels cut tall parts into blocks of rows, and copy B for each. So these blocks are parts of their own at no cost, and
-// a goroutine on a faster CPU takes more of them.
+// The kernels split tall parts into blocks of rows and copy B for each block. Making each block a part therefore costs nothing,
+// and lets a goroutine on a faster CPU take more of them.
 func share(m, n, k int, columns bool, f func(rows, cols span)) {
 	rows, cols := cut{m, tileRows}, cut{n, tileCols}
 	along := rows
@@ -146,7 +142,7 @@ type cut struct{ length, tile int }
 
 func (c cut) tiles() int { return (c.length + c.tile - 1) / c.tile }
 
-// part returns part p of so many, which are at most as many as there are tiles.
+// part returns part p. There must not be more parts than tiles.
 func (c cut) part(p, parts int) span {
 	return span{p * c.tiles() / parts * c.tile, min((p+1)*c.tiles()/parts*c.tile, c.length)}
 }

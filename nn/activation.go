@@ -9,13 +9,13 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Activation applies an activation function to its inputs.
+// Activation applies an activation function to its input.
 type Activation struct {
-	Function string `yaml:"kind" json:"kind"` // one of [Activations]
+	Function string `yaml:"kind" json:"kind"` // activation function, one of [Activations]
 	Place    `yaml:",inline"`
 }
 
-// NewActivation returns an activation as a layer of its own.
+// NewActivation returns a layer that applies the named activation function.
 func NewActivation(function string) *Activation { return &Activation{Function: function} }
 
 func (*Activation) Kind() string { return "activation" }
@@ -31,12 +31,12 @@ func checkActivation(name, function string) error {
 
 func (a *Activation) add(b *builder) error { return b.activate(a.Function) }
 
-// activation is an activation function: one of each element alone, with its gradient, or
-// an operation that add appends. The zero activation does nothing.
+// activation is either an element-wise function with its gradient, or an operation that add appends. The zero value is the
+// identity.
 type activation struct {
 	apply func(y, x []float32)
-	// gradient sets dx to dy times the derivative, which it computes from v: from the
-	// input if ofInput, else from the output, which may then take the place of the input.
+	// gradient sets dx to dy times the derivative, which it computes from v. v is the input if ofInput. Otherwise it is the output,
+	// and the function may run in place.
 	gradient func(dx, dy, v []float32)
 	ofInput  bool
 
@@ -60,9 +60,9 @@ func (b *builder) activate(function string) error {
 		a = byInput(kernel.GELU32, kernel.GELU32Grad)
 	}
 	if function == "relu" {
-		switch p := b.last().(type) { // which may end with relu itself
+		switch p := b.last().(type) { // these operations can fuse the relu
 		case affine:
-			if p.adapter.rank == 0 { // an adapter comes before it
+			if p.adapter.rank == 0 { // an adapter's output must be added before the relu
 				p.relu = true
 				return b.replace(operation{plan: p, name: function})
 			}
@@ -83,7 +83,7 @@ func (b *builder) activate(function string) error {
 	return nil
 }
 
-// pointwise appends a function of each element alone.
+// pointwise appends an element-wise function.
 func (b *builder) pointwise(name string, a activation) error {
 	if p, ok := b.last().(batchNorm); ok && p.endWith(name, a) {
 		return b.replace(operation{plan: p, name: name})
@@ -96,7 +96,7 @@ func (b *builder) pointwise(name string, a activation) error {
 type pointwise struct {
 	activation
 	width   int
-	inPlace bool // y takes the place of x
+	inPlace bool // y overwrites x
 
 	x, y []float32
 }
@@ -133,7 +133,7 @@ func addSoftmax(b *builder) error {
 	last := len(b.shape) - 1
 	s := softmax{width: b.shape[last], inPlace: b.reusable, spare: b.reusable}
 	if s.width == 1 {
-		return errors.New("softmax got 1 value, want at least 2: over one it is always 1; sigmoid is for one unit")
+		return errors.New("softmax needs at least 2 units, got 1: its output would always be 1 (use sigmoid for a single unit)")
 	}
 	s.rows = b.width / s.width
 	return b.push(operation{plan: s, name: "softmax"})
@@ -145,7 +145,7 @@ func addSoftmax(b *builder) error {
 //	x, y [n·rows, width]
 type softmax struct {
 	rows, width int
-	inPlace     bool // y takes the place of x
+	inPlace     bool // y overwrites x
 	spare       bool // the loss may write its gradient over x
 
 	x, y     []float32
@@ -172,8 +172,8 @@ func (s *softmax) forward(w *Workspace, x []float32) []float32 {
 	return s.y[:len(x)]
 }
 
-// backward: dx_j = y_j · (dy_j - Σ_k dy_k·y_k). Products of two float32 are
-// exact in float64, so the sum has one rounding a term.
+// backward: dx_j = y_j · (dy_j - Σ_k dy_k·y_k). The product of two float32 is exact in float64, so the sum is rounded once per
+// term.
 func (s *softmax) backward(w *Workspace, dy []float32) []float32 {
 	pass(w, w.n*s.rows, s, dy, nil, (*softmax).gradient)
 	return dy

@@ -8,33 +8,32 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// MultiHeadAttention is attention between the steps of sequences (Vaswani et al. 2017). Each head compares queries with keys, and
-// returns the mean of the values by the weights softmax(q·k/√key_dim). All three are computed from the layer's
-// inputs:
+// MultiHeadAttention is multi-head scaled dot-product attention (Vaswani et al. 2017). Each head computes softmax(q·k/√key_dim)·v.
+// Queries, keys and values are projections of the layer's inputs:
 //
 //	inputs: a           queries, keys and values are computed from a: self-attention
 //	inputs: a, b        queries from a, keys and values from b: cross-attention
 //	inputs: a, b, c     queries from a, values from b, keys from c, in Keras' order
 //
-// The output has a row for each query, as long as those of a. Its tensors are NAME/query/kernel [values, heads, key_dim] and
-// NAME/query/bias [heads, key_dim], the same for key and value, and NAME/attention_output/kernel
-// [heads, value_dim, values] and NAME/attention_output/bias [values]. With fewer heads of keys and values than of queries (grouped
-// queries, Ainslie et al. 2023) several heads in a row share one. Steps that are padding, by the mask of an
-// embedding, have no weight.
+// The output has the shape of a. Its tensors are NAME/query/kernel [features, heads, key_dim] and NAME/query/bias [heads,
+// key_dim], the same for key and value, and NAME/attention_output/kernel [heads, value_dim, features] and
+// NAME/attention_output/bias [features]. With fewer key-value heads than query heads (grouped-query attention, Ainslie et al.
+// 2023), consecutive query heads share a key-value head. Timesteps that an embedding has masked as padding get zero attention
+// weight.
 type MultiHeadAttention struct {
-	NumHeads          int     `yaml:"num_heads" json:"num_heads"`                     // heads of queries
-	KeyDim            int     `yaml:"key_dim" json:"key_dim"`                         // length of a head's queries and keys
-	ValueDim          int     `yaml:"value_dim" json:"value_dim"`                     // length of a head's values; 0: that of keys
-	NumKeyValueHeads  int     `yaml:"num_key_value_heads" json:"num_key_value_heads"` // heads of keys and values, of which several heads of queries share one; 0: as many as those
-	Dropout           float64 `yaml:"dropout" json:"dropout"`                         // share of the weights that is dropped, in [0, 1)
-	UseBias           bool    `yaml:"use_bias" json:"use_bias"`                       // whether biases are added
-	UseCausalMask     bool    `yaml:"use_causal_mask" json:"use_causal_mask"`         // a step attends to itself and those before it only
-	Rotary            float64 `yaml:"rotary" json:"rotary"`                           // the longest wavelength of rotary position embeddings, such as 10000; 0: none
-	KernelInitializer string  `yaml:"kernel_initializer" json:"kernel_initializer"`   // one of [Initializers]
-	BiasInitializer   string  `yaml:"bias_initializer" json:"bias_initializer"`       // one of [Initializers]
+	NumHeads          int     `yaml:"num_heads" json:"num_heads"`                     // number of attention (query) heads
+	KeyDim            int     `yaml:"key_dim" json:"key_dim"`                         // size of each head for queries and keys
+	ValueDim          int     `yaml:"value_dim" json:"value_dim"`                     // size of each head for values; 0 means key_dim
+	NumKeyValueHeads  int     `yaml:"num_key_value_heads" json:"num_key_value_heads"` // number of key-value heads, for grouped-query attention; 0 means num_heads
+	Dropout           float64 `yaml:"dropout" json:"dropout"`                         // dropout rate of the attention weights, in [0, 1)
+	UseBias           bool    `yaml:"use_bias" json:"use_bias"`                       // whether the projections use bias vectors
+	UseCausalMask     bool    `yaml:"use_causal_mask" json:"use_causal_mask"`         // whether to apply a causal mask, so that a timestep cannot attend to later ones
+	Rotary            float64 `yaml:"rotary" json:"rotary"`                           // maximum wavelength (base) of rotary position embeddings, such as 10000; 0 disables them
+	KernelInitializer string  `yaml:"kernel_initializer" json:"kernel_initializer"`   // initializer of the kernels, one of [Initializers]
+	BiasInitializer   string  `yaml:"bias_initializer" json:"bias_initializer"`       // initializer of the biases, one of [Initializers]
 
-	KernelRegularizer Regularizer      `yaml:"kernel_regularizer,omitempty" json:"kernel_regularizer,omitzero"` // penalty on all kernels, see [Regularizer]
-	Adapted           `yaml:",inline"` // of queries and values
+	KernelRegularizer Regularizer      `yaml:"kernel_regularizer,omitempty" json:"kernel_regularizer,omitzero"` // regularizer of all kernels, see [Regularizer]
+	Adapted           `yaml:",inline"` // applies to the query and value projections
 	Common            `yaml:",inline"`
 }
 
@@ -55,15 +54,15 @@ func (a *MultiHeadAttention) Validate() error {
 		checkUnits("num_heads", a.NumHeads),
 		checkUnits("key_dim", a.KeyDim),
 		field.Between("value_dim", a.ValueDim, 0, maxUnits),
-		field.Check(a.NumHeads < 1 || groups > 0 && a.NumHeads%groups == 0, "num_key_value_heads", a.NumKeyValueHeads, "a divisor of num_heads %d", a.NumHeads),
+		field.Check(a.NumHeads < 1 || groups > 0 && a.NumHeads%groups == 0, "num_key_value_heads", a.NumKeyValueHeads, "a divisor of num_heads (%d)", a.NumHeads),
 		checkShare("dropout", a.Dropout),
 		field.Check(a.Rotary == 0 || a.Rotary >= 1 && a.Rotary <= 1e12, "rotary", a.Rotary, "0, or a wavelength from 1 to 1e12"),
-		field.Check(a.Rotary == 0 || a.KeyDim%2 == 0, "key_dim", a.KeyDim, "an even number with rotary"),
+		field.Check(a.Rotary == 0 || a.KeyDim%2 == 0, "key_dim", a.KeyDim, "an even number when rotary is set"),
 		checkInitializer("kernel_initializer", a.KernelInitializer),
 		checkInitializer("bias_initializer", a.BiasInitializer),
 		a.KernelRegularizer.validate("kernel_regularizer"),
 		a.Adapted.validate("lora_"),
-		field.Check(len(a.Inputs.List()) <= 3, "inputs", a.Inputs, "at most three names: of query, value and key"),
+		field.Check(len(a.Inputs.List()) <= 3, "inputs", a.Inputs, "at most three names: query, value and key"),
 		checkName(a.Name),
 	)
 }
@@ -89,10 +88,10 @@ func (a *MultiHeadAttention) add(b *builder) error {
 	return b.attend(a, b.sources...)
 }
 
-// attend appends multi-head attention. Without sources the sample at hand attends to itself. With them, the output of the first
-// stage attends to that of the second, and keys are computed from the third if there is one: see builder.seal. The tensors lie below the name
-// at hand (b.name) and are frozen with it. The name and the inputs of a play no role, so that a layer made of others can
-// use it:
+// attend appends multi-head attention. Without sources it is self-attention over the current sample. With them, the output of the
+// first stage attends to that of the second, and keys come from the third if there is one: see builder.seal. The tensors are named
+// below the current name (b.name) and are frozen with it. The name and inputs of a are ignored, so that a composite layer can use
+// it:
 //
 //	outer := b.name
 //	b.name = outer + "/self_attention"
@@ -100,7 +99,7 @@ func (a *MultiHeadAttention) add(b *builder) error {
 //	b.name = outer
 func (b *builder) attend(a *MultiHeadAttention, sources ...int) error {
 	if b.kept > 0 && (len(sources) > 0 || !a.UseCausalMask) {
-		return errors.New("it attends to other steps than those before, want use_causal_mask: true and one input to continue sequences step by step")
+		return errors.New("incremental decoding requires causal self-attention: set use_causal_mask: true and use a single input")
 	}
 	if len(sources) == 0 {
 		return b.attendToItself(a)
@@ -108,14 +107,14 @@ func (b *builder) attend(a *MultiHeadAttention, sources ...int) error {
 	query, value, key := b.m.stages[sources[0]], b.m.stages[sources[1]], b.m.stages[sources[len(sources)-1]]
 	for _, s := range []*stage{query, value, key} {
 		if len(s.shape) != 2 {
-			return fmt.Errorf("got an input of shape %s, want sequences: time x values", shapeString(s.shape))
+			return fmt.Errorf("expected inputs of shape timesteps x features, got %s", shapeString(s.shape))
 		}
 	}
 	if len(sources) == 3 && key.shape[0] != value.shape[0] {
-		return fmt.Errorf("got %d values and %d keys, want as many", value.shape[0], key.shape[0])
+		return fmt.Errorf("values and keys must have the same length, got %d and %d timesteps", value.shape[0], key.shape[0])
 	}
 	if key.mask != value.mask && key.mask >= 0 && value.mask >= 0 {
-		return errors.New("got keys and values with padding in different places, want mask_zero: false in one of the embeddings")
+		return errors.New("keys and values have different padding masks: set mask_zero: false in one of the embeddings")
 	}
 	core := b.attention(a, query.shape[0], value.shape[0], max(key.mask, value.mask))
 	var from []int
@@ -159,7 +158,7 @@ func (b *builder) attendToItself(a *MultiHeadAttention) error {
 	return b.project(a, a.output(values))
 }
 
-// attention returns what both kinds of attention have in common.
+// attention returns the part common to self-attention and cross-attention.
 func (b *builder) attention(a *MultiHeadAttention, queries, keys, mask int) attention {
 	c := attention{
 		Attention: kernel.Attention{Heads: a.NumHeads, Groups: a.groups(), Dim: a.KeyDim, ValueDim: a.valueDim(), Causal: a.UseCausalMask},
@@ -172,14 +171,14 @@ func (b *builder) attention(a *MultiHeadAttention, queries, keys, mask int) atte
 	return c
 }
 
-// attention compares queries, keys and values: see [kernel.Attention].
+// attention is scaled dot-product attention: see [kernel.Attention].
 //
 //	q [n, queries, heads·dim]   k, v [n, keys, groups·dim]   y [n, queries, heads·valueDim]
 type attention struct {
 	kernel.Attention
-	span       kernel.Span // of every sample, without what differs between them
+	span       kernel.Span // the fields that are the same for all samples
 	slot       int         // of the keys' mask, in Workspace.masks; -1: none
-	drop       dropout     // of one weight; width 0: none
+	drop       dropout     // of the attention weights; width 0: none
 	wavelength float64     // of rotary embeddings; 0: none
 
 	y, stats []float32
@@ -206,8 +205,8 @@ func (a *attention) bindTo(mem *arena, maxBatch int) {
 	}
 }
 
-// of returns what a part reads or writes of sample i, and its statistics. The items of a part are the groups of heads of all samples.
-// drop is memory for the result.
+// of returns the span of sample i that a part computes, and its statistics. The items of a part are the head groups of all
+// samples. drop is storage for the result.
 func (a *attention) of(p part, i int, drop *kernel.WeightDrop) (at kernel.Span, stats []float32) {
 	at = a.span
 	at.First = max(p.lo-i*a.Groups, 0)
@@ -222,7 +221,7 @@ func (a *attention) of(p part, i int, drop *kernel.WeightDrop) (at kernel.Span, 
 	return at, row(a.stats, i, at.Queries*a.Heads*kernel.AttentionStats)
 }
 
-// rotate turns the queries and keys of a span, if there are rotary embeddings.
+// rotate applies rotary embeddings, if any, to the queries and keys of a span.
 func (a *attention) rotate(at kernel.Span, q, k kernel.Steps, reverse bool) {
 	if heads := a.Heads / a.Groups; a.wavelength > 0 {
 		kernel.Rotate(q.Right(at.First*heads*a.Dim), a.turns, at.Queries, at.Groups*heads, a.Dim, reverse)
@@ -244,13 +243,13 @@ func (s vectors) of(i int) kernel.Steps {
 	return kernel.Steps{X: row(s.x, i, s.steps*s.stride)[s.at:], Stride: s.stride}
 }
 
-// attending has the operands of attention, and in a backward pass their gradients.
+// attending holds the operands of attention and, in a backward pass, their gradients.
 type attending struct {
 	*attention
 	q, k, v, dq, dk, dv vectors
 }
 
-// divide has threads share the groups of heads of all samples. y is the output, or its gradient.
+// divide distributes the head groups of all samples among threads. y is the output or its gradient.
 func (a attending) divide(w *Workspace, y []float32, do func(attending, part)) {
 	divide(w, w.scratch.Finely(kernel.Cost(w.n)*kernel.Cost(a.flops())), w.n*a.Groups, a, y, nil, do)
 }
@@ -273,7 +272,7 @@ func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
 	return y
 }
 
-// backward writes the gradients dq, dk and dv, of those that have memory.
+// backward writes those of the gradients dq, dk and dv that are not empty.
 func (a *attention) backward(w *Workspace, dy []float32, q, k, v, dq, dk, dv vectors) {
 	attending{a, q, k, v, dq, dk, dv}.divide(w, dy, func(a attending, p part) {
 		var drop kernel.WeightDrop
@@ -286,7 +285,7 @@ func (a *attention) backward(w *Workspace, dy []float32, q, k, v, dq, dk, dv vec
 	})
 }
 
-// selfAttention is attention whose queries, keys and values lie side by side in each row.
+// selfAttention is attention whose queries, keys and values are concatenated in each row.
 type selfAttention struct{ attention }
 
 type selfAttentionOp struct {
@@ -299,7 +298,7 @@ func (a selfAttention) bind(mem *arena, maxBatch int) op {
 	return &selfAttentionOp{attention: a.attention}
 }
 
-// parts are the queries, keys and values in x, which has so many steps of each sample, or their gradients.
+// parts returns the queries, keys and values in x, or their gradients, for the given number of timesteps per sample.
 func (a *attention) parts(x []float32, steps int) (q, k, v vectors) {
 	keys, values := a.Heads*a.Dim, (a.Heads+a.Groups)*a.Dim
 	q = vectors{x: x, steps: steps, stride: values + a.Groups*a.ValueDim}
@@ -322,7 +321,7 @@ func (a *selfAttentionOp) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
-// crossAttention joins queries, keys and values, each of which is the output of a stage of its own.
+// crossAttention is attention whose queries, keys and values are the outputs of three separate stages.
 type crossAttention struct{ attention }
 
 type crossAttentionOp struct{ attention }

@@ -6,14 +6,14 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// projection is a part of attention's projections: x·W + b, whose columns are those of all heads.
+// projection describes one projection of attention, x·W + b. Its columns cover all heads.
 type projection struct {
 	name   string
 	kernel []int // shape of W
 	bias   []int // shape of b, and of a row of the result
 }
 
-// projections are those that queries, keys and values are computed by, of rows with so many values.
+// projections returns the query, key and value projections for the given number of input features.
 func (a *MultiHeadAttention) projections(values int) [3]projection {
 	heads := func(name string, heads, dim int) projection {
 		return projection{name, []int{values, heads, dim}, []int{heads, dim}}
@@ -23,12 +23,12 @@ func (a *MultiHeadAttention) projections(values int) [3]projection {
 	}
 }
 
-// output is the projection of the heads' results to rows with so many values.
+// output returns the projection of the heads' results to the given number of features.
 func (a *MultiHeadAttention) output(values int) projection {
 	return projection{"attention_output", []int{a.NumHeads, a.valueDim(), values}, []int{values}}
 }
 
-// project appends projections of the sample at hand, whose results lie side by side.
+// project appends projections of the current sample and concatenates their results.
 func (b *builder) project(a *MultiHeadAttention, parts ...projection) error {
 	steps := b.shape[0]
 	p := projections{in: b.shape[1], rows: steps, inner: b.inner(), frozen: b.frozen}
@@ -60,7 +60,7 @@ func (b *builder) project(a *MultiHeadAttention, parts ...projection) error {
 	})
 }
 
-// projections are several affine functions of one input, with their results side by side.
+// projections computes several affine functions of one input and concatenates their results.
 //
 //	x [n·rows, in]   y [n·rows, width], of which columns at to at+units are x·kernel + bias
 type projections struct {

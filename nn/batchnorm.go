@@ -8,31 +8,31 @@ import "github.com/dlnode/dlnode/internal/compute/kernel"
 //	x̂_ij = (x_ij - mean_j)·s_j,  s_j = 1/sqrt(variance_j + epsilon)
 //	y_ij = f(gamma_j·x̂_ij + beta_j)
 //
-// where f is the activation after it, if that is a function of each value alone. Sums are in float64, row by row, and of
-// differences from the first row. So one pass gives mean and variance, without the cancellation from which plain sums of
-// squares suffer if the mean is large.
+// where f is the following activation, if that is element-wise. Sums are accumulated in float64, row by row, over differences from
+// the first row. One pass thus gives mean and variance, without the cancellation of a plain sum of squares when the mean is large.
 //
-// Passes over a large batch take longer than what they compute, since they wait for memory. So the convolutions before and after
-// the operation do its work on each piece of the batch while that is in the cache (see [beside]):
+// Passes over a large batch are memory-bound. So the operation is fused with the adjacent convolutions, which call it on each
+// chunk of the batch while that is in the cache (see [fusedNorms]):
 //
-//	conv ─► x ─► seen: sums          forward           read: y, of which no batch is kept ─► conv
-//	conv ◄─ dx ◄─ settled           backward            returned: f', sums ◄─ dy ◄─ conv
+//	conv ─► x ─► observe: sums       forward           read: y, which is never stored whole ─► conv
+//	conv ◄─ dx ◄─ inputGrad          backward           back: f', sums ◄─ dy ◄─ conv
 //
-// If threads share the batch, only the leading part adds to the sums meanwhile. They then share the columns of the other rows.
+// If the batch is split among threads, only the leading part accumulates sums during that pass. The remaining rows are then split
+// by columns.
 type batchNorm struct {
 	norm
 	mean, variance Tensor
 
 	end     activation    // f; zero if there is none
-	limited bool          // f consists of limits
-	limits  kernel.Limits // those, or of no activation
+	limited bool          // f is a clamp
+	limits  kernel.Limits // its bounds, or those of the identity
 
-	fed  bool // the operation before calls see and settle
-	read bool // the operation after calls apply and back, and there is no y
+	fed  bool // the previous operation calls observe and inputGrad
+	read bool // the next operation calls apply and back, and y is not stored
 
 	own       bool      // the last forward used the batch's own statistics
-	rows      int       // of the batch, in sum so far
-	returned  int       // and in gradients
+	rows      int       // rows of the batch accumulated in sum so far
+	returned  int       // rows accumulated in gradients so far
 	at, inv   []float64 // [c] mean and s of the last forward
 	sum       []float64 // [2, c]: mean and variance of the batch
 	gradients []float64 // [2, c]: Σ dy and Σ dy·(x - mean); then Σ dy·x̂
@@ -40,10 +40,10 @@ type batchNorm struct {
 	block     []float32 // what the gradient of f is computed from, some rows at a time
 }
 
-// blockFloats bounds the elements that several kernels pass over in turn: few enough for the first-level cache.
+// blockFloats bounds the elements that several kernels process in turn, so that they stay in the L1 cache.
 const blockFloats = 1 << 12
 
-// endWith makes the operation end with an activation, if there is none yet. It refuses a sigmoid: a loss may need its input.
+// endWith fuses an activation into the operation, unless it has one. It rejects sigmoid, because a loss may need the logits.
 func (b *batchNorm) endWith(function string, a activation) bool {
 	if a.apply == nil || b.end.apply != nil || function == "sigmoid" {
 		return false
@@ -72,10 +72,10 @@ func (b batchNorm) bind(mem *arena, maxBatch int) op {
 
 func (b *batchNorm) blockRows() int { return max(leastRows, blockFloats/b.c) }
 
-// leastRows is how many rows a block has at least, so that what is done once for its columns takes little time.
+// leastRows is the minimum number of rows in a block, which amortizes the per-column setup.
 const leastRows = 16
 
-// blocks calls do for some rows of a matrix after the other.
+// blocks calls do for successive blocks of rows of a matrix.
 func (b *batchNorm) blocks(n int, do func(lo, hi int)) {
 	some := b.blockRows() * b.c
 	for lo := 0; lo < n; lo += some {
@@ -93,7 +93,7 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 		b.measure(&w.scratch, x)
 		b.conclude(w)
 	case b.fed && w.rooms.size > 0:
-		return x // see has replaced it
+		return x // observe has overwritten it
 	case b.fed && !b.read:
 		return b.y[:len(x)]
 	}
@@ -105,7 +105,7 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
-// begin is called before the first piece of a batch.
+// begin is called before the first chunk of a batch.
 func (b *batchNorm) begin(w *Workspace) {
 	if b == nil {
 		return
@@ -125,7 +125,7 @@ func (b *batchNorm) begin(w *Workspace) {
 	b.setFactors(w)
 }
 
-// see takes elements lo to hi of the input, which are whole rows. The pieces of a part come in their order.
+// see processes elements lo to hi of the input, which are whole rows. The chunks of a part arrive in order.
 func (b *batchNorm) see(p part, x []float32, lo, hi int) {
 	switch {
 	case b == nil:
@@ -140,7 +140,7 @@ func (b *batchNorm) see(p part, x []float32, lo, hi int) {
 	}
 }
 
-// measure adds those of the first rows of the batch to its statistics that are not in them yet.
+// measure extends the statistics to cover the first rows of the batch.
 func (b *batchNorm) measure(s *kernel.Scratch, x []float32) {
 	if b.rows == 0 {
 		for j, v := range x[:b.c] {
@@ -187,7 +187,8 @@ func (b *batchNorm) apply(y, x []float32) {
 	})
 }
 
-// applyTo is apply that also leaves in v what the gradient of the activation is computed from. It returns v, or y if that has it.
+// applyTo is like apply, but also stores in v what the activation's gradient is computed from. It returns v, or y if that is the
+// same.
 func (b *batchNorm) applyTo(y, v, x []float32) []float32 {
 	if !b.end.ofInput {
 		b.apply(y, x)
@@ -204,9 +205,9 @@ func (b *batchNorm) normalize(y, x []float32) {
 	kernel.NormLimit(y, x, b.at, b.factors[:b.c], b.factors[b.c:2*b.c], b.limits)
 }
 
-// back turns rows of the gradient at y into that before the activation. A leading part adds them to the gradients of gamma and beta.
-// x has the same rows of the input, and v what applyTo has returned for them; nil if it wasn't called. The pieces of a part come in
-// their order.
+// back propagates rows of the gradient at y through the activation. A leading part also adds them to the gradients of gamma and
+// beta. x holds the same rows of the input, and v what applyTo returned for them, or nil if it wasn't called. The chunks of a part
+// arrive in order.
 func (b *batchNorm) back(p part, dy, v, x []float32) {
 	if b == nil || b.frozen && b.end.gradient == nil {
 		return
@@ -231,7 +232,7 @@ func (b *batchNorm) back(p part, dy, v, x []float32) {
 	})
 }
 
-// addGradients adds those of the first rows of the batch to the gradients of gamma and beta that back has not added.
+// addGradients extends the gradients of gamma and beta to cover the first rows of the batch, skipping those that back has added.
 func (b *batchNorm) addGradients(s *kernel.Scratch, dy, x []float32) {
 	if b != nil && !b.frozen && b.returned*b.c < len(x) {
 		b.addRows(s, dy[b.returned*b.c:], x[b.returned*b.c:])
@@ -287,7 +288,7 @@ func (b *batchNorm) learn(w *Workspace) {
 	b.final(w, b.mean)
 }
 
-// settle turns rows of dy into those of dx. x has the same rows of the input.
+// settle converts rows of dy to rows of dx in place. x holds the same rows of the input.
 func (b *batchNorm) settle(dy, x []float32) {
 	if b == nil {
 		return
@@ -313,8 +314,8 @@ func (b *batchNorm) gradientFactors(w *Workspace, rows float64) {
 	}
 }
 
-// writeStatistics writes the batch's statistics, times its samples, in the place of their
-// gradients, or zeros if the batch has used others.
+// writeStatistics writes the batch statistics, times the number of samples, to their part of the gradient vector. It writes zeros
+// if the forward pass used the moving statistics.
 func (b *batchNorm) writeStatistics(w *Workspace) {
 	mean, variance := b.mean.of(w.grads), b.variance.of(w.grads)
 	if !b.own {

@@ -1,15 +1,15 @@
 package nn
 
-// beside has the batch normalizations beside a convolution; nil if there is none. The convolution calls them for each piece of a batch
-// while that is in the cache:
+// beside holds the batch normalizations that are fused with a convolution; either may be nil. The convolution calls them for each
+// chunk of a batch while that is in the cache:
 //
-//	forward     y = conv(before.apply(x))    after.see(y)
-//	backward    after.settle(dy, y)          dx = ...    before.back(dx, v, x)
+//	forward     y = conv(before.apply(x))    after.observe(y)
+//	backward    after.inputGrad(dy, y)       dx = ...    before.back(dx, v, x)
 type beside struct{ before, after *batchNorm }
 
 func (b *beside) any() bool { return b.before != nil || b.after != nil }
 
-// input returns what the convolution reads, of which x is the part at hand. It is valid until the next call.
+// input returns the convolution's input for the chunk x. It is valid until the next call.
 func (b *beside) input(p part, x []float32) []float32 {
 	if b.before == nil {
 		return x
@@ -19,13 +19,13 @@ func (b *beside) input(p part, x []float32) []float32 {
 	return y
 }
 
-// reading is what a convolution has read of some samples, once more for the gradient of its weights.
+// reading is the input of a convolution for some samples, recomputed for the weight gradient.
 type reading struct {
 	read []float32 // nil if the weights are frozen
 	v    []float32 // memory for batchNorm.applyTo
 }
 
-// again returns the reading for a part x of the input. It is valid until the next call, and complete after fill.
+// again returns the convInput for a chunk x. It is valid until the next call, and complete after fill.
 func (b *beside) again(w *Workspace, x []float32, frozen bool) reading {
 	switch n := len(x); {
 	case frozen:
@@ -41,7 +41,7 @@ func (b *beside) again(w *Workspace, x []float32, frozen bool) reading {
 	}
 }
 
-// fill computes the reading from element at on, of which x has the input. It returns what before.back needs of that.
+// fill computes the input from element at on, from x. It returns the values that before.back needs.
 func (r reading) fill(before *batchNorm, at int, x []float32) (v []float32) {
 	if r.v == nil {
 		return nil
@@ -49,26 +49,26 @@ func (r reading) fill(before *batchNorm, at int, x []float32) (v []float32) {
 	return before.applyTo(r.read[at:][:len(x)], r.v[at:][:len(x)], x)
 }
 
-// bandOf returns how many values of a sample to compute at a time, so that they and what they are computed from stay in the cache.
+// bandOf returns how many output values of a sample to compute at a time, so that they and their inputs stay in the cache.
 func bandOf(in, out int) int { return max(1, int(int64(bandFloats)*int64(out)/int64(max(in, out)))) }
 
-// pieceReader is a convolution that can read the output of a batch normalization piece by piece.
+// pieceReader is a convolution that can consume the output of a batch normalization chunk by chunk.
 type pieceReader interface{ readsAtOnce(maxBatch int) int }
 
-// readBy returns the normalization for training, where the operation after it may read its output.
+// readBy returns the normalization's plan for training, fused into the next operation if that supports it.
 func (b batchNorm) readBy(next plan, mem *arena, maxBatch int) plan {
 	if r, ok := next.(pieceReader); ok && !mem.rooms {
 		b.read = true
 		most := lines(r.readsAtOnce(maxBatch))
 		if b.end.ofInput {
-			most *= 2 // see again
+			most *= 2 // see fusedNorms.recompute
 		}
 		mem.read = max(mem.read, most)
 	}
 	return b
 }
 
-// introduce makes convolutions and the batch normalizations beside them known to each other.
+// introduce links convolutions to their adjacent batch normalizations.
 func (c *chainOp) introduce() {
 	for i, op := range c.ops {
 		var sides *beside

@@ -7,15 +7,15 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Bidirectional runs a recurrent layer over each sequence, and another one with weights of
-// its own over the reversed sequence. Of a sequence of outputs, those of padding are 0.
+// Bidirectional runs a recurrent layer forwards over each sequence, and a copy with its own weights backwards. With
+// return_sequences, the outputs at padded timesteps are 0.
 type Bidirectional struct {
-	Layer     LayerSpec `yaml:"layer" json:"layer"`           // an [LSTM] or a [GRU]
-	MergeMode string    `yaml:"merge_mode" json:"merge_mode"` // how the two outputs of a time step are joined: "concat" or "sum"
+	Layer     LayerSpec `yaml:"layer" json:"layer"`           // the recurrent layer to wrap: an [LSTM] or a [GRU]
+	MergeMode string    `yaml:"merge_mode" json:"merge_mode"` // how the forward and backward outputs are merged: "concat" or "sum"
 	Place     `yaml:",inline"`
 }
 
-// NewBidirectional returns a layer that reads sequences both ways.
+// NewBidirectional returns a bidirectional wrapper of a recurrent layer.
 func NewBidirectional(l LayerSpec) *Bidirectional {
 	return &Bidirectional{Layer: l, MergeMode: "concat"}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Border is how much lies before and after the values of an axis. In a job file it is a list of two, or one number for
-// both.
+// Border is an amount of padding or cropping at the start and at the end of an axis. In a job file it is a list of two integers,
+// or one integer for both.
 type Border [2]int
 
-// Borders are those of height and width: [[top, bottom], [left, right]]. In a job file, [1, 2] stands for
-// [[1, 1], [2, 2]], and 1 for [1, 1].
+// Borders holds a [Border] for height and one for width: [[top, bottom], [left, right]]. In a job file, [1, 2] means [[1, 1], [2,
+// 2]], and 1 means [1, 1].
 type Borders [2]Border
 
 // UnmarshalJSON reads [2, 3], or 2 for [2, 2].
@@ -30,27 +30,27 @@ func (b *Borders) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*[2]Border)(b))
 }
 
-// ZeroPadding2D surrounds images with zeros.
+// ZeroPadding2D pads images with rows and columns of zeros.
 type ZeroPadding2D struct {
-	Padding Borders `yaml:"padding" json:"padding"` // rows above and below, columns on the left and on the right
+	Padding Borders `yaml:"padding" json:"padding"` // number of rows to add at the top and bottom, and of columns at the left and right
 	Place   `yaml:",inline"`
 }
 
-// ZeroPadding1D puts zeros before and after sequences.
+// ZeroPadding1D pads sequences with zeros at both ends.
 type ZeroPadding1D struct {
-	Padding Border `yaml:"padding" json:"padding"` // steps before and after
+	Padding Border `yaml:"padding" json:"padding"` // number of timesteps to add at the start and at the end
 	Place   `yaml:",inline"`
 }
 
-// Cropping2D cuts rows and columns off images.
+// Cropping2D crops images along height and width.
 type Cropping2D struct {
-	Cropping Borders `yaml:"cropping" json:"cropping"` // rows above and below, columns on the left and on the right
+	Cropping Borders `yaml:"cropping" json:"cropping"` // number of rows to remove at the top and bottom, and of columns at the left and right
 	Place    `yaml:",inline"`
 }
 
-// Cropping1D cuts steps off sequences.
+// Cropping1D crops sequences along the time axis.
 type Cropping1D struct {
-	Cropping Border `yaml:"cropping" json:"cropping"` // steps at the beginning and at the end
+	Cropping Border `yaml:"cropping" json:"cropping"` // number of timesteps to remove at the start and at the end
 	Place    `yaml:",inline"`
 }
 
@@ -77,7 +77,7 @@ func (b Borders) check(name string) error {
 
 // checkBorders checks the numbers in a field.
 func checkBorders(name string, value any, numbers ...int) error {
-	return field.Check(slices.Min(numbers) >= 0 && slices.Max(numbers) <= maxLength, name, value, "numbers from 0 to %d", maxLength)
+	return field.Check(slices.Min(numbers) >= 0 && slices.Max(numbers) <= maxLength, name, value, "integers from 0 to %d", maxLength)
 }
 
 func (z *ZeroPadding2D) add(b *builder) error { return b.border(2, z.Padding, false) }
@@ -85,7 +85,7 @@ func (z *ZeroPadding1D) add(b *builder) error { return b.border(1, Borders{{}, z
 func (c *Cropping2D) add(b *builder) error    { return b.border(2, c.Cropping, true) }
 func (c *Cropping1D) add(b *builder) error    { return b.border(1, Borders{{}, c.Cropping}, true) }
 
-// border surrounds samples, which have so many axes besides the channels, with zeros, or crops them.
+// border appends zero padding or cropping for samples with the given number of spatial axes.
 func (b *builder) border(axes int, by Borders, crop bool) error {
 	h, w, c, err := b.image(axes)
 	if err != nil {
@@ -97,7 +97,7 @@ func (b *builder) border(axes int, by Borders, crop bool) error {
 	if crop {
 		f.h, f.w, f.H, f.W = h-height, w-width, h, w
 		if f.h < 1 || f.w < 1 {
-			return fmt.Errorf("got samples of shape %s, want more than cropping takes", shapeString(b.shape))
+			return fmt.Errorf("cropping leaves nothing of an input of shape %s", shapeString(b.shape))
 		}
 		shape = axesOf(axes, f.h, f.w, c)
 	}
@@ -107,8 +107,8 @@ func (b *builder) border(axes int, by Borders, crop bool) error {
 	return b.push(operation{plan: border{frame: f, crop: crop}, name: b.kind, shape: shape, reusable: true, ownGradient: true})
 }
 
-// surrounded has a convolution do what the last operation does, if that surrounds its images with zeros: a convolution reads
-// zeros outside its images anyway. So the larger images need no memory, and their margins no gradient.
+// surrounded fuses a preceding zero padding into a convolution, which reads zeros outside its input anyway. The padded images then
+// need no memory, and their margins no gradient.
 func (b *builder) surrounded(c *kernel.Conv) {
 	o, ok := b.last().(border)
 	if !ok || o.crop || o.H != c.H || o.W != c.W || o.c != c.C || c.KH*c.KW == 1 {
@@ -117,13 +117,13 @@ func (b *builder) surrounded(c *kernel.Conv) {
 	g := *c
 	g.H, g.W, g.Top, g.Left = o.h, o.w, c.Top+o.top, c.Left+o.left
 	if (g.OH-1)*g.SH-g.Top >= g.H || (g.OW-1)*g.SW-g.Left >= g.W {
-		return // the last windows begin after the image, and bands can't have such ones
+		return // the last windows would start beyond the image, which bands don't support
 	}
 	*c = g
 	b.chain.plans[len(b.chain.plans)-1] = included{}
 }
 
-// included is in the place of an operation that the next one includes.
+// included is a placeholder for an operation that was fused into the next one.
 type included struct{}
 
 func (included) bind(*arena, int) op                                { return included{} }
@@ -136,18 +136,18 @@ type frame struct{ H, W, h, w, c, top, left int }
 func (f *frame) outer() int { return f.H * f.W * f.c }
 func (f *frame) inner() int { return f.h * f.w * f.c }
 
-// surround copies the image into the larger one, which has zeros around it.
+// surround copies the image into the larger one and zeroes the margins.
 func (f *frame) surround(dst, src []float32) {
 	clear(dst)
 	place(dst[f.top*f.W*f.c:], src, f.left*f.c, f.W*f.c, f.w*f.c)
 }
 
-// cut is the reverse of surround.
+// cut is the inverse of surround.
 func (f *frame) cut(dst, src []float32) {
 	pick(dst, src[f.top*f.W*f.c:], f.left*f.c, f.W*f.c, f.w*f.c)
 }
 
-// border puts each sample into its frame, or takes it from there if crop.
+// border pads each sample, or crops it if crop is set.
 type border struct {
 	frame
 	crop bool
@@ -174,7 +174,7 @@ func (o *border) backward(w *Workspace, dy []float32) []float32 {
 	return o.move(w, w.otherGrad(w.n*n), dy, !o.crop)
 }
 
-// move cuts samples, or surrounds them.
+// move crops or pads samples.
 func (o *border) move(w *Workspace, dst, src []float32, cut bool) []float32 {
 	if cut {
 		dst = dst[:w.n*o.inner()]

@@ -6,61 +6,59 @@ import (
 	"slices"
 )
 
-// builder follows one sample through the layers and appends their operations to a model.
-// The add method of a layer
+// builder traces the shape of one sample through the layers and appends their operations to a model. The add method of a layer
 //
 //  1. checks shape and width, which are those of the sample that comes in;
 //  2. takes the layer's parameters, if it has any, from tensor and statistic;
 //  3. appends its operation with push, which says what that does to the sample. A layer
 //     that moves no values, such as flatten, calls reshape instead.
 //
-// Its operation asks for frozen and inner: whether its parameters learn, and whether
-// anything before it does. The builder takes care of all else: names, memory for gradients,
-// masks of sequences, the summary, and where backward ends.
+// The operation consults frozen and inner: whether its own parameters are trainable, and whether any before it are. The builder
+// handles the rest: names, gradient buffers, sequence masks, the summary, and where the backward pass stops.
 type builder struct {
 	m     *Model
-	chain *chain // of the last stage, which grows
+	chain *chain // of the last stage, to which operations are appended
 
 	layerOf  map[string]namedLayer // the layers so far, by name
-	stageOf  map[string]int        // the stages whose outputs are those of layers and data, by their names
+	stageOf  map[string]int        // the stage that produces each layer's output and each input of the data, by name
 	wanted   map[string]bool       // names in the inputs of layers
-	closed   bool                  // the next layer begins a stage, since others take the output of the last one
+	closed   bool                  // the next layer starts a new stage, because other layers take the output of the last one
 	several  bool                  // the data have several inputs
 	numerics int                   // as in Spec
 	lora     *Lora                 // likewise
 	holds    bool                  // Spec.HoldFrozen
 
-	adaptable []string // what could have adapters
-	kept      int      // steps that a Decoder keeps; 0: samples are whole
-	sequences int      // that it keeps
+	adaptable []string // names of the layers that could have adapters
+	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
+	sequences int      // sequences in that cache
 
-	shape []int // of the sample as it is now
+	shape []int // current shape of the sample
 	width int   // the number of its values
 	mask  int   // slot of the mask of the sample's first axis, in Workspace.masks; -1: none
 
 	end      string // name of the last operation
 	reusable bool   // the next operation may overwrite the output of the last one
 
-	index   int    // of the outermost layer at hand
-	skipped int    // layers that are in another model: see Split
+	index   int    // of the current outermost layer
+	skipped int    // layers that belong to the other half of a split model: see Split
 	draws   uint64 // how many operations of that layer draw random numbers
 	depth   int    // 1 in the model's own layers, 2 in layers inside those, ...
 	current
 
 	extents []extent // of the model's rows
-	steady  bool     // nothing so far learns or is random, so that a sample's values are the same in every step
-	front   int      // layers of the model before which that is so, and after which nobody asks for padding: see Split
-	padded  bool     // later layers may take a sequence with a mask by its name
+	steady  bool     // nothing so far is trainable or random, so a sample's values are the same in every step
+	front   int      // number of leading layers for which that holds, and whose mask no later layer needs: see Split
+	padded  bool     // later layers may take a masked sequence by name
 }
 
-// current is what the builder knows of the layer whose add it has called.
+// current is the builder's state for the layer being added.
 type current struct {
 	name    string
 	kind    string
 	frozen  bool           // it has trainable: false
 	parts   [][]namedLayer // of a container
 	sources []int          // the stages in its inputs
-	again   *again         // it is applied once more; else nil
+	again   *again         // set if the layer is being applied again; else nil
 	flops   int64          // so far
 }
 
@@ -88,8 +86,7 @@ type operation struct {
 	// reusable says that backward doesn't read what forward returned, so that the next
 	// operation may overwrite it.
 	reusable bool
-	// keepsTime says that the first axis still has the same time steps, though the shape
-	// changes: the mask of a padded sequence still holds.
+	// keepsTime says that the first axis still has the same timesteps although the shape changes, so the padding mask stays valid.
 	keepsTime bool
 }
 
@@ -110,7 +107,7 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 	return b, named, b.layers("", named)
 }
 
-// newBuilder returns a builder of a model of some of a spec's layers, for samples of so many values.
+// newBuilder returns a builder for some of a spec's layers and the given sample size.
 func newBuilder(spec Spec, input int, layers []namedLayer) *builder {
 	b := &builder{
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen,
@@ -123,7 +120,7 @@ func newBuilder(spec Spec, input int, layers []namedLayer) *builder {
 	return b
 }
 
-// want notes the names in the inputs of layers.
+// want records the names in the inputs of layers.
 func (b *builder) want(layers []namedLayer) {
 	for _, l := range layers {
 		for _, name := range placeOf(l.spec).Inputs.List() {
@@ -141,7 +138,7 @@ func (b *builder) layers(field string, layers []namedLayer) error {
 	for i, l := range layers {
 		err := b.layer(i, l)
 		if err == nil && i+1 < len(layers) && !b.wanted[l.name] && b.jumps(layers[i+1]) {
-			err = errors.New("no layer takes its output (want its name in the inputs of another: the next one has inputs of its own)")
+			err = errors.New("its output is unused, because the next layer has explicit inputs (add its name to the inputs of another layer)")
 		}
 		if err != nil {
 			return l.wrap(field, i, err)
@@ -150,8 +147,8 @@ func (b *builder) layers(field string, layers []namedLayer) error {
 	return nil
 }
 
-// jumps reports whether a layer takes other outputs than that of the layer before it. If it names one that is not there, the
-// name is wrong.
+// jumps reports whether a layer takes inputs other than the previous layer's output. An unknown name doesn't count: it is reported
+// as an error later.
 func (b *builder) jumps(l namedLayer) bool {
 	names := placeOf(l.spec).Inputs.List()
 	return len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(b.known(), name) })
@@ -213,8 +210,8 @@ func (b *builder) account() {
 	}
 }
 
-// memory is what the operations from lo to hi need for one sample, in bytes: what 32 samples need beyond 16,
-// both of which fill cache lines.
+// memory returns the bytes per sample that operations lo to hi need. It is derived from the difference between 32 and 16 samples,
+// both of which fill whole cache lines.
 func (b *builder) memory(lo, hi position) int64 {
 	var few, more arena
 	for i := lo.stage; i <= hi.stage; i++ {
@@ -239,7 +236,7 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 	n := 1
 	for _, d := range shape {
 		if d > (maxParams-b.m.params)/n {
-			return Tensor{}, fmt.Errorf("%s of %s makes more than %d parameters", what, shapeString(shape), maxParams)
+			return Tensor{}, fmt.Errorf("%s of shape %s brings the model to more than %d parameters", what, shapeString(shape), maxParams)
 		}
 		n *= d
 	}
@@ -280,7 +277,7 @@ func (b *builder) kernelAndBias(kernel string, r Regularizer, useBias bool, bias
 func (b *builder) statistic(what, initializer string, momentum float64, n int) (Tensor, error) {
 	t, err := b.tensor(what, initializer, n)
 	if err == nil && !b.frozen && b.again != nil {
-		return t, errors.New("it can't be shared while it learns moving statistics (want trainable: false, or a layer of its own)")
+		return t, errors.New("a layer that updates moving statistics cannot be shared (set trainable: false, or use a separate layer)")
 	}
 	if err == nil && !b.frozen {
 		last := &b.m.tensors[len(b.m.tensors)-1]
@@ -297,8 +294,8 @@ func (b *builder) regularize(r Regularizer) {
 	}
 }
 
-// inner reports whether anything before the next operation learns, so that its backward has
-// to return the gradient of its input. Otherwise that may return nil.
+// inner reports whether anything before the next operation is trainable. If so, its backward must return the gradient of its
+// input; otherwise it may return nil.
 func (b *builder) inner() bool { return b.chain.learnsBefore(len(b.chain.plans)) }
 
 // push appends an operation. It fails if samples become too large.
@@ -330,7 +327,7 @@ func (b *builder) last() plan {
 	return nil
 }
 
-// replace puts an operation in the place of the last one, which it includes.
+// replace replaces the last operation by one into which it is fused.
 func (b *builder) replace(o operation) error {
 	before, last := b.width, len(b.chain.plans)-1
 	if o.shape != nil {
@@ -369,18 +366,18 @@ func (b *builder) draw() uint64 {
 	return uint64(b.index) | (b.draws-1)<<32
 }
 
-// finish adds the outputs, if the layers can learn.
+// finish adds the outputs. It fails if the model has no trainable parameters.
 func (b *builder) finish(spec Spec, target Target) error {
 	if b.m.params == 0 {
-		return errors.New("the model ends here without parameters, want at least one dense layer")
+		return errors.New("the model ends here and has no parameters: add a layer with weights, such as dense")
 	}
 	if !slices.ContainsFunc(b.m.stages, (*stage).learns) {
-		return errors.New("the model ends here and nothing in it learns, want a layer with trainable: true")
+		return errors.New("the model ends here and has no trainable parameters: at least one layer must have trainable: true")
 	}
 	return b.addHeads(spec, target)
 }
 
-// reached returns an error if a layer learns that no output depends on: it has no gradient.
+// reached returns an error if no output depends on some trainable layer, which would have no gradient.
 func (b *builder) reached() error {
 	used := make([]bool, len(b.m.stages))
 	for _, h := range b.m.heads {
@@ -389,7 +386,7 @@ func (b *builder) reached() error {
 	for i := len(used) - 1; i >= 0; i-- {
 		s := b.m.stages[i]
 		if !used[i] && s.learner != "" {
-			return fmt.Errorf("no output of the model depends on layer %s (want its name in the inputs of another layer, or the model without it)", s.learner)
+			return fmt.Errorf("no output of the model depends on layer %s (add its name to the inputs of another layer, or remove it)", s.learner)
 		}
 		for _, from := range s.from {
 			used[from] = used[from] || used[i]

@@ -2,20 +2,20 @@ package nn
 
 import "slices"
 
-// plan is an operation as a Model knows it: sizes and windows, no memory.
+// plan describes an operation of a Model: sizes and tensor offsets, but no buffers.
 type plan interface {
 	// bind returns the operation with memory of its own for batches of up to
 	// maxBatch samples. It is called twice, the first time to measure: see arena.
 	bind(mem *arena, maxBatch int) op
 }
 
-// op is one operation at work, forwards and backwards side by side.
+// op is an operation with its buffers, ready for forward and backward passes.
 //
-// Shapes in comments: n is the number of samples of the batch at hand, and a vector
+// Shapes in comments: n is the number of samples of the current batch, and a vector
 // x [n, width] holds sample after sample.
 type op interface {
-	// forward computes y [n, out] from x [n, in] and returns it. Both stay until
-	// the next forward. It may overwrite x if builder.reusable was true.
+	// forward computes y [n, out] from x [n, in] and returns it. Both stay valid until the next forward. It may overwrite x if
+	// builder.reusable was true.
 	forward(w *Workspace, x []float32) (y []float32)
 	// backward turns dy [n, out], the gradient of the summed losses, into dx
 	// [n, in], and writes the gradient of its parameters. It may overwrite dy.
@@ -26,24 +26,24 @@ type op interface {
 type chain struct {
 	plans     []plan
 	gradients []int // values of one sample that each plan needs in Workspace.grad
-	first     int   // the first plan that learns, where backward ends; -1: none so far
-	inside    bool  // something before the chain learns, so that backward goes to its beginning
+	first     int   // the first trainable plan, where backward stops; -1: none so far
+	inside    bool  // something before the chain is trainable, so backward runs through all of it
 }
 
 // newChain returns a chain without operations.
 func newChain(inside bool) *chain { return &chain{first: -1, inside: inside} }
 
-// learn notes that the next plan has parameters that learn.
+// learn records that the next plan has trainable parameters.
 func (c *chain) learn() {
 	if c.first < 0 {
 		c.first = len(c.plans)
 	}
 }
 
-// learnsBefore reports whether anything before plan i learns.
+// learnsBefore reports whether anything before plan i is trainable.
 func (c *chain) learnsBefore(i int) bool { return c.inside || c.first >= 0 && c.first < i }
 
-// widest is the most values of one sample that a plan needs in Workspace.grad.
+// widest returns the maximum number of values per sample that a plan needs in Workspace.grad.
 func (c *chain) widest() int { return slices.Max(append(c.gradients, 0)) }
 
 // bindTo gives operations lo to hi their memory.
@@ -62,7 +62,7 @@ func (c *chain) bindTo(mem *arena, maxBatch, lo, hi int) *chainOp {
 	return o
 }
 
-// chainOp is a chain at work.
+// chainOp is a chain with its buffers.
 type chainOp struct {
 	ops   []op
 	first int // where backward ends; -1: it has nothing to do

@@ -7,17 +7,15 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Residual is a residual block (He et al. 2016): the sum of the output of Layers and of the
-// sample itself, or of the output of Shortcut.
+// Residual is a residual block (He et al. 2016). It adds the output of Layers to the block's input, or to the output of Shortcut.
 type Residual struct {
-	Layers   []LayerSpec `yaml:"layers" json:"layers"`               // the layers whose output is added
-	Shortcut []LayerSpec `yaml:"shortcut,omitempty" json:"shortcut"` // the layers of the other way; by default the sample stays as it is
+	Layers   []LayerSpec `yaml:"layers" json:"layers"`               // the layers of the main branch
+	Shortcut []LayerSpec `yaml:"shortcut,omitempty" json:"shortcut"` // the layers of the skip connection; by default the identity
 	Place    `yaml:",inline"`
 }
 
-// Concat joins the outputs of several branches along the last axis. All branches get the
-// same sample; an empty branch returns it unchanged. Without branches, it joins the outputs of
-// the layers in its inputs.
+// Concat concatenates the outputs of several branches along the last axis. All branches get the same input; an empty branch is the
+// identity. Without branches, it concatenates the outputs of the layers named in its inputs.
 type Concat struct {
 	Branches [][]LayerSpec `yaml:"branches,omitempty" json:"branches"` // at least two lists of layers
 	Place    `yaml:",inline"`
@@ -26,7 +24,7 @@ type Concat struct {
 // NewResidual returns a residual block.
 func NewResidual(layers ...LayerSpec) *Residual { return &Residual{Layers: layers} }
 
-// NewConcat returns a layer of several branches.
+// NewConcat returns a layer that concatenates the outputs of its branches.
 func NewConcat(branches ...[]LayerSpec) *Concat { return &Concat{Branches: branches} }
 
 func (*Residual) Kind() string { return "residual" }
@@ -81,8 +79,7 @@ func (c *Concat) add(b *builder) error {
 	return b.join(concatenate, ways)
 }
 
-// branches appends the parts of a container, each of which takes the sample as it is now. It returns the
-// stages with their outputs.
+// branches appends the parts of a container, each of which takes the current sample. It returns their output stages.
 func (b *builder) branches(c Container) (ways []int, err error) {
 	from := b.seal()
 	for i, p := range c.Parts() {
@@ -101,15 +98,15 @@ func (m *Multiply) add(b *builder) error { return b.combine(multiplying, b.sourc
 func (a *Average) add(b *builder) error  { return b.combine(averaging, b.sources) }
 func (m *Maximum) add(b *builder) error  { return b.combine(maximizing, b.sources) }
 
-// combine joins the outputs of stages element by element.
+// combine merges the outputs of stages element-wise.
 func (b *builder) combine(how combine, from []int) error {
 	err := b.join(func(shapes [][]int) (joint, []int, error) { return combined(how, shapes, b.paddingOf(how, from)) }, from)
 	b.flops += int64((len(from) - 1) * b.width)
-	b.reusable = how != maximizing // backward looks where the greatest value was
+	b.reusable = how != maximizing // backward needs the output to find the maximum's source
 	return err
 }
 
-// join begins a stage with the joined outputs of others.
+// join starts a stage that merges the outputs of other stages.
 func (b *builder) join(how func(shapes [][]int) (joint, []int, error), from []int) error {
 	var shapes [][]int
 	for _, i := range from {
@@ -123,7 +120,7 @@ func (b *builder) join(how func(shapes [][]int) (joint, []int, error), from []in
 	for _, i := range from {
 		other := b.m.stages[i].mask
 		if other != mask && other >= 0 && mask >= 0 && b.sources != nil {
-			return errors.New("got sequences with padding in different places, want mask_zero: false in one of the embeddings")
+			return errors.New("the inputs have different padding masks: set mask_zero: false in one of the embeddings")
 		}
 		if other != mask {
 			mask = -1

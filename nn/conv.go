@@ -8,33 +8,32 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Conv2D slides filters over images of shape height × width × channels. Each output is
-// activation(Σ x·kernel + bias) over a window of KernelSize. With padding "valid" all
-// windows lie inside the image. With "same" the image is surrounded by zeros, so that
-// there are ceil(height/stride) × ceil(width/stride) windows; the smaller half of an odd
-// border lies above and left, as in TensorFlow. Its tensors are NAME/kernel [height,
-// width, channels of a group, filters] and NAME/bias [filters].
+// Conv2D is a 2D convolution over images of shape height × width × channels. Each output is activation(Σ x·kernel + bias) over a
+// window of KernelSize. Padding "valid" means no padding. With "same" the image is zero-padded so that the output is
+// ceil(height/stride) × ceil(width/stride); if the padding is odd, the smaller half goes to the top and left, as in TensorFlow.
+// Its tensors are NAME/kernel [height, width, channels/groups, filters] and NAME/bias [filters].
 type Conv2D struct {
-	Filters           int    `yaml:"filters" json:"filters"`                       // number of filters, and so of output channels
-	KernelSize        Pair   `yaml:"kernel_size" json:"kernel_size"`               // height and width of a window
-	Strides           Pair   `yaml:"strides" json:"strides"`                       // distance between windows, down and to the right
-	Padding           string `yaml:"padding" json:"padding"`                       // "valid" or "same"
-	Activation        string `yaml:"activation" json:"activation"`                 // one of [Activations]
-	UseBias           bool   `yaml:"use_bias" json:"use_bias"`                     // whether a bias is added to each channel
-	KernelInitializer string `yaml:"kernel_initializer" json:"kernel_initializer"` // one of [Initializers]
-	BiasInitializer   string `yaml:"bias_initializer" json:"bias_initializer"`     // one of [Initializers]
+	Filters           int    `yaml:"filters" json:"filters"`                       // number of filters (output channels)
+	KernelSize        Pair   `yaml:"kernel_size" json:"kernel_size"`               // height and width of the convolution window
+	Strides           Pair   `yaml:"strides" json:"strides"`                       // strides along height and width
+	Padding           string `yaml:"padding" json:"padding"`                       // "valid" for no padding, or "same" to pad evenly with zeros
+	Activation        string `yaml:"activation" json:"activation"`                 // activation function, one of [Activations]
+	UseBias           bool   `yaml:"use_bias" json:"use_bias"`                     // whether the layer uses a bias vector
+	KernelInitializer string `yaml:"kernel_initializer" json:"kernel_initializer"` // initializer of the kernel, one of [Initializers]
+	BiasInitializer   string `yaml:"bias_initializer" json:"bias_initializer"`     // initializer of the bias, one of [Initializers]
 
-	// Distances between neighbouring values of a window, down and to the right.
+	// Dilation rate along height and width, for a dilated convolution.
 	DilationRate Pair `yaml:"dilation_rate,later,later=[1 1],omitempty,omitempty=[1 1]" json:"dilation_rate,omitzero"`
-	// In how many equal groups channels and filters are divided. Each filter sees the channels of its group alone.
+	// Number of groups into which the input channels and the filters are split. Each filter is applied only to the channels of its
+	// group.
 	Groups int `yaml:"groups,later,later=1,omitempty,omitempty=1" json:"groups,omitzero"`
 
-	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // penalty on the kernel, see [Regularizer]
+	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // regularizer of the kernel, see [Regularizer]
 	Common            `yaml:",inline"`
 }
 
-// NewConv2D returns a convolution with Keras' defaults: stride 1, padding valid,
-// a bias that starts as zeros, and a glorot_uniform kernel.
+// NewConv2D returns a 2D convolution with Keras' defaults: stride 1, valid padding, a glorot_uniform kernel and a zero-initialized
+// bias.
 func NewConv2D(filters int, size Pair, activation string) *Conv2D {
 	return &Conv2D{
 		Filters: filters, KernelSize: size, Strides: Pair{1, 1}, Padding: "valid", Activation: activation,
@@ -62,7 +61,7 @@ func (c *Conv2D) Validate() error {
 	)
 }
 
-// checkDilation accepts 0 for 1, which a specification written before there was this field has.
+// checkDilation accepts 0 to mean 1, for specs written before the field existed.
 func checkDilation(rate Pair) error {
 	if rate == (Pair{}) {
 		return nil
@@ -70,14 +69,14 @@ func checkDilation(rate Pair) error {
 	return checkPair("dilation_rate", rate)
 }
 
-// checkGroups accepts 0 for 1, as checkDilation does.
+// checkGroups accepts 0 to mean 1, as checkDilation does.
 func checkGroups(groups, filters int) error {
-	return field.Check(groups == 0 || groups > 0 && filters%groups == 0, "groups", groups, "a divisor of filters: %d", filters)
+	return field.Check(groups == 0 || groups > 0 && filters%groups == 0, "groups", groups, "a divisor of filters (%d)", filters)
 }
 
 func (c *Conv2D) add(b *builder) error { return c.over(b, 2) }
 
-// over appends the convolution of samples with so many axes besides the channels.
+// over appends the convolution for samples with the given number of spatial axes.
 func (c *Conv2D) over(b *builder, axes int) error {
 	g, err := b.windows(axes, dilated(c.KernelSize, c.DilationRate), c.Strides, c.Padding)
 	if err != nil {
@@ -85,7 +84,7 @@ func (c *Conv2D) over(b *builder, axes int) error {
 	}
 	groups := max(c.Groups, 1)
 	if g.C%groups != 0 {
-		return fmt.Errorf("got samples of shape %s, want a number of channels that groups: %d divides", shapeString(b.shape), groups)
+		return fmt.Errorf("input channels must be divisible by groups (%d), got input shape %s", groups, shapeString(b.shape))
 	}
 	p := conv{shape: convOf(g, c.KernelSize, c.Filters), inner: b.inner(), frozen: b.frozen}
 	p.shape.DH, p.shape.DW, p.shape.Groups = c.DilationRate[0], c.DilationRate[1], groups
@@ -101,7 +100,7 @@ func (c *Conv2D) over(b *builder, axes int) error {
 	return b.activate(c.Activation)
 }
 
-// convolve appends a convolution, after which samples have a shape.
+// convolve appends a convolution with the given output shape.
 func (b *builder) convolve(p conv, shape []int) error {
 	return b.push(operation{
 		plan: p, name: b.kind + " without an activation", shape: shape, reusable: true, ownGradient: true,
@@ -109,7 +108,7 @@ func (b *builder) convolve(p conv, shape []int) error {
 	})
 }
 
-// dilated is how far windows of a size reach if their taps are so far apart. A rate of 0 is one of 1.
+// dilated returns the effective size of a dilated window. A rate of 0 means 1.
 func dilated(size, rate Pair) Pair {
 	for i, r := range rate {
 		size[i] += (size[i] - 1) * (max(r, 1) - 1)
@@ -117,8 +116,8 @@ func dilated(size, rate Pair) Pair {
 	return size
 }
 
-// conv is a convolution with its bias, and relu at the end if relu. It computes one sample
-// after the other, or a few small ones together, so that its inputs and outputs stay in the cache.
+// conv is a convolution with fused bias and optional relu. It processes one sample at a time, or a few small ones together, so
+// that inputs and outputs stay in the cache.
 //
 //	x [n, H·W·C]   W [KH·KW·C, F]   b [F]   y [n, OH·OW·F]
 type conv struct {
@@ -133,8 +132,8 @@ type conv struct {
 	x, y []float32
 }
 
-// convOf returns the convolution whose windows, of a size, lie as those of a pooling. With windows
-// of one pixel the image becomes a single row, which the kernels compute faster.
+// convOf returns the convolution with the given kernel size and the window geometry of a pooling. For a 1×1 kernel the image is
+// treated as a single row, which is faster.
 func convOf(g kernel.Pool, size Pair, filters int) kernel.Conv {
 	c := kernel.Conv{H: g.H, W: g.W, C: g.C, KH: size[0], KW: size[1], F: filters, SH: g.SH, SW: g.SW, Top: g.Top, Left: g.Left, OH: g.OH, OW: g.OW}
 	if g.KH == 1 && g.KW == 1 && g.SH == 1 && g.SW == 1 {
@@ -165,7 +164,7 @@ func (c *conv) flippedLen() int {
 // cost is that of a sample: forwards, or for one of its gradients.
 func (c *conv) cost() kernel.Cost { return kernel.ProductCost(c.shape.OH, c.shape.OW, c.kernel.Len) }
 
-// division returns how threads share n samples. Small ones are computed together, so they make few parts.
+// division returns how n samples are split among threads. Small samples are computed together, so they make few parts.
 func (c *conv) division(w *Workspace, n int) kernel.Division {
 	d := w.bySamples(n, c.cost())
 	if c.shape.Together() > 1 {
@@ -188,7 +187,7 @@ func (c *conv) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
-// pieces calls do for some small samples at a time, or for one, or for bands of it if there is a normalization.
+// pieces calls do for a few small samples at a time, or for one sample, or for bands of one if a normalization is fused.
 func (c *conv) pieces(lo, hi int, do func(g kernel.Convs, x0, x1, y0, y1 int)) {
 	in, out := convIn(c.shape), convOut(c.shape)
 	if some := c.shape.Together(); some > 1 || !c.any() {
@@ -213,17 +212,17 @@ func (c conv) readsAtOnce(maxBatch int) int {
 	return convIn(c.shape)
 }
 
-// backward: dW and db are chains over the pixels of all samples in their order.
+// backward: dW and db are accumulated sequentially over the pixels of all samples.
 func (c *conv) backward(w *Workspace, dy []float32) []float32 {
-	some := w.n // the gradient of the weights of small samples is faster for all at once
+	some := w.n // the weight gradient of small samples is faster for all at once
 	if c.shape.Together() == 1 {
 		some = w.atATime(c.cost(), convIn(c.shape)+convOut(c.shape))
 	}
 	return convBack{conv: c}.run(w, dy, some, w.work)
 }
 
-// convBack is the backward pass of a convolution. dW and db are chains over the pixels of all samples in their order. So it takes
-// some samples at a time, and threads share first the samples, then the weights:
+// convBack is the backward pass of a convolution. dW and db are accumulated sequentially over the pixels of all samples. So it
+// takes a few samples at a time, and parallelizes first over the samples, then over the weights:
 //
 //	for each sample    dy ─► d ─► dx      x ─► read
 //	for each weight    dW += readᵀ·d
@@ -232,12 +231,12 @@ type convBack struct {
 	pooled      *pooledConv // nil if there is no pooling
 	dx, flipped []float32   // nil if no operation before this one needs dx
 
-	reading           // of the samples at hand
-	first   int       // of these
+	reading           // of the current samples
+	first   int       // index of the first of them
 	d       []float32 // their gradient at the convolution's output
 }
 
-// run returns dx. room is memory for the flipped weights.
+// run returns dx. buf is storage for the flipped weights.
 func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []float32 {
 	in, out := convIn(c.shape), convOut(c.shape)
 	if c.inner {
@@ -308,27 +307,25 @@ func (c *conv) learn(w *Workspace, g kernel.Convs, x, d []float32, more bool) {
 	}
 }
 
-// pooledConv is a convolution and the max pooling after it. The output of the convolution,
-// which may be much larger than that of the pooling, is not kept: only a band of its rows is
-// in memory at a time.
+// pooledConv is a convolution fused with the max pooling after it. The convolution's output, which may be much larger than the
+// pooling's, is not stored: only one band of its rows is in memory at a time.
 //
 //	x_i ──conv, bias, relu──► band ──max──► y_i, from_i
 //	dx_i ◄──dW += , db += ─── band ◄─────── dy_i where y_i > 0
 //
-// The bits are those of the separate operations: a pooled value is positive where the value
-// that it came from is, and all others have a gradient of zero.
+// The results are bit-identical to those of the separate operations: a pooled value is positive exactly if its source is, and all
+// other values have zero gradient.
 //
 //	x [n, H·W·C]   y [n, OH·OW·C] of the pooling
 type pooledConv struct {
 	conv
 	pool kernel.Pool
 
-	rows int       // rows of y that a band leads to
-	from []float32 // which value of its window each y is
+	rows int       // rows of y per band
+	from []float32 // index of each maximum within its window
 }
 
-// bandFloats bounds the convolution's output for a band, unless a single row of y needs
-// more: an eighth of a second-level cache.
+// bandFloats bounds the convolution's output for a band to an eighth of an L2 cache, unless a single row of y needs more.
 const bandFloats = 1 << 16
 
 func (c pooledConv) bind(mem *arena, maxBatch int) op {
@@ -350,8 +347,7 @@ func (c *pooledConv) divides() bool {
 	return c.pool.SH >= c.pool.KH && c.pool.H == c.shape.OH && c.pool.W == c.shape.OW
 }
 
-// room is the shared memory that bands need. The gradient of the input is computed for a
-// whole sample at once.
+// room returns the scratch memory that bands need. The gradient of the input is computed for a whole sample at once.
 func (c *pooledConv) room() (most int) {
 	if c.inner {
 		return lines(convOut(c.shape))
@@ -362,7 +358,7 @@ func (c *pooledConv) room() (most int) {
 	return lines(most)
 }
 
-// band is the part of both operations that leads to some rows of y.
+// band is the part of both operations that produces some rows of y.
 type band struct {
 	conv   kernel.Conv
 	pool   kernel.Pool
@@ -370,8 +366,8 @@ type band struct {
 	y0, y1 int // its part of y
 }
 
-// band returns the band for so many rows of y from row p on. Rows of the convolution's
-// output that are in no window belong to the band before them.
+// band returns the band for the given number of rows of y, starting at row p. Rows of the convolution's output that are in no
+// window belong to the preceding band.
 func (c *pooledConv) band(p, rows int) band {
 	if rows >= c.pool.OH {
 		return band{c.shape, c.pool, 0, convIn(c.shape), 0, poolOut(c.pool)}
@@ -419,7 +415,7 @@ func (c *pooledConv) forward(w *Workspace, x []float32) []float32 {
 	return c.y[:w.n*poolOut(c.pool)]
 }
 
-// gradient returns that of sample i before relu, in the place of dy.
+// gradient returns the gradient of sample i before the relu. It overwrites dy.
 func (c *pooledConv) gradient(dy []float32, i int) []float32 {
 	d := row(dy, i, poolOut(c.pool))
 	if c.relu {

@@ -4,39 +4,40 @@ import (
 	"errors"
 )
 
-// Conv1D slides filters over sequences of time × values, as [Conv2D] over images of height 1. Steps that are padding count
-// like others, as in Keras. Its tensors are NAME/kernel [steps, values of a group, filters] and NAME/bias [filters].
+// Conv1D is a 1D convolution over sequences of shape timesteps × channels, like [Conv2D] over images of height 1. As in Keras, it
+// ignores the padding mask. Its tensors are NAME/kernel [kernel_size, channels/groups, filters] and NAME/bias [filters].
 type Conv1D struct {
-	Filters           int         `yaml:"filters" json:"filters"`                                                // number of filters, and so of output values
-	KernelSize        int         `yaml:"kernel_size" json:"kernel_size"`                                        // steps of a window
-	Strides           int         `yaml:"strides" json:"strides"`                                                // distance between windows
-	Padding           string      `yaml:"padding" json:"padding"`                                                // "valid" or "same"
-	DilationRate      int         `yaml:"dilation_rate" json:"dilation_rate"`                                    // distance between neighbouring steps of a window
-	Groups            int         `yaml:"groups" json:"groups"`                                                  // in how many equal groups values and filters are divided, see [Conv2D]
-	Activation        string      `yaml:"activation" json:"activation"`                                          // one of [Activations]
-	UseBias           bool        `yaml:"use_bias" json:"use_bias"`                                              // whether a bias is added
-	KernelInitializer string      `yaml:"kernel_initializer" json:"kernel_initializer"`                          // one of [Initializers]
-	BiasInitializer   string      `yaml:"bias_initializer" json:"bias_initializer"`                              // one of [Initializers]
-	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // penalty on the kernel, see [Regularizer]
+	Filters           int         `yaml:"filters" json:"filters"`                                                // number of filters (output channels)
+	KernelSize        int         `yaml:"kernel_size" json:"kernel_size"`                                        // length of the convolution window
+	Strides           int         `yaml:"strides" json:"strides"`                                                // stride of the convolution
+	Padding           string      `yaml:"padding" json:"padding"`                                                // "valid" for no padding, or "same" to pad evenly with zeros
+	DilationRate      int         `yaml:"dilation_rate" json:"dilation_rate"`                                    // dilation rate, for a dilated convolution
+	Groups            int         `yaml:"groups" json:"groups"`                                                  // number of groups into which the input channels and the filters are split, see [Conv2D]
+	Activation        string      `yaml:"activation" json:"activation"`                                          // activation function, one of [Activations]
+	UseBias           bool        `yaml:"use_bias" json:"use_bias"`                                              // whether the layer uses a bias vector
+	KernelInitializer string      `yaml:"kernel_initializer" json:"kernel_initializer"`                          // initializer of the kernel, one of [Initializers]
+	BiasInitializer   string      `yaml:"bias_initializer" json:"bias_initializer"`                              // initializer of the bias, one of [Initializers]
+	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // regularizer of the kernel, see [Regularizer]
 	Common            `yaml:",inline"`
 }
 
-// SeparableConv1D is [SeparableConv2D] for sequences of time × values. Its tensors are NAME/depthwise_kernel [steps,
-// values, depth_multiplier], NAME/pointwise_kernel [1, values · depth_multiplier, filters] and NAME/bias [filters].
+// SeparableConv1D is [SeparableConv2D] for sequences of shape timesteps × channels. Its tensors are NAME/depthwise_kernel
+// [kernel_size, channels, depth_multiplier], NAME/pointwise_kernel [1, channels · depth_multiplier, filters] and NAME/bias
+// [filters].
 type SeparableConv1D struct {
-	Filters              int         `yaml:"filters" json:"filters"`                                                      // number of output values
-	KernelSize           int         `yaml:"kernel_size" json:"kernel_size"`                                              // steps of a window
-	Strides              int         `yaml:"strides" json:"strides"`                                                      // distance between windows
-	Padding              string      `yaml:"padding" json:"padding"`                                                      // "valid" or "same"
-	DepthMultiplier      int         `yaml:"depth_multiplier" json:"depth_multiplier"`                                    // number of depthwise filters for each value
-	DilationRate         int         `yaml:"dilation_rate" json:"dilation_rate"`                                          // distance between neighbouring steps of a window
-	Activation           string      `yaml:"activation" json:"activation"`                                                // one of [Activations]
-	UseBias              bool        `yaml:"use_bias" json:"use_bias"`                                                    // whether a bias is added
-	DepthwiseInitializer string      `yaml:"depthwise_initializer" json:"depthwise_initializer"`                          // one of [Initializers]
-	PointwiseInitializer string      `yaml:"pointwise_initializer" json:"pointwise_initializer"`                          // one of [Initializers]
-	BiasInitializer      string      `yaml:"bias_initializer" json:"bias_initializer"`                                    // one of [Initializers]
-	DepthwiseRegularizer Regularizer `yaml:"depthwise_regularizer,later,omitempty" json:"depthwise_regularizer,omitzero"` // penalty on the depthwise kernel, see [Regularizer]
-	PointwiseRegularizer Regularizer `yaml:"pointwise_regularizer,later,omitempty" json:"pointwise_regularizer,omitzero"` // penalty on the pointwise kernel, see [Regularizer]
+	Filters              int         `yaml:"filters" json:"filters"`                                                      // number of output channels
+	KernelSize           int         `yaml:"kernel_size" json:"kernel_size"`                                              // length of the convolution window
+	Strides              int         `yaml:"strides" json:"strides"`                                                      // stride of the convolution
+	Padding              string      `yaml:"padding" json:"padding"`                                                      // "valid" for no padding, or "same" to pad evenly with zeros
+	DepthMultiplier      int         `yaml:"depth_multiplier" json:"depth_multiplier"`                                    // number of depthwise output channels per input channel
+	DilationRate         int         `yaml:"dilation_rate" json:"dilation_rate"`                                          // dilation rate, for a dilated convolution
+	Activation           string      `yaml:"activation" json:"activation"`                                                // activation function, one of [Activations]
+	UseBias              bool        `yaml:"use_bias" json:"use_bias"`                                                    // whether the layer uses a bias vector
+	DepthwiseInitializer string      `yaml:"depthwise_initializer" json:"depthwise_initializer"`                          // initializer of the depthwise kernel, one of [Initializers]
+	PointwiseInitializer string      `yaml:"pointwise_initializer" json:"pointwise_initializer"`                          // initializer of the pointwise kernel, one of [Initializers]
+	BiasInitializer      string      `yaml:"bias_initializer" json:"bias_initializer"`                                    // initializer of the bias, one of [Initializers]
+	DepthwiseRegularizer Regularizer `yaml:"depthwise_regularizer,later,omitempty" json:"depthwise_regularizer,omitzero"` // regularizer of the depthwise kernel, see [Regularizer]
+	PointwiseRegularizer Regularizer `yaml:"pointwise_regularizer,later,omitempty" json:"pointwise_regularizer,omitzero"` // regularizer of the pointwise kernel, see [Regularizer]
 	Common               `yaml:",inline"`
 }
 
@@ -73,7 +74,7 @@ func checkSteps(size, strides, dilation int) error {
 	return errors.Join(checkLength("kernel_size", size), checkLength("strides", strides), checkLength("dilation_rate", dilation))
 }
 
-// across is a number of steps as a size in images of height 1. checkSteps has checked it.
+// across converts a number of timesteps, which checkSteps has checked, to a size in images of height 1.
 func across(n int) Pair { return Pair{1, min(max(n, 1), maxLength)} }
 
 // ofImages returns the same convolution for images of height 1.

@@ -7,24 +7,23 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Conv2DTranspose makes images larger: each pixel adds its values, times the kernel, to a window of the output. That
-// is the gradient of a [Conv2D] by its input. With padding "same" the output has height · stride rows, and with
-// "valid" as many more as windows overlap, kernel height - stride; columns likewise. With OutputPadding, as in
-// Keras, it has (height - 1) · stride + output_padding rows, and as many more as the kernel is high with "valid", or
-// 1 more with "same" if that is odd. Its tensors are NAME/kernel [height, width, filters, channels] and NAME/bias
-// [filters].
+// Conv2DTranspose is a transposed 2D convolution, which upsamples images. It is the gradient of [Conv2D] with respect to its
+// input. With padding "same" the output has height · stride rows; "valid" adds kernel height - stride rows if the windows overlap.
+// With OutputPadding, as in Keras, it has (height - 1) · stride + output_padding rows, plus the kernel height for "valid", or plus
+// 1 for "same" if the kernel height is odd. The same holds for columns. Its tensors are NAME/kernel [height, width, filters,
+// channels] and NAME/bias [filters].
 type Conv2DTranspose struct {
 	Filters           int         `yaml:"filters" json:"filters"`                                                // number of output channels
-	KernelSize        Pair        `yaml:"kernel_size" json:"kernel_size"`                                        // height and width of a window
-	Strides           Pair        `yaml:"strides" json:"strides"`                                                // distance between windows, down and to the right
-	Padding           string      `yaml:"padding" json:"padding"`                                                // "valid" or "same"
-	OutputPadding     *Pair       `yaml:"output_padding,later,omitempty" json:"output_padding,omitempty"`        // rows and columns to add at the end, less than the strides; by default as many as the padding says
-	DilationRate      Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                    // distance between neighbouring values of a window
-	Activation        string      `yaml:"activation" json:"activation"`                                          // one of [Activations]
-	UseBias           bool        `yaml:"use_bias" json:"use_bias"`                                              // whether a bias is added to each output channel
-	KernelInitializer string      `yaml:"kernel_initializer" json:"kernel_initializer"`                          // one of [Initializers]
-	BiasInitializer   string      `yaml:"bias_initializer" json:"bias_initializer"`                              // one of [Initializers]
-	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // penalty on the kernel, see [Regularizer]
+	KernelSize        Pair        `yaml:"kernel_size" json:"kernel_size"`                                        // height and width of the convolution window
+	Strides           Pair        `yaml:"strides" json:"strides"`                                                // strides along height and width
+	Padding           string      `yaml:"padding" json:"padding"`                                                // "valid" for no padding, or "same" to pad evenly with zeros
+	OutputPadding     *Pair       `yaml:"output_padding,later,omitempty" json:"output_padding,omitempty"`        // rows and columns added at the end of the output, less than the strides; by default inferred from the padding
+	DilationRate      Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                    // dilation rate along height and width, for a dilated convolution
+	Activation        string      `yaml:"activation" json:"activation"`                                          // activation function, one of [Activations]
+	UseBias           bool        `yaml:"use_bias" json:"use_bias"`                                              // whether the layer uses a bias vector
+	KernelInitializer string      `yaml:"kernel_initializer" json:"kernel_initializer"`                          // initializer of the kernel, one of [Initializers]
+	BiasInitializer   string      `yaml:"bias_initializer" json:"bias_initializer"`                              // initializer of the bias, one of [Initializers]
+	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // regularizer of the kernel, see [Regularizer]
 	Common            `yaml:",inline"`
 }
 
@@ -60,7 +59,7 @@ func (c *Conv2DTranspose) checkOutputPadding() error {
 		return nil
 	}
 	p, s := *c.OutputPadding, c.Strides
-	return field.Check(p[0] >= 0 && p[0] < s[0] && p[1] >= 0 && p[1] < s[1], "output_padding", p, "at least 0 and less than strides, which are %v", s)
+	return field.Check(p[0] >= 0 && p[0] < s[0] && p[1] >= 0 && p[1] < s[1], "output_padding", p, "at least 0 and less than strides (%v)", s)
 }
 
 func (c *Conv2DTranspose) add(b *builder) error {
@@ -76,7 +75,7 @@ func (c *Conv2DTranspose) add(b *builder) error {
 	g.H, g.Top = c.grown(0, h, reach[0])
 	g.W, g.Left = c.grown(1, w, reach[1])
 	if g.H < 1 || g.W < 1 {
-		return field.Check(false, "output_padding", *c.OutputPadding, "a larger one: the output would have %dx%d pixels", g.H, g.W)
+		return field.Check(false, "output_padding", *c.OutputPadding, "a larger value: the output would have %dx%d pixels", g.H, g.W)
 	}
 	t := transposedConv{shape: g, inner: b.inner(), frozen: b.frozen}
 	t.kernel, err = b.tensor("kernel", c.KernelInitializer, g.KH, g.KW, g.C, g.F)
@@ -99,7 +98,7 @@ func (c *Conv2DTranspose) add(b *builder) error {
 	return b.activate(c.Activation)
 }
 
-// grown returns how long an axis of the image becomes, with windows of length k, and how much of the first window lies before it.
+// grown returns the output length of an axis for windows of length k, and how far the first window extends before it.
 func (c *Conv2DTranspose) grown(axis, in, k int) (out, before int) {
 	stride := c.Strides[axis]
 	windows := (in-1)*stride + k
@@ -136,7 +135,7 @@ func (t transposedConv) bind(mem *arena, maxBatch int) op {
 	return &t
 }
 
-// division returns how threads share the samples.
+// division returns how the samples are split among threads.
 func (t *transposedConv) division(w *Workspace) kernel.Division {
 	return w.bySamples(w.n, kernel.ProductCost(t.shape.OH, t.shape.OW, t.kernel.Len))
 }
@@ -156,7 +155,7 @@ func (t *transposedConv) forward(w *Workspace, x []float32) []float32 {
 	return t.y[:w.n*convIn(t.shape)]
 }
 
-// backward: dW and db are chains over the pixels of all samples in their order, and dx is the convolution of dy.
+// backward: dW and db are accumulated sequentially over the pixels of all samples, and dx is the convolution of dy.
 func (t *transposedConv) backward(w *Workspace, dy []float32) (dx []float32) {
 	if t.inner {
 		dx = w.otherGrad(w.n * convOut(t.shape))

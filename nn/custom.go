@@ -9,40 +9,39 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// CustomLayer is a layer of another package: a pointer to a struct that embeds [Custom]. Its other fields
-// have yaml tags, so that a job file can set them.
+// CustomLayer is a user-defined layer: a pointer to a struct that embeds [Custom]. Its other fields need yaml tags, so that a job
+// file can set them.
 type CustomLayer interface {
 	LayerSpec
-	// Function returns what the layer computes of samples of a shape, or why it can't.
+	// Function returns the layer's computation for inputs of the given shape, or an error if it does not support that shape.
 	Function(input []int) (*Function, error)
 
 	custom() *Custom
 }
 
-// Custom makes a struct of another package a layer, with the fields that all layers have.
+// Custom is embedded in a user-defined layer. It provides the fields that all layers have.
 type Custom struct {
 	Common `yaml:",inline"`
 }
 
-// NewCustom returns Custom with its defaults: the layer learns.
+// NewCustom returns a Custom with its defaults: the layer is trainable.
 func NewCustom() Custom { return Custom{learning} }
 
 func (c *Custom) custom() *Custom { return c }
 
-func (*Custom) add(*builder) error { panic("nn: a custom layer without the method Function") }
+func (*Custom) add(*builder) error { panic("nn: custom layer has no Function method") }
 
-// Function is what a [CustomLayer] computes of one sample. Several goroutines call its functions at the same time,
-// for different samples, so they must not keep anything from one call to the next. Results have to be the same bits
-// on every processor: see docs/guides/use-from-go.md.
+// Function is the computation of a [CustomLayer] for one sample. Forward and Backward are called concurrently for different
+// samples, so they must be stateless. Their results must be bit-identical on every CPU: see docs/guides/use-from-go.md.
 type Function struct {
-	Output  []int        // shape of a sample after the layer
-	Weights []WeightSpec // the tensors that the layer learns
-	FLOPs   int64        // operations for one sample, for the summary
+	Output  []int        // output shape of one sample
+	Weights []WeightSpec // the layer's trainable tensors
+	FLOPs   int64        // floating-point operations per sample, for the summary
 
-	// Forward computes y from x. weights has the values of Weights.
+	// Forward computes the output y from the input x. weights holds the values of the tensors in Weights.
 	Forward func(weights [][]float32, x, y []float32)
-	// Backward computes the gradient of the loss by x from dy, that by y. dx is nil if nobody needs it. It
-	// adds the gradient by the weights to grads, which is nil for a frozen layer.
+	// Backward computes dx, the gradient of the loss with respect to x, from dy, the gradient with respect to y. dx is nil if it is
+	// not needed. Backward also adds the weight gradients to grads, which is nil for a frozen layer.
 	Backward func(weights [][]float32, x, y, dy, dx []float32, grads [][]float32)
 }
 
@@ -53,21 +52,22 @@ type WeightSpec struct {
 	Initializer string // one of [Initializers]
 }
 
-// RegisterLayer adds a kind of layer to those that jobs can name. make returns it with its defaults. It has to be called
-// before jobs are read, by all programs that train together. It panics if this package has such a kind.
+// RegisterLayer makes a custom layer available to jobs. make returns the layer with its defaults. Every program that takes part in
+// a run must call RegisterLayer before it reads a job; it is not safe to call concurrently with other functions of this package.
+// It panics if the kind is empty or built in.
 func RegisterLayer(make func() CustomLayer) {
 	kind := make().Kind()
 	register(layerKinds, "layer", kind, func() LayerSpec { return make() })
 }
 
-// CustomLoss is a loss of another package, for one sample.
+// CustomLoss is a user-defined loss of one sample.
 type CustomLoss struct {
-	Value    func(p, y []float32) float64 // p is the model's output, y the label
-	Gradient func(p, y, d []float32)      // writes the derivative of Value by p to d
-	Classes  bool                         // a label is a class number; else one number for each output
+	Value    func(p, y []float32) float64 // returns the loss for the model's output p and the label y
+	Gradient func(p, y, d []float32)      // writes the gradient of Value with respect to p to d
+	Classes  bool                         // the label is a class index; otherwise it has one value per output
 }
 
-// RegisterLoss adds a loss to those that jobs can name. See [RegisterLayer].
+// RegisterLoss makes a custom loss available to jobs. The rules of [RegisterLayer] apply.
 func RegisterLoss(name string, l CustomLoss) {
 	kind := numbers
 	if l.Classes {
@@ -81,23 +81,23 @@ type customLoss struct{ CustomLoss }
 func (l customLoss) value(_ int, p, y []float32) float64 { return l.Value(p, y) }
 func (l customLoss) gradient(_ int, p, y, d []float32)   { l.Gradient(p, y, d) }
 
-// RegisterMetric adds a metric to those that jobs can name: the mean of value over samples. increases says that greater
-// values are better. See [RegisterLayer].
+// RegisterMetric makes a custom metric available to jobs: the mean of value over all samples. increases indicates that higher
+// values are better. The rules of [RegisterLayer] apply.
 func RegisterMetric(name string, increases bool, value func(p, y []float32) float64) {
 	register(metrics, "metric", name, metricKind{increases, nil, func(*head) Metric { return mean(value) }})
 }
 
-// builtIn has the names of this package, which others can't take.
+// builtIn holds the names that custom layers, losses and metrics must not use.
 var builtIn = slices.Concat(LayerKinds(), Losses(), Metrics())
 
 func register[T any](table map[string]T, what, name string, entry T) {
 	if slices.Contains(builtIn, name) || name == "" {
-		panic(fmt.Sprintf("nn: a custom %s can't be called %q", what, name))
+		panic(fmt.Sprintf("nn: invalid name for a custom %s: %q is empty or built in", what, name))
 	}
 	table[name] = entry
 }
 
-// addCustom appends a layer of another package.
+// addCustom appends a custom layer.
 func (b *builder) addCustom(l CustomLayer) error {
 	f, err := l.Function(slices.Clone(b.shape))
 	if err != nil {
@@ -105,7 +105,7 @@ func (b *builder) addCustom(l CustomLayer) error {
 	}
 	out, err := volume(f.Output)
 	if err != nil {
-		return fmt.Errorf("its output: %w", err)
+		return fmt.Errorf("output: %w", err)
 	}
 	p := function{Function: f, in: b.width, out: out, inner: b.inner(), frozen: b.frozen}
 	for i, w := range f.Weights {
@@ -121,10 +121,10 @@ func (b *builder) addCustom(l CustomLayer) error {
 	return b.push(operation{plan: p, name: l.Kind(), shape: slices.Clone(f.Output), flops: f.FLOPs, ownGradient: true})
 }
 
-// check returns what is wrong with a tensor, of which others come before.
+// check validates a tensor, given the tensors before it.
 func (w WeightSpec) check(before []WeightSpec) error {
 	if w.Name == "" || slices.ContainsFunc(before, func(b WeightSpec) bool { return b.Name == w.Name }) {
-		return errors.New("want a name of its own")
+		return errors.New("the name must be non-empty and unique")
 	}
 	_, err := volume(w.Shape)
 	return cmp.Or(checkName(w.Name), err, checkInitializer("initializer", w.Initializer))
@@ -164,7 +164,7 @@ func (f *function) forward(w *Workspace, x []float32) []float32 {
 	return f.y[:w.n*f.out]
 }
 
-// backward is not shared by threads: each sample adds to all gradients of the weights.
+// backward runs on one thread, because each sample adds to all weight gradients.
 func (f *function) backward(w *Workspace, dy []float32) (dx []float32) {
 	for i, t := range f.tensors {
 		f.weights[i], f.grads[i] = t.of(w.params), t.of(w.grads)

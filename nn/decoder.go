@@ -9,31 +9,30 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Decoder computes what a model returns for sequences that grow step by step, such as a text that the model itself writes. It
-// keeps keys and values of the steps so far, so that a step costs what one step costs and not what the sequence does. Each
-// result has the bits that [Workspace.Forward] returns for the same step of the whole sequence.
+// Decoder runs a causal model incrementally, as needed for autoregressive text generation. It caches the keys and values of
+// earlier timesteps (a KV cache), so each new timestep is computed without recomputing the sequence. Its results are bit-identical
+// to those of [Workspace.Forward] on the whole sequence.
 //
-// A Decoder belongs to one goroutine.
+// A Decoder is not safe for concurrent use.
 type Decoder struct {
 	w         *Workspace
 	sequences int
 	steps     int
 }
 
-// DecoderSteps is the most steps of a sequence that a [Decoder] reads in one pass through the model.
+// DecoderSteps is the maximum number of timesteps that a [Decoder] processes in one forward pass.
 const DecoderSteps = 64
 
-// stepwise are the kinds of layers that compute a step from that step and those before it.
+// stepwise lists the layer kinds whose output at a timestep depends only on that timestep and earlier ones.
 var stepwise = []string{
 	"activation", "add", "average", "concat", "dense", "dropout", "embedding", "layer_normalization", "leaky_relu", "maximum", "multi_head_attention",
 	"multiply", "normalization", "position_embedding", "rescaling", "residual", "rms_normalization", "shared", "sine_position_encoding", "subtract",
 	"token_and_position_embedding", "transformer_decoder",
 }
 
-// NewDecoder returns a decoder for a model of samples [steps, ...] that attends to earlier steps only. batch is how many
-// sequences grow at a time, and input[0] how many steps they can have. That may be more than in training if the
-// model's positions allow it. Loss and metrics play no role, and parameters are those of the model that [Build]
-// makes.
+// NewDecoder returns a decoder for a causal model with inputs of shape [timesteps, ...]. batch is the number of sequences decoded
+// together, and input[0] is their maximum length. That may exceed the length in training if the model's position encoding allows
+// it. Loss and metrics are ignored. The parameters are those of the model that [Build] returns for the same spec.
 func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 	if _, err := volume(input); err != nil {
 		return nil, err
@@ -43,7 +42,7 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 		return nil, err
 	}
 	if len(spec.Inputs) > 1 {
-		return nil, errors.New("the data have several inputs, want one sequence")
+		return nil, errors.New("incremental decoding requires a single input sequence, but the data has several inputs")
 	}
 	step := slices.Clone(input)
 	step[0] = 1
@@ -69,16 +68,16 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 	return &Decoder{w: b.m.NewWorkspace(batch * min(input[0], DecoderSteps)), sequences: batch, steps: input[0]}, nil
 }
 
-// Next appends a step to each sequence, x [batch, values of a step], and returns the model's output for it. That is valid until the next
-// call. It panics if the sequences have all steps already.
+// Next appends one timestep, x [batch, features], to each sequence and returns the model's output for it. The result is valid
+// until the next call. Next panics if the sequences are at their maximum length.
 func (d *Decoder) Next(params, x []float32) []float32 { return d.Read(params, x, 1) }
 
-// Read appends up to [DecoderSteps] steps to each sequence, x [batch, steps, values of a step], and returns the model's output for each
-// of them. That is valid until the next call. It panics if the sequences can't have so many steps more.
+// Read appends up to [DecoderSteps] timesteps, x [batch, timesteps, features], to each sequence and returns the model's output for
+// each of them. The result is valid until the next call. Read panics if the sequences would exceed their maximum length.
 func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 	rows := len(x) / d.w.m.input
 	if steps < 1 || steps > min(DecoderSteps, d.steps-d.w.past) || rows%steps != 0 || rows/steps > d.sequences {
-		panic("nn: a Decoder reads more steps or sequences than it has room for")
+		panic("nn: input exceeds the Decoder's maximum length or batch size")
 	}
 	d.w.fresh = steps
 	out := d.w.Forward(params, &Batch{N: rows, X: x}, Key{}, false)
@@ -86,19 +85,19 @@ func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 	return out
 }
 
-// Len is how many steps the sequences have so far.
+// Len returns the current length of the sequences.
 func (d *Decoder) Len() int { return d.w.past }
 
-// Cap is how many steps they can have.
+// Cap returns the maximum length of the sequences.
 func (d *Decoder) Cap() int { return d.steps }
 
-// Truncate makes the decoder forget all steps from n on.
+// Truncate discards all timesteps from n on.
 func (d *Decoder) Truncate(n int) { d.w.past = min(d.w.past, n) }
 
-// Bytes returns how much memory the decoder holds.
+// Bytes returns the decoder's memory use in bytes.
 func (d *Decoder) Bytes() int { return d.w.Bytes() }
 
-// positions is how many steps the sequences of the sample at hand can have. To the layers of a decoder each step is a sample.
+// positions returns the maximum sequence length for the current sample. The layers of a decoder treat each timestep as a sample.
 func (b *builder) positions() int {
 	if b.kept > 0 {
 		return b.kept
@@ -111,10 +110,11 @@ func (b *builder) checkStepwise(l LayerSpec) error {
 	if b.kept == 0 || slices.Contains(stepwise, l.Kind()) {
 		return nil
 	}
-	return fmt.Errorf("%s looks at several steps of a sequence at once, want one of these layers to continue sequences step by step: %s", l.Kind(), field.Either(stepwise))
+	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s", l.Kind(), field.Either(stepwise))
 }
 
-// growingAttention is [selfAttention] of a [Decoder]: it gets the next steps of each sequence and keeps keys and values of all.
+// growingAttention is the [selfAttention] of a [Decoder]: it receives the next timesteps of each sequence and caches all keys and
+// values.
 type growingAttention struct {
 	attention
 	sequences, steps int
@@ -159,5 +159,5 @@ func (a *growingAttentionOp) forward(w *Workspace, x []float32) []float32 {
 }
 
 func (a *growingAttentionOp) backward(*Workspace, []float32) []float32 {
-	panic("nn: Backward of a Decoder")
+	panic("nn: a Decoder has no backward pass")
 }

@@ -7,22 +7,21 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Dense is y = activation(x·W + b) over the last axis of samples: each step of a sequence is computed alone, with the same
-// weights. Its tensors are NAME/kernel [inputs, units] and, with a bias, NAME/bias [units].
+// Dense is a fully connected layer: y = activation(x·W + b) over the last axis. On a sequence it is applied to each timestep with
+// the same weights. Its tensors are NAME/kernel [inputs, units] and, with a bias, NAME/bias [units].
 type Dense struct {
-	Units             int    `yaml:"units" json:"units"`                           // number of outputs
-	Activation        string `yaml:"activation" json:"activation"`                 // one of [Activations]
-	UseBias           bool   `yaml:"use_bias" json:"use_bias"`                     // whether b is added
-	KernelInitializer string `yaml:"kernel_initializer" json:"kernel_initializer"` // one of [Initializers], for W
-	BiasInitializer   string `yaml:"bias_initializer" json:"bias_initializer"`     // one of [Initializers], for b
+	Units             int    `yaml:"units" json:"units"`                           // number of output units
+	Activation        string `yaml:"activation" json:"activation"`                 // activation function, one of [Activations]
+	UseBias           bool   `yaml:"use_bias" json:"use_bias"`                     // whether the layer uses a bias vector
+	KernelInitializer string `yaml:"kernel_initializer" json:"kernel_initializer"` // initializer of the kernel, one of [Initializers]
+	BiasInitializer   string `yaml:"bias_initializer" json:"bias_initializer"`     // initializer of the bias, one of [Initializers]
 
-	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // penalty on W, see [Regularizer]
+	KernelRegularizer Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"` // regularizer of the kernel, see [Regularizer]
 	Adapted           `yaml:",inline"`
 	Common            `yaml:",inline"`
 }
 
-// NewDense returns a dense layer with Keras' defaults: a bias that starts as
-// zeros, and a glorot_uniform kernel.
+// NewDense returns a dense layer with Keras' defaults: a glorot_uniform kernel and a zero-initialized bias.
 func NewDense(units int, activation string) *Dense {
 	return &Dense{
 		Units: units, Activation: activation, UseBias: true,
@@ -66,7 +65,7 @@ func (d *Dense) add(b *builder) error {
 	return b.activate(d.Activation)
 }
 
-// affine is y = x·W + b, with relu at the end if relu.
+// affine is y = x·W + b, with an optional fused relu.
 //
 //	x [n·rows, in]   W [in, units]   b [units]   y [n·rows, units]
 type affine struct {
@@ -128,8 +127,8 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
-// bandLen returns the elements of a band of dW for so many rows of dy, or 0 if bands gain nothing: if dW fits the second-level
-// cache anyway, or if dy doesn't, which each band reads.
+// bandLen returns the number of elements in a band of dW for the given rows of dy. It returns 0 if bands don't help: if dW fits
+// the L2 cache anyway, or if dy, which each band reads, doesn't.
 func (a *affine) bandLen(rows int) int {
 	const (
 		leastRows = 48 // four tiles of a product
@@ -141,8 +140,8 @@ func (a *affine) bandLen(rows int) int {
 	return (max(6*BandUnit, leastRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
 }
 
-// inBands hands dW over band by band, from its end, or a few bands for each thread at a time. A row that two bands share
-// is computed twice.
+// inBands delivers dW from its end, one band at a time, or a few bands per thread at a time. A row that two bands share is
+// computed twice.
 func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
 	hi := a.kernel.Len
 	if end := a.kernel.Off + hi; end < w.low {
@@ -161,7 +160,7 @@ func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
 	}
 }
 
-// affineBand is the rows of dW from one on.
+// affineBand is a range of rows of dW.
 type affineBand struct {
 	*affine
 	first int

@@ -6,40 +6,40 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// DepthwiseConv2D is a convolution in which each channel has filters of its own, and sees no other channel. Windows lie
-// as those of [Conv2D]. Its tensors are NAME/kernel [height, width, channels, depth_multiplier] and NAME/bias
-// [channels · depth_multiplier].
+// DepthwiseConv2D is a depthwise 2D convolution: each input channel is convolved with its own filters. Strides and padding work as
+// in [Conv2D]. Its tensors are NAME/kernel [height, width, channels, depth_multiplier] and NAME/bias [channels ·
+// depth_multiplier].
 type DepthwiseConv2D struct {
-	KernelSize           Pair        `yaml:"kernel_size" json:"kernel_size"`                                              // height and width of a window
-	Strides              Pair        `yaml:"strides" json:"strides"`                                                      // distance between windows, down and to the right
-	Padding              string      `yaml:"padding" json:"padding"`                                                      // "valid" or "same"
-	DepthMultiplier      int         `yaml:"depth_multiplier" json:"depth_multiplier"`                                    // number of filters, and so of output channels, for each channel
-	DilationRate         Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                          // distance between neighbouring values of a window
-	Activation           string      `yaml:"activation" json:"activation"`                                                // one of [Activations]
-	UseBias              bool        `yaml:"use_bias" json:"use_bias"`                                                    // whether a bias is added to each output channel
-	DepthwiseInitializer string      `yaml:"depthwise_initializer" json:"depthwise_initializer"`                          // one of [Initializers], for the kernel
-	BiasInitializer      string      `yaml:"bias_initializer" json:"bias_initializer"`                                    // one of [Initializers]
-	DepthwiseRegularizer Regularizer `yaml:"depthwise_regularizer,later,omitempty" json:"depthwise_regularizer,omitzero"` // penalty on the kernel, see [Regularizer]
+	KernelSize           Pair        `yaml:"kernel_size" json:"kernel_size"`                                              // height and width of the convolution window
+	Strides              Pair        `yaml:"strides" json:"strides"`                                                      // strides along height and width
+	Padding              string      `yaml:"padding" json:"padding"`                                                      // "valid" for no padding, or "same" to pad evenly with zeros
+	DepthMultiplier      int         `yaml:"depth_multiplier" json:"depth_multiplier"`                                    // number of output channels per input channel
+	DilationRate         Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                          // dilation rate along height and width, for a dilated convolution
+	Activation           string      `yaml:"activation" json:"activation"`                                                // activation function, one of [Activations]
+	UseBias              bool        `yaml:"use_bias" json:"use_bias"`                                                    // whether the layer uses a bias vector
+	DepthwiseInitializer string      `yaml:"depthwise_initializer" json:"depthwise_initializer"`                          // initializer of the depthwise kernel, one of [Initializers]
+	BiasInitializer      string      `yaml:"bias_initializer" json:"bias_initializer"`                                    // initializer of the bias, one of [Initializers]
+	DepthwiseRegularizer Regularizer `yaml:"depthwise_regularizer,later,omitempty" json:"depthwise_regularizer,omitzero"` // regularizer of the depthwise kernel, see [Regularizer]
 	Common               `yaml:",inline"`
 }
 
-// SeparableConv2D is a depthwise convolution and a [Conv2D] of single pixels after it, which mixes the channels (Chollet
-// 2017). Its tensors are NAME/depthwise_kernel [height, width, channels, depth_multiplier], NAME/pointwise_kernel
-// [1, 1, channels · depth_multiplier, filters] and NAME/bias [filters].
+// SeparableConv2D is a depthwise separable convolution (Chollet 2017): a depthwise convolution followed by a pointwise (1×1)
+// [Conv2D] that mixes the channels. Its tensors are NAME/depthwise_kernel [height, width, channels, depth_multiplier],
+// NAME/pointwise_kernel [1, 1, channels · depth_multiplier, filters] and NAME/bias [filters].
 type SeparableConv2D struct {
 	Filters              int         `yaml:"filters" json:"filters"`                                                      // number of output channels
-	KernelSize           Pair        `yaml:"kernel_size" json:"kernel_size"`                                              // height and width of a window
-	Strides              Pair        `yaml:"strides" json:"strides"`                                                      // distance between windows, down and to the right
-	Padding              string      `yaml:"padding" json:"padding"`                                                      // "valid" or "same"
-	DepthMultiplier      int         `yaml:"depth_multiplier" json:"depth_multiplier"`                                    // number of depthwise filters for each channel
-	DilationRate         Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                          // distance between neighbouring values of a window
-	Activation           string      `yaml:"activation" json:"activation"`                                                // one of [Activations]
-	UseBias              bool        `yaml:"use_bias" json:"use_bias"`                                                    // whether a bias is added to each output channel
-	DepthwiseInitializer string      `yaml:"depthwise_initializer" json:"depthwise_initializer"`                          // one of [Initializers]
-	PointwiseInitializer string      `yaml:"pointwise_initializer" json:"pointwise_initializer"`                          // one of [Initializers]
-	BiasInitializer      string      `yaml:"bias_initializer" json:"bias_initializer"`                                    // one of [Initializers]
-	DepthwiseRegularizer Regularizer `yaml:"depthwise_regularizer,later,omitempty" json:"depthwise_regularizer,omitzero"` // penalty on the depthwise kernel, see [Regularizer]
-	PointwiseRegularizer Regularizer `yaml:"pointwise_regularizer,later,omitempty" json:"pointwise_regularizer,omitzero"` // penalty on the pointwise kernel, see [Regularizer]
+	KernelSize           Pair        `yaml:"kernel_size" json:"kernel_size"`                                              // height and width of the convolution window
+	Strides              Pair        `yaml:"strides" json:"strides"`                                                      // strides along height and width
+	Padding              string      `yaml:"padding" json:"padding"`                                                      // "valid" for no padding, or "same" to pad evenly with zeros
+	DepthMultiplier      int         `yaml:"depth_multiplier" json:"depth_multiplier"`                                    // number of depthwise output channels per input channel
+	DilationRate         Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                          // dilation rate along height and width, for a dilated convolution
+	Activation           string      `yaml:"activation" json:"activation"`                                                // activation function, one of [Activations]
+	UseBias              bool        `yaml:"use_bias" json:"use_bias"`                                                    // whether the layer uses a bias vector
+	DepthwiseInitializer string      `yaml:"depthwise_initializer" json:"depthwise_initializer"`                          // initializer of the depthwise kernel, one of [Initializers]
+	PointwiseInitializer string      `yaml:"pointwise_initializer" json:"pointwise_initializer"`                          // initializer of the pointwise kernel, one of [Initializers]
+	BiasInitializer      string      `yaml:"bias_initializer" json:"bias_initializer"`                                    // initializer of the bias, one of [Initializers]
+	DepthwiseRegularizer Regularizer `yaml:"depthwise_regularizer,later,omitempty" json:"depthwise_regularizer,omitzero"` // regularizer of the depthwise kernel, see [Regularizer]
+	PointwiseRegularizer Regularizer `yaml:"pointwise_regularizer,later,omitempty" json:"pointwise_regularizer,omitzero"` // regularizer of the pointwise kernel, see [Regularizer]
 	Common               `yaml:",inline"`
 }
 
@@ -88,7 +88,7 @@ func (c *SeparableConv2D) Validate() error {
 	)
 }
 
-// depthwise returns the first half of the layer, and what both halves have.
+// depthwise returns the depthwise half of the layer, with the fields common to both halves.
 func (c *SeparableConv2D) depthwise() *DepthwiseConv2D {
 	return &DepthwiseConv2D{
 		KernelSize: c.KernelSize, Strides: c.Strides, Padding: c.Padding, DepthMultiplier: c.DepthMultiplier, DilationRate: c.DilationRate,
@@ -115,7 +115,7 @@ func (c *DepthwiseConv2D) add(b *builder) error {
 
 func (c *SeparableConv2D) add(b *builder) error { return c.over(b, 2) }
 
-// over appends the convolutions of samples with so many axes besides the channels.
+// over appends the convolutions for samples with the given number of spatial axes.
 func (c *SeparableConv2D) over(b *builder, axes int) error {
 	p, shape, err := c.depthwise().filters(b, axes, "depthwise_kernel")
 	if err != nil {
@@ -144,7 +144,7 @@ func (c *SeparableConv2D) over(b *builder, axes int) error {
 	return b.activate(c.Activation)
 }
 
-// filters returns a depthwise convolution with its kernel, and the shape of samples after it.
+// filters returns a depthwise convolution with its kernel, and its output shape.
 func (c *DepthwiseConv2D) filters(b *builder, axes int, name string) (p depthwise, shape []int, err error) {
 	g, err := b.windows(axes, dilated(c.KernelSize, c.DilationRate), c.Strides, c.Padding)
 	if err != nil {
@@ -161,7 +161,7 @@ func (c *DepthwiseConv2D) filters(b *builder, axes int, name string) (p depthwis
 	return p, axesOf(axes, g.OH, g.OW, g.C*p.shape.M), err
 }
 
-// filter appends a depthwise convolution, after which samples have a shape.
+// filter appends a depthwise convolution with the given output shape.
 func (b *builder) filter(p depthwise, shape []int) error {
 	return b.push(operation{
 		plan: p, name: b.kind + " without an activation", shape: shape, reusable: true, ownGradient: true,
@@ -169,8 +169,7 @@ func (b *builder) filter(p depthwise, shape []int) error {
 	})
 }
 
-// depthwise is a depthwise convolution with its bias, and relu at the end if relu. It computes one sample after the
-// other.
+// depthwise is a depthwise convolution with fused bias and optional relu. It processes one sample at a time.
 //
 //	x [n, H·W·C]   W [KH·KW·C, M]   b [C·M]   y [n, OH·OW·C·M]
 type depthwise struct {
@@ -215,7 +214,7 @@ func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 
 func (d depthwise) readsAtOnce(int) int { return d.in() }
 
-// backward: dW and db are chains over the pixels of all samples in their order. Threads share the work as in [convBack].
+// backward: dW and db are accumulated sequentially over the pixels of all samples. It is parallelized like [convBack].
 func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 	in, out := d.in(), d.out()
 	if d.inner {
@@ -242,14 +241,14 @@ func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 	return dx
 }
 
-// depthwiseBack is the backward pass of the samples from one on.
+// depthwiseBack is the backward pass of a range of samples.
 type depthwiseBack struct {
 	*depthwise
 	reading
 	first int
 }
 
-// samples computes all but the gradient of the weights.
+// samples computes all but the weight gradient.
 func (d depthwiseBack) samples(p part) {
 	in, out := d.in(), d.out()
 	for i := d.first + p.lo; i < d.first+p.hi; i++ {

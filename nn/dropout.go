@@ -7,16 +7,16 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// Dropout sets a random share of its inputs to 0 in training, and divides the others by
-// 1 - Rate. In evaluation it does nothing.
+// Dropout randomly sets a fraction of its inputs to 0 during training, and scales the others by 1/(1 - Rate). In evaluation and
+// inference it is the identity.
 type Dropout struct {
-	Rate  float64 `yaml:"rate" json:"rate"` // share of the inputs that is dropped, in [0, 1)
+	Rate  float64 `yaml:"rate" json:"rate"` // fraction of the inputs to drop, in [0, 1)
 	Place `yaml:",inline"`
 }
 
-// SpatialDropout2D is [Dropout] of whole channels.
+// SpatialDropout2D is like [Dropout], but drops entire channels (feature maps).
 type SpatialDropout2D struct {
-	Rate  float64 `yaml:"rate" json:"rate"` // share of the channels that is dropped, in [0, 1)
+	Rate  float64 `yaml:"rate" json:"rate"` // fraction of the channels to drop, in [0, 1)
 	Place `yaml:",inline"`
 }
 
@@ -62,7 +62,7 @@ type dropout struct {
 
 	streams []rng.Stream // [n] of the samples of the last forward
 	mask, y []float32
-	active  bool // the last forward was one of training
+	active  bool // the last forward pass was in training mode
 }
 
 func newDropout(rate float64, width int, layer uint64) dropout {
@@ -99,7 +99,7 @@ func (d *dropout) backward(w *Workspace, dy []float32) []float32 {
 	return dy
 }
 
-// stream has the random numbers of sample i.
+// stream returns the random stream of sample i.
 func (d *dropout) stream(w *Workspace, i int) rng.Stream {
 	return rng.New(w.key.Seed, rng.Dropout, w.key.Step, w.ids[i], d.layer)
 }

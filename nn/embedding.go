@@ -10,14 +10,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Embedding returns a vector of weights for each whole number of a sample. It has to be the
-// first layer. Its tensor is NAME/embeddings [input_dim, output_dim].
+// Embedding maps integer indices, such as token IDs, to dense vectors. It must be the first layer. Its tensor is NAME/embeddings
+// [input_dim, output_dim].
 type Embedding struct {
-	InputDim              int    `yaml:"input_dim" json:"input_dim"`                           // size of the vocabulary: inputs are below it
-	OutputDim             int    `yaml:"output_dim" json:"output_dim"`                         // length of a vector
-	MaskZero              bool   `yaml:"mask_zero" json:"mask_zero"`                           // 0 is padding, which recurrent layers skip
-	PaddingID             int    `yaml:"padding_id,later" json:"padding_id,omitempty"`         // with mask_zero, the number that is padding instead of 0, such as 1 for RoBERTa
-	EmbeddingsInitializer string `yaml:"embeddings_initializer" json:"embeddings_initializer"` // one of [Initializers]
+	InputDim              int    `yaml:"input_dim" json:"input_dim"`                           // vocabulary size: the largest index + 1
+	OutputDim             int    `yaml:"output_dim" json:"output_dim"`                         // dimension of the embedding vectors
+	MaskZero              bool   `yaml:"mask_zero" json:"mask_zero"`                           // whether index 0 is padding to be masked; recurrent layers skip masked timesteps
+	PaddingID             int    `yaml:"padding_id,later" json:"padding_id,omitempty"`         // with mask_zero, the padding index to use instead of 0, such as 1 for RoBERTa
+	EmbeddingsInitializer string `yaml:"embeddings_initializer" json:"embeddings_initializer"` // initializer of the embedding matrix, one of [Initializers]
 	Common                `yaml:",inline"`
 }
 
@@ -31,7 +31,7 @@ func (*Embedding) Kind() string { return "embedding" }
 // Validate implements [LayerSpec].
 func (e *Embedding) Validate() error {
 	return errors.Join(
-		checkUnits("input_dim", e.InputDim), // float32 can tell so many whole numbers apart
+		checkUnits("input_dim", e.InputDim), // float32 represents all integers up to this limit
 		checkUnits("output_dim", e.OutputDim),
 		checkPaddingID(e.PaddingID, e.MaskZero, e.InputDim),
 		checkInitializer("embeddings_initializer", e.EmbeddingsInitializer),
@@ -49,7 +49,7 @@ func checkPaddingID(id int, mask bool, rows int) error {
 func (e *Embedding) add(b *builder) error {
 	lo, ok := b.ofData()
 	if len(b.shape) != 1 || !ok {
-		return fmt.Errorf("got samples of shape %s, want the whole numbers of the data themselves: one axis, and no operation before it", shapeString(b.shape))
+		return fmt.Errorf("an embedding must be applied directly to the data's integer indices, with one axis and no operation before it; got input shape %s", shapeString(b.shape))
 	}
 	t, err := b.tensor("embeddings", e.EmbeddingsInitializer, e.InputDim, e.OutputDim)
 	if err != nil {
@@ -66,8 +66,8 @@ func (e *Embedding) add(b *builder) error {
 	return err
 }
 
-// embedding is y_t = table[x_t], and a row of NaN for a number that names no row. Code that
-// loads data calls [Model.CheckInput] to find such numbers.
+// embedding is y_t = table[x_t], and a row of NaN for an invalid index. Code that loads data calls [Model.CheckInput] to find such
+// indices.
 //
 //	x [n, t]   table [rows, d]   y [n, t·d]
 type embedding struct {
@@ -129,7 +129,7 @@ func (e *embedding) prefetch(table []float32, i, lo, hi int) {
 	}
 }
 
-// index returns the row that a value names.
+// index returns the row that an input value selects.
 func (e *embedding) index(v float32) (int, bool) {
 	if !(v >= 0 && v < float32(e.rows)) || float32(int(v)) != v {
 		return 0, false
@@ -137,8 +137,8 @@ func (e *embedding) index(v float32) (int, bool) {
 	return int(v), true
 }
 
-// backward: row r of the gradient is the sum of dy over the places where x is r, sample by
-// sample and in the order of time, after what a reversed embedding has made of it.
+// backward: row r of the gradient is the sum of dy over the positions where x is r, in order of samples and then of time. It is
+// added to the gradient from a tied output projection, if there is one.
 func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 	if e.frozen {
 		return nil
@@ -147,7 +147,7 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 	if !w.written[e.place] {
 		w.clear(grads)
 	}
-	const columns = 64 // that threads share at a time: fewer would be too short for a call
+	const columns = 64 // columns per part; fewer would not be worth a call
 	divide(w, w.scratch.Finely(kernel.PassCost(len(dy))).Coarse(), (e.d+columns-1)/columns, e, grads, dy, func(e *embedding, p part) {
 		lo, hi := p.lo*columns, min(p.hi*columns, e.d)
 		for i, v := range e.x {
@@ -161,21 +161,20 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 	return nil
 }
 
-// CheckInput checks the values of one sample, [InputLen], against what the model can use: an
-// embedding wants whole numbers below its input_dim. Forward doesn't check them: the code
-// that loads data has to call this.
+// CheckInput checks that one sample, [InputLen], is a valid input of the model: an embedding requires integers below its
+// input_dim. Forward does not check inputs, so the code that loads data must call CheckInput.
 func (m *Model) CheckInput(x []float32) error {
 	for _, e := range m.vocabularies {
 		for i, v := range x[e.lo:e.hi] {
 			if !(v >= 0 && v < float32(e.rows)) || float32(int(v)) != v {
-				return fmt.Errorf("value %d is %v, want a whole number from 0 to %d: the model begins with an embedding of input_dim %d", e.lo+i, v, e.rows-1, e.rows)
+				return fmt.Errorf("value %d is %v, but must be an integer from 0 to %d: the model's embedding has input_dim %d", e.lo+i, v, e.rows-1, e.rows)
 			}
 		}
 	}
 	return nil
 }
 
-// Paddings returns the numbers that stand for padding in samples: that of each embedding with mask_zero.
+// Paddings returns the padding index of each embedding with mask_zero.
 func (m *Model) Paddings() (ids []int) {
 	for _, e := range m.vocabularies {
 		if e.masked {
@@ -188,6 +187,6 @@ func (m *Model) Paddings() (ids []int) {
 // vocabulary is the part of a sample that an embedding reads.
 type vocabulary struct {
 	lo, hi, rows int
-	masked       bool // padding is left out
+	masked       bool // padding is masked
 	padding      int
 }

@@ -2,14 +2,14 @@ package nn
 
 import "slices"
 
-// shareGradients gives stages memory for the gradients of their outputs. Backward passes the stages from the last to the first. It needs
-// the gradient of stage i from the last stage that takes its output until stage i itself is done, and the memory serves another one then:
+// shareGradients assigns buffers for the gradients of the stages' outputs. Backward visits the stages in reverse. The gradient of
+// stage i is live from the last consumer of its output until stage i itself is done; after that its buffer is reused:
 //
 //	stage     0   1   2   3   4           backward ◄──
 //	          ├───────┤   ├───┤           one piece of memory
 //	              ├───────────┤           another one
 func (w *Workspace) shareGradients(mem *arena) {
-	taker := make([]int, len(w.stages)) // the last one of each stage's output
+	taker := make([]int, len(w.stages)) // the last consumer of each stage's output
 	var order []int
 	for i, s := range w.m.stages {
 		for _, from := range s.from {

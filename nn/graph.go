@@ -9,13 +9,13 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Input is a part of a sample that a layer can take by its name.
+// Input is a named part of a sample, which layers can list in their inputs.
 type Input struct {
 	Name  string
 	Shape []int
 }
 
-// wholeSample is the name of the data in the inputs of layers if a sample has one part.
+// wholeSample is the name by which layers refer to the data if a sample has only one part.
 const wholeSample = "input"
 
 // start appends a stage for each input of the data, and begins the first stage of layers. Without parts, the sample is
@@ -35,19 +35,19 @@ func (b *builder) start(shape []int, parts []Input) error {
 		lo += width
 	}
 	if lo != b.m.input {
-		return fmt.Errorf("the inputs have %d values together, want the %d of a sample", lo, b.m.input)
+		return fmt.Errorf("the inputs have %d values in total, but a sample has %d", lo, b.m.input)
 	}
 	b.several = len(parts) > 1
 	b.begin(nil, 0)
 	return nil
 }
 
-// takeInputs makes the outputs that a layer takes the sample at hand.
+// takeInputs makes a layer's inputs the current sample.
 func (b *builder) takeInputs(l LayerSpec) error {
 	names := placeOf(l).Inputs.List()
 	if len(names) == 0 {
 		if b.several && len(b.m.rows) == 0 && b.depth == 1 {
-			return fmt.Errorf("the data have several inputs (want inputs: %s)", field.Either(b.known()))
+			return fmt.Errorf("the data has several inputs (set inputs to %s)", field.Either(b.known()))
 		}
 		if b.closed {
 			b.begin(nil, len(b.m.stages)-1)
@@ -66,7 +66,7 @@ func (b *builder) takeInputs(l LayerSpec) error {
 		return nil
 	}
 	if len(names) > 1 {
-		return field.Check(false, "inputs", strings.Join(names, ", "), "one name: add, concat and others join several")
+		return field.Check(false, "inputs", strings.Join(names, ", "), "one name; use a layer such as add or concat to merge several")
 	}
 	b.begin(nil, b.sources[0])
 	return nil
@@ -104,8 +104,7 @@ func (b *builder) seal() int {
 	return i
 }
 
-// begin begins a stage that takes the outputs of others. Without a joint there is one, and the sample has the
-// shape of its output.
+// begin starts a stage that takes the outputs of others. Without a merger there is one source, and the sample has its shape.
 func (b *builder) begin(j joint, from ...int) {
 	inside := false
 	for _, i := range from {
@@ -122,7 +121,7 @@ func (b *builder) begin(j joint, from ...int) {
 	}
 }
 
-// ofData reports whether the sample is still as the data have it, and where it begins there.
+// ofData reports whether the current sample is still the raw input, and its offset in the data.
 func (b *builder) ofData() (lo int, ok bool) {
 	s := b.m.stages[len(b.m.stages)-1]
 	for len(s.from) == 1 && s.joint == nil && len(s.chain.plans) == 0 {
@@ -131,7 +130,7 @@ func (b *builder) ofData() (lo int, ok bool) {
 	return s.lo, len(s.from) == 0
 }
 
-// add applies a layer again: its tensors are those that it has already.
+// add applies an earlier layer again, with the same tensors.
 func (s *Shared) add(b *builder) error {
 	l, ok := b.layerOf[s.Layer]
 	if !ok {
@@ -141,13 +140,13 @@ func (s *Shared) add(b *builder) error {
 		return b.reverse(l)
 	}
 	if kind := l.spec.Kind(); joinsInputs(l.spec) && (kind == "multi_head_attention" || kind == "transformer_decoder") {
-		return fmt.Errorf("%s can't be shared, since it has several inputs", s.Layer)
+		return fmt.Errorf("%s cannot be shared, because it has several inputs", s.Layer)
 	}
 	if joinsInputs(l.spec) {
 		return fmt.Errorf("%s has no weights to share", s.Layer)
 	}
 	if hasInputs(l.parts) {
-		return fmt.Errorf("%s can't be shared, since layers inside it have inputs of their own", s.Layer)
+		return fmt.Errorf("%s cannot be shared, because layers nested in it have explicit inputs", s.Layer)
 	}
 	if b.again == nil {
 		b.again = &again{}
@@ -163,11 +162,11 @@ func hasInputs(parts [][]namedLayer) bool {
 	})
 }
 
-// sameTensor returns the tensor that a layer had when it was applied first.
+// sameTensor returns the tensor from the first application of a shared layer.
 func (b *builder) sameTensor(name string, shape []int) (Tensor, error) {
 	t := b.madeTensor(name)
 	if !slices.Equal(t.Shape, shape) {
-		return t, fmt.Errorf("got samples of shape %s, want those that the layer had before: %s would be %s, not %s",
+		return t, fmt.Errorf("input shape %s is incompatible with the shared layer's weights: %s would be %s, not %s",
 			shapeString(b.shape), name, shapeString(shape), shapeString(t.Shape))
 	}
 	if t.Use != Frozen {
@@ -187,7 +186,7 @@ func (b *builder) madeTensor(name string) Tensor {
 	return all[i]
 }
 
-// share makes room for the gradient that other operations than its own return for a tensor.
+// share reserves space for the gradient contributions of the other operations that use a tensor.
 func (b *builder) share(t Tensor) sharedTensor {
 	at := 0
 	for _, s := range b.m.shared {
@@ -201,8 +200,8 @@ func (b *builder) share(t Tensor) sharedTensor {
 	return s
 }
 
-// sharedTensor is a tensor that several operations have. The first of them writes its gradient in the usual place; that of the
-// others is added up in Workspace.others, from element at on.
+// sharedTensor is a tensor that several operations use. The first writes its gradient in the usual place; the gradients from the
+// others are accumulated in Workspace.others, from element at on.
 type sharedTensor struct {
 	Tensor
 	at    int
@@ -211,7 +210,7 @@ type sharedTensor struct {
 
 func (s sharedTensor) others(w *Workspace) []float32 { return w.others[s.at : s.at+s.Len] }
 
-// again collects the tensors of an operation that other operations have too.
+// again collects the tensors that an operation shares with other operations.
 type again struct{ tensors []sharedTensor }
 
 // wrap returns the plan of an operation that adds to the gradients of its tensors.
@@ -223,8 +222,8 @@ func (a *again) wrap(p plan) plan {
 	return p
 }
 
-// sharing is an operation whose tensors belong to an operation before it. Backward gets to this one first: it writes where
-// that one will write, and what it has written is put aside.
+// sharing is an operation whose tensors belong to an earlier operation. Backward reaches this one first. It writes its gradient
+// where the earlier one will, and the result is then moved aside.
 type sharing struct {
 	plan
 	tensors []sharedTensor
@@ -244,7 +243,7 @@ func (s *sharingOp) backward(w *Workspace, dy []float32) []float32 {
 	dx := s.op.backward(w, dy)
 	w.again = false
 	for _, t := range s.tensors {
-		if t.table < 0 || !w.written[t.table] { // else a reversed embedding has written there, and this one has added to it
+		if t.table < 0 || !w.written[t.table] { // otherwise a tied projection has written there, and this operation has added to it
 			w.addTo(t.others(w), t.of(w.grads))
 		}
 	}

@@ -6,28 +6,27 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// GRU is a layer of gated recurrent units (Cho et al. 2014) over sequences of shape time ×
-// values, in the variant that resets after the product: reset_after=True in Keras, and the
-// only one in PyTorch. With a = x_t·kernel + bias[0] and b = h_(t-1)·recurrent_kernel +
-// bias[1], each in three parts z, r, h:
+// GRU is a gated recurrent unit layer (Cho et al. 2014) over sequences of shape timesteps × features. It applies the reset gate
+// after the matrix multiplication, like reset_after=True in Keras and like PyTorch. With a = x_t·kernel + bias[0] and b =
+// h_(t-1)·recurrent_kernel + bias[1], each split into three parts z, r, h:
 //
 //	z = σ(a_z + b_z)    r = σ(a_r + b_r)    g = tanh(a_h + r·b_h)
 //	h_t = z·h_(t-1) + (1-z)·g
 //
-// Its tensors are NAME/kernel [values, 3 units], NAME/recurrent_kernel [units, 3 units] and
-// NAME/bias [2, 3 units]. The rest is as in [LSTM].
+// Its tensors are NAME/kernel [features, 3 units], NAME/recurrent_kernel [units, 3 units] and NAME/bias [2, 3 units]. Output,
+// masking and dropout work as in [LSTM].
 type GRU struct {
-	Units                int     `yaml:"units" json:"units"`                                 // length of h, and so of the output
-	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether a bias is added
-	ReturnSequences      bool    `yaml:"return_sequences" json:"return_sequences"`           // the output is h of every time step, not of the last alone
-	Dropout              float64 `yaml:"dropout" json:"dropout"`                             // share of the inputs that is dropped, in [0, 1)
-	RecurrentDropout     float64 `yaml:"recurrent_dropout" json:"recurrent_dropout"`         // share of h that is dropped on its way into the next step, in [0, 1)
-	KernelInitializer    string  `yaml:"kernel_initializer" json:"kernel_initializer"`       // one of [Initializers]
-	RecurrentInitializer string  `yaml:"recurrent_initializer" json:"recurrent_initializer"` // one of [Initializers]
-	BiasInitializer      string  `yaml:"bias_initializer" json:"bias_initializer"`           // one of [Initializers]
+	Units                int     `yaml:"units" json:"units"`                                 // size of the hidden state, and of the output
+	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether the layer uses a bias vector
+	ReturnSequences      bool    `yaml:"return_sequences" json:"return_sequences"`           // whether to return the output of every timestep instead of only the last
+	Dropout              float64 `yaml:"dropout" json:"dropout"`                             // dropout rate of the inputs, in [0, 1)
+	RecurrentDropout     float64 `yaml:"recurrent_dropout" json:"recurrent_dropout"`         // dropout rate of the recurrent state, in [0, 1)
+	KernelInitializer    string  `yaml:"kernel_initializer" json:"kernel_initializer"`       // initializer of the kernel, one of [Initializers]
+	RecurrentInitializer string  `yaml:"recurrent_initializer" json:"recurrent_initializer"` // initializer of the recurrent kernel, one of [Initializers]
+	BiasInitializer      string  `yaml:"bias_initializer" json:"bias_initializer"`           // initializer of the bias, one of [Initializers]
 
-	KernelRegularizer    Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"`       // penalty on the kernel, see [Regularizer]
-	RecurrentRegularizer Regularizer `yaml:"recurrent_regularizer,later,omitempty" json:"recurrent_regularizer,omitzero"` // penalty on the recurrent kernel
+	KernelRegularizer    Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"`       // regularizer of the kernel, see [Regularizer]
+	RecurrentRegularizer Regularizer `yaml:"recurrent_regularizer,later,omitempty" json:"recurrent_regularizer,omitzero"` // regularizer of the recurrent kernel, see [Regularizer]
 	Common               `yaml:",inline"`
 }
 
@@ -116,7 +115,7 @@ func (g *gru) steps(p part) {
 	}
 }
 
-// cells computes rows lo to hi of h from those n rows before. Padding copies them.
+// cells computes rows lo to hi of h from the previous timestep, n rows earlier. Padded timesteps copy the state.
 func (g *gru) cells(lo, hi, n int, real bool) {
 	u := g.u
 	h0, h1 := rows(g.h, lo, hi, u), rows(g.h, lo+n, hi+n, u)

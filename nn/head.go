@@ -9,16 +9,16 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Output is an output of a model that has several, each with a loss of its own.
+// Output describes one output of a multi-output model, with its own loss.
 type Output struct {
-	Layer      string   // whose output it is
+	Layer      string   // name of the layer that produces the output
 	Loss       string   // one of [Losses]
-	LossWeight float64  // the factor of its loss in that of the model; 0 stands for 1
-	Metrics    []string // reported as LAYER_METRIC, beside LAYER_loss
-	Target     Target   // its part of a label; parts lie one after the other
+	LossWeight float64  // weight of this loss in the total loss; 0 means 1
+	Metrics    []string // reported as LAYER_METRIC, along with LAYER_loss
+	Target     Target   // its part of the label; the parts are concatenated in the order of the outputs
 
 	LabelSmoothing float64   // as in [Spec]
-	ClassWeights   []float64 // likewise
+	ClassWeights   []float64 // as in [Spec]
 }
 
 // head is an output of a model with its loss. Most models have one.
@@ -32,16 +32,16 @@ type head struct {
 
 	loss     string
 	lossKind lossKind
-	share    float64 // factor of the loss
+	share    float64 // weight of the loss
 	target   Target
 	targetAt int    // where its part of a label begins
 	sizedBy  string // what sets the number of units, if that is not the last layer; "" if it is
-	steps    int    // of a sequence whose steps have a label each; else 1
+	steps    int    // timesteps, if each has a label; else 1
 	units    int    // values for one label: output/steps
 	mask     int    // of these steps, as in builder
 
-	inLogits  bool      // the gradient of the loss takes the place of the logits, since outputs may be wide
-	smoothing float64   // share of a label
+	inLogits  bool      // the gradient of the loss overwrites the logits, since outputs may be wide
+	smoothing float64   // label smoothing
 	weights   []float64 // of classes; nil: none
 }
 
@@ -57,10 +57,10 @@ func (h *head) step(p, y []float32, t int) (pt, yt []float32) {
 	return row(p, t, h.units), y[t : t+1]
 }
 
-// skips reports whether a step with a label counts for nothing.
+// skips reports whether a timestep with this label is ignored.
 func (h *head) skips(y []float32) bool { return h.mask >= 0 && y[0] == padding }
 
-// meanOf returns the mean of a number over the steps that count.
+// meanOf returns the mean of a value over the timesteps that are not ignored.
 func (h *head) meanOf(number func(p, y []float32) float64, p, y []float32) float64 {
 	if !h.target.Sequence {
 		return number(p, y)
@@ -87,14 +87,14 @@ func (b *builder) addHeads(spec Spec, target Target) error {
 		}
 		i, ok := b.stageOf[o.Layer]
 		if !ok {
-			return fmt.Errorf("output %s: no layer of the model has this name", o.Layer)
+			return fmt.Errorf("output %s: the model has no layer with this name", o.Layer)
 		}
 		if err := b.addHead(h, i); err != nil {
 			return fmt.Errorf("output %s: %w", o.Layer, err)
 		}
 	}
 	if n := b.m.TargetLen(); n != target.Len {
-		return fmt.Errorf("got labels of length %d, want the %d that the outputs have together", target.Len, n)
+		return fmt.Errorf("labels have length %d, but the outputs need %d in total", target.Len, n)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (b *builder) addHead(h *head, stage int) error {
 	for _, other := range b.m.heads {
 		h.targetAt += other.target.Len
 		if other.stage == stage {
-			return errors.New("it is an output already")
+			return errors.New("the layer is already an output")
 		}
 	}
 	if err := h.fitLoss(); err != nil {
@@ -130,7 +130,7 @@ func (b *builder) addHead(h *head, stage int) error {
 	return nil
 }
 
-// keepLogits makes the last activation leave its input as it is if the loss is computed from that.
+// keepLogits keeps the last activation from running in place if the loss is computed from its input.
 func (s *stage) keepLogits(h *head) {
 	if !h.lossKind.fused() {
 		return
@@ -150,44 +150,44 @@ func (s *stage) keepLogits(h *head) {
 	}
 }
 
-// tooFewUnits is the error for outputs that lack a unit for some classes.
+// tooFewUnits returns the error for an output with fewer units than classes.
 func (h *head) tooFewUnits(units int) error {
 	if h.sizedBy != "" {
-		return fmt.Errorf("got %d classes but %d units, want at least one unit a class: set %s to %[1]d", h.target.Classes, units, h.sizedBy)
+		return fmt.Errorf("needs at least one unit per class, got %d classes and %d units: set %s to %[1]d", h.target.Classes, units, h.sizedBy)
 	}
-	return fmt.Errorf("got %d classes but %d units, want at least one unit a class", h.target.Classes, units)
+	return fmt.Errorf("needs at least one unit per class, got %d classes and %d units", h.target.Classes, units)
 }
 
-// fitLoss checks that the end of the output, the loss and the labels fit.
+// fitLoss checks that the final activation, the loss and the labels are compatible.
 func (h *head) fitLoss() error {
 	end := h.end
 	if end == "softmax" && len(h.shape) > 1 && !h.target.Sequence {
-		end = fmt.Sprintf("softmax over the last axis of %s (put flatten before that layer)", shapeString(h.shape))
+		end = fmt.Sprintf("softmax over the last axis of %s (add a flatten layer before it)", shapeString(h.shape))
 	}
 	if want := h.lossKind.activation; want != "" && want != end {
-		return fmt.Errorf("got a model that ends with %s, want %s at the end: the loss is computed from its logits", end, want)
+		return fmt.Errorf("is computed from logits and needs the model to end with %s, but it ends with %s", want, end)
 	}
 	switch kind, t := h.lossKind.labels, h.target; {
 	case t.Sequence && kind != classNumber:
-		return fmt.Errorf("got a class number for each step, want %s", sparseCE)
+		return fmt.Errorf("does not support one class label per timestep: use %s", sparseCE)
 	case t.Sequence && (len(h.shape) < 2 || h.steps != t.Len):
-		return fmt.Errorf("got labels for %d steps but outputs of shape %s, want [%d, classes]", t.Len, shapeString(h.shape), t.Len)
+		return fmt.Errorf("got labels for %d timesteps and outputs of shape %s, expected [%d, classes]", t.Len, shapeString(h.shape), t.Len)
 	case t.Sequence && t.Classes > h.units:
 		return h.tooFewUnits(h.units)
 	case t.Sequence:
 		return nil
 	case kind == classNumber && t.Len != 1:
-		return fmt.Errorf("got labels of length %d, want one class number: %s takes one value a class", t.Len, categoricalCE)
+		return fmt.Errorf("expects one integer class label, got labels of length %d: use %s for one-hot labels", t.Len, categoricalCE)
 	case kind == classNumber && t.Classes > h.output:
 		return h.tooFewUnits(h.output)
 	case kind == classNumber:
 		return nil
 	case kind == distribution && t.Len == 1:
-		return fmt.Errorf("got class numbers, want one value a class: %s takes class numbers", sparseCE)
+		return fmt.Errorf("expects one-hot labels, got integer class labels: use %s", sparseCE)
 	case kind == probabilities && t.Len == 1 && t.Classes > 2:
-		return fmt.Errorf("got %d classes, want 2: %s takes more", t.Classes, sparseCE)
+		return fmt.Errorf("expects 2 classes, got %d: use %s for more", t.Classes, sparseCE)
 	case len(h.shape) != 1:
-		return errors.New("got samples of shape " + shapeString(h.shape) + ", want one axis: put flatten before the end")
+		return errors.New("expects outputs with one axis, got shape " + shapeString(h.shape) + ": add a flatten layer")
 	}
 	return wantEqualLengths(h)
 }
@@ -195,7 +195,7 @@ func (h *head) fitLoss() error {
 // wantEqualLengths checks that outputs and labels can be compared one by one.
 func wantEqualLengths(h *head) error {
 	if h.target.Len != h.output {
-		return fmt.Errorf("got labels of length %d but %d units, want equal numbers", h.target.Len, h.output)
+		return fmt.Errorf("expects one label value per unit, got labels of length %d and %d units", h.target.Len, h.output)
 	}
 	return nil
 }
@@ -208,21 +208,20 @@ func (h *head) fitWeights() error {
 	classes := h.classes()
 	switch kind := h.lossKind.labels; {
 	case h.target.Sequence:
-		return errors.New("got class_weight, want none: the samples have a class for each step")
+		return errors.New("does not support class_weight with one class label per timestep")
 	case kind == probabilities && h.target.Len == 1:
 		classes = 2
 	case kind == classNumber, kind == distribution:
 	default:
-		return fmt.Errorf("got class_weight, want labels that name a class: %s or %s, or %s of one unit", sparseCE, categoricalCE, binaryCE)
+		return fmt.Errorf("does not support class_weight, which requires single-label classification: %s, %s, or %s with one unit", sparseCE, categoricalCE, binaryCE)
 	}
 	if len(h.weights) != classes {
-		return fmt.Errorf("got %d numbers in class_weight and %d classes, want equal numbers", len(h.weights), classes)
+		return fmt.Errorf("expects one class_weight per class, got %d weights and %d classes", len(h.weights), classes)
 	}
 	return nil
 }
 
-// weight returns the factor of a sample's loss in training that its class has. Shares of
-// two classes are rounded to one of them, as in Keras.
+// weight returns the class weight of a sample. A soft binary label is rounded to the nearest class, as in Keras.
 func (h *head) weight(y []float32) float64 {
 	if len(y) == 1 {
 		return h.weights[int(math.RoundToEven(float64(y[0])))]
@@ -230,7 +229,7 @@ func (h *head) weight(y []float32) float64 {
 	return h.weights[argmax(y)]
 }
 
-// classes is the number of classes that a label may name.
+// classes returns the number of classes.
 func (h *head) classes() int {
 	if h.target.Classes > 0 {
 		return h.target.Classes
@@ -238,13 +237,13 @@ func (h *head) classes() int {
 	return h.units
 }
 
-// headOp is a head at work.
+// headOp is a head with its buffers.
 type headOp struct {
 	*head
 	of loss
 }
 
-// outputs returns the model's output, [n, OutputLen]: those of all heads side by side.
+// outputs returns the model's output, [n, OutputLen]: the concatenated outputs of all heads.
 func (w *Workspace) outputs() []float32 {
 	if len(w.heads) == 1 {
 		return w.stages[w.heads[0].stage].y
@@ -256,7 +255,7 @@ func (w *Workspace) outputs() []float32 {
 	return out
 }
 
-// lossGradient returns the gradient of a head's losses by its output, or by its logits.
+// lossGradient returns the gradient of a head's losses with respect to its output or its logits.
 func (w *Workspace) lossGradient(h *headOp) []float32 {
 	w.last = 0
 	var d []float32
@@ -283,8 +282,8 @@ func (h *headOp) gradient(p part) {
 	}
 }
 
-// CheckTarget checks one label, [TargetLen] values as the data has them, against what the
-// losses can use. Forward doesn't check labels: the code that loads data has to call this.
+// CheckTarget checks that one label, [TargetLen], is valid for the model's losses. Forward does not check labels, so the code that
+// loads data must call CheckTarget.
 func (m *Model) CheckTarget(y []float32) error {
 	if len(y) != m.TargetLen() {
 		return fmt.Errorf("label has %d values, want %d", len(y), m.TargetLen())
@@ -319,12 +318,12 @@ func (h *head) checkTarget(y []float32) error {
 func (h *head) checkClass(c float32) error {
 	classes := h.classes()
 	if !(c >= 0 && c < float32(classes)) || float32(int(c)) != c {
-		return fmt.Errorf("label is %v, want a class number from 0 to %d", c, classes-1)
+		return fmt.Errorf("label is %v, but must be a class index from 0 to %d", c, classes-1)
 	}
 	return nil
 }
 
-// Regression reports whether all losses of the spec are for numbers, not for classes.
+// Regression reports whether all losses of the spec are regression losses.
 func (s *Spec) Regression() bool {
 	if len(s.Outputs) == 0 {
 		return Regression(s.Loss)

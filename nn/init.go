@@ -9,25 +9,23 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// Init writes the parameters that a model starts with: all of params, which has
-// [Model.NumParams] elements. Element i of tensor t is a function of (seed, t,
-// i) and of the tensor's shape.
+// Init writes the initial parameters to params, which must have [Model.NumParams] elements. Element i of tensor t depends only on
+// (seed, t, i) and on the tensor's shape.
 //
-// Distributions and scales are those of Keras' VarianceScaling: glorot (Glorot
-// and Bengio 2010) has variance 2/(in+out), he (He et al. 2015) 2/in, lecun
-// (LeCun et al. 1998) 1/in; the normal ones are cut off at two standard
-// deviations and widened so that the variance stays.
+// Distributions and scales follow Keras' VarianceScaling: glorot (Glorot and Bengio 2010) has variance 2/(fan_in+fan_out), he (He
+// et al. 2015) 2/fan_in, lecun (LeCun et al. 1998) 1/fan_in. Normal distributions are truncated at two standard deviations and
+// rescaled to preserve the variance.
 func (m *Model) Init(seed uint64, params []float32) {
 	for _, draw := range m.InitParts(seed, params, nil) {
 		draw()
 	}
 }
 
-// InitParts returns functions that together do what Init does. Each writes elements of its own, so they may run at the same time.
-// If skip isn't nil, tensors for which it returns true are not written.
+// InitParts returns functions that together are equivalent to Init. They write disjoint elements, so they may run concurrently. If
+// skip is not nil, the tensors for which it returns true are left unchanged.
 func (m *Model) InitParts(seed uint64, params []float32, skip func(Tensor) bool) (parts []func()) {
 	if len(params) != m.params {
-		panic("nn: Init of a vector of another length")
+		panic("nn: Init: wrong length of the parameter vector")
 	}
 	for i, t := range m.tensors {
 		if skip == nil || !skip(t) {
@@ -37,7 +35,7 @@ func (m *Model) InitParts(seed uint64, params []float32, skip func(Tensor) bool)
 	return parts
 }
 
-// initializer returns functions that together set a tensor of a shape to its first values, as those of InitParts.
+// initializer returns functions that together initialize a tensor, like those of InitParts.
 type initializer func(s rng.Stream, shape []int, dst []float32) []func()
 
 func start(name string, s rng.Stream, shape []int, dst []float32) []func() {
@@ -50,7 +48,7 @@ func start(name string, s rng.Stream, shape []int, dst []float32) []func() {
 	return initializers[name](s, shape, dst)
 }
 
-// atOnce is an initializer that can't be divided.
+// atOnce is an initializer that can't be parallelized.
 func atOnce(set func(s rng.Stream, shape []int, dst []float32)) initializer {
 	return func(s rng.Stream, shape []int, dst []float32) []func() {
 		return []func(){func() { set(s, shape, dst) }}
@@ -64,8 +62,8 @@ func constant(v float32) initializer {
 // drawLen is the number of elements that one function of InitParts draws at most: a multiple of the words in a block.
 const drawLen = 1 << 16
 
-// scaled draws from a distribution whose variance depends on the numbers of inputs and
-// outputs of a unit. first is the index of dst's first element in the tensor, a multiple of four.
+// scaled draws from a distribution whose variance depends on fan-in and fan-out. first is the index of dst's first element in the
+// tensor, a multiple of four.
 func scaled(draw func(s rng.Stream, variance float64, first int, dst []float32), variance func(in, out float64) float64) initializer {
 	return func(s rng.Stream, shape []int, dst []float32) (parts []func()) {
 		v := variance(fans(shape))
@@ -83,8 +81,7 @@ func lecun(in, _ float64) float64    { return 1 / in }
 // slight is the variance of the uniform distribution in [-0.05, 0.05).
 func slight(_, _ float64) float64 { return float64(0.05*0.05) / 3 }
 
-// forgetBias starts an LSTM's bias: 1 for the forget gate, 0 for the others
-// (Jozefowicz et al. 2015).
+// forgetBias initializes an LSTM's bias: 1 for the forget gate, 0 for the others (Jozefowicz et al. 2015).
 const forgetBias = "unit_forget_bias"
 
 func startForgetting(_ rng.Stream, _ []int, dst []float32) {
@@ -92,7 +89,7 @@ func startForgetting(_ rng.Stream, _ []int, dst []float32) {
 	fill(dst[len(dst)/4:len(dst)/2], 1)
 }
 
-// constantOf reads constant(VALUE).
+// constantOf parses constant(VALUE).
 func constantOf(initializer string) (float32, bool) {
 	text, ok := strings.CutPrefix(initializer, "constant(")
 	text, closed := strings.CutSuffix(text, ")")
@@ -100,9 +97,8 @@ func constantOf(initializer string) (float32, bool) {
 	return float32(v), ok && closed && err == nil && !math.IsNaN(v) && !math.IsInf(v, 0)
 }
 
-// fans are the numbers of inputs and outputs of one unit, as Keras counts them:
-// a convolution's kernel [height, width, channels, filters] has height·width of
-// each.
+// fans returns fan-in and fan-out as Keras computes them: for a convolution's kernel [height, width, channels, filters], both are
+// multiplied by height·width.
 func fans(shape []int) (in, out float64) {
 	last := len(shape) - 1
 	if last == 0 {
@@ -134,12 +130,10 @@ func uniform(s rng.Stream, variance float64, first int, dst []float32) {
 	}
 }
 
-// truncation is the standard deviation of a standard normal distribution that
-// is cut off at ±2.
+// truncation is the standard deviation of a standard normal distribution truncated at ±2.
 const truncation = 0.87962566103423978
 
-// truncatedNormal draws from a normal distribution of the given variance cut
-// off at two standard deviations of its uncut self.
+// truncatedNormal draws from a normal distribution truncated at two standard deviations, scaled to the given variance.
 func truncatedNormal(s rng.Stream, variance float64, first int, dst []float32) {
 	scale := math.Sqrt(variance) / truncation
 	for i := range dst {
@@ -147,9 +141,8 @@ func truncatedNormal(s rng.Stream, variance float64, first int, dst []float32) {
 	}
 }
 
-// standardNormal is draw i of a standard normal distribution cut off at ±2:
-// the first that fits of the pairs of Box and Muller (1958) from blocks i, i +
-// 2^40, i + 2·2^40, ... One of 22 draws does not fit.
+// standardNormal is draw i of a standard normal distribution truncated at ±2, by rejection sampling: the first value in range
+// among the Box-Muller pairs from blocks i, i + 2^40, i + 2·2^40, ... One draw in 22 is rejected.
 func standardNormal(s rng.Stream, i uint64) float64 {
 	for ; ; i += 1 << 40 {
 		b := s.Block(i)
@@ -165,11 +158,9 @@ func standardNormal(s rng.Stream, i uint64) float64 {
 	}
 }
 
-// orthogonal fills a matrix of rows as long as its last axis with random
-// orthonormal columns, or rows where there are fewer of them (Saxe et al. 2014):
-// those that Gram and Schmidt's method, modified, makes of vectors of normal
-// numbers, in float64. That is what the QR decomposition gives where R's
-// diagonal is positive. O(fewer²·more) time.
+// orthogonal fills a matrix, whose columns are the tensor's last axis, with random orthonormal columns, or rows if there are fewer
+// of them (Saxe et al. 2014). It applies modified Gram-Schmidt in float64 to normally distributed vectors, which equals a QR
+// decomposition with a positive diagonal of R. It takes O(min²·max) time in the two dimensions.
 func orthogonal(s rng.Stream, shape []int, dst []float32) {
 	cols := shape[len(shape)-1]
 	rows := len(dst) / cols
@@ -207,8 +198,7 @@ func dot(x, y []float64) (sum float64) {
 	return sum
 }
 
-// normal is draw i of a standard normal distribution: the first of the pair of
-// Box and Muller from block i.
+// normal is draw i of a standard normal distribution: the first value of the Box-Muller pair from block i.
 func normal(s rng.Stream, i uint64) float64 {
 	b := s.Block(i)
 	u := float64(rng.Unit64(uint64(b[0]) | uint64(b[1])<<32))

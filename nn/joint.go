@@ -7,19 +7,18 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// joint is how a stage joins the outputs of several others, as a Model knows it.
+// joint is the plan by which a stage merges the outputs of several others.
 type joint interface {
 	bind(mem *arena, maxBatch int) jointOp
 }
 
-// jointOp is a joint at work. It reads the outputs of sources, and hands them their gradients from the last to
-// the first.
+// jointOp is a merger with its buffers. It reads the outputs of its sources, and passes them their gradients in reverse order.
 type jointOp interface {
 	forward(w *Workspace, sources []*stageOp) (y []float32)
 	backward(w *Workspace, dy []float32, sources []*stageOp)
 }
 
-// concatenation puts the rows of its sources side by side.
+// concatenation concatenates the rows of its sources.
 //
 //	x_b [n, rows·width_b]   y [n, rows·Σ width_b]
 type concatenation struct {
@@ -30,14 +29,14 @@ type concatenation struct {
 	y, part []float32
 }
 
-// concatenate returns the joint of outputs along the last axis, and the shape of the result.
+// concatenate returns the merger that concatenates outputs along the last axis, and the shape of the result.
 func concatenate(shapes [][]int) (joint, []int, error) {
 	shape := slices.Clone(shapes[0])
 	last := len(shape) - 1
 	c := concatenation{rows: 1}
 	for _, s := range shapes {
 		if len(s) != len(shape) || !slices.Equal(s[:last], shape[:last]) {
-			return nil, nil, mismatch(shapes[0], s, "shapes that differ in the last axis alone")
+			return nil, nil, mismatch(shapes[0], s, "shapes that differ only in the last axis")
 		}
 		c.widths = append(c.widths, s[last])
 		c.total += s[last]
@@ -50,7 +49,7 @@ func concatenate(shapes [][]int) (joint, []int, error) {
 }
 
 func mismatch(a, b []int, want string) error {
-	return fmt.Errorf("got %s from one branch and %s from another, want %s", shapeString(a), shapeString(b), want)
+	return fmt.Errorf("cannot merge inputs of shapes %s and %s: expected %s", shapeString(a), shapeString(b), want)
 }
 
 func (c concatenation) bind(mem *arena, maxBatch int) jointOp {
@@ -95,22 +94,22 @@ func place(dst, src []float32, left, total, width int) {
 	}
 }
 
-// pick is the reverse of place.
+// pick is the inverse of place.
 func pick(dst, src []float32, left, total, width int) {
 	for ; len(dst) > 0; dst, src = dst[width:], src[total:] {
 		copy(dst[:width], src[left:])
 	}
 }
 
-// operand is a source of an element-wise joint. Each of its outer·inner values counts for middle values of the
-// result, which has outer·middle·inner:
+// operand is a source of an element-wise merge. Each of its outer·inner values is broadcast to middle values of the result, which
+// has outer·middle·inner:
 //
 //	[1, 1, C] of [H, W, C]: outer 1, middle H·W, inner C      [H, W, 1]: outer H·W, middle C, inner 1
 type operand struct{ outer, middle, inner int }
 
 func (o operand) len() int { return o.outer * o.inner }
 
-// operands returns how outputs are spread over their common shape. Missing axes are at the front, as in Keras.
+// operands returns how outputs are broadcast to their common shape. Missing axes are prepended, as in Keras.
 func operands(shapes [][]int) (ops []operand, shape []int, err error) {
 	for _, s := range shapes {
 		if len(s) > len(shape) {
@@ -145,7 +144,7 @@ func operands(shapes [][]int) (ops []operand, shape []int, err error) {
 	return ops, shape, nil
 }
 
-// spread is dst = x for each of n samples, with x spread over the common shape.
+// spread is dst = x for each of n samples, with x broadcast to the common shape.
 func (o operand) spread(w *Workspace, n int, dst, x []float32) {
 	if o.middle == 1 {
 		w.copy(dst, x)
@@ -171,7 +170,7 @@ func (o operand) each(w *Workspace, n int, y, x []float32, f func(block, values 
 	})
 }
 
-// add is y += x, with x spread over the common shape.
+// add is y += x, with x broadcast to the common shape.
 func (o operand) add(w *Workspace, y, x []float32) {
 	switch {
 	case o.middle == 1:
@@ -187,7 +186,7 @@ func (o operand) add(w *Workspace, y, x []float32) {
 	}
 }
 
-// multiply is y *= x, with x spread over the common shape.
+// multiply is y *= x, with x broadcast to the common shape.
 func (o operand) multiply(w *Workspace, y, x []float32) {
 	switch {
 	case o.middle == 1:
@@ -199,8 +198,8 @@ func (o operand) multiply(w *Workspace, y, x []float32) {
 	}
 }
 
-// gather returns the gradient of the operand from that of the common shape: the sums over the values that each
-// of its own counts for. room is memory for it.
+// gather reduces a gradient of the common shape to that of the operand, by summing over the broadcast axes. buf is storage for the
+// result.
 func (o operand) gather(w *Workspace, n int, dy, room []float32) []float32 {
 	if o.middle == 1 {
 		return dy
@@ -216,7 +215,7 @@ func (o operand) gather(w *Workspace, n int, dy, room []float32) []float32 {
 	return dx
 }
 
-// elementwise is a joint that computes each value from one value of each source.
+// elementwise is a merger that computes each value from one value of each source.
 type elementwise struct {
 	operands []operand
 	width    int // of a sample
@@ -225,12 +224,12 @@ type elementwise struct {
 
 	y []float32 // [maxBatch·width]
 
-	// Of as many values, during a call.
+	// Scratch buffers of the same size, valid during a call.
 	d, part []float32
 	filled  []float32 // an operand whose padding is replaced
 }
 
-// combine is what an element-wise joint does.
+// combine is the operation of an element-wise merge.
 type combine byte
 
 const (
@@ -241,7 +240,7 @@ const (
 	maximizing
 )
 
-// combined returns an element-wise joint of outputs, and the shape of the result. padded is nil if none has padding that matters.
+// combined returns an element-wise merger of outputs, and the shape of the result. padded is nil if no padding affects the result.
 func combined(how combine, shapes [][]int, padded []paddedSteps) (joint, []int, error) {
 	ops, shape, err := operands(shapes)
 	if err != nil {
@@ -257,7 +256,7 @@ func (e elementwise) bind(mem *arena, maxBatch int) jointOp {
 	return &e
 }
 
-// borrow takes what a call needs for n samples from the memory that all operations share, if there is any, and returns how much that is.
+// borrow takes the scratch buffers for n samples from the shared scratch memory, if there is any, and returns their total size.
 func (e *elementwise) borrow(work []float32, n int) (used int) {
 	for _, b := range []struct {
 		to    *[]float32
@@ -345,7 +344,7 @@ func (e *elementwise) backward(w *Workspace, dy []float32, sources []*stageOp) {
 	}
 }
 
-// share gives the gradient of each value to the first source that has it.
+// share routes the gradient of each maximum to the first source that attains it.
 func (e *elementwise) share(w *Workspace, dy []float32, sources []*stageOp) {
 	for i, s := range sources {
 		x, d := e.part[:len(dy)], e.d[:len(dy)]

@@ -2,21 +2,21 @@ package nn
 
 import "math"
 
-// Keras multiplies padded sequences, and takes the greater values of them, as if operands had no steps where they are padding:
+// In multiply and maximum, Keras ignores an operand at the timesteps where it is masked:
 //
 //	              some operands are padding there     all are
 //	multiply      the product of the others           0
 //	maximum       the greatest value of the others    the value of the first operand
 //
-// The result matters where a layer follows that knows no padding, such as flatten.
+// The result matters if a later layer, such as flatten, ignores the mask.
 
-// paddedSteps is what an operand has of padding.
+// paddedSteps describes the padding mask of an operand.
 type paddedSteps struct {
 	slot  int // of the mask, in Workspace.masks; -1: none
 	steps int
 }
 
-// paddingOf returns the padding of the stages that an element-wise joint combines, nil if it makes no difference.
+// paddingOf returns the masks of the stages that an element-wise merge combines, or nil if they don't affect the result.
 func (b *builder) paddingOf(how combine, from []int) (all []paddedSteps) {
 	padded := false
 	for _, i := range from {
@@ -30,7 +30,7 @@ func (b *builder) paddingOf(how combine, from []int) (all []paddedSteps) {
 	return all
 }
 
-// fill sets the steps of x that are padding.
+// fill sets the padded timesteps of x to a value.
 func (p paddedSteps) fill(w *Workspace, x []float32, v float32) {
 	if p.slot < 0 {
 		return
@@ -55,7 +55,7 @@ func (e *elementwise) allPadded() bool {
 	return e.padded != nil
 }
 
-// replaces reports whether the joint takes something else for the padding of an operand.
+// replaces reports whether the merge substitutes other values for an operand's padding.
 func (e *elementwise) replaces(i int) bool {
 	if e.padded == nil || e.padded[i].slot < 0 {
 		return false
@@ -63,7 +63,8 @@ func (e *elementwise) replaces(i int) bool {
 	return !e.allPadded() || e.how == maximizing && i > 0
 }
 
-// operand returns the values of a source, with what leaves the result as it is in the place of padding. They are valid until the next call.
+// operand returns the values of a source, with the operation's identity element in place of padding. They are valid until the next
+// call.
 func (e *elementwise) operand(w *Workspace, sources []*stageOp, i int) []float32 {
 	x := sources[i].y
 	if !e.replaces(i) {
@@ -78,7 +79,7 @@ func (e *elementwise) operand(w *Workspace, sources []*stageOp, i int) []float32
 	return x
 }
 
-// clearPadding sets what is padding in all operands to 0, in the result or in its gradient.
+// clearPadding zeroes the timesteps that are padded in all operands, in the result or in its gradient.
 func (e *elementwise) clearPadding(w *Workspace, y []float32) {
 	if e.allPadded() {
 		e.padded[0].fill(w, y, 0)

@@ -11,21 +11,21 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Lora fine-tunes a model by adapters of low rank (Hu et al. 2022), as Keras Hub's enable_lora does: all weights stay as they
-// are, and some layers add a small product that learns. For a kernel W [inputs, units]
+// Lora configures low-rank adaptation (LoRA, Hu et al. 2022), like Keras Hub's enable_lora: all weights are frozen, and selected
+// layers get a trainable low-rank adapter. For a kernel W [inputs, units]:
 //
 //	y = x·W + b + alpha/rank · (x·A)·B     A [inputs, rank], B [rank, units]
 //
-// B starts as zeros, so that the model is at first what it was. The tensors are called lora_kernel_a and lora_kernel_b.
+// B is initialized to zeros, so the adapters initially have no effect. Their tensors are named lora_kernel_a and lora_kernel_b.
 type Lora struct {
-	// The rank of the adapters, at least 1.
+	// Rank of the adapters, at least 1.
 	Rank int `yaml:"rank" json:"rank"`
-	// The scale of the adapters, which is divided by the rank. 0 stands for the rank.
+	// Scaling factor: the output of an adapter is multiplied by alpha/rank. 0 means the rank.
 	Alpha float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`
-	// The layers that get adapters: whole names, or last parts of them, in which * stands for any text. A layer of attention has the
-	// parts query, key, value and attention_output. By default all queries and values, as in Keras Hub.
+	// Layers that get adapters, by full name or by the last part of the name; * is a wildcard. An attention layer has the parts query,
+	// key, value and attention_output. By default all query and value projections, as in Keras Hub.
 	Layers []string `yaml:"layers,omitempty" json:"layers,omitempty"`
-	// The names of layers that learn as they are, such as a new last one for other classes.
+	// Names of layers that stay fully trainable, such as a new classification head.
 	Trainable []string `yaml:"trainable,omitempty" json:"trainable,omitempty"`
 }
 
@@ -37,7 +37,7 @@ func (l *Lora) targets() []string {
 	return l.Layers
 }
 
-// Validate returns an error for each wrong field, joined by errors.Join.
+// Validate returns one error per invalid field, joined by errors.Join.
 func (l *Lora) Validate() error {
 	return errors.Join(Adapted{l.Rank, l.Alpha}.validate(""),
 		field.Check(l.Rank != 0, "rank", l.Rank, "at least 1"),
@@ -47,20 +47,20 @@ func (l *Lora) Validate() error {
 func checkPatterns(name string, patterns []string) error {
 	for _, p := range patterns {
 		if _, err := path.Match(p, ""); err != nil || p == "" {
-			return field.Check(false, name, p, "a name, in which * stands for any text")
+			return field.Check(false, name, p, "a layer name, in which * is a wildcard")
 		}
 	}
 	return nil
 }
 
-// matches reports whether a pattern is that of a layer, by its whole name or the last part of it.
+// matches reports whether a pattern matches a layer's full name or its last part.
 func matches(pattern, layer string) bool {
 	whole, _ := path.Match(pattern, layer)
 	last, _ := path.Match(pattern, layer[strings.LastIndexByte(layer, '/')+1:])
 	return whole || last
 }
 
-// freeze makes all layers keep their weights but those that are trainable.
+// freeze freezes all layers except those listed in Trainable.
 func (l *Lora) freeze(layers []namedLayer) error {
 	used := make([]bool, len(l.Trainable))
 	l.freezeUnused(layers, used)
@@ -87,7 +87,7 @@ func (l *Lora) freezeUnused(layers []namedLayer, used []bool) {
 	}
 }
 
-// checkAdapters returns an error if a name in Lora.Layers is that of no layer. It is called when all layers are there.
+// checkAdapters returns an error if a pattern in Lora.Layers matches no layer. It is called after all layers are added.
 func (b *builder) checkAdapters() error {
 	if b.lora == nil {
 		return nil
@@ -99,16 +99,16 @@ func (b *builder) checkAdapters() error {
 				last = append(last, name[strings.LastIndexByte(name, '/')+1:])
 			}
 			slices.Sort(last)
-			return field.Check(false, "lora.layers", p, "names of dense layers or parts of attention: %s", field.Either(slices.Compact(last)))
+			return field.Check(false, "lora.layers", p, "names of dense layers or attention projections: %s", field.Either(slices.Compact(last)))
 		}
 	}
 	return nil
 }
 
-// Adapted are the fields of a layer that can have an adapter of its own: see [Lora].
+// Adapted holds the fields of a layer that supports its own LoRA adapter: see [Lora].
 type Adapted struct {
-	LoraRank  int     `yaml:"lora_rank,later,omitempty" json:"lora_rank,omitempty"`   // rank of an adapter, which learns instead of the layer's own weights; 0: none
-	LoraAlpha float64 `yaml:"lora_alpha,later,omitempty" json:"lora_alpha,omitempty"` // scale of the adapter, which is divided by its rank; 0: the rank
+	LoraRank  int     `yaml:"lora_rank,later,omitempty" json:"lora_rank,omitempty"`   // rank of a LoRA adapter, which is trained while the layer's own weights stay frozen; 0 means no adapter
+	LoraAlpha float64 `yaml:"lora_alpha,later,omitempty" json:"lora_alpha,omitempty"` // scaling factor: the adapter's output is multiplied by lora_alpha/lora_rank; 0 means the rank
 }
 
 func (a Adapted) adapted() bool { return a.LoraRank > 0 }
@@ -121,7 +121,7 @@ func (a Adapted) validate(prefix string) error {
 
 const maxAlpha = 1e6
 
-// isAdapted reports whether a layer has an adapter of its own, and so keeps its weights.
+// isAdapted reports whether a layer has its own adapter, which freezes its weights.
 func isAdapted(l LayerSpec) bool {
 	a, ok := l.(interface{ adapted() bool })
 	return ok && a.adapted()
@@ -139,8 +139,8 @@ type adapter struct {
 	low []float32 // scale·x·A [rows, rank]
 }
 
-// adapt returns the adapter of a kernel, whose rows belong to in inputs, or none. It is that of a part of the layer at hand, "" for
-// all of it. own are the layer's own fields.
+// adapt returns the adapter, if any, of a kernel with in inputs. part names a part of the current layer, or is "" for all of it.
+// own holds the layer's own LoRA fields.
 func (b *builder) adapt(part string, own Adapted, kernel Tensor, in int) (adapter, error) {
 	name, prefix := b.name, ""
 	if part != "" {
@@ -149,7 +149,7 @@ func (b *builder) adapt(part string, own Adapted, kernel Tensor, in int) (adapte
 	b.adaptable = append(b.adaptable, name)
 	if l := b.lora; l != nil && slices.ContainsFunc(l.targets(), func(p string) bool { return matches(p, name) }) {
 		if !b.frozen {
-			return adapter{}, fmt.Errorf("%s learns, so it needs no adapter (want its name in lora.layers or in lora.trainable, not in both)", name)
+			return adapter{}, fmt.Errorf("%s is trainable, so it needs no adapter (list it in lora.layers or in lora.trainable, not in both)", name)
 		}
 		own = Adapted{l.Rank, l.Alpha}
 	}
@@ -179,10 +179,10 @@ type adapted struct {
 	kernel Tensor
 }
 
-// HasAdapters reports whether there are adapters in place of layers that learn: see [Lora].
+// HasAdapters reports whether the model has LoRA adapters: see [Lora].
 func (m *Model) HasAdapters() bool { return len(m.adapted) > 0 }
 
-// MergeAdapters adds the adapters to the kernels beside them, and sets them to zero. The model computes the same, but for rounding.
+// MergeAdapters merges the adapters into their kernels and zeroes them. The model's output is unchanged, up to rounding.
 func (m *Model) MergeAdapters(params []float32) {
 	for _, t := range m.adapted {
 		a, b, w := t.a.of(params), t.b.of(params), t.kernel.of(params)
@@ -206,10 +206,10 @@ const (
 	loraB = "lora_kernel_b"
 )
 
-// flops is for so many rows.
+// flops returns the operations for the given number of rows.
 func (a *adapter) flops(rows int) int64 { return 2 * int64(rows) * int64(a.rank) * int64(a.in+a.units) }
 
-// bind takes memory for up to so many rows.
+// bind allocates buffers for up to the given number of rows.
 func (a *adapter) bind(mem *arena, rows int) {
 	a.low = mem.take(rows * a.rank)
 	mem.share(rows * a.rank)

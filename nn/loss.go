@@ -10,7 +10,7 @@ import (
 
 // lossKind is an entry of losses.
 type lossKind struct {
-	// activation is the one that the model has to end with: the loss is computed from its
+	// activation is the one that the model must end with: the loss is computed from its
 	// input, the logits, and so is the gradient. "" for a loss that is computed from the
 	// output of any model.
 	activation string
@@ -23,33 +23,31 @@ type lossKind struct {
 // fused reports whether the loss includes the model's last activation.
 func (k lossKind) fused() bool { return k.activation != "" }
 
-// labelKind is what the labels of a loss have to be.
+// labelKind is the kind of labels that a loss requires.
 type labelKind byte
 
 const (
 	numbers       labelKind = iota // finite numbers, one for each output
 	probabilities                  // numbers from 0 to 1, one for each output
 	distribution                   // the same, with a sum of 1: one class is 1 and the others are 0
-	classNumber                    // one class number, or one for each step
+	classNumber                    // one class index, or one per timestep
 )
 
-// padding is the label of a step that no loss and no metric counts.
+// padding is the label of a timestep that losses and metrics ignore.
 const padding = -1
 
-// loss computes the loss of one sample, whose last forward is the workspace's present
-// one: p is its output, y its label.
+// loss computes the loss of one sample of the workspace's last forward pass: p is its output, y its label.
 type loss interface {
 	// value returns the sample's loss. Its order of operations is fixed.
 	value(i int, p, y []float32) float64
-	// gradient writes the derivative of value: by the logits if the loss includes the last
-	// activation, which backward then skips, else by p.
+	// gradient writes the derivative of value. It is with respect to the logits if the loss is fused with the last activation, which
+	// backward then skips, and with respect to p otherwise.
 	gradient(i int, p, y, d []float32)
 }
 
-// Penalty returns what the regularizers add to reported losses, in training and in
-// evaluation, as in Keras: Σ L1·Σ|w| + L2·Σw² over the tensors that learn. It depends on
-// the parameters alone: each |w| and each w² is exact in float64, and they are added in a
-// fixed order.
+// Penalty returns the regularization loss, Σ L1·Σ|w| + L2·Σw² over the trainable tensors. As in Keras, it is included in the
+// reported training and validation losses. It depends only on the parameters: each |w| and w² is exact in float64, and they are
+// summed in a fixed order.
 func (m *Model) Penalty(params []float32) float64 {
 	var sum float64
 	for _, t := range m.tensors {
@@ -85,7 +83,7 @@ func norms(x []float32) (absolutes, squares float64) {
 	return (a[0] + a[1]) + (a[2] + a[3]), (s[0] + s[1]) + (s[2] + s[3])
 }
 
-// sparseCrossEntropy is -log p_c for the class number c = y[0], from logits z:
+// sparseCrossEntropy is -log p_c for the class index c = y[0], from logits z:
 // log Σ_j exp(z_j - max z) + max z - z_c. With label smoothing s, z_c becomes
 // (1-s)·z_c + s·(mean of z). If y has a class for each step, it is the mean over the steps.
 type sparseCrossEntropy struct {
@@ -169,7 +167,7 @@ func (s *softmax) logSum(i int) float64 {
 // logits are the inputs of row i.
 func (s *softmax) logits(i int) []float32 { return row(s.x, i, s.width) }
 
-// classOf is the class number of a label that CheckTarget has accepted.
+// classOf is the class index of a label that CheckTarget has accepted.
 func classOf(y []float32) int { return int(y[0]) }
 
 // countedSteps is the number of steps with a label.
@@ -201,8 +199,7 @@ func (l *crossEntropy) value(i int, _, y []float32) float64 {
 	return sum
 }
 
-// smoothed is a label's value after the share s was taken from it and spread over all of
-// n classes.
+// smoothed returns a label's value after label smoothing by s over n classes.
 func smoothed(v float32, s float64, n int) float64 {
 	if s == 0 {
 		return float64(v)
@@ -319,18 +316,17 @@ func (huberLoss) gradient(_ int, p, y, d []float32) {
 func checkRange(y []float32, lo, hi float32, want string) error {
 	for j, v := range y {
 		if !(v >= lo && v <= hi) {
-			return fmt.Errorf("value %d of the label is %v, want %s", j, v, want)
+			return fmt.Errorf("value %d of the label is %v, but must be %s", j, v, want)
 		}
 	}
 	return nil
 }
 
-// distributionSlack is how far the sum of a label may be from 1: as much as rounding
-// a few thousand shares to float32 can cause.
+// distributionSlack is the tolerance for the sum of a label: the error of rounding a few thousand probabilities to float32.
 const distributionSlack = 1e-3
 
 func checkDistribution(y []float32) error {
-	if err := checkRange(y, 0, 1, "a share from 0 to 1"); err != nil {
+	if err := checkRange(y, 0, 1, "a probability from 0 to 1"); err != nil {
 		return err
 	}
 	var sum float64
@@ -338,7 +334,7 @@ func checkDistribution(y []float32) error {
 		sum += float64(v)
 	}
 	if math.Abs(sum-1) > distributionSlack {
-		return fmt.Errorf("values of the label sum to %v, want 1: one class is 1 and the others are 0", sum)
+		return fmt.Errorf("values of the label sum to %v, but must sum to 1, as in a one-hot label", sum)
 	}
 	return nil
 }

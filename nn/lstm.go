@@ -7,31 +7,29 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// LSTM is a layer of long short-term memory (Hochreiter and Schmidhuber 1997, with the
-// forget gate of Gers et al. 2000) over sequences of shape time × values. The gates are in
-// Keras' order:
+// LSTM is a long short-term memory layer (Hochreiter and Schmidhuber 1997, with the forget gate of Gers et al. 2000) over
+// sequences of shape timesteps × features. The gates are in Keras' order:
 //
 //	i, f, g, o = σ, σ, tanh, σ of x_t·kernel + bias + h_(t-1)·recurrent_kernel
 //	c_t = f·c_(t-1) + i·g
 //	h_t = o·tanh(c_t)
 //
-// Its output is the last h. Its tensors are NAME/kernel [values, 4 units],
-// NAME/recurrent_kernel [units, 4 units] and NAME/bias [4 units]. Padding leaves h and c
-// unchanged. Dropout drops the same values in each time step of a sample. Gradients
-// smaller than 2^-100 become 0 on the way back in time.
+// Its output is the last hidden state h. Its tensors are NAME/kernel [features, 4 units], NAME/recurrent_kernel [units, 4 units]
+// and NAME/bias [4 units]. Masked timesteps leave h and c unchanged. The same dropout mask is used at every timestep of a sample.
+// In backpropagation through time, gradients smaller than 2^-100 are flushed to 0.
 type LSTM struct {
-	Units                int     `yaml:"units" json:"units"`                                 // length of h, and so of the output
-	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether a bias is added
-	UnitForgetBias       bool    `yaml:"unit_forget_bias" json:"unit_forget_bias"`           // the bias of f starts at 1, all others at 0
-	ReturnSequences      bool    `yaml:"return_sequences" json:"return_sequences"`           // the output is h of every time step, not of the last alone
-	Dropout              float64 `yaml:"dropout" json:"dropout"`                             // share of the inputs that is dropped, in [0, 1)
-	RecurrentDropout     float64 `yaml:"recurrent_dropout" json:"recurrent_dropout"`         // share of h that is dropped on its way into the next step, in [0, 1)
-	KernelInitializer    string  `yaml:"kernel_initializer" json:"kernel_initializer"`       // one of [Initializers]
-	RecurrentInitializer string  `yaml:"recurrent_initializer" json:"recurrent_initializer"` // one of [Initializers]
-	BiasInitializer      string  `yaml:"bias_initializer" json:"bias_initializer"`           // one of [Initializers]
+	Units                int     `yaml:"units" json:"units"`                                 // size of the hidden state, and of the output
+	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether the layer uses a bias vector
+	UnitForgetBias       bool    `yaml:"unit_forget_bias" json:"unit_forget_bias"`           // whether to initialize the bias of the forget gate to 1, and the other biases to 0
+	ReturnSequences      bool    `yaml:"return_sequences" json:"return_sequences"`           // whether to return the output of every timestep instead of only the last
+	Dropout              float64 `yaml:"dropout" json:"dropout"`                             // dropout rate of the inputs, in [0, 1)
+	RecurrentDropout     float64 `yaml:"recurrent_dropout" json:"recurrent_dropout"`         // dropout rate of the recurrent state, in [0, 1)
+	KernelInitializer    string  `yaml:"kernel_initializer" json:"kernel_initializer"`       // initializer of the kernel, one of [Initializers]
+	RecurrentInitializer string  `yaml:"recurrent_initializer" json:"recurrent_initializer"` // initializer of the recurrent kernel, one of [Initializers]
+	BiasInitializer      string  `yaml:"bias_initializer" json:"bias_initializer"`           // initializer of the bias, one of [Initializers]
 
-	KernelRegularizer    Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"`       // penalty on the kernel, see [Regularizer]
-	RecurrentRegularizer Regularizer `yaml:"recurrent_regularizer,later,omitempty" json:"recurrent_regularizer,omitzero"` // penalty on the recurrent kernel
+	KernelRegularizer    Regularizer `yaml:"kernel_regularizer,later,omitempty" json:"kernel_regularizer,omitzero"`       // regularizer of the kernel, see [Regularizer]
+	RecurrentRegularizer Regularizer `yaml:"recurrent_regularizer,later,omitempty" json:"recurrent_regularizer,omitzero"` // regularizer of the recurrent kernel, see [Regularizer]
 	Common               `yaml:",inline"`
 }
 
@@ -76,7 +74,7 @@ type lstm struct {
 	recurrent
 
 	z, c, tc []float32
-	dc       []float32 // [n, u], the gradient of c in the step at hand
+	dc       []float32 // [n, u], the gradient of c in the current step
 }
 
 func (l lstm) bind(mem *arena, maxBatch int) op {
@@ -114,7 +112,7 @@ func (l *lstm) steps(p part) {
 	}
 }
 
-// cells computes rows lo to hi of c and h from those n rows before. Padding copies them.
+// cells computes rows lo to hi of c and h from the previous timestep, n rows earlier. Padded timesteps copy the state.
 func (l *lstm) cells(lo, hi, n int, real bool) {
 	u := l.u
 	c0, c1, h1 := rows(l.c, lo, hi, u), rows(l.c, lo+n, hi+n, u), rows(l.h, lo+n, hi+n, u)

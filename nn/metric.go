@@ -10,44 +10,43 @@ import (
 
 // metricKind is an entry of metrics.
 type metricKind struct {
-	increases bool                 // greater values are better, as in Keras
-	fits      func(h *head) error  // checks outputs and labels; nil if any will do
+	increases bool                 // higher values are better, as in Keras
+	fits      func(h *head) error  // checks outputs and labels; nil accepts all
 	make      func(h *head) Metric // without its name
 }
 
-// Metric is a number that a model reports beside its loss. It is a function of Width sums
-// over samples, so that no bit of it depends on which node computed which sample, or in
-// which order: the sums are exact, and Value is computed once.
+// Metric is a metric of a model. It is a function of Width sums over samples. The sums are exact and Value is computed once from
+// them, so the result does not depend on which node computed which sample, or in which order.
 type Metric struct {
 	Name    string
-	Width   int  // how many sums there are
-	Mean    bool // the mean of one number of each sample: [Workspace.MetricValues]; else see [Workspace.Marks]
-	Classes int  // of a confusion matrix, which has a Table and no Value; else 0
+	Width   int  // number of sums
+	Mean    bool // whether it is the mean of a per-sample value, see [Workspace.MetricValues]; otherwise see [Workspace.Marks]
+	Classes int  // number of classes of a confusion matrix, which has a Table and no Value; otherwise 0
 
 	head    *head                        // whose outputs and labels it compares
 	number  func(p, y []float32) float64 // of a Mean; nil for the loss of the head
 	counter counter                      // of any other
 }
 
-// counter is a metric that counts. Output p and label y are those of one sample.
+// counter is a count-based metric. Output p and label y are those of one sample.
 type counter interface {
 	// count adds what the sample contributes to the sums.
 	count(t *tally, p, y []float32)
-	// most returns how many of the sums one sample with so many outputs can add to.
+	// most returns the maximum number of sums that one sample with the given number of outputs adds to.
 	most(outputs int) int
 	// value is the metric; 0/0 is 0, as in Keras.
 	value(sums []float64) float64
 }
 
-// mean is a metric that is the mean of a number of each sample.
+// mean returns a metric that is the mean of a per-sample value.
 func mean(number func(p, y []float32) float64) Metric {
 	return Metric{Width: 1, Mean: true, number: number}
 }
 
-// counted is a metric that counts, with so many sums.
+// counted returns a count-based metric with the given number of sums.
 func counted(sums int, c counter) Metric { return Metric{Width: sums, counter: c} }
 
-// Value returns the metric of count samples, at least 1, from their sums [Width].
+// Value computes the metric from its sums [Width] over count samples. count must be at least 1.
 func (m Metric) Value(sums []float64, count uint64) float64 {
 	if m.Mean {
 		return sums[0] / float64(count)
@@ -55,8 +54,8 @@ func (m Metric) Value(sums []float64, count uint64) float64 {
 	return m.counter.value(sums)
 }
 
-// Table returns the confusion matrix with sums [Width]: row i and column j hold how many
-// samples of class i were predicted as class j.
+// Table returns the confusion matrix for the sums [Width]. Row i, column j is the number of samples of class i that were predicted
+// as class j.
 func (m Metric) Table(sums []float64) [][]uint64 {
 	rows := make([][]uint64, m.Classes)
 	for i := range rows {
@@ -67,7 +66,7 @@ func (m Metric) Table(sums []float64) [][]uint64 {
 	return rows
 }
 
-// Mark is what one sample adds to one of a metric's sums.
+// Mark is the contribution of one sample to one sum of a metric.
 type Mark struct {
 	Sum   int
 	Value float64
@@ -76,12 +75,12 @@ type Mark struct {
 // tally collects the marks of a batch. Each sample makes at most one mark for a sum,
 // whatever it adds to that, so that a sum has at most as many terms as there are samples.
 type tally struct {
-	sums    []float64 // [Width], of the sample at hand
+	sums    []float64 // [Width], of the current sample
 	touched []int     // sums that the sample has added to
 	marks   []Mark
 }
 
-// newTally has room for the marks of samples that add to at most most sums each.
+// newTally returns a tally for samples that each add to at most most sums.
 func newTally(width, most, samples int) *tally {
 	return &tally{sums: make([]float64, width), touched: make([]int, 0, most), marks: make([]Mark, 0, most*samples)}
 }
@@ -112,7 +111,7 @@ func (t *tally) bytes() int { return 8*(len(t.sums)+cap(t.touched)) + 16*cap(t.m
 // them to every other node.
 const maxSums = 1 << 16
 
-// MetricError reports what is wrong with one of a spec's metrics.
+// MetricError is an error in one of a spec's metrics.
 type MetricError struct {
 	Index int // in Spec.Metrics
 	Name  string
@@ -124,8 +123,8 @@ func (e *MetricError) Error() string { return fmt.Sprintf("metric %s: %v", e.Nam
 // Unwrap returns the cause.
 func (e *MetricError) Unwrap() error { return e.Err }
 
-// addMetrics adds the metrics of a spec to the model. It returns a MetricError for one that
-// the model's outputs or labels don't fit.
+// addMetrics adds the metrics of a spec to the model. It returns a MetricError for one that is incompatible with the outputs or
+// labels.
 func (b *builder) addMetrics(spec Spec) error {
 	if len(spec.Outputs) == 0 {
 		return b.addMetricsOf(b.m.heads[0], spec.Metrics)
@@ -158,19 +157,18 @@ func (b *builder) addMetricsOf(h *head, names []string) error {
 			sums += other.Width
 		}
 		if sums > maxSums {
-			return &MetricError{i, name, fmt.Errorf("with it the metrics have %d sums, want at most %d: fewer classes, or fewer metrics that count by class", sums, maxSums)}
+			return &MetricError{i, name, fmt.Errorf("the metrics would need %d counters, but the limit is %d: use fewer classes or fewer per-class metrics", sums, maxSums)}
 		}
 		b.m.metrics = append(b.m.metrics, m)
 	}
 	return nil
 }
 
-// Increases reports whether greater values of a metric are better.
+// Increases reports whether higher values of a metric are better.
 func Increases(metric string) bool { return metrics[metric].increases }
 
-// accuracy returns the metric that Keras' "accuracy" stands for, by the shapes of labels and
-// outputs. With binary_crossentropy over several units Keras compares the places of the two
-// maxima, which means nothing for independent units: here it is binary_accuracy.
+// accuracy returns the metric that Keras' "accuracy" resolves to for the shapes of labels and outputs. With binary_crossentropy
+// over several units, Keras compares the argmax of both, which is meaningless for multi-label outputs: here it is binary_accuracy.
 func (h *head) accuracy() func(p, y []float32) float64 {
 	switch {
 	case h.units == 1 || h.lossKind.labels == probabilities:
@@ -181,10 +179,10 @@ func (h *head) accuracy() func(p, y []float32) float64 {
 	return categoricalHit
 }
 
-// wantClassNumbers checks that labels are class numbers.
+// wantClassNumbers checks that labels are class indices.
 func wantClassNumbers(h *head) error {
 	if h.lossKind.labels != classNumber {
-		return fmt.Errorf("got loss %s, want %s: the metric is for labels that are class numbers", h.loss, sparseCE)
+		return fmt.Errorf("requires integer class labels and loss %s, got %s", sparseCE, h.loss)
 	}
 	return nil
 }
@@ -192,7 +190,7 @@ func wantClassNumbers(h *head) error {
 // wantProbabilities checks that outputs are probabilities.
 func wantProbabilities(h *head) error {
 	if !h.lossKind.fused() {
-		return fmt.Errorf("got loss %s, want a cross-entropy: the metric is for outputs that are probabilities", h.loss)
+		return fmt.Errorf("requires probabilities as outputs and a cross-entropy loss, got %s", h.loss)
 	}
 	return nil
 }
@@ -201,26 +199,26 @@ func wantOneOutput(h *head) error {
 	if err := wantProbabilities(h); err != nil || h.units == 1 {
 		return err
 	}
-	return fmt.Errorf("got %d units, want 1: for several, choose how to average: %s, %s or %s", h.units, f1Macro, f1Micro, f1Weighted)
+	return fmt.Errorf("requires 1 unit, got %d: for several classes use %s, %s or %s", h.units, f1Macro, f1Micro, f1Weighted)
 }
 
 func wantSeveralOutputs(h *head) error {
 	if err := wantProbabilities(h); err != nil || h.units > 1 {
 		return err
 	}
-	return fmt.Errorf("got 1 unit, want several to average over: use %s, %s or %s for one", precision, recall, f1Score)
+	return fmt.Errorf("requires several units to average over, got 1: for a single unit use %s, %s or %s", precision, recall, f1Score)
 }
 
-// wantClasses checks that outputs and labels name one class.
+// wantClasses checks that the task is single-label classification.
 func wantClasses(h *head) error {
 	if err := wantProbabilities(h); err != nil || h.lossKind.labels != probabilities || h.units == 1 {
 		return err
 	}
-	return fmt.Errorf("got %s of %d units, want labels that name a class: %s or %s, or one unit", h.loss, h.units, sparseCE, categoricalCE)
+	return fmt.Errorf("requires single-label classification, got %s with %d units: use %s, %s, or one unit", h.loss, h.units, sparseCE, categoricalCE)
 }
 
 // labels reads a label as Keras' metrics do: one value for each output.
-type labels struct{ numbers bool } // a label is a class number
+type labels struct{ numbers bool } // a label is a class index
 
 func (h *head) labels() labels { return labels{h.lossKind.labels == classNumber} }
 
@@ -234,7 +232,7 @@ func (l labels) at(y []float32, j int) float32 {
 	return 0
 }
 
-// class is the class that a label, or an output, of a sample names.
+// class returns the class of a sample's label or output.
 func (l labels) class(y []float32) int {
 	switch {
 	case l.numbers:
@@ -245,17 +243,15 @@ func (l labels) class(y []float32) int {
 	return argmax(y)
 }
 
-// agreement counts, for each class or for all in one, how often the class was predicted,
-// how often the label named it, and how often both: sums [classes, 3] of both, predicted,
-// named. A class is predicted if its output is above one half, as in Keras' Precision and
-// Recall, or if it is the greatest of all (all of equal ones are), as in Keras' F1Score;
-// NaN predicts nothing.
+// agreement counts true positives, predicted positives and actual positives, per class or over all classes: sums [classes, 3], in
+// this order. A class is predicted if its output is above 0.5, as in Keras' Precision and Recall, or if it equals the maximum
+// output, as in Keras' F1Score. NaN predicts nothing.
 type agreement struct {
 	labels
 	classes int  // 1: all outputs count as one
 	top     bool // the greatest output is predicted, not those above one half
-	shares  bool // the value of a label counts, as in F1Score; else whether it is 0, as in Precision and Recall
-	support bool // classes are weighted by how often labels name them
+	shares  bool // labels count by their value, as in F1Score; else by whether they are nonzero, as in Precision and Recall
+	support bool // classes are weighted by their support
 
 	score func(both, predicted, named float64) float64
 }
@@ -357,8 +353,7 @@ func aucBucket(v float32) int {
 	return int(math.Ceil(float64(float32(v*aucBuckets)))) - 1
 }
 
-// value is the area under the curve of the true positives' share over that of the false
-// ones, from the highest threshold down.
+// value is the area under the curve of the true positive rate against the false positive rate, from the highest threshold down.
 func (rocCurve) value(sums []float64) float64 {
 	var area, above, negatives float64
 	for i := aucBuckets - 1; i >= 0; i-- {
@@ -370,8 +365,7 @@ func (rocCurve) value(sums []float64) float64 {
 	return quotient(area, float64(above*negatives))
 }
 
-// pairs counts how often each class was predicted for samples of each class: sums
-// [classes, classes], the true one first.
+// pairs counts a confusion matrix: sums [classes, classes], indexed by the true class first.
 type pairs struct {
 	labels
 	classes int
@@ -388,19 +382,18 @@ func (c pairs) count(t *tally, p, y []float32) {
 	t.add(c.class(y)*c.classes+labels{}.class(p), 1)
 }
 
-func (pairs) value([]float64) float64 { panic("nn: a confusion matrix is not a number") }
+func (pairs) value([]float64) float64 { panic("nn: a confusion matrix has no scalar value") }
 
 // sparseHit is 1 if the greatest output is that of class y[0].
 func sparseHit(p, y []float32) float64 { return hit(argmax(p) == classOf(y)) }
 
-// categoricalHit is 1 if output and label have their maximum in the same place.
+// categoricalHit is 1 if output and label have the same argmax.
 func categoricalHit(p, y []float32) float64 { return hit(argmax(p) == argmax(y)) }
 
-// topPlaces is how many of the greatest outputs count, by default in Keras.
+// topPlaces is the k of top-k accuracy, Keras' default.
 const topPlaces = 5
 
-// topHit and sparseTopHit are 1 if fewer than topPlaces outputs are greater than that of
-// the class which the label names.
+// topHit and sparseTopHit are 1 if fewer than topPlaces outputs are greater than that of the true class.
 func topHit(p, y []float32) float64       { return amongTop(p, argmax(y)) }
 func sparseTopHit(p, y []float32) float64 { return amongTop(p, classOf(y)) }
 
@@ -414,7 +407,7 @@ func amongTop(p []float32, c int) float64 {
 	return hit(greater < topPlaces)
 }
 
-// binaryHits is the share of outputs that, cut at one half, equal their label.
+// binaryHits is the fraction of outputs that equal their label after thresholding at 0.5.
 func binaryHits(p, y []float32) float64 {
 	var hits float64
 	for j, v := range p {
@@ -426,7 +419,7 @@ func binaryHits(p, y []float32) float64 {
 func (l squaredError) metric(p, y []float32) float64  { return l.value(0, p, y) }
 func (l absoluteError) metric(p, y []float32) float64 { return l.value(0, p, y) }
 
-// argmax is the place of the greatest value, the first of equal ones. NaN is never greater.
+// argmax returns the index of the first maximum. NaN is never greater.
 func argmax(x []float32) int {
 	if len(x) >= wide {
 		if top := kernel.Max(x); top == top {
@@ -442,7 +435,7 @@ func argmax(x []float32) int {
 	return best
 }
 
-// wide is from how many values on a function of vector code finds the greatest sooner.
+// wide is the length from which the vectorized maximum is faster.
 const wide = 64
 
 func hit(b bool) float64 {

@@ -133,7 +133,7 @@ func counts(name string) bool {
 	return !slices.Contains([]string{accuracy, binaryAccuracy, meanAbsolute, meanSquared, sparseTopK, topK}, name)
 }
 
-// A sample adds to a sum once, and only whole numbers if its label is whole: so the sums don't
+// A sample adds to a sum once, and only integers if its label is whole: so the sums don't
 // depend on the order of samples.
 func TestMetricsDoNotDependOnTheOrderOfSamples(t *testing.T) {
 	for _, c := range readMetrics(t) {

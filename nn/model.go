@@ -9,30 +9,29 @@ import (
 	"strings"
 )
 
-// Model is a checked graph of operations and the layout of its parameters.
-// It is immutable and may be shared.
+// Model is a validated graph of operations and the layout of its parameters. It is immutable and safe for concurrent use.
 type Model struct {
 	input  int // values of one sample
 	output int
 	stages []*stage // the last one returns the output, if there is one
 	heads  []*head
-	widest int // most values of one sample that Workspace.grad has to hold at once
+	widest int // maximum number of values per sample that Workspace.grad must hold at once
 	masks  int // slots of Workspace.masks
 
 	vocabularies []vocabulary   // of the embeddings that the model begins with
 	tables       []string       // the names of the tensors of embeddings
-	shared       []sharedTensor // those that several operations have
+	shared       []sharedTensor // tensors that several operations use
 	metrics      []Metric
 	tensors      []Tensor
 	starts       []string // initializer of each tensor
 	rows         []Row
 	params       int
-	held         []Tensor // that are no part of the parameter vector: see Spec.HoldFrozen
+	held         []Tensor // tensors outside the parameter vector: see Spec.HoldFrozen
 	adapted      []adapted
 }
 
-// Tensor is a named part of the flat parameter vector: params[Off : Off+Len], row-major.
-// Tensors lie one after another without gaps, in the order of layers.
+// Tensor is a named slice of the flat parameter vector: params[Off : Off+Len], row-major. Tensors are contiguous, in the order of
+// the layers.
 type Tensor struct {
 	Name  string // such as "dense_1/kernel"
 	Shape []int
@@ -40,35 +39,34 @@ type Tensor struct {
 	Len   int
 	Use   Use
 
-	Momentum    float64 // of a Statistic: the share of it that a step keeps, in [0, 1)
+	Momentum    float64 // momentum of a Statistic's moving average, in [0, 1)
 	Regularizer Regularizer
 
-	held []float32 // its values, if it is no part of the parameter vector
+	held []float32 // its values, if it is outside the parameter vector
 }
 
-// Use says what changes a tensor.
+// Use says how a tensor is updated.
 type Use byte
 
-// The optimizer changes a Weight. Nothing changes a Frozen tensor, whose gradient is zero.
-// A Statistic is not a weight: in its place of the gradient Backward writes a statistic of
-// the batch times the number of samples. The sum over batches, divided by all samples, is
-// the mean, and a step moves the tensor towards that (see the package comment).
+// A Weight is updated by the optimizer. A Frozen tensor never changes, and its gradient is zero. A Statistic is a moving average:
+// Backward writes a batch statistic, times the number of samples, to its part of the gradient vector. The sum over batches divided
+// by the total number of samples is the mean, towards which each step moves the tensor (see the package comment).
 const (
 	Weight Use = iota
 	Frozen
 	Statistic
 )
 
-// Row is a line of a model's summary.
+// Row is a row of a model's summary.
 type Row struct {
 	Name   string // as in tensor names and errors
 	Kind   string
-	Output []int // shape of one sample after the layer
+	Output []int // output shape of one sample
 	Params int
-	Depth  int      // 1 for a layer of the model, 2 for one inside another, ...
-	FLOPs  int64    // of a forward, for one sample: products and sums of weights
-	Memory int64    // bytes that the layer keeps of one sample in training
-	Inputs []string // the layers whose outputs it takes; nil: that of the layer before it
+	Depth  int      // nesting depth: 1 for a top-level layer, 2 for a layer inside it, ...
+	FLOPs  int64    // multiplications and additions with weights, per sample and forward pass
+	Memory int64    // activation memory in training, in bytes per sample
+	Inputs []string // names of its input layers; nil means the previous layer
 }
 
 // Limits on values of one sample and on parameters of one flat vector (8 GiB).
@@ -77,9 +75,8 @@ const (
 	maxParams = math.MaxInt32
 )
 
-// Build checks a spec against the shape of one sample and of its label, and
-// lays the model out. An error about a layer is a [*LayerError], one about a metric a
-// [*MetricError]; both say what the layer or metric got and what it wants.
+// Build checks a spec against the shapes of one sample and its label, and returns the model. An error in a layer is a
+// [*LayerError], and an error in a metric a [*MetricError].
 func Build(spec Spec, input []int, target Target) (*Model, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
@@ -91,7 +88,7 @@ func Build(spec Spec, input []int, target Target) (*Model, error) {
 	return b.finished(spec, target, named)
 }
 
-// finished returns the model, which has all layers now, with its loss and metrics.
+// finished adds the loss and the metrics after the last layer, and returns the model.
 func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model, error) {
 	b.seal()
 	if err := b.checkAdapters(); err != nil && b.skipped == 0 {
@@ -122,7 +119,7 @@ func (b *builder) measure() {
 	}
 }
 
-// Outputs returns how many values layers make of one sample.
+// Outputs returns the number of values that layers output for one sample of the given shape.
 func Outputs(layers []LayerSpec, input []int) (int, error) {
 	b, _, err := buildLayers(Spec{Layers: layers}, input)
 	if err != nil {
@@ -131,11 +128,11 @@ func Outputs(layers []LayerSpec, input []int) (int, error) {
 	return b.width, nil
 }
 
-// Tensors returns the parts of the parameter vector. Not to be changed.
+// Tensors returns the tensors of the parameter vector. The caller must not modify the result.
 func (m *Model) Tensors() []Tensor { return m.tensors }
 
-// Held returns the frozen tensors that the model holds itself, with their values. The caller sets these before the model
-// computes anything. See [Spec.HoldFrozen].
+// Held returns the frozen tensors that the model stores outside the parameter vector, with their values. The caller must fill
+// these before the first forward pass. See [Spec.HoldFrozen].
 func (m *Model) Held() ([]Tensor, [][]float32) {
 	values := make([][]float32, len(m.held))
 	for i, t := range m.held {
@@ -144,16 +141,16 @@ func (m *Model) Held() ([]Tensor, [][]float32) {
 	return m.held, values
 }
 
-// NumParams is the length of the parameter vector.
+// NumParams returns the length of the parameter vector.
 func (m *Model) NumParams() int { return m.params }
 
-// InputLen is the number of values of one sample.
+// InputLen returns the number of values in one sample.
 func (m *Model) InputLen() int { return m.input }
 
-// OutputLen is the number of values Forward returns for one sample.
+// OutputLen returns the number of values that Forward returns per sample.
 func (m *Model) OutputLen() int { return m.output }
 
-// TargetLen is the number of values of one label.
+// TargetLen returns the number of values in one label.
 func (m *Model) TargetLen() (n int) {
 	for _, h := range m.heads {
 		n += h.target.Len
@@ -161,14 +158,13 @@ func (m *Model) TargetLen() (n int) {
 	return n
 }
 
-// Loss is the name of the loss, or that of the first output.
+// Loss returns the name of the loss, or of the first output's loss if there are several.
 func (m *Model) Loss() string { return m.heads[0].loss }
 
-// Metrics returns the metrics in the spec's order, without the loss. Not to be
-// changed.
+// Metrics returns the metrics in the spec's order, without the loss. The caller must not modify the result.
 func (m *Model) Metrics() []Metric { return m.metrics }
 
-// Summary returns one row for each layer. Not to be changed.
+// Summary returns one row per layer. The caller must not modify the result.
 func (m *Model) Summary() []Row { return m.rows }
 
 // volume returns the number of values of a shape.
@@ -176,17 +172,17 @@ func volume(shape []int) (int, error) {
 	n := 1
 	for _, d := range shape {
 		if d < 1 || d > maxInput/n {
-			return 0, fmt.Errorf("input shape %s: want axes of at least 1 and at most %d values in all", shapeString(shape), maxInput)
+			return 0, fmt.Errorf("input shape %s: every axis must be at least 1, with at most %d values in total", shapeString(shape), maxInput)
 		}
 		n *= d
 	}
 	if len(shape) == 0 {
-		return 0, errors.New("input shape has no axes, want at least one")
+		return 0, errors.New("input shape must have at least one axis")
 	}
 	return n, nil
 }
 
-// shapeString writes a shape as in 28x28.
+// shapeString formats a shape, as in 28x28.
 func shapeString(shape []int) string {
 	s := make([]string, len(shape))
 	for i, d := range shape {
@@ -203,7 +199,7 @@ func (t Tensor) of(flat []float32) []float32 {
 	return flat[t.Off : t.Off+t.Len : t.Off+t.Len]
 }
 
-// orNil is of, or nil for a tensor that is not there.
+// orNil is like of, but returns nil for an absent tensor.
 func (t Tensor) orNil(flat []float32) []float32 {
 	if t.Len == 0 {
 		return nil

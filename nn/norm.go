@@ -9,15 +9,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// BatchNormalization normalizes each value of the last axis (Ioffe and Szegedy 2015):
-// y = gamma·(x - mean)/sqrt(variance + Epsilon) + beta. Training uses mean and variance of
-// the microbatch, evaluation uses moving ones. Its tensors are NAME/gamma, NAME/beta,
-// NAME/moving_mean and NAME/moving_variance; the last two are statistics, not weights.
+// BatchNormalization normalizes each feature of the last axis (Ioffe and Szegedy 2015): y = gamma·(x - mean)/sqrt(variance +
+// Epsilon) + beta. Training uses the mean and variance of the microbatch; evaluation and inference use their moving averages. Its
+// tensors are NAME/gamma, NAME/beta, NAME/moving_mean and NAME/moving_variance; the last two are not trainable.
 type BatchNormalization struct {
-	Momentum float64 `yaml:"momentum" json:"momentum"` // share of the moving statistics that a step keeps, in [0, 1)
-	Epsilon  float64 `yaml:"epsilon" json:"epsilon"`   // added to the variance
-	Center   bool    `yaml:"center" json:"center"`     // whether beta is added
-	Scale    bool    `yaml:"scale" json:"scale"`       // whether the result is multiplied by gamma
+	Momentum float64 `yaml:"momentum" json:"momentum"` // momentum of the moving mean and variance, in [0, 1)
+	Epsilon  float64 `yaml:"epsilon" json:"epsilon"`   // small constant added to the variance to avoid division by zero
+	Center   bool    `yaml:"center" json:"center"`     // whether to add the learned offset beta
+	Scale    bool    `yaml:"scale" json:"scale"`       // whether to multiply by the learned scale gamma
 	Common   `yaml:",inline"`
 }
 
@@ -25,9 +24,9 @@ type BatchNormalization struct {
 // 2016): y = gamma·(x - mean)/sqrt(variance + Epsilon) + beta. Its tensors are NAME/gamma
 // and NAME/beta.
 type LayerNormalization struct {
-	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // added to the variance
-	Center  bool    `yaml:"center" json:"center"`   // whether beta is added
-	Scale   bool    `yaml:"scale" json:"scale"`     // whether the result is multiplied by gamma
+	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // small constant added to the variance to avoid division by zero
+	Center  bool    `yaml:"center" json:"center"`   // whether to add the learned offset beta
+	Scale   bool    `yaml:"scale" json:"scale"`     // whether to multiply by the learned scale gamma
 	Common  `yaml:",inline"`
 }
 
@@ -60,7 +59,7 @@ func checkEpsilon(e float64) error {
 
 func (l *BatchNormalization) add(b *builder) error {
 	if b.mask >= 0 {
-		return errors.New("got sequences with padding, want layer_normalization here, or mask_zero: false: the statistics would count the padding")
+		return errors.New("masked sequences are not supported, because the statistics would include the padding: use layer_normalization, or set mask_zero: false")
 	}
 	n, err := b.norm(l.Scale, l.Center, l.Epsilon)
 	if err != nil {
@@ -82,7 +81,7 @@ func (l *LayerNormalization) add(b *builder) error {
 		return err
 	}
 	if n.c == 1 {
-		return fmt.Errorf("got samples of shape %s, want at least 2 values in the last axis: a single one is always its own mean", shapeString(b.shape))
+		return fmt.Errorf("the last axis must have at least 2 values to normalize, got input shape %s", shapeString(b.shape))
 	}
 	return b.push(operation{plan: layerNorm{norm: n}, name: "layer_normalization", reusable: true, flops: 8 * int64(b.width)})
 }
@@ -129,8 +128,7 @@ func (n *norm) inverse(variance float64) float64 {
 	return 1 / math.Sqrt(variance+n.epsilon)
 }
 
-// final reports that the gradient of the layer is final, from its first tensor on; rest
-// follows gamma and beta.
+// final reports that the layer's gradient is final, from its first tensor on. rest are the tensors after gamma and beta.
 func (n *norm) final(w *Workspace, rest Tensor) {
 	switch {
 	case n.frozen:
@@ -195,7 +193,7 @@ func (l *layerNorm) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
-// cost is that of n values, forwards or backwards: two passes in float64.
+// cost returns the cost of n values, forwards or backwards: two passes in float64.
 func (*layerNorm) cost(n int) kernel.Cost { return 4 * kernel.PassCost(n) }
 
 func (l *layerNorm) moments(x []float32) (mean, variance float64) {
@@ -217,8 +215,8 @@ func moments(x []float32) (mean, variance float64) {
 
 // backward, for each row: dx_j = s·(gamma_j·dy_j - Σ gamma·dy / c - x̂_j·Σ gamma·dy·x̂ / c).
 //
-// The gradients of gamma and beta are chains over all rows. A single thread adds to them in passing. Several threads share their columns
-// first, and then the rows.
+// The gradients of gamma and beta are accumulated sequentially over all rows. A single thread does that in the same pass. Several
+// threads first split their columns, and then the rows of dx.
 func (l *layerNorm) backward(w *Workspace, dy []float32) []float32 {
 	clear(l.sum)
 	n, threads := len(dy)/l.c, w.scratch.Threads(l.cost(len(dy)))

@@ -1,7 +1,7 @@
 package nn
 
-// OutputLen returns how many values the layers make of one sample of a shape. With several outputs it is the length of the
-// last layer's.
+// OutputLen returns the number of values that the model outputs for one sample of the given shape. For a multi-output model it is
+// the output length of the last layer.
 func (s *Spec) OutputLen(input []int) (int, error) {
 	shape, err := s.OutputShape(input)
 	if err != nil {
@@ -10,7 +10,7 @@ func (s *Spec) OutputLen(input []int) (int, error) {
 	return volume(shape)
 }
 
-// OutputShape returns the shape of what the last layer makes of one sample.
+// OutputShape returns the output shape of the last layer for one sample of the given shape.
 func (s *Spec) OutputShape(input []int) ([]int, error) {
 	b, _, err := buildLayers(Spec{Layers: s.Layers, Inputs: s.Inputs}, input)
 	if err != nil {
@@ -19,8 +19,8 @@ func (s *Spec) OutputShape(input []int) ([]int, error) {
 	return b.shape, nil
 }
 
-// OutputOf returns where the values of a layer begin and end in what Forward returns for one sample, if the model has
-// several outputs and this is one of them.
+// OutputOf returns the range of a layer's values within the output of Forward for one sample. ok is false unless the layer is one
+// of the outputs of a multi-output model.
 func (m *Model) OutputOf(layer string) (lo, hi int, ok bool) {
 	for _, h := range m.heads {
 		if h.name == layer && layer != "" {

@@ -7,15 +7,15 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Permute changes the order of a sample's axes.
+// Permute permutes the axes of its input.
 type Permute struct {
-	Dims  []int `yaml:"dims" json:"dims"` // the axes, counted from 1, in their new order: [2, 1] exchanges two
+	Dims  []int `yaml:"dims" json:"dims"` // the permutation, with axes counted from 1: [2, 1] swaps the first two
 	Place `yaml:",inline"`
 }
 
-// RepeatVector makes a sequence of equal steps of a vector.
+// RepeatVector repeats its input vector to form a sequence.
 type RepeatVector struct {
-	N     int `yaml:"n" json:"n"` // number of steps
+	N     int `yaml:"n" json:"n"` // number of repetitions
 	Place `yaml:",inline"`
 }
 
@@ -25,11 +25,11 @@ func (*RepeatVector) Kind() string { return "repeat_vector" }
 // Validate implements [LayerSpec].
 func (p *Permute) Validate() error {
 	if len(p.Dims) == 0 {
-		return field.Missing("dims", "the axes in their new order, such as [2, 1]")
+		return field.Missing("dims", "a permutation of the axes, such as [2, 1]")
 	}
 	for i, d := range slices.Sorted(slices.Values(p.Dims)) {
 		if d != i+1 {
-			return field.Check(false, "dims", p.Dims, "each number from 1 to %d once", len(p.Dims))
+			return field.Check(false, "dims", p.Dims, "a permutation of 1 to %d", len(p.Dims))
 		}
 	}
 	return nil
@@ -39,7 +39,7 @@ func (p *Permute) Validate() error {
 func (r *RepeatVector) Validate() error { return checkLength("n", r.N) }
 
 func (p *Permute) add(b *builder) error {
-	if err := field.Check(len(p.Dims) == len(b.shape), "dims", p.Dims, "the %d axes of samples of shape %s", len(b.shape), shapeString(b.shape)); err != nil {
+	if err := field.Check(len(p.Dims) == len(b.shape), "dims", p.Dims, "a permutation of the %d axes of input shape %s", len(b.shape), shapeString(b.shape)); err != nil {
 		return err
 	}
 	shape, there, back := make([]int, len(p.Dims)), make([]int, len(p.Dims)), make([]int, len(p.Dims))
@@ -50,8 +50,7 @@ func (p *Permute) add(b *builder) error {
 	return b.push(operation{plan: o, name: b.kind, shape: shape, reusable: true, ownGradient: true})
 }
 
-// order is how a sample's axes are exchanged: first a transposition that brings the right axis to the end, then the rows
-// along it in another order.
+// order describes a permutation of axes: a transposition that moves the new last axis to the end, then a reordering of the rows.
 type order struct {
 	turn int   // columns of the matrix that is transposed; 0: the last axis stays
 	rows []int // which row comes where; nil: they stay
@@ -96,7 +95,7 @@ func volumeOf(shape []int) int {
 	return n
 }
 
-// apply writes a sample in its new order to dst. room is memory for another one.
+// apply writes the permuted sample to dst. buf is scratch memory for one sample.
 func (o *order) apply(dst, src, room []float32) {
 	switch {
 	case o.rows == nil && o.turn == 0:

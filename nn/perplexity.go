@@ -2,8 +2,8 @@ package nn
 
 import "github.com/dlnode/dlnode/internal/compute/fmath"
 
-// surprise counts the cross-entropy of each label and how many there are: sums [2]. Its value is exp of their
-// quotient, the perplexity. Each step of a sequence counts the same, as in Keras Hub's Perplexity.
+// surprise sums the cross-entropies of the labels and counts them: sums [2]. Its value is the perplexity, exp of their quotient.
+// All timesteps have equal weight, as in Keras Hub's Perplexity.
 type surprise struct{}
 
 // leastProbability is the smallest normal number of float32. The probability of a class may round to 0.

@@ -6,24 +6,23 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Place is where a layer stands in a model that is a graph. A layer takes the output of the layer before it
-// in the list, unless Inputs names others, as in Keras' functional API.
+// Place holds the name and the inputs of a layer in a model graph. A layer takes the output of the previous layer in the list,
+// unless Inputs names other layers, as in Keras' functional API.
 type Place struct {
-	// The names of the layers, or of the inputs of the data, whose outputs the layer takes. By default that
-	// of the layer before it.
+	// Names of the layers, or of the data's inputs, that feed this layer. By default the previous layer.
 	Inputs Names `yaml:"inputs,later,omitempty" json:"inputs,omitempty"`
-	// The layer's name in summaries and in the inputs of other layers. By default its kind: flatten,
-	// flatten_1, and so on.
+	// Name of the layer, used in summaries and in the inputs of other layers. By default derived from its kind: flatten, flatten_1,
+	// and so on.
 	Name string `yaml:"name,later,omitempty" json:"name,omitempty"`
 }
 
-// Names are names of layers, separated by commas: "a, b".
+// Names is a comma-separated list of layer names, such as "a, b".
 type Names string
 
-// NamesOf returns the names as one value.
+// NamesOf joins layer names into a Names.
 func NamesOf(names ...string) Names { return Names(strings.Join(names, ", ")) }
 
-// List returns the names one by one.
+// List returns the individual names.
 func (n Names) List() []string {
 	if n == "" {
 		return nil
@@ -43,37 +42,35 @@ func placeOf(l LayerSpec) Place {
 	return Place{}
 }
 
-// Add is the sum of several layers' outputs, element by element. An axis of size 1 counts as often as the
-// others need it.
+// Add computes the element-wise sum of its inputs. Axes of size 1 are broadcast.
 type Add struct {
 	Place `yaml:",inline"`
 }
 
-// Subtract is the output of one layer without that of another.
+// Subtract subtracts its second input from its first, element-wise.
 type Subtract struct {
 	Place `yaml:",inline"`
 }
 
-// Multiply is the product of several layers' outputs, element by element. An axis of size 1 counts as often
-// as the others need it.
+// Multiply computes the element-wise product of its inputs. Axes of size 1 are broadcast.
 type Multiply struct {
 	Place `yaml:",inline"`
 }
 
-// Average is the mean of several layers' outputs, element by element.
+// Average computes the element-wise mean of its inputs.
 type Average struct {
 	Place `yaml:",inline"`
 }
 
-// Maximum has the greatest of several layers' outputs, element by element.
+// Maximum computes the element-wise maximum of its inputs.
 type Maximum struct {
 	Place `yaml:",inline"`
 }
 
-// Shared applies a layer of the model again, with the same weights, to other inputs.
+// Shared applies an earlier layer again to other inputs, sharing its weights.
 type Shared struct {
-	Layer   string `yaml:"layer" json:"layer"`                               // the name of a layer before this one
-	Reverse bool   `yaml:"reverse,later,omitempty" json:"reverse,omitempty"` // the layer is an embedding: each vector becomes its products with all of the embedding's, such as the logits of a vocabulary
+	Layer   string `yaml:"layer" json:"layer"`                               // name of the earlier layer
+	Reverse bool   `yaml:"reverse,later,omitempty" json:"reverse,omitempty"` // whether to use an embedding as a tied output projection: the input is multiplied by the transposed embedding matrix, which gives logits over the vocabulary
 	Place   `yaml:",inline"`
 }
 
@@ -98,18 +95,18 @@ func (m *Maximum) Validate() error { return m.several() }
 
 // Validate implements [LayerSpec].
 func (s *Subtract) Validate() error {
-	return field.Check(len(s.Inputs.List()) == 2, "inputs", s.Inputs, "two names of layers")
+	return field.Check(len(s.Inputs.List()) == 2, "inputs", s.Inputs, "two layer names")
 }
 
 // Validate implements [LayerSpec].
 func (s *Shared) Validate() error {
 	if s.Layer == "" {
-		return field.Missing("layer", "the name of a layer before this one")
+		return field.Missing("layer", "the name of an earlier layer")
 	}
 	return nil
 }
 
 // several checks that there is something to merge.
 func (p Place) several() error {
-	return field.Check(len(p.Inputs.List()) >= 2, "inputs", p.Inputs, "at least two names of layers")
+	return field.Check(len(p.Inputs.List()) >= 2, "inputs", p.Inputs, "at least two layer names")
 }

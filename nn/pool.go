@@ -7,42 +7,41 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Pooling is how pooling layers cut an image into windows.
+// Pooling holds the fields of the 2D pooling layers.
 type Pooling struct {
-	PoolSize Pair   `yaml:"pool_size" json:"pool_size"`       // height and width of a window
-	Strides  Pair   `yaml:"strides,omitempty" json:"strides"` // distance between windows; by default PoolSize
-	Padding  string `yaml:"padding" json:"padding"`           // "valid": windows lie inside the image; "same": they may extend beyond it
+	PoolSize Pair   `yaml:"pool_size" json:"pool_size"`       // height and width of the pooling window
+	Strides  Pair   `yaml:"strides,omitempty" json:"strides"` // strides along height and width; by default PoolSize
+	Padding  string `yaml:"padding" json:"padding"`           // "valid" for no padding, or "same" to let windows extend beyond the image
 }
 
-// MaxPooling2D returns the greatest value of each window and channel.
+// MaxPooling2D downsamples images by taking the maximum over each window, per channel.
 type MaxPooling2D struct {
 	Pooling `yaml:",inline"`
 	Place   `yaml:",inline"`
 }
 
-// AveragePooling2D returns the mean of each window and channel. Values outside the image
-// don't count.
+// AveragePooling2D downsamples images by averaging over each window, per channel. Padding is excluded from the average.
 type AveragePooling2D struct {
 	Pooling `yaml:",inline"`
 	Place   `yaml:",inline"`
 }
 
-// GlobalAveragePooling2D returns the mean of each channel.
+// GlobalAveragePooling2D averages each channel over height and width.
 type GlobalAveragePooling2D struct {
 	Place `yaml:",inline"`
 }
 
-// GlobalMaxPooling2D returns the greatest value of each channel.
+// GlobalMaxPooling2D takes the maximum of each channel over height and width.
 type GlobalMaxPooling2D struct {
 	Place `yaml:",inline"`
 }
 
-// NewMaxPooling2D returns a pooling layer of windows side by side.
+// NewMaxPooling2D returns a max pooling layer with non-overlapping windows.
 func NewMaxPooling2D(size Pair) *MaxPooling2D {
 	return &MaxPooling2D{Pooling: Pooling{PoolSize: size, Padding: "valid"}}
 }
 
-// NewAveragePooling2D returns a pooling layer of windows side by side.
+// NewAveragePooling2D returns an average pooling layer with non-overlapping windows.
 func NewAveragePooling2D(size Pair) *AveragePooling2D {
 	return &AveragePooling2D{Pooling: Pooling{PoolSize: size, Padding: "valid"}}
 }
@@ -72,7 +71,7 @@ func (p *AveragePooling2D) add(b *builder) error     { return p.average(b, 2) }
 func (*GlobalMaxPooling2D) add(b *builder) error     { return b.globalMax(2) }
 func (*GlobalAveragePooling2D) add(b *builder) error { return b.globalAverage(2) }
 
-// max appends a max pooling of samples with so many axes besides the channels.
+// max appends a max pooling for samples with the given number of spatial axes.
 func (p *Pooling) max(b *builder, axes int) error {
 	g, err := p.windows(b, axes)
 	if err != nil {
@@ -106,7 +105,7 @@ func (b *builder) globalAverage(axes int) error {
 	return b.push(b.pooling(g, averagePool{shape: g}, g.C))
 }
 
-// windows returns how the layer's windows lie over the sample.
+// windows returns the layer's window geometry for the current sample.
 func (p *Pooling) windows(b *builder, axes int) (kernel.Pool, error) {
 	strides := p.Strides
 	if strides == (Pair{}) {
@@ -119,7 +118,7 @@ func (p *Pooling) windows(b *builder, axes int) (kernel.Pool, error) {
 func (b *builder) oneWindow(axes int) (g kernel.Pool, err error) {
 	h, w, c, err := b.image(axes)
 	if err == nil && h > 1<<24/w {
-		err = fmt.Errorf("got samples of shape %s, want at most %d pixels", shapeString(b.shape), 1<<24)
+		err = fmt.Errorf("input shape %s exceeds the limit of %d pixels", shapeString(b.shape), 1<<24)
 	}
 	return kernel.Pool{H: h, W: w, C: c, KH: h, KW: w, SH: 1, SW: 1, OH: 1, OW: 1}, err
 }
@@ -129,7 +128,7 @@ func (b *builder) pooling(g kernel.Pool, p plan, shape ...int) operation {
 	return operation{plan: p, name: b.kind, shape: shape, reusable: true, ownGradient: true, flops: int64(poolOut(g) * g.KH * g.KW)}
 }
 
-// maxPool appends a max pooling, or makes the convolution right before it do both.
+// maxPool appends a max pooling, or fuses it into the preceding convolution.
 func (b *builder) maxPool(g kernel.Pool, shape ...int) error {
 	c, ok := b.last().(conv)
 	if !ok {
@@ -148,7 +147,7 @@ type maxPool struct {
 	shape kernel.Pool
 
 	y    []float32
-	from []float32 // which value of its window each y is: row by row, without channels
+	from []float32 // row-major index of each maximum within its window
 }
 
 // poolIn and poolOut are the numbers of values of a sample before and after a pooling.

@@ -6,43 +6,42 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Pooling1D is how pooling layers cut a sequence into windows.
+// Pooling1D holds the fields of the 1D pooling layers.
 type Pooling1D struct {
-	PoolSize int    `yaml:"pool_size" json:"pool_size"`       // steps of a window
-	Strides  int    `yaml:"strides,omitempty" json:"strides"` // distance between windows; 0 stands for PoolSize
-	Padding  string `yaml:"padding" json:"padding"`           // "valid": windows lie inside the sequence; "same": they may extend beyond it
+	PoolSize int    `yaml:"pool_size" json:"pool_size"`       // length of the pooling window
+	Strides  int    `yaml:"strides,omitempty" json:"strides"` // stride of the pooling; 0 means PoolSize
+	Padding  string `yaml:"padding" json:"padding"`           // "valid" for no padding, or "same" to let windows extend beyond the sequence
 }
 
-// MaxPooling1D returns the greatest of each value in a window. Steps that are padding count like others, as in Keras.
+// MaxPooling1D downsamples sequences by taking the maximum over each window, per feature. As in Keras, it ignores the padding
+// mask.
 type MaxPooling1D struct {
 	Pooling1D `yaml:",inline"`
 	Place     `yaml:",inline"`
 }
 
-// AveragePooling1D returns the mean of each value in a window. Steps that are padding count like others, as in Keras.
+// AveragePooling1D downsamples sequences by averaging over each window, per feature. As in Keras, it ignores the padding mask.
 type AveragePooling1D struct {
 	Pooling1D `yaml:",inline"`
 	Place     `yaml:",inline"`
 }
 
-// GlobalMaxPooling1D returns the greatest of each value in a sequence. Steps that are padding count like others, as in
-// Keras.
+// GlobalMaxPooling1D takes the maximum of each feature over time. As in Keras, it ignores the padding mask.
 type GlobalMaxPooling1D struct {
 	Place `yaml:",inline"`
 }
 
-// GlobalAveragePooling1D returns the mean of each value in a sequence. Steps that are padding don't count; a sequence of
-// nothing else has the mean 0.
+// GlobalAveragePooling1D averages each feature over time, excluding masked timesteps. A fully masked sequence gives 0.
 type GlobalAveragePooling1D struct {
 	Place `yaml:",inline"`
 }
 
-// NewMaxPooling1D returns a pooling layer of windows side by side.
+// NewMaxPooling1D returns a max pooling layer with non-overlapping windows.
 func NewMaxPooling1D(size int) *MaxPooling1D {
 	return &MaxPooling1D{Pooling1D: Pooling1D{PoolSize: size, Padding: "valid"}}
 }
 
-// NewAveragePooling1D returns a pooling layer of windows side by side.
+// NewAveragePooling1D returns an average pooling layer with non-overlapping windows.
 func NewAveragePooling1D(size int) *AveragePooling1D {
 	return &AveragePooling1D{Pooling1D: Pooling1D{PoolSize: size, Padding: "valid"}}
 }
@@ -91,8 +90,8 @@ func (*GlobalAveragePooling1D) add(b *builder) error {
 	return b.push(operation{plan: maskedMean{slot: b.mask, t: t, c: c}, name: b.kind, shape: []int{c}, reusable: true, ownGradient: true, flops: 2 * int64(b.width)})
 }
 
-// maskedMean is the mean over the steps of a sequence that are no padding: a product of their shares, 1/n each, and the
-// steps.
+// maskedMean is the mean over the unmasked timesteps of a sequence, computed as a matrix product of their weights, 1/n each, and
+// the timesteps.
 //
 //	x [n, t·c]   y [n, c]
 type maskedMean struct {

@@ -8,30 +8,31 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// PositionEmbedding adds a vector of weights to each step of a sequence, one for each position. Its tensor is NAME/embeddings
-// [sequence_length, values]. Keras Hub's layer returns the vectors alone, which its users then add.
+// PositionEmbedding adds a learned position embedding to each timestep of a sequence. Its tensor is NAME/embeddings
+// [sequence_length, features]. Unlike Keras Hub's layer, which returns only the embeddings, it returns their sum with the input.
 type PositionEmbedding struct {
-	SequenceLength int    `yaml:"sequence_length" json:"sequence_length"` // the most steps that a sequence can have
-	Initializer    string `yaml:"initializer" json:"initializer"`         // one of [Initializers]
+	SequenceLength int    `yaml:"sequence_length" json:"sequence_length"` // maximum sequence length
+	Initializer    string `yaml:"initializer" json:"initializer"`         // initializer of the embeddings, one of [Initializers]
 	Common         `yaml:",inline"`
 }
 
-// SinePositionEncoding adds sines and cosines of its position to each step of a sequence, with wavelengths from 2π to
-// MaxWavelength·2π (Vaswani et al. 2017). Keras Hub's layer returns them alone, and its users add them.
+// SinePositionEncoding adds a sinusoidal position encoding to each timestep of a sequence, with wavelengths from 2π to
+// MaxWavelength·2π (Vaswani et al. 2017). Unlike Keras Hub's layer, which returns only the encoding, it returns its sum with the
+// input.
 type SinePositionEncoding struct {
-	MaxWavelength float64 `yaml:"max_wavelength" json:"max_wavelength"` // the longest wavelength, in steps for each radian
+	MaxWavelength float64 `yaml:"max_wavelength" json:"max_wavelength"` // maximum angular wavelength of the sines and cosines, in timesteps per radian
 	Place         `yaml:",inline"`
 }
 
-// TokenAndPositionEmbedding is [Embedding] and [PositionEmbedding] in one. Its tensors are NAME/token_embedding/embeddings and
+// TokenAndPositionEmbedding combines an [Embedding] and a [PositionEmbedding]. Its tensors are NAME/token_embedding/embeddings and
 // NAME/position_embedding/embeddings.
 type TokenAndPositionEmbedding struct {
-	VocabularySize        int    `yaml:"vocabulary_size" json:"vocabulary_size"`               // inputs are below it
-	SequenceLength        int    `yaml:"sequence_length" json:"sequence_length"`               // the most steps that a sequence can have
-	EmbeddingDim          int    `yaml:"embedding_dim" json:"embedding_dim"`                   // length of a vector
-	EmbeddingsInitializer string `yaml:"embeddings_initializer" json:"embeddings_initializer"` // one of [Initializers], for both
-	MaskZero              bool   `yaml:"mask_zero" json:"mask_zero"`                           // as in embedding
-	PaddingID             int    `yaml:"padding_id,later" json:"padding_id,omitempty"`         // as in embedding
+	VocabularySize        int    `yaml:"vocabulary_size" json:"vocabulary_size"`               // vocabulary size: the largest token ID + 1
+	SequenceLength        int    `yaml:"sequence_length" json:"sequence_length"`               // maximum sequence length
+	EmbeddingDim          int    `yaml:"embedding_dim" json:"embedding_dim"`                   // dimension of the embedding vectors
+	EmbeddingsInitializer string `yaml:"embeddings_initializer" json:"embeddings_initializer"` // initializer of both embeddings, one of [Initializers]
+	MaskZero              bool   `yaml:"mask_zero" json:"mask_zero"`                           // whether token 0 is padding to be masked, as in [Embedding]
+	PaddingID             int    `yaml:"padding_id,later" json:"padding_id,omitempty"`         // with mask_zero, the padding token to use instead of 0
 	Common                `yaml:",inline"`
 }
 
@@ -78,7 +79,7 @@ func (p *PositionEmbedding) add(b *builder) error {
 		return b.wantSequence()
 	}
 	if n := b.positions(); n > p.SequenceLength {
-		return fmt.Errorf("got sequences of %d steps, want at most sequence_length %d", n, p.SequenceLength)
+		return fmt.Errorf("input sequences of %d timesteps are longer than sequence_length (%d)", n, p.SequenceLength)
 	}
 	inner := b.inner()
 	t, err := b.tensor("embeddings", p.Initializer, p.SequenceLength, b.shape[1])
@@ -118,7 +119,7 @@ type positions struct {
 	inner, frozen bool
 
 	wavelength float64 // of sines and cosines
-	most       int     // their steps
+	most       int     // number of positions in their table
 
 	y, waves []float32
 }
@@ -149,7 +150,7 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
-// backward: the gradient of a position is the sum over all samples. Positions that no sequence has get 0.
+// backward: the gradient of a position is the sum over all samples. Unused positions get 0.
 func (p *positions) backward(w *Workspace, dy []float32) []float32 {
 	if p.table.Len > 0 && !p.frozen {
 		grads, used := p.table.of(w.grads), p.steps*p.d

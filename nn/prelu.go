@@ -9,25 +9,25 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// LeakyReLU returns x above 0, and NegativeSlope·x below. The activation function of this name has a slope of 0.2.
+// LeakyReLU returns x if x > 0, and NegativeSlope·x otherwise. The activation function of the same name has a slope of 0.2.
 type LeakyReLU struct {
-	NegativeSlope float64 `yaml:"negative_slope" json:"negative_slope"` // at least 0
+	NegativeSlope float64 `yaml:"negative_slope" json:"negative_slope"` // slope for negative inputs, at least 0
 	Place         `yaml:",inline"`
 }
 
-// PReLU is a leaky relu that learns its slopes (He et al. 2015): x above 0, and alpha·x below. Its tensor is NAME/alpha,
-// with the shape of a sample.
+// PReLU is a leaky ReLU with learned slopes (He et al. 2015): x if x > 0, and alpha·x otherwise. Its tensor is NAME/alpha, with
+// the shape of the input.
 type PReLU struct {
-	AlphaInitializer string      `yaml:"alpha_initializer" json:"alpha_initializer"`                    // one of [Initializers]
-	AlphaRegularizer Regularizer `yaml:"alpha_regularizer,omitempty" json:"alpha_regularizer,omitzero"` // penalty on alpha, see [Regularizer]
-	SharedAxes       []int       `yaml:"shared_axes,omitempty" json:"shared_axes,omitempty"`            // axes of a sample, from 1 on, along which alpha has a single value: [1, 2] for one slope a channel
+	AlphaInitializer string      `yaml:"alpha_initializer" json:"alpha_initializer"`                    // initializer of the slopes, one of [Initializers]
+	AlphaRegularizer Regularizer `yaml:"alpha_regularizer,omitempty" json:"alpha_regularizer,omitzero"` // regularizer of the slopes, see [Regularizer]
+	SharedAxes       []int       `yaml:"shared_axes,omitempty" json:"shared_axes,omitempty"`            // axes, counted from 1, along which the slopes are shared: [1, 2] gives one slope per channel
 	Common           `yaml:",inline"`
 }
 
-// NewLeakyReLU returns a layer with Keras' slope.
+// NewLeakyReLU returns a layer with Keras' default slope.
 func NewLeakyReLU() *LeakyReLU { return &LeakyReLU{NegativeSlope: 0.3} }
 
-// NewPReLU returns a layer with Keras' defaults: a slope of its own for each value, which starts as 0.
+// NewPReLU returns a layer with Keras' defaults: one slope per input value, initialized to 0.
 func NewPReLU() *PReLU { return &PReLU{AlphaInitializer: "zeros", Common: learning} }
 
 func (*LeakyReLU) Kind() string { return "leaky_relu" }
@@ -51,7 +51,7 @@ func (l *LeakyReLU) add(b *builder) error {
 	return b.pointwise(b.kind, leaky(float32(l.NegativeSlope)))
 }
 
-// leaky is the activation with a slope below 0. Its gradient goes by the sign of the output, which is that of the input.
+// leaky returns the leaky relu with a slope. Its gradient uses the sign of the output, which equals that of the input.
 func leaky(slope float32) activation {
 	return byOutput(
 		func(y, x []float32) { kernel.LeakyReLU(y, x, slope) },
@@ -62,14 +62,14 @@ func leaky(slope float32) activation {
 func (p *PReLU) add(b *builder) error {
 	shape := slices.Clone(b.shape)
 	for _, axis := range p.SharedAxes {
-		if err := field.Check(axis >= 1 && axis <= len(shape), "shared_axes", p.SharedAxes, "axes from 1 to %d of samples of shape %s", len(shape), shapeString(b.shape)); err != nil {
+		if err := field.Check(axis >= 1 && axis <= len(shape), "shared_axes", p.SharedAxes, "axes from 1 to %d of input shape %s", len(shape), shapeString(b.shape)); err != nil {
 			return err
 		}
 		shape[axis-1] = 1
 	}
 	ops, _, err := operands([][]int{b.shape, shape})
 	if err != nil {
-		return field.Check(false, "shared_axes", p.SharedAxes, "neighbouring axes")
+		return field.Check(false, "shared_axes", p.SharedAxes, "adjacent axes")
 	}
 	o := prelu{slopes: ops[1], width: b.width, inner: b.inner(), frozen: b.frozen}
 	if o.alpha, err = b.tensor("alpha", p.AlphaInitializer, shape...); err != nil {
@@ -79,12 +79,12 @@ func (p *PReLU) add(b *builder) error {
 	return b.push(operation{plan: o, name: b.kind, reusable: true, flops: int64(b.width)})
 }
 
-// prelu: see [PReLU]. alpha is spread over the shape of a sample first.
+// prelu: see [PReLU]. alpha is first broadcast to the shape of a sample.
 //
 //	x, y [n, width]
 type prelu struct {
 	alpha         Tensor
-	slopes        operand // how alpha is spread
+	slopes        operand // how alpha is broadcast
 	width         int
 	inner, frozen bool
 

@@ -23,7 +23,7 @@ type cell struct {
 	kernel, recurrent, bias         string // initializers
 	kernelPenalty, recurrentPenalty Regularizer
 	biasShape                       []int // nil: no bias
-	forgets                         bool  // the bias starts as forgetBias
+	forgets                         bool  // the bias is initialized by forgetBias
 }
 
 func (c cell) validate() error {
@@ -39,7 +39,7 @@ func (c cell) validate() error {
 	)
 }
 
-// recurrent appends a recurrent layer, which reads sequences from their end if reverse, and returns 0 for padding if silent.
+// recurrent appends a recurrent layer. It reads sequences backwards if reverse, and outputs 0 at padded timesteps if zeroMasked.
 func (b *builder) recurrent(l recurrentSpec, reverse, silent bool) error {
 	if len(b.shape) != 2 {
 		return b.wantSequence()
@@ -75,7 +75,7 @@ func (b *builder) recurrent(l recurrentSpec, reverse, silent bool) error {
 		}
 	}
 	if _, err := volume([]int{r.t, r.gates, max(r.u, r.d)}); err != nil {
-		return fmt.Errorf("it has too many gates: %w", err)
+		return fmt.Errorf("the gate activations are too large: %w", err)
 	}
 	shape := []int{r.t, r.u}
 	if !r.sequences {
@@ -92,9 +92,8 @@ func (b *builder) recurrent(l recurrentSpec, reverse, silent bool) error {
 //
 //	x [n, t·d]   xs [t, n, d]   h [1+t, n, u], h[0] = 0   y [n, t·u] or [n, u]
 //
-// All that does not depend on the step before is computed as one product over a block of
-// steps. A block is small enough that its gates stay in a cache while each step reads them,
-// and large enough that no product is small.
+// Everything that does not depend on the previous timestep is computed as one matrix product over a block of timesteps. A block is
+// small enough that its gates stay in the cache, and large enough for an efficient product.
 //
 //	forward    block by block:  z = x·W + b     then in each step  z += h·U, gates
 //	backward   from the last:   in each step  gates, dh = dz·Uᵀ, dx = dz·Wᵀ
@@ -103,15 +102,15 @@ func (b *builder) recurrent(l recurrentSpec, reverse, silent bool) error {
 // So a gradient of weights is a sum over blocks from the last to the first, and over
 // steps and samples in their order in each.
 //
-// Threads share the samples, which don't depend on each other, so that no step waits for another thread. After each block of the
-// backward pass they share the weights.
+// The samples are independent and are split among threads, so no timestep waits for another thread. After each block of the
+// backward pass, the weight gradients are split among them.
 type recurrent struct {
 	t, d, u, gates int
 	kernel, recur  Tensor // W [d, gates·u] and U [u, gates·u]
 	bias           Tensor // Len 0: there is none
 	sequences      bool   // y is h of every step, not of the last
 	reverse        bool   // from the end of a sequence to its beginning
-	silent         bool   // the outputs of padding are 0, not those of the step before
+	silent         bool   // padded timesteps output 0, not the previous state
 	slot           int    // of the mask, in Workspace.masks; -1: none
 	inner, frozen  bool
 	in, carry      dropout // of x and of h; width 0: none
@@ -119,7 +118,7 @@ type recurrent struct {
 	xs, h, y []float32
 	dropped  []float32 // h after dropout, for the products; unused without dropout
 	mask     []float32 // [n, t], 0 for padding; nil if there is none
-	dh       []float32 // [n, u], the gradient of h in the step at hand
+	dh       []float32 // [n, u], the gradient of h in the current step
 	product  []float32 // [n, u], dz·Uᵀ, with dropout
 	wT, uT   []float32 // W and U transposed, during a backward
 	span     int       // steps in a block
@@ -177,8 +176,7 @@ func (r *recurrent) real(s, i int) bool {
 	return r.mask == nil || r.mask[i*r.t+r.time(s)] != 0
 }
 
-// run returns the end of the samples from i on that are all real in step s, or all padding,
-// and which of both they are.
+// run returns the end of the run of samples from i on that are either all padded in step s or all unpadded, and which of the two.
 func (r *recurrent) run(p part, s, i int) (end int, real bool) {
 	if r.mask == nil {
 		return p.hi, true
@@ -189,8 +187,8 @@ func (r *recurrent) run(p part, s, i int) (end int, real bool) {
 	return end, real
 }
 
-// division returns how threads share the samples for so many steps. Each part reads all weights in every step, so it needs some
-// samples. With fewer, threads share the products of each step.
+// division returns how the samples are split among threads for the given number of timesteps. Each part reads all weights in every
+// timestep, so it needs several samples. With too few, the products of each timestep are parallelized instead.
 func (r *recurrent) division(w *Workspace, steps int) kernel.Division {
 	const least = 4
 	return kernel.Among(min(w.n/least, w.scratch.Threads(kernel.ProductCost(w.n, steps, r.kernel.Len+r.recur.Len))))
@@ -260,8 +258,8 @@ func (r *recurrent) output(w *Workspace) []float32 {
 	return r.y[:w.n*r.t*r.u]
 }
 
-// beginBack sets dh to the gradient of the last h, but for the output of its step, and
-// transposes the weights, which every step reads.
+// beginBack initializes dh to the gradient of the last h, excluding the output of its timestep, and transposes the weights, which
+// every timestep reads.
 func (r *recurrent) beginBack(w *Workspace, dy []float32) {
 	dh, width := r.dh[:w.n*r.u], r.gates*r.u
 	if r.sequences {

@@ -7,13 +7,12 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// The tables below are the vocabulary of a job file: what it can name, and the code behind
-// each name. Lists, checks of job files and the tables of tests come from them. To add an
-// entry, write its code in a file of its own and add a line here; docs/guides/adding-a-layer.md
-// says what else belongs to it.
+// The tables below map the names in a job file to their implementations. The exported lists, the validation of job files and the
+// test tables are derived from them. To add an entry, put its code in a new file and add a line here;
+// docs/guides/adding-a-layer.md lists the other steps.
 
-// layerKinds has a function for each kind of layer that returns it with its defaults.
-// Fields without a default (units, kind) hold a value that Validate refuses.
+// layerKinds maps each kind of layer to a function that returns it with its defaults. Required fields (units, kind) hold a value
+// that Validate rejects.
 var layerKinds = map[string]func() LayerSpec{
 	"activation":                   func() LayerSpec { return NewActivation("") },
 	"add":                          func() LayerSpec { return &Add{} },
@@ -72,20 +71,20 @@ var layerKinds = map[string]func() LayerSpec{
 
 // activations are the activation functions.
 var activations = map[string]activation{
-	"elu":          byOutput(kernel.ELU, kernel.ELUGrad),                 // x above 0, e^x - 1 below
+	"elu":          byOutput(kernel.ELU, kernel.ELUGrad),                 // exponential linear unit: x if x > 0, else e^x - 1
 	"exponential":  byOutput(kernel.Exp, kernel.Multiply),                // e^x
-	"gelu":         byInput(kernel.GELU, kernel.GELUGrad),                // x·Φ(x) by the error function, not its approximation by tanh
-	"hard_sigmoid": byOutput(kernel.HardSigmoid, kernel.HardSigmoidGrad), // (x + 3)/6 between 0 and 1
+	"gelu":         byInput(kernel.GELU, kernel.GELUGrad),                // Gaussian error linear unit: x·Φ(x), by the error function, not the tanh approximation
+	"hard_sigmoid": byOutput(kernel.HardSigmoid, kernel.HardSigmoidGrad), // (x + 3)/6, clipped to [0, 1]
 	"hard_swish":   byInput(kernel.HardSwish, kernel.HardSwishGrad),      // x·hard_sigmoid(x), called hard_silu in Keras
-	"leaky_relu":   leaky(0.2),                                           // x above 0, 0.2·x below
-	"linear":       {},                                                   // x, which is no activation
-	"relu":         byOutput(kernel.ReLU, kernel.ReLUGrad),               // x above 0, 0 below
-	"relu6":        byOutput(kernel.ReLU6, kernel.ReLU6Grad),             // x between 0 and 6, else the nearer of them
+	"leaky_relu":   leaky(0.2),                                           // x if x > 0, else 0.2·x
+	"linear":       {},                                                   // the identity: no activation
+	"relu":         byOutput(kernel.ReLU, kernel.ReLUGrad),               // rectified linear unit: max(x, 0)
+	"relu6":        byOutput(kernel.ReLU6, kernel.ReLU6Grad),             // min(max(x, 0), 6)
 	"sigmoid":      byOutput(kernel.Sigmoid, kernel.SigmoidGrad),         // 1/(1 + e^-x)
-	"softmax":      {add: addSoftmax},                                    // e^x divided by its sum over the last axis: probabilities of classes
-	"softplus":     byOutput(kernel.Softplus, kernel.SoftplusGrad),       // the logarithm of 1 + e^x
+	"softmax":      {add: addSoftmax},                                    // e^x divided by its sum over the last axis, which gives class probabilities
+	"softplus":     byOutput(kernel.Softplus, kernel.SoftplusGrad),       // log(1 + e^x)
 	"swish":        byInput(kernel.Swish, kernel.SwishGrad),              // x/(1 + e^-x), also called SiLU
-	"tanh":         byOutput(kernel.Tanh, kernel.TanhGrad),               // the hyperbolic tangent
+	"tanh":         byOutput(kernel.Tanh, kernel.TanhGrad),               // hyperbolic tangent
 }
 
 // losses are the losses. See lossKind for their fields.
@@ -119,36 +118,36 @@ var metrics = map[string]metricKind{
 	topK:           {true, wantEqualLengths, func(*head) Metric { return mean(topHit) }},
 }
 
-// initializers are the ways a tensor can start, besides constant(VALUE).
+// initializers are the weight initializers other than constant(VALUE).
 var initializers = map[string]initializer{
-	"glorot_normal":  scaled(truncatedNormal, glorot), // truncated normal distribution of variance 2/(inputs + outputs)
-	"glorot_uniform": scaled(uniform, glorot),         // uniform distribution of variance 2/(inputs + outputs)
-	"he_normal":      scaled(truncatedNormal, he),     // truncated normal distribution of variance 2/inputs
-	"he_uniform":     scaled(uniform, he),             // uniform distribution of variance 2/inputs
-	"lecun_normal":   scaled(truncatedNormal, lecun),  // truncated normal distribution of variance 1/inputs
-	"lecun_uniform":  scaled(uniform, lecun),          // uniform distribution of variance 1/inputs
-	"ones":           constant(1),                     // all 1
+	"glorot_normal":  scaled(truncatedNormal, glorot), // truncated normal distribution with variance 2/(fan_in + fan_out)
+	"glorot_uniform": scaled(uniform, glorot),         // uniform distribution with variance 2/(fan_in + fan_out)
+	"he_normal":      scaled(truncatedNormal, he),     // truncated normal distribution with variance 2/fan_in
+	"he_uniform":     scaled(uniform, he),             // uniform distribution with variance 2/fan_in
+	"lecun_normal":   scaled(truncatedNormal, lecun),  // truncated normal distribution with variance 1/fan_in
+	"lecun_uniform":  scaled(uniform, lecun),          // uniform distribution with variance 1/fan_in
+	"ones":           constant(1),                     // all ones
 	"orthogonal":     atOnce(orthogonal),              // random orthogonal matrix
 	"uniform":        scaled(uniform, slight),         // uniform distribution in [-0.05, 0.05)
-	"zeros":          constant(0),                     // all 0
+	"zeros":          constant(0),                     // all zeros
 }
 
-// LayerKinds lists the kinds that [NewLayerSpec] knows.
+// LayerKinds returns the layer kinds that [NewLayerSpec] accepts.
 func LayerKinds() []string { return slices.Sorted(maps.Keys(layerKinds)) }
 
-// Activations lists the activation functions.
+// Activations returns the names of the activation functions.
 func Activations() []string { return slices.Sorted(maps.Keys(activations)) }
 
-// Losses lists the losses.
+// Losses returns the names of the losses.
 func Losses() []string { return slices.Sorted(maps.Keys(losses)) }
 
-// Regression reports whether a loss is for numbers, not for classes.
+// Regression reports whether loss is a regression loss.
 func Regression(loss string) bool {
 	kind, ok := losses[loss]
 	return ok && kind.labels == numbers
 }
 
-// UnitsOf returns how many times the value of a metric has the unit of the labels: 2 for a squared error.
+// UnitsOf returns the power of the target's unit in which a metric is measured: 2 for a squared error.
 func UnitsOf(metric string) int {
 	switch metric {
 	case meanAbsolute:
@@ -159,38 +158,38 @@ func UnitsOf(metric string) int {
 	return 0
 }
 
-// Metrics lists the metrics.
+// Metrics returns the names of the metrics.
 func Metrics() []string { return slices.Sorted(maps.Keys(metrics)) }
 
-// Initializers lists the ways a tensor can start, besides constant(VALUE).
+// Initializers returns the names of the weight initializers, other than constant(VALUE).
 func Initializers() []string { return slices.Sorted(maps.Keys(initializers)) }
 
-// ConfusionMatrix is the metric that is not a number: how often each class was
-// predicted for samples of each class. It is computed in evaluations only.
+// ConfusionMatrix is the confusion matrix: the number of samples for each pair of true and predicted class. It is computed only in
+// evaluation.
 const ConfusionMatrix = "confusion_matrix"
 
 // The names of losses and metrics, as a job file writes them. Their comments are the
 // descriptions in docs/reference/job-file.md.
 const (
-	sparseCE       = "sparse_categorical_crossentropy"   // for class numbers as labels; the last activation is softmax
-	categoricalCE  = "categorical_crossentropy"          // for one-hot labels or distributions; the last activation is softmax
-	binaryCE       = "binary_crossentropy"               // for labels of 0 and 1; the last activation is sigmoid
-	meanSquared    = "mean_squared_error"                // mean over outputs of the squared difference to the label
-	meanAbsolute   = "mean_absolute_error"               // mean over outputs of the absolute difference to the label
-	huber          = "huber"                             // half the squared difference up to 1, the absolute difference less 1/2 beyond
-	accuracy       = "accuracy"                          // share of samples whose class is predicted; with one output or binary_crossentropy, as binary_accuracy
-	binaryAccuracy = "binary_accuracy"                   // share of outputs that lie on the same side of 0.5 as the label
-	topK           = "top_k_categorical_accuracy"        // share of samples whose class is among the 5 greatest outputs, for one-hot labels
-	sparseTopK     = "sparse_top_k_categorical_accuracy" // share of samples whose class is among the 5 greatest outputs, for class numbers
-	auc            = "auc"                               // area under the ROC curve, by 200 thresholds over all outputs
+	sparseCE       = "sparse_categorical_crossentropy"   // cross-entropy for integer class labels; the last activation must be softmax
+	categoricalCE  = "categorical_crossentropy"          // cross-entropy for one-hot labels or probability distributions; the last activation must be softmax
+	binaryCE       = "binary_crossentropy"               // cross-entropy for binary (0 or 1) labels; the last activation must be sigmoid
+	meanSquared    = "mean_squared_error"                // mean of the squared errors over the outputs
+	meanAbsolute   = "mean_absolute_error"               // mean of the absolute errors over the outputs
+	huber          = "huber"                             // Huber loss with δ = 1: half the squared error up to 1, and the absolute error minus 1/2 beyond
+	accuracy       = "accuracy"                          // fraction of correctly classified samples; the same as binary_accuracy for one output or binary_crossentropy
+	binaryAccuracy = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
+	topK           = "top_k_categorical_accuracy"        // top-5 accuracy, for one-hot labels
+	sparseTopK     = "sparse_top_k_categorical_accuracy" // top-5 accuracy, for integer class labels
+	auc            = "auc"                               // area under the ROC curve, approximated with 200 thresholds over all outputs
 	confusion      = ConfusionMatrix
 	f1Score        = "f1_score"          // harmonic mean of precision and recall, for one output: F1Score(threshold=0.5) in Keras
-	f1Macro        = "f1_score_macro"    // mean of the classes' F1 scores: F1Score(average="macro") in Keras
+	f1Macro        = "f1_score_macro"    // unweighted mean of the per-class F1 scores: F1Score(average="macro") in Keras
 	f1Micro        = "f1_score_micro"    // F1 score over all outputs: F1Score(average="micro") in Keras
-	f1Weighted     = "f1_score_weighted" // mean of the classes' F1 scores by their number of samples: F1Score(average="weighted") in Keras
-	perplexity     = "perplexity"        // e to the power of the mean cross-entropy, without label smoothing: how many classes a label is as hard to guess among
-	precision      = "precision"         // share of the outputs above 0.5 whose label is positive
-	precisionMacro = "precision_macro"   // mean of the classes' precisions, as in scikit-learn
-	recall         = "recall"            // share of the positive labels whose output is above 0.5
-	recallMacro    = "recall_macro"      // mean of the classes' recalls, as in scikit-learn
+	f1Weighted     = "f1_score_weighted" // mean of the per-class F1 scores, weighted by support: F1Score(average="weighted") in Keras
+	perplexity     = "perplexity"        // exponential of the mean cross-entropy, without label smoothing
+	precision      = "precision"         // fraction of the predicted positives (outputs above 0.5) that are true positives
+	precisionMacro = "precision_macro"   // unweighted mean of the per-class precisions, as in scikit-learn
+	recall         = "recall"            // fraction of the positive labels that are predicted as positive (output above 0.5)
+	recallMacro    = "recall_macro"      // unweighted mean of the per-class recalls, as in scikit-learn
 )

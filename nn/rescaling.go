@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Numbers are one number for all values of the last axis, or one for each. In a job file, a number stands for a list of
-// one.
+// Numbers holds either one number for all features of the last axis, or one per feature. In a job file, a single number means a
+// list of one.
 type Numbers []float64
 
 // UnmarshalJSON reads [1, 2], or 1 for [1].
@@ -24,22 +24,22 @@ func (n *Numbers) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*[]float64)(n))
 }
 
-// Rescaling returns Scale·x + Offset.
+// Rescaling rescales its input to Scale·x + Offset.
 type Rescaling struct {
-	Scale  Numbers `yaml:"scale" json:"scale"`   // a number, or one for each value of the last axis
-	Offset Numbers `yaml:"offset" json:"offset"` // likewise a number, or several
+	Scale  Numbers `yaml:"scale" json:"scale"`   // scale factor: one number, or one per feature of the last axis
+	Offset Numbers `yaml:"offset" json:"offset"` // offset: one number, or one per feature of the last axis
 	Place  `yaml:",inline"`
 }
 
-// Normalization returns (x - Mean)/sqrt(Variance), with numbers that are known before training. [BatchNormalization] finds
-// them itself.
+// Normalization standardizes its input to (x - Mean)/sqrt(Variance), with statistics that are given in advance.
+// [BatchNormalization] estimates them during training instead.
 type Normalization struct {
-	Mean     Numbers `yaml:"mean" json:"mean"`         // of the data: a number, or one for each value of the last axis
-	Variance Numbers `yaml:"variance" json:"variance"` // likewise a number, or several
+	Mean     Numbers `yaml:"mean" json:"mean"`         // mean of the data: one number, or one per feature of the last axis
+	Variance Numbers `yaml:"variance" json:"variance"` // variance of the data: one number, or one per feature of the last axis
 	Place    `yaml:",inline"`
 }
 
-// NewRescaling returns a layer that multiplies by a number.
+// NewRescaling returns a layer that multiplies its input by a constant.
 func NewRescaling(scale float64) *Rescaling {
 	return &Rescaling{Scale: Numbers{scale}, Offset: Numbers{0}}
 }
@@ -59,7 +59,7 @@ func (n *Normalization) Validate() error {
 
 func checkNumbers(name string, n Numbers, want string, least float64) error {
 	if len(n) == 0 {
-		return field.Missing(name, "a number, or one for each value of the last axis")
+		return field.Missing(name, "a number, or one per feature of the last axis")
 	}
 	for _, v := range n {
 		if err := field.Check(v >= least && v <= math.MaxFloat32, name, v, "%s", want); err != nil {
@@ -81,7 +81,7 @@ func (r *Rescaling) add(b *builder) error {
 	return b.rescale(make([]float64, len(factors)), factors, shifts)
 }
 
-// leastDeviation is what Keras divides by at least.
+// leastDeviation is Keras' lower bound on the divisor.
 const leastDeviation = 1e-7
 
 func (n *Normalization) add(b *builder) error {
@@ -103,7 +103,7 @@ func (n *Normalization) add(b *builder) error {
 func (b *builder) columns(name string, n Numbers) ([]float64, error) {
 	all := make([]float64, b.shape[len(b.shape)-1])
 	if len(n) != 1 && len(n) != len(all) {
-		return nil, fmt.Errorf("got samples of shape %s and %d numbers in %s, want one, or %d", shapeString(b.shape), len(n), name, len(all))
+		return nil, fmt.Errorf("got input shape %s and %d values in %s, expected 1 or %d", shapeString(b.shape), len(n), name, len(all))
 	}
 	for i := range all {
 		all[i] = n[i%len(n)]

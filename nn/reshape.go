@@ -6,15 +6,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Flatten turns all axes of a sample into one.
+// Flatten flattens each sample to one axis.
 type Flatten struct {
 	Place `yaml:",inline"`
 }
 
-// Reshape changes the shape of a sample and keeps its values. One axis may be -1: its size
-// follows from the others.
+// Reshape changes the shape of each sample without changing its values. One axis may be -1, in which case its size is inferred.
 type Reshape struct {
-	TargetShape []int `yaml:"target_shape" json:"target_shape"` // sizes of the axes, such as [28, 28, 1]
+	TargetShape []int `yaml:"target_shape" json:"target_shape"` // the new shape, without the batch axis, such as [28, 28, 1]
 	Place       `yaml:",inline"`
 }
 
@@ -33,7 +32,7 @@ func (*Flatten) Validate() error { return nil }
 // Validate implements [LayerSpec].
 func (r *Reshape) Validate() error {
 	if len(r.TargetShape) == 0 {
-		return field.Missing("target_shape", "a list of axes such as [28, 28, 1]")
+		return field.Missing("target_shape", "a shape such as [28, 28, 1]")
 	}
 	open, ok := 0, true
 	for _, d := range r.TargetShape {
@@ -72,5 +71,5 @@ func (r *Reshape) add(b *builder) error {
 }
 
 func (r *Reshape) mismatch(b *builder) error {
-	return fmt.Errorf("got samples of shape %s with %d values, want as many as target_shape %v has", shapeString(b.shape), b.width, r.TargetShape)
+	return fmt.Errorf("cannot reshape an input of shape %s (%d values) to target_shape %v", shapeString(b.shape), b.width, r.TargetShape)
 }

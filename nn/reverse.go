@@ -8,16 +8,16 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// reverse appends an embedding applied the other way round (Press and Wolf 2017): each vector becomes its products with all vectors
-// of the table, which are the logits of the vocabulary.
+// reverse appends an output projection that is tied to an embedding (Press and Wolf 2017): the input is multiplied by the
+// transposed table, which gives logits over the vocabulary.
 func (b *builder) reverse(l namedLayer) error {
 	t, ok := b.tableOf(l)
 	if !ok {
-		return fmt.Errorf("%s is of kind %s, want embedding or token_and_position_embedding with reverse: true", l.name, l.spec.Kind())
+		return fmt.Errorf("%s is a %s layer, but reverse: true requires embedding or token_and_position_embedding", l.name, l.spec.Kind())
 	}
 	last, rows := len(b.shape)-1, t.Shape[0]
 	if b.shape[last] != t.Shape[1] {
-		return fmt.Errorf("got samples of shape %s, want %d values in the last axis: those of a vector of %s", shapeString(b.shape), t.Shape[1], l.name)
+		return fmt.Errorf("got input shape %s, but the last axis must be %d, the embedding dimension of %s", shapeString(b.shape), t.Shape[1], l.name)
 	}
 	p := reversal{rows: b.width / t.Shape[1], d: t.Shape[1], units: rows, table: t, slot: b.m.tableSlot(t), inner: b.inner(), frozen: l.frozen}
 	if !l.frozen {
@@ -29,7 +29,7 @@ func (b *builder) reverse(l namedLayer) error {
 	})
 }
 
-// tableOf returns the vectors of an embedding.
+// tableOf returns the table of an embedding.
 func (b *builder) tableOf(l namedLayer) (Tensor, bool) {
 	name := l.name
 	switch l.spec.(type) {
@@ -42,7 +42,7 @@ func (b *builder) tableOf(l namedLayer) (Tensor, bool) {
 	return b.madeTensor(name + "/embeddings"), true
 }
 
-// tableSlot is the place in Workspace.written of the table of an embedding. The first call makes it.
+// tableSlot returns the index of an embedding's table in Workspace.written. The first call assigns it.
 func (m *Model) tableSlot(t Tensor) int {
 	i := slices.Index(m.tables, t.Name)
 	if i < 0 {
@@ -52,8 +52,8 @@ func (m *Model) tableSlot(t Tensor) int {
 	return i
 }
 
-// sizedBy names the field that sets the number of outputs if a reversed embedding makes them: the embedding has it, not the
-// layer that shares its vectors. It returns "" for other chains.
+// sizedBy returns the field that sets the number of outputs of a chain that ends with a tied projection: it is a field of the
+// embedding, not of the shared layer. It returns "" for other chains.
 func (c *chain) sizedBy() string {
 	last := len(c.plans) - 1
 	if last > 0 {

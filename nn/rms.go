@@ -2,10 +2,10 @@ package nn
 
 import "errors"
 
-// RMSNormalization divides each sample along its last axis by its root mean square (Zhang and Sennrich 2019):
-// y = scale·x/sqrt(mean of x² + Epsilon). Its tensor is NAME/scale.
+// RMSNormalization normalizes the last axis by its root mean square (Zhang and Sennrich 2019): y = scale·x/sqrt(mean of x² +
+// Epsilon). Its tensor is NAME/scale.
 type RMSNormalization struct {
-	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // added to the mean of the squares
+	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // small constant added to the mean square to avoid division by zero
 	Common  `yaml:",inline"`
 }
 

@@ -2,17 +2,17 @@ package nn
 
 import "github.com/dlnode/dlnode/internal/compute/pages"
 
-// rooms are the memory for outputs of operations in a workspace for predictions. A room is used again as soon as nobody needs
-// what is in it, so a few are enough, and they stay in the cache.
+// rooms is the pool of output buffers in an inference workspace. A buffer is reused as soon as its contents are dead, so a few are
+// enough, and they stay in the cache.
 //
 //	training     conv ─► y1   norm ─► y2   activation ─► y3       all are kept for backward
-//	prediction   conv ─► A    norm ─► B    activation ─► A
+//	inference    conv ─► A    norm ─► B    activation ─► A
 type rooms struct {
-	size int // floats of one; 0 in a workspace for training
+	size int // floats per buffer; 0 in a training workspace
 	all  [][]float32
-	last []int // the last stage that takes the output of a stage
+	last []int // the last consumer of each stage's output
 
-	// Of the operation at hand.
+	// Of the current operation.
 	stage int
 	input []float32
 }
@@ -31,7 +31,7 @@ func newRooms(size int, m *Model) rooms {
 	return r
 }
 
-// output returns memory for n floats, all of which the operation at hand writes: its own, or that of a room.
+// output returns a buffer of n floats, all of which the current operation must write: its own, or one from the pool.
 func (w *Workspace) output(own []float32, n int) []float32 {
 	if w.rooms.size == 0 {
 		return own[:n]
@@ -46,7 +46,7 @@ func (w *Workspace) output(own []float32, n int) []float32 {
 	return room[:n]
 }
 
-// needs reports whether a room has the input of the operation at hand, or an output that a stage will take.
+// needs reports whether a buffer holds the input of the current operation, or an output that a later stage consumes.
 func (w *Workspace) needs(room []float32) bool {
 	if pages.Overlap(room, w.rooms.input) {
 		return true

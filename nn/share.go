@@ -2,12 +2,12 @@ package nn
 
 import "github.com/dlnode/dlnode/internal/compute/kernel"
 
-// ShareWith has the workspace share large operations with the threads of a team; nil is none. That changes no bit of any result.
-// Teams are internal to dlnode, whose training calls this.
+// ShareWith makes the workspace run large operations in parallel on the threads of a team; nil disables that. Results are
+// bit-identical either way. Teams are internal to dlnode, so only its training loop calls this method.
 func (w *Workspace) ShareWith(t kernel.Team) { w.scratch.ShareWith(t) }
 
-// part is what one thread computes of an operation: items lo to hi, which are samples or rows, of dst from those of src. Several
-// parts run at the same time, so a part writes nothing but its own items and its thread's memory.
+// part is one thread's share of an operation: it computes items lo to hi (samples or rows) of dst from those of src. Parts run
+// concurrently, so a part writes only its own items and its thread's scratch memory.
 type part struct {
 	w        *Workspace
 	s        *kernel.Scratch // of the thread
@@ -15,8 +15,8 @@ type part struct {
 	dst, src []float32 // of all items
 }
 
-// divide calls do for parts that make up n items, and returns when all are done. Without free threads there is one part. do must
-// not capture variables, or it would be allocated: what it needs is in o.
+// divide calls do for parts that cover n items, and returns when all are done. Without idle threads there is one part. do must not
+// capture variables, which would allocate a closure: it gets its arguments in o.
 func divide[O any](w *Workspace, d kernel.Division, n int, o O, dst, src []float32, do func(O, part)) {
 	type loop struct {
 		part
@@ -33,13 +33,13 @@ func divide[O any](w *Workspace, d kernel.Division, n int, o O, dst, src []float
 	})
 }
 
-// pass is divide for an operation that does little with each element.
+// pass is divide for a cheap element-wise operation.
 func pass[O any](w *Workspace, n int, o O, dst, src []float32, do func(O, part)) {
 	divide(w, w.scratch.Finely(kernel.PassCost(max(len(dst), len(src)))), n, o, dst, src, do)
 }
 
-// bySamples returns the division of n samples whose products cost so much each. Too few samples are not divided: the threads
-// share each product instead, and one of them does the work between these.
+// bySamples returns the division of n samples with the given cost each. If there are too few samples, each matrix product is
+// parallelized instead, and one thread does the work between the products.
 func (w *Workspace) bySamples(n int, each kernel.Cost) kernel.Division {
 	const enough = 4
 	cost := kernel.Cost(n) * each
@@ -52,14 +52,14 @@ func (w *Workspace) bySamples(n int, each kernel.Cost) kernel.Division {
 // rows returns the part's items of x [n, width].
 func (p part) rows(x []float32, width int) []float32 { return rows(x, p.lo, p.hi, width) }
 
-// leads reports whether the part has the first item. That one may go on with a sum over items, in their order, while they are in the
-// cache. The others are added when all parts are done.
+// leads reports whether the part contains the first item. Only that part may extend a sequential sum over the items while they are
+// in the cache. The other items are added when all parts are done.
 func (p part) leads() bool { return p.lo == 0 }
 
 // own reports whether the goroutine of the workspace computes the part.
 func (p part) own() bool { return p.s == &p.w.scratch }
 
-// cancelled reports whether the part may be left undone. Threads that help finish theirs.
+// cancelled reports whether the part may be abandoned. Worker threads always finish theirs.
 func (p part) cancelled() bool { return p.own() && p.w.cancelled() }
 
 // The buffers of a thread: see [kernel.Scratch.Room].
@@ -69,7 +69,7 @@ const (
 	blockRoom        // of batchNorm.block
 )
 
-// room returns n floats for the duration of the part: those that the workspace has planned, or else the thread's.
+// room returns a buffer of n floats for the duration of the part: the workspace's preallocated one, or else the thread's.
 func (p part) room(which int, planned []float32, n int) []float32 {
 	if p.own() {
 		return p.w.room(which, planned, n)
@@ -80,7 +80,8 @@ func (p part) room(which int, planned []float32, n int) []float32 {
 // work returns n floats of scratch memory.
 func (p part) work(n int) []float32 { return p.room(workRoom, p.w.work, n) }
 
-// room returns n floats: the planned ones, unless these are too few because threads compute several samples at a time.
+// room returns a buffer of n floats: the preallocated one, unless it is too small because threads compute several samples at a
+// time.
 func (w *Workspace) room(which int, planned []float32, n int) []float32 {
 	if n <= len(planned) {
 		return planned[:n]
@@ -88,7 +89,7 @@ func (w *Workspace) room(which int, planned []float32, n int) []float32 {
 	return w.scratch.Room(which, n)
 }
 
-// apply is f(dst, x) for a function of each element alone.
+// apply is f(dst, x) for an element-wise function.
 func (w *Workspace) apply(f func(dst, x []float32), dst, x []float32) {
 	type call struct {
 		f      func(dst, x []float32)
@@ -119,8 +120,8 @@ func (w *Workspace) clear(x []float32) { w.apply(func(x, _ []float32) { clear(x)
 // addTo is dst_i += x_i.
 func (w *Workspace) addTo(dst, x []float32) { w.apply(addTo, dst, x[:len(dst)]) }
 
-// atATime returns how many samples a backward pass takes at a time if its threads share first the samples and then the weights: as many
-// as stay in their caches from one to the other. Each sample has so many floats, and costs so much.
+// atATime returns how many samples a backward pass processes at a time if it is parallelized first over samples and then over
+// weights: as many as stay in the caches between the two phases, given the size and the cost of one sample.
 func (w *Workspace) atATime(each kernel.Cost, floats int) int {
 	const cached = 1 << 17 // floats of a thread
 	threads := w.scratch.Threads(kernel.Cost(w.n) * each)

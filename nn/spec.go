@@ -11,75 +11,69 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec describes a model: what a job file says under "model", "loss" and
-// "metrics". Layers are in the order in which data pass them.
+// Spec describes a model: the "model", "loss" and "metrics" sections of a job file. Layers are listed from input to output.
 type Spec struct {
 	Layers []LayerSpec
-	Inputs []Input // the parts of a sample, in order; nil: layers take all of it
-	// TrainableFrom is the name of the first layer that learns. Those before it in the list are as with trainable: false. "":
-	// each layer says so itself.
+	Inputs []Input // the named parts of a sample, in order; nil means a single input
+	// TrainableFrom is the name of the first trainable layer. The layers before it are frozen, as with trainable: false. If it is
+	// empty, each layer's own setting applies.
 	TrainableFrom string
-	Lora          *Lora // adapters that learn instead of the layers; nil: none
-	// HoldFrozen keeps frozen tensors out of the parameter vector, so that gradients, optimizers and whatever else has its
-	// length are only as large as what learns. The values of such tensors are those of [Model.Held].
+	Lora          *Lora // LoRA adapters to train instead of the layers; nil for none
+	// HoldFrozen keeps frozen tensors out of the parameter vector, so that gradients and optimizer state cover only the trainable
+	// parameters. The values of the frozen tensors are in [Model.Held].
 	HoldFrozen bool
 	Loss       string
-	Metrics    []string // reported beside the loss
+	Metrics    []string // reported in addition to the loss
 
-	// Outputs are those of a model that has several, each with its loss, instead of Loss and Metrics. nil: the last
-	// layer's output is the only one.
+	// Outputs lists the outputs of a multi-output model, each with its own loss, and replaces Loss and Metrics. If it is nil, the last
+	// layer is the only output.
 	Outputs []Output
 
-	// LabelSmoothing takes this share of a cross-entropy's label, in [0, 1), and
-	// spreads it evenly over all classes.
+	// LabelSmoothing, in [0, 1), is the fraction of a cross-entropy's label that is spread uniformly over all classes.
 	LabelSmoothing float64
-	// ClassWeights multiply the losses of samples, class by class, in training
-	// only. nil: all count the same. As in Keras, the mean loss is divided by the
-	// number of samples, not by their weights, and metrics ignore weights.
+	// ClassWeights weights the loss of each sample by its class, in training only. nil means equal weights. As in Keras, the mean loss
+	// is divided by the number of samples, not by the sum of their weights, and metrics are unweighted.
 	ClassWeights []float64
 
-	// Numerics is the version of the rules by which layers compute, as in a job. 0 is the newest.
+	// Numerics is the numerics version of the layers, as in a job. 0 means the newest.
 	Numerics int
 }
 
 // Target describes the labels of a data set.
 type Target struct {
-	Len      int  // values of one label: 1 for a class number, n for n numbers or for the classes of n steps
-	Classes  int  // number of classes in the labels; 0 if they are not classes
-	Sequence bool // a label has a class number for each step of the model's output
+	Len      int  // values per label: 1 for a class index, n for n targets or for the classes of n timesteps
+	Classes  int  // number of classes; 0 if the labels are not classes
+	Sequence bool // whether a label has one class index per timestep of the model's output
 }
 
-// LayerSpec describes one layer. The kinds are those of [LayerKinds]. Other packages can add some
-// with [RegisterLayer].
+// LayerSpec describes one layer. [LayerKinds] lists the kinds, and [RegisterLayer] adds custom ones.
 type LayerSpec interface {
-	// Kind is the layer's name in a job file, such as "dense".
+	// Kind returns the layer's type name in a job file, such as "dense".
 	Kind() string
-	// Validate checks what can be checked without knowing the layer's input. It returns an
-	// error for each wrong field, joined by errors.Join.
+	// Validate checks everything that does not depend on the layer's input. It returns one error per invalid field, joined by
+	// errors.Join.
 	Validate() error
 
 	// add appends the layer to a model: see builder.
 	add(b *builder) error
 }
 
-// Common has the fields of every layer with parameters.
+// Common holds the fields of every layer with parameters.
 type Common struct {
-	// The layer's name in summaries, and the first part of its tensors' names. By
-	// default dense, dense_1, and so on.
+	// Name of the layer, used in summaries and as the prefix of its tensor names. By default derived from its kind: dense, dense_1,
+	// and so on.
 	Name string `yaml:"name,omitempty" json:"name,omitempty"`
-	// Whether training changes the layer's parameters. Batch normalization that is not
-	// trainable uses its moving statistics in training, too.
+	// Whether training updates the layer's parameters. A frozen batch normalization uses its moving statistics in training, too.
 	Trainable bool `yaml:"trainable,later=true,omitempty=true" json:"trainable"`
-	// The names of the layers, or of the inputs of the data, whose outputs the layer takes. By default that
-	// of the layer before it.
+	// Names of the layers, or of the data's inputs, that feed this layer. By default the previous layer.
 	Inputs Names `yaml:"inputs,later,omitempty" json:"inputs,omitempty"`
 }
 
-// Regularizer is a penalty that keeps weights w small. The optimizer adds the gradient
-// of L1·Σ|w| + L2·Σw² to that of the loss, and reported losses include the sum.
+// Regularizer applies an L1 and L2 penalty, L1·Σ|w| + L2·Σw², to the weights w. The optimizer adds its gradient to that of the
+// loss, and reported losses include the penalty.
 type Regularizer struct {
-	L1 float64 `yaml:"l1" json:"l1"` // factor of Σ|w|
-	L2 float64 `yaml:"l2" json:"l2"` // factor of Σw²
+	L1 float64 `yaml:"l1" json:"l1"` // factor of the L1 penalty Σ|w|
+	L2 float64 `yaml:"l2" json:"l2"` // factor of the L2 penalty Σw²
 }
 
 func (r Regularizer) validate(name string) error {
@@ -102,16 +96,16 @@ func commonOf(l LayerSpec) Common {
 	return learning
 }
 
-// Part is a list of layers inside a layer.
+// Part is a list of layers nested in another layer.
 type Part struct {
-	Field  string // where it stands in a job file, below the layer: "layers", "branches[1]"
+	Field  string // its field in a job file, relative to the outer layer: "layers", "branches[1]"
 	Layers []LayerSpec
 }
 
-// Container is a layer made of layers. Its Validate doesn't check them.
+// Container is a layer that contains other layers. Its Validate does not check them.
 type Container interface {
 	LayerSpec
-	// Parts lists the layers inside. An empty part returns its input.
+	// Parts returns the nested layers. An empty part is the identity.
 	Parts() []Part
 }
 
@@ -123,9 +117,8 @@ func parts(l LayerSpec) []Part {
 	return nil
 }
 
-// NewLayerSpec returns a layer of a kind with its defaults, ready to be decoded into, and
-// whether there is such a kind. Fields without a default (units, kind) hold a value that
-// Validate refuses.
+// NewLayerSpec returns a layer of the given kind with its defaults, ready to be decoded into, and reports whether the kind exists.
+// Required fields (units, kind) hold a value that Validate rejects.
 func NewLayerSpec(kind string) (LayerSpec, bool) {
 	make, ok := layerKinds[kind]
 	if !ok {
@@ -134,12 +127,12 @@ func NewLayerSpec(kind string) (LayerSpec, bool) {
 	return make(), true
 }
 
-// maxUnits keeps every product of two widths far from the end of int.
+// maxUnits keeps the product of two widths far from overflowing an int.
 const maxUnits = 1 << 24
 
 func checkUnits(name string, n int) error { return field.Between(name, n, 1, maxUnits) }
 
-// checkShare checks a part of 1 that may not be all of it.
+// checkShare checks a fraction in [0, 1).
 func checkShare(name string, v float64) error {
 	return field.Check(v >= 0 && v < 1, name, v, "at least 0 and less than 1")
 }
@@ -151,7 +144,7 @@ func checkInitializer(name, initializer string) error {
 	return field.OneOf(name, initializer, append(Initializers(), "constant(VALUE)")...)
 }
 
-// checkName checks that a layer's name is fit for tensor names and file formats. Empty is fine.
+// checkName checks that a layer's name is valid in tensor names and file formats. It may be empty.
 func checkName(name string) error {
 	bad := func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' || r == '-' || r == '.')
@@ -159,7 +152,7 @@ func checkName(name string) error {
 	return field.Check(len(name) <= 64 && !strings.ContainsFunc(name, bad), "name", name, "at most 64 of A-Z, a-z, 0-9, '_', '-' and '.'")
 }
 
-// Validate checks all of a spec that does not depend on the data.
+// Validate checks everything in the spec that does not depend on the data.
 func (s *Spec) Validate() error {
 	if len(s.Layers) == 0 {
 		return errors.New("the model has no layers")
@@ -176,7 +169,7 @@ func (s *Spec) Validate() error {
 // validOutputs checks the losses of several outputs.
 func (s *Spec) validOutputs() error {
 	if s.Loss != "" || len(s.Metrics) > 0 || len(s.ClassWeights) > 0 || s.LabelSmoothing != 0 {
-		return errors.New("got a loss, metrics, class_weight or label_smoothing beside outputs, want those of each output")
+		return errors.New("with outputs, loss, metrics, class_weight and label_smoothing must be set per output, not for the whole model")
 	}
 	for _, o := range s.Outputs {
 		positive := field.Check(o.LossWeight >= 0 && float32(o.LossWeight) <= math.MaxFloat32, "loss_weight", o.LossWeight, "a number above 0")
@@ -201,7 +194,7 @@ func validMetrics(metrics []string) error {
 
 func validSmoothing(loss string, share float64) error {
 	ok := share == 0 || losses[loss].fused() && share > 0 && share < 1
-	return field.Check(ok, "label_smoothing", share, "0, or with a cross-entropy a share below 1; the loss is %s", loss)
+	return field.Check(ok, "label_smoothing", share, "0, or a fraction below 1 with a cross-entropy loss; the loss is %s", loss)
 }
 
 func validWeights(classes []float64) error {
@@ -233,11 +226,11 @@ func validate(field string, layers []namedLayer) error {
 type namedLayer struct {
 	spec   LayerSpec
 	name   string
-	frozen bool // it keeps its weights
+	frozen bool // its weights are not trained
 	parts  [][]namedLayer
 }
 
-// freeze makes a layer, and those in it, keep their weights.
+// freeze freezes a layer and the layers in it.
 func (l *namedLayer) freeze() {
 	l.frozen = true
 	for _, part := range l.parts {
@@ -265,7 +258,7 @@ func (s *Spec) named() ([]namedLayer, error) {
 	}
 	first := slices.Index(names, s.TrainableFrom)
 	if block := slices.IndexFunc(layers, func(l namedLayer) bool { return l.holds(s.TrainableFrom) }); block >= 0 {
-		return nil, field.Check(false, "trainable_from", s.TrainableFrom, "%s, the layer around it: either all of it learns, or nothing", names[block])
+		return nil, field.Check(false, "trainable_from", s.TrainableFrom, "%s, the enclosing layer, which is trained or frozen as a whole", names[block])
 	}
 	if first < 0 {
 		return nil, field.OneOf("trainable_from", s.TrainableFrom, names...)
@@ -283,13 +276,13 @@ func (l namedLayer) holds(name string) bool {
 	})
 }
 
-// inOrder names a layer that takes the output of a later one. Inputs of the data may have the names of layers.
+// inOrder returns an error for a layer that takes the output of a later one. Inputs of the data may have the names of layers.
 func (s *Spec) inOrder(layers []namedLayer) error {
 	for i, l := range layers {
 		for _, name := range placeOf(l.spec).Inputs.List() {
 			ofData := name == wholeSample || slices.ContainsFunc(s.Inputs, func(in Input) bool { return in.Name == name })
 			if !ofData && slices.ContainsFunc(layers[i+1:], func(later namedLayer) bool { return later.name == name }) {
-				return l.wrap("", i, field.Check(false, "inputs", name, "a layer before this one: %s comes later in the list", name))
+				return l.wrap("", i, field.Check(false, "inputs", name, "an earlier layer: %s comes later in the list", name))
 			}
 		}
 	}
@@ -322,7 +315,7 @@ func (n *namer) layers(field string, layers []LayerSpec, top int) ([]namedLayer,
 	out := make([]namedLayer, len(layers))
 	for i, l := range layers {
 		if l == nil {
-			return nil, &LayerError{field, i, "?", "?", errors.New("there is no layer here")}
+			return nil, &LayerError{field, i, "?", "?", errors.New("the layer is missing")}
 		}
 		at := top
 		if top < 0 {
@@ -330,7 +323,7 @@ func (n *namer) layers(field string, layers []LayerSpec, top int) ([]namedLayer,
 		}
 		out[i] = namedLayer{spec: l, name: n.name(l), frozen: !commonOf(l).Trainable || isAdapted(l)}
 		if first, twice := n.taken[out[i].name]; twice {
-			return nil, out[i].wrap(field, i, fmt.Errorf("layer %d has this name already", first))
+			return nil, out[i].wrap(field, i, fmt.Errorf("the name is already used by layer %d", first))
 		}
 		n.taken[out[i].name] = at + 1
 		for _, p := range parts(l) {
@@ -356,16 +349,16 @@ func (n *namer) name(l LayerSpec) string {
 	return fmt.Sprintf("%s_%d", l.Kind(), count)
 }
 
-// LayerError reports what is wrong with one layer.
+// LayerError is an error in one layer.
 type LayerError struct {
-	Field string // the part of the layer around it, "" for the model itself
-	Index int    // place in that list, from 0
+	Field string // the field of the enclosing layer that holds it; "" for a top-level layer
+	Index int    // index in that list, from 0
 	Name  string // as in the summary
 	Kind  string
-	Err   error // another *LayerError if a layer inside this one is wrong
+	Err   error // another *LayerError if the error is in a nested layer
 }
 
-// Error counts layers from 1.
+// Error returns the message, in which layers are numbered from 1.
 func (e *LayerError) Error() string {
 	return fmt.Sprintf("layer %d (%s): %s", e.Index+1, e.Name, strings.ReplaceAll(e.Err.Error(), "\n", "; "))
 }
@@ -373,8 +366,7 @@ func (e *LayerError) Error() string {
 // Unwrap returns the cause.
 func (e *LayerError) Unwrap() error { return e.Err }
 
-// Path is the place of the innermost layer in a job file, below the model:
-// "[2].residual.layers[0]".
+// Path returns the path of the innermost layer in a job file, relative to the model, such as "[2].residual.layers[0]".
 func (e *LayerError) Path() string {
 	path := fmt.Sprintf("%s[%d]", e.Field, e.Index)
 	if e.Field == layerField {

@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// worthKeeping is how many operations a value of the front has to take on average for a division to pay. To compute
-// a value again is as fast as to read it if it takes only a few.
+// worthKeeping is the minimum average number of operations per backbone output value for a split to pay off. Below it, recomputing
+// a value is as fast as reading it from a cache.
 const worthKeeping = 32
 
-// Split divides a model in two. front has the layers before anything learns or is random in training, such as those of
-// a pretrained network with trainable: false. What it computes of a sample is the same in every step. rest has the other
-// layers, and takes what front returns as its samples. Their tensors are those of the model, front's first, and their
-// results have the same bits. front has no loss. Both are nil if there is no such place, or if front would compute too
-// little.
+// Split splits a model into a frozen backbone and the rest, so that the backbone's features can be cached. front holds the layers
+// before the first one that is trainable or random in training, such as a pretrained network with trainable: false. Its output for
+// a sample is the same in every step, and it has no loss. rest holds the other layers and takes front's output as its input.
+// Together they have the model's tensors, front's first, and give bit-identical results. Both are nil if there is no such split,
+// or if front is too cheap to be worth caching.
 func Split(spec Spec, input []int, target Target) (front, rest *Model, err error) {
 	all := spec
-	all.HoldFrozen = false // whole is only looked at
+	all.HoldFrozen = false // whole is only inspected
 	whole, named, err := buildLayers(all, input)
 	if err != nil {
 		return nil, nil, err
@@ -55,7 +55,7 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	if err := c.start(nil, parts); err != nil {
 		return nil, nil, err
 	}
-	c.several = false // the first input is what the layer before would hand over
+	c.several = false // the first input is the output of the previous layer
 	if err := c.layers("", named[k:]); err != nil {
 		return nil, nil, err
 	}
@@ -63,9 +63,8 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	return b.m, rest, err
 }
 
-// handOver ends the model with all that other layers take of it: the sample as it is now, if the first of them has no
-// inputs of its own, and the outputs that they name. It returns what these are, in the order in which they lie in
-// the model's output.
+// handOver ends the backbone with all outputs that the remaining layers consume: the current sample, if the first of them has no
+// explicit inputs, and the outputs that they name. It returns these in the order of the backbone's output.
 func (b *builder) handOver(to []namedLayer) (parts []Input, err error) {
 	flow := b.seal()
 	var stages []int

@@ -1,20 +1,20 @@
 package nn
 
-// stage is a part of a model without forks: it takes the outputs of other stages, joins them if there are
-// several, and passes the result through a chain of operations.
+// stage is a part of a model without branches: it takes the outputs of other stages, merges them if there are several, and passes
+// the result through a chain of operations.
 //
 //	data ──► stage 1 ──┬──► stage 2 ──► stage 3 ──► output      3 joins 1 and 2
 //	                   └───────────────────┘
 //
-// Stages are in the order of layers, each after those whose outputs it takes. Backward passes them in reverse,
-// so that all gradients of an output are there, in a fixed order, before its stage needs them.
+// Stages are in the order of the layers, which is topological. Backward visits them in reverse, so all contributions to the
+// gradient of an output are summed, in a fixed order, before its stage needs them.
 type stage struct {
 	from  []int // the stages whose outputs it takes; none for an input of the data
-	joint joint // how it joins them; nil if there is one
+	joint joint // how it merges them; nil if there is only one
 	chain *chain
 	taken bool // another stage takes its output
 
-	learner string // the first of its layers that learns; "" if none does
+	learner string // its first trainable layer; "" if there is none
 
 	lo    int   // of an input: where it begins in a sample
 	part  bool  // an input that is not the whole sample
@@ -24,7 +24,7 @@ type stage struct {
 	end   string
 }
 
-// learns reports whether anything up to the end of the stage learns.
+// learns reports whether anything up to the end of the stage is trainable.
 func (s *stage) learns() bool { return s.chain.inside || s.chain.first >= 0 }
 
 // beforeJoint is the place in a stage before its first operation.
@@ -46,7 +46,7 @@ func (s *stage) bindTo(mem *arena, maxBatch, lo, hi int) *stageOp {
 	return o
 }
 
-// stageOp is a stage at work.
+// stageOp is a stage with its buffers.
 type stageOp struct {
 	*stage
 	joint   jointOp
@@ -55,8 +55,8 @@ type stageOp struct {
 
 	y     []float32 // [n, width], what the last forward returned
 	room  []float32 // for y, if it is a part of the samples
-	grad  []float32 // [maxBatch·width], the gradient of y, as far as other stages have returned it: see shareGradients
-	given bool      // grad has something
+	grad  []float32 // [maxBatch·width], the gradient of y accumulated so far: see shareGradients
+	given bool      // grad holds at least one contribution
 }
 
 // forward returns the stage's output. x is the whole batch. It returns nil if that was cancelled.
@@ -107,7 +107,7 @@ func (s *stageOp) backward(w *Workspace, d []float32, last int) {
 	}
 }
 
-// lastOp is the operation that the stage ends with. It is nil after a joint, which no loss looks at.
+// lastOp returns the stage's last operation. It is nil after a merge, which no loss inspects.
 func (s *stageOp) lastOp() op {
 	if ops := s.chain.ops; len(ops) > 0 {
 		return ops[len(ops)-1]

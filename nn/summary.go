@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// Table returns the model's summary as text, as Keras prints it, with the operations of a forward
-// and the memory in training for one sample. Layers inside others are indented and come before
-// them.
+// Table returns the model's summary as text, in the style of Keras, with the forward FLOPs and the training memory per sample.
+// Nested layers are indented and precede the layer that contains them.
 func (m *Model) Table() string {
 	rows := [][]string{{"layer (kind)", "output shape", "parameters", "FLOPs/sample", "bytes/sample"}}
 	var flops, memory int64
@@ -28,7 +27,7 @@ func (m *Model) Table() string {
 		grouped(int64(of[Weight])), grouped(int64(of[Frozen])), grouped(int64(of[Statistic])))
 }
 
-// aligned writes rows in columns, the first to the left, the others to the right.
+// aligned formats rows as columns, the first left-aligned and the others right-aligned.
 func aligned(rows [][]string) string {
 	width := make([]int, len(rows[0]))
 	for _, r := range rows {
@@ -47,7 +46,7 @@ func aligned(rows [][]string) string {
 	return b.String()
 }
 
-// grouped writes a number with commas.
+// grouped formats a number with thousands separators.
 func grouped(n int64) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {

@@ -7,35 +7,34 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TransformerEncoder is a block of a transformer (Vaswani et al. 2017): self-attention, then two dense layers, each with dropout,
-// a residual connection and a normalization. It takes and returns sequences. Names, defaults and tensors are those of Keras
-// Hub: NAME/self_attention_layer/query/kernel and so on, NAME/self_attention_layer_norm/gamma,
+// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017): self-attention followed by a two-layer feed-forward
+// network, each with dropout, a residual connection and normalization. Its input and output are sequences. Names, defaults and
+// tensors follow Keras Hub: NAME/self_attention_layer/query/kernel and so on, NAME/self_attention_layer_norm/gamma,
 // NAME/feedforward_intermediate_dense/kernel, NAME/feedforward_output_dense/kernel, NAME/feedforward_layer_norm/gamma.
 type TransformerEncoder struct {
 	TransformerBlock `yaml:",inline"`
 }
 
-// TransformerDecoder is [TransformerEncoder] in which a step attends to itself and those before it only. Its attention is
-// called NAME/self_attention. With two inputs, the steps of the first then attend to all of the second, the output of an
-// encoder, in a layer NAME/cross_attention.
+// TransformerDecoder is a transformer decoder block: a [TransformerEncoder] with causal self-attention, named NAME/self_attention.
+// With a second input, the output of an encoder, it also applies cross-attention to that input, named NAME/cross_attention.
 type TransformerDecoder struct {
 	TransformerBlock `yaml:",inline"`
 }
 
-// TransformerBlock has the fields of both blocks.
+// TransformerBlock holds the fields of [TransformerEncoder] and [TransformerDecoder].
 type TransformerBlock struct {
-	IntermediateDim   int     `yaml:"intermediate_dim" json:"intermediate_dim"`       // units of the first dense layer; the second has as many as the block's input has values
-	NumHeads          int     `yaml:"num_heads" json:"num_heads"`                     // heads of attention, which share the values of a step
-	Dropout           float64 `yaml:"dropout" json:"dropout"`                         // share of attention's weights and of each part's output that is dropped, in [0, 1)
-	Activation        string  `yaml:"activation" json:"activation"`                   // of the first dense layer, one of [Activations]
-	LayerNormEpsilon  float64 `yaml:"layer_norm_epsilon" json:"layer_norm_epsilon"`   // added to the variance
-	NormalizeFirst    bool    `yaml:"normalize_first" json:"normalize_first"`         // each part normalizes its input, as in GPT-2, not its sum with the input, as in BERT
-	Normalization     string  `yaml:"normalization" json:"normalization"`             // layer_normalization or rms_normalization
-	UseBias           bool    `yaml:"use_bias" json:"use_bias"`                       // whether attention, dense layers and normalizations add biases
-	NumKeyValueHeads  int     `yaml:"num_key_value_heads" json:"num_key_value_heads"` // as in multi_head_attention
-	Rotary            float64 `yaml:"rotary" json:"rotary"`                           // as in multi_head_attention
-	KernelInitializer string  `yaml:"kernel_initializer" json:"kernel_initializer"`   // one of [Initializers]
-	BiasInitializer   string  `yaml:"bias_initializer" json:"bias_initializer"`       // one of [Initializers]
+	IntermediateDim   int     `yaml:"intermediate_dim" json:"intermediate_dim"`       // hidden size of the feed-forward network; its output has the size of the block's input
+	NumHeads          int     `yaml:"num_heads" json:"num_heads"`                     // number of attention heads, among which the input features are divided
+	Dropout           float64 `yaml:"dropout" json:"dropout"`                         // dropout rate of the attention weights and of each sublayer's output, in [0, 1)
+	Activation        string  `yaml:"activation" json:"activation"`                   // activation function of the feed-forward network, one of [Activations]
+	LayerNormEpsilon  float64 `yaml:"layer_norm_epsilon" json:"layer_norm_epsilon"`   // small constant added to the variance to avoid division by zero
+	NormalizeFirst    bool    `yaml:"normalize_first" json:"normalize_first"`         // whether to normalize the input of each sublayer (pre-norm, as in GPT-2) instead of the residual sum (post-norm, as in BERT)
+	Normalization     string  `yaml:"normalization" json:"normalization"`             // type of normalization: layer_normalization or rms_normalization
+	UseBias           bool    `yaml:"use_bias" json:"use_bias"`                       // whether the attention, dense and normalization layers use bias vectors
+	NumKeyValueHeads  int     `yaml:"num_key_value_heads" json:"num_key_value_heads"` // number of key-value heads, as in [MultiHeadAttention]
+	Rotary            float64 `yaml:"rotary" json:"rotary"`                           // maximum wavelength of rotary position embeddings, as in [MultiHeadAttention]
+	KernelInitializer string  `yaml:"kernel_initializer" json:"kernel_initializer"`   // initializer of the kernels, one of [Initializers]
+	BiasInitializer   string  `yaml:"bias_initializer" json:"bias_initializer"`       // initializer of the biases, one of [Initializers]
 	Common            `yaml:",inline"`
 }
 
@@ -64,13 +63,13 @@ func (t *TransformerEncoder) Validate() error { return t.validate() }
 
 // Validate implements [LayerSpec].
 func (t *TransformerDecoder) Validate() error {
-	return errors.Join(t.validate(), field.Check(len(t.Inputs.List()) <= 2, "inputs", t.Inputs, "at most two names: of the block's own sequence and of an encoder's"))
+	return errors.Join(t.validate(), field.Check(len(t.Inputs.List()) <= 2, "inputs", t.Inputs, "at most two names: the decoder sequence and the encoder sequence"))
 }
 
 func (t *TransformerBlock) validate() error {
 	return errors.Join(
 		checkUnits("intermediate_dim", t.IntermediateDim),
-		t.attention(2).Validate(), // the length of heads depends on the input
+		t.attention(2).Validate(), // the head size depends on the input
 		checkActivation("activation", t.Activation),
 		field.Check(float32(t.LayerNormEpsilon) > 0 && t.LayerNormEpsilon <= 1, "layer_norm_epsilon", t.LayerNormEpsilon, "above 0 and at most 1"),
 		field.OneOf("normalization", t.Normalization, "layer_normalization", "rms_normalization"),
@@ -95,7 +94,7 @@ func (t *TransformerDecoder) add(b *builder) error {
 	}
 	if len(sources) == 2 {
 		a := t.attention(t.keyDim(b))
-		a.Rotary = 0 // positions of the two sequences have nothing to do with each other
+		a.Rotary = 0 // the positions of the two sequences are unrelated
 		if err := t.part(b, "cross_attention", func() error { return b.inside("cross_attention", &crossLayer{a, sources[1]}) }); err != nil {
 			return err
 		}
@@ -111,18 +110,18 @@ type crossLayer struct {
 
 func (c *crossLayer) add(b *builder) error { return b.attend(c.MultiHeadAttention, b.seal(), c.to) }
 
-// attend appends self-attention with all that belongs to it.
+// attend appends the self-attention sublayer.
 func (t *TransformerBlock) attend(b *builder, name string, causal bool) error {
 	if len(b.shape) != 2 {
 		return b.wantSequence()
 	}
 	if t.keyDim(b) == 0 {
-		return fmt.Errorf("got steps of %d values, want at least one for each of num_heads %d", b.shape[1], t.NumHeads)
+		return fmt.Errorf("the input has %d features, but needs at least num_heads (%d)", b.shape[1], t.NumHeads)
 	}
 	a := t.attention(t.keyDim(b))
 	a.UseCausalMask = causal
 	if err := a.Validate(); err != nil {
-		return fmt.Errorf("steps of %d values make heads of %d: %w", b.shape[1], a.KeyDim, err)
+		return fmt.Errorf("%d input features give a head size of %d: %w", b.shape[1], a.KeyDim, err)
 	}
 	return t.part(b, "self_attention", func() error { return b.inside(name, a) })
 }
@@ -136,7 +135,7 @@ func (t *TransformerBlock) attention(keyDim int) *MultiHeadAttention {
 	return a
 }
 
-// feedForward appends the two dense layers with all that belongs to them.
+// feedForward appends the feed-forward sublayer.
 func (t *TransformerBlock) feedForward(b *builder) error {
 	values := b.shape[1]
 	return t.part(b, "feedforward", func() error {
@@ -155,7 +154,7 @@ func (t *TransformerBlock) feedForward(b *builder) error {
 	})
 }
 
-// part appends layers whose output is added to their input, with dropout before that, and a normalization before or after all.
+// part appends a sublayer: its layers, dropout, a residual connection, and a normalization before or after them.
 func (t *TransformerBlock) part(b *builder, name string, layers func() error) error {
 	normalize := func() error { return b.inside(name+"_layer_norm", t.norm()) }
 	from := b.seal()
@@ -190,7 +189,7 @@ func (t *TransformerBlock) norm() LayerSpec {
 	return n
 }
 
-// inside appends a layer that is part of the one at hand. Its name, and so those of its tensors, begin with that one's.
+// inside appends a layer nested in the current one. Its name and its tensor names are prefixed with the current layer's.
 func (b *builder) inside(name string, l LayerSpec) error {
 	b.depth++
 	defer func() { b.depth-- }()

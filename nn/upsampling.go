@@ -8,21 +8,21 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// UpSampling2D makes images larger by whole factors.
+// UpSampling2D upsamples images by integer factors.
 type UpSampling2D struct {
-	Size Pair `yaml:"size" json:"size"` // factors of height and width
-	// "nearest" repeats each pixel, "bilinear" blends the four around a place.
+	Size Pair `yaml:"size" json:"size"` // upsampling factors for height and width
+	// Interpolation method: "nearest" repeats each pixel, "bilinear" interpolates between the four nearest pixels.
 	Interpolation string `yaml:"interpolation" json:"interpolation"`
 	Place         `yaml:",inline"`
 }
 
-// UpSampling1D repeats each step of a sequence.
+// UpSampling1D upsamples a sequence by repeating each timestep.
 type UpSampling1D struct {
-	Size  int `yaml:"size" json:"size"` // how many times
+	Size  int `yaml:"size" json:"size"` // upsampling factor
 	Place `yaml:",inline"`
 }
 
-// NewUpSampling2D returns a layer that repeats pixels.
+// NewUpSampling2D returns an upsampling layer with nearest-neighbor interpolation.
 func NewUpSampling2D(size Pair) *UpSampling2D {
 	return &UpSampling2D{Size: size, Interpolation: "nearest"}
 }
@@ -42,7 +42,7 @@ func (u *UpSampling2D) add(b *builder) error { return u.over(b, 2) }
 
 func (u *UpSampling1D) add(b *builder) error { return NewUpSampling2D(Pair{1, u.Size}).over(b, 1) }
 
-// over makes samples larger that have so many axes besides the channels.
+// over appends the upsampling for samples with the given number of spatial axes.
 func (u *UpSampling2D) over(b *builder, axes int) error {
 	h, w, c, err := b.image(axes)
 	if err != nil {
@@ -115,14 +115,14 @@ func (r *repeat) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
-// blend is a place between two values of an axis: p of value at, and q of the next one.
+// blend is an interpolation between two values of an axis: weight p for value at, and q for the next one.
 type blend struct {
 	at   int
 	p, q float32
 }
 
-// blends returns where n values of an axis lie between after it has become so many times as long. The places of old and
-// new values have their centers in common, and the outermost values extend to the ends.
+// blends returns the interpolations for upsampling an axis of n values by a factor. It uses half-pixel centers, and repeats the
+// outermost values at the edges.
 func blends(n, size int) []blend {
 	all := make([]blend, n*size)
 	for i := range all {
@@ -133,7 +133,7 @@ func blends(n, size int) []blend {
 	return all
 }
 
-// bilinear blends columns of each row, and then rows.
+// bilinear interpolates along the width, and then along the height.
 type bilinear struct {
 	enlarging
 	rows, columns []blend
@@ -180,7 +180,7 @@ func (l *bilinear) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
-// stretch makes rows of a width of those at hand.
+// stretch interpolates new rows of the given width between the existing ones.
 func stretch(dst, src []float32, rows []blend, width int) {
 	for i, r := range rows {
 		if r.q == 0 {

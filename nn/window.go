@@ -8,8 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Pair is a height and a width. In a job file it is a list of two, or one number
-// for both.
+// Pair is a height and a width. In a job file it is a list of two integers, or one integer for both.
 type Pair [2]int
 
 // UnmarshalJSON reads [2, 3], or 2 for [2, 2].
@@ -27,17 +26,16 @@ var paddings = []string{"same", "valid"}
 func checkPadding(padding string) error { return field.OneOf("padding", padding, paddings...) }
 
 func checkPair(name string, p Pair) error {
-	return field.Check(min(p[0], p[1]) >= 1 && max(p[0], p[1]) <= maxLength, name, p, "two numbers from 1 to %d, or one for both", maxLength)
+	return field.Check(min(p[0], p[1]) >= 1 && max(p[0], p[1]) <= maxLength, name, p, "two integers from 1 to %d, or one for both", maxLength)
 }
 
-// maxLength is the greatest size of windows and the like.
+// maxLength is the maximum size of windows, strides and paddings.
 const maxLength = 1 << 12
 
-// checkLength checks a number of steps of sequences.
+// checkLength checks a length along the time axis.
 func checkLength(name string, n int) error { return field.Between(name, n, 1, maxLength) }
 
-// image returns the shape of a sample with so many axes besides the channels: height, width and channels. A sequence is
-// an image of height 1.
+// image returns height, width and channels of a sample with the given number of spatial axes. A sequence is an image of height 1.
 func (b *builder) image(axes int) (h, w, c int, err error) {
 	switch {
 	case len(b.shape) == axes+1 && axes == 1:
@@ -47,21 +45,21 @@ func (b *builder) image(axes int) (h, w, c int, err error) {
 	case axes == 1:
 		return 0, 0, 0, b.wantSequence()
 	}
-	return 0, 0, 0, fmt.Errorf("got samples of shape %s, want height x width x channels: put reshape before it, [28, 28, 1] for example", shapeString(b.shape))
+	return 0, 0, 0, fmt.Errorf("expected an input of shape height x width x channels, got %s: add a reshape layer before it, for example to [28, 28, 1]", shapeString(b.shape))
 }
 
 func (b *builder) wantSequence() error {
-	return fmt.Errorf("got samples of shape %s, want time x values: put embedding or reshape before it", shapeString(b.shape))
+	return fmt.Errorf("expected an input of shape timesteps x features, got %s: add an embedding or reshape layer before it", shapeString(b.shape))
 }
 
 func (b *builder) wantVector() error {
-	return fmt.Errorf("got samples of shape %s, want one axis: put flatten before it", shapeString(b.shape))
+	return fmt.Errorf("expected an input with one axis, got shape %s: add a flatten layer before it", shapeString(b.shape))
 }
 
-// axesOf returns what the shape of a sample or a tensor is with so many axes, from that for two.
+// axesOf reduces a shape with two spatial axes to one with the given number.
 func axesOf(axes int, shape ...int) []int { return shape[2-axes:] }
 
-// windows returns how windows of a size lie over the sample.
+// windows returns the geometry of windows of a size over the current sample.
 func (b *builder) windows(axes int, size, strides Pair, padding string) (g kernel.Pool, err error) {
 	h, w, c, err := b.image(axes)
 	if err != nil {
@@ -74,7 +72,7 @@ func (b *builder) windows(axes int, size, strides Pair, padding string) (g kerne
 		return g, nil
 	}
 	if g.KH > h || g.KW > w {
-		return g, fmt.Errorf("got samples of shape %s, want at least its window of %s, or padding: same", shapeString(b.shape), shapeString(axesOf(axes, g.KH, g.KW)))
+		return g, fmt.Errorf("input shape %s is smaller than the window (%s): use a smaller window or padding: same", shapeString(b.shape), shapeString(axesOf(axes, g.KH, g.KW)))
 	}
 	g.OH, g.OW = (h-g.KH)/g.SH+1, (w-g.KW)/g.SW+1
 	return g, nil

@@ -8,24 +8,23 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// Batch is the input of one Forward. The workspace reads X and IDs until the Backward after it
-// has returned.
+// Batch is the input of one Forward. X and IDs must stay unchanged until the following Backward has returned.
 type Batch struct {
 	N   int
 	X   []float32 // [N, InputLen]
-	Y   []float32 // [N, Target.Len], class numbers as whole numbers; nil: only predictions
-	W   []float32 // [N], factors of the samples' losses; nil: 1 each
-	IDs []uint64  // [N], which identify the samples; needed in training only
+	Y   []float32 // [N, Target.Len], labels, with class indices as integers; nil for inference
+	W   []float32 // [N], sample weights; nil means 1 each
+	IDs []uint64  // [N], sample IDs; required only in training
 }
 
-// Key selects the random numbers of a training forward.
+// Key selects the random numbers of a forward pass in training.
 type Key struct {
 	Seed uint64
 	Step uint64
 }
 
-// Workspace holds the memory for one batch at a time. It belongs to one goroutine. The slices
-// that its methods return are valid until the next Forward.
+// Workspace holds the buffers for one batch at a time. It is not safe for concurrent use. The slices that its methods return are
+// valid until the next Forward.
 type Workspace struct {
 	// Cancelled, if set, is called before every operation. Once it returns true, Forward and
 	// Backward return at once, and Aborted returns true.
@@ -37,10 +36,10 @@ type Workspace struct {
 	heads    []*headOp
 	joined   []float32 // the outputs of several heads
 	counted  []float32 // labels without those of padding; nil if no head has a mask
-	others   []float32 // gradients of operations that share the weights of others
-	again    bool      // such an operation is at work
-	rooms    rooms     // for outputs, in a workspace for predictions
-	tallies  []*tally  // of the metrics that count; nil for means
+	others   []float32 // gradients of operations with shared weights
+	again    bool      // such an operation is running
+	rooms    rooms     // output buffers, in an inference workspace
+	tallies  []*tally  // of the count-based metrics; nil for means
 	grad     []float32 // two gradients at a time, one at each end: see otherGrad
 	upper    bool      // whether the last one is at the upper end
 	last     int       // its length
@@ -51,10 +50,10 @@ type Workspace struct {
 	work     []float32   // scratch memory of an op during a call
 	band     []float32   // of the gradient of a dense layer; grows on first use
 	read     []float32   // what a convolution reads of a batch normalization
-	written  []bool      // which tables of embeddings have a gradient already: see reversal
+	written  []bool      // which embedding tables already have a gradient: see tiedProjection
 	masks    [][]float32 // [n, t] each: 0 for padding, 1 for other steps
 
-	// Of the batch at hand; params, grads, ids and ready only during a call.
+	// Of the current batch; params, grads, ids and ready only during a call.
 	n             int
 	past          int // steps of the sequences before this batch: see Decoder
 	fresh         int // steps of each sequence in this batch of a Decoder; else 0
@@ -76,11 +75,11 @@ type Workspace struct {
 type arena struct {
 	buf    []float32
 	used   int
-	shared int // the most scratch memory that an op needs during a call
-	read   int // the most that a convolution reads of a batch normalization at a time
+	shared int // the largest scratch memory that an op needs during a call
+	read   int // the largest chunk that a convolution reads from a batch normalization
 	wide   int // float64s in allocations of their own
 
-	rooms bool // outputs get their memory from rooms
+	rooms bool // outputs get their memory from the outputPool
 	most  int  // floats of the largest output
 }
 
@@ -96,7 +95,7 @@ func (a *arena) wider(n int) []float64 {
 	return make([]float64, n)
 }
 
-// streams returns room for as many streams, of the size of a float64 each.
+// streams allocates random streams, each the size of a float64.
 func (a *arena) streams(n int) []rng.Stream {
 	a.wide += n
 	if a.buf == nil {
@@ -118,8 +117,8 @@ func (a *arena) take(n int) []float32 {
 	return a.buf[lo : lo+n : lo+n]
 }
 
-// output is take for what forward returns, if that writes all of it. In a workspace for predictions it returns nil. The
-// operation gets its memory from Workspace.output in any case.
+// output is take for a result that forward writes completely. In an inference workspace it returns nil. In either case the
+// operation gets its buffer from Workspace.output.
 func (a *arena) output(n int) []float32 {
 	if a.rooms {
 		a.most = max(a.most, n)
@@ -128,17 +127,17 @@ func (a *arena) output(n int) []float32 {
 	return a.take(n)
 }
 
-// NewWorkspace allocates all memory that batches of up to maxBatch samples need.
+// NewWorkspace allocates a workspace for batches of up to maxBatch samples.
 func (m *Model) NewWorkspace(maxBatch int) *Workspace { return m.newWorkspace(maxBatch, false) }
 
-// NewPredictionWorkspace returns a workspace without a Backward. It needs much less memory.
+// NewPredictionWorkspace returns a workspace for inference. It does not support Backward, and needs much less memory.
 func (m *Model) NewPredictionWorkspace(maxBatch int) *Workspace {
 	return m.newWorkspace(maxBatch, true)
 }
 
 func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 	if maxBatch < 1 {
-		panic("nn: NewWorkspace for no samples")
+		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
 	w := &Workspace{m: m, maxBatch: maxBatch, losses: make([]float64, maxBatch), masks: make([][]float32, m.masks), written: make([]bool, len(m.tables))}
 	mem := arena{rooms: predicts}
@@ -163,7 +162,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 	return w
 }
 
-// bind gives every op its memory, and makes room for two gradients at a time.
+// bind gives every op its buffers, and reserves space for two gradients at a time.
 func (w *Workspace) bind(mem *arena) {
 	w.stages = make([]*stageOp, len(w.m.stages))
 	for i, s := range w.m.stages {
@@ -191,14 +190,12 @@ func (w *Workspace) bind(mem *arena) {
 	w.work, w.read = mem.take(mem.shared), mem.take(mem.read)
 }
 
-// Bytes returns how much memory the workspace holds, in bytes, without the buffers
-// for packing and for bands, which are allocated on first use.
+// Bytes returns the workspace's memory use in bytes. It excludes the packing and band buffers, which are allocated on first use.
 func (w *Workspace) Bytes() int { return w.bytes }
 
-// Forward computes the model's output for a batch, [N, OutputLen], as Keras' predict does:
-// probabilities after softmax and sigmoid. With labels it computes losses and metrics, too.
-// With train, layers behave as in training: dropout drops, for example. It returns nil if it
-// was cancelled.
+// Forward computes the model's output for a batch, [N, OutputLen]. As with Keras' predict, outputs of softmax and sigmoid are
+// probabilities. If the batch has labels, Forward also computes losses and metrics. If train is set, layers such as dropout run in
+// training mode. Forward returns nil if it was cancelled.
 func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (out []float32) {
 	w.begin(params, b, key, train)
 	for i, s := range w.stages {
@@ -218,30 +215,30 @@ func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (ou
 	return w.out
 }
 
-// begin checks the lengths of a batch and makes it the one at hand.
+// begin checks the lengths of a batch and makes it the current one.
 func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 	switch m := w.m; {
 	case len(params) != m.params:
-		panic("nn: Forward with parameters of another model")
+		panic("nn: Forward: wrong length of the parameter vector")
 	case b.N < 1 || b.N > w.maxBatch:
-		panic("nn: Forward with a batch that is empty or greater than the workspace")
+		panic("nn: Forward: the batch is empty or too large for the workspace")
 	case len(b.X) != b.N*m.input:
-		panic("nn: Forward with samples of another length")
+		panic("nn: Forward: wrong length of the inputs")
 	case b.Y != nil && len(b.Y) != b.N*m.TargetLen():
-		panic("nn: Forward with labels of another length")
+		panic("nn: Forward: wrong length of the labels")
 	case b.Y != nil && w.rooms.size > 0:
-		panic("nn: Forward with labels in a workspace for predictions")
+		panic("nn: Forward: an inference workspace does not accept labels")
 	case b.W != nil && len(b.W) != b.N:
-		panic("nn: Forward with weights of another number of samples")
+		panic("nn: Forward: wrong number of sample weights")
 	case train && len(b.IDs) != b.N:
-		panic("nn: Forward in training without the ids of the samples")
+		panic("nn: Forward: training requires sample IDs")
 	}
 	w.labels = w.m.TargetLen()
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
 	w.scored, w.spent, w.aborted, w.last = false, false, false, 0
 }
 
-// skipPadding takes the labels from steps that are padding, so that no loss and no metric counts them.
+// skipPadding removes the labels of padded timesteps, so that losses and metrics ignore them.
 func (w *Workspace) skipPadding() {
 	if w.counted == nil {
 		return
@@ -303,7 +300,7 @@ func (w *Workspace) scoreSample(i int) {
 	}
 }
 
-// count makes the marks of all samples for a metric that counts.
+// count computes the marks of all samples for a count-based metric.
 func (w *Workspace) count(m *Metric, tally *tally) {
 	tally.marks = tally.marks[:0]
 	for i := range w.n {
@@ -317,10 +314,10 @@ func (w *Workspace) count(m *Metric, tally *tally) {
 	}
 }
 
-// weighted reports whether the losses of a head have factors in this batch.
+// weighted reports whether a head's losses are weighted in this batch.
 func (w *Workspace) weighted(h *head) bool { return w.weights != nil || w.train && len(h.weights) > 0 }
 
-// weight returns the factor of a head's loss of sample i: the sample's own weight, times that of its class in training.
+// weight returns the weight of a head's loss for sample i: the sample weight, times the class weight in training.
 func (w *Workspace) weight(h *head, i int, label []float32) float64 {
 	weight := 1.0
 	if w.weights != nil {
@@ -332,8 +329,7 @@ func (w *Workspace) weight(h *head, i int, label []float32) float64 {
 	return weight
 }
 
-// Losses returns the losses of the batch, [N], or nil without labels or after a cancelled
-// Forward.
+// Losses returns the per-sample losses of the batch, [N]. It returns nil if the batch has no labels or Forward was cancelled.
 func (w *Workspace) Losses() []float64 {
 	if !w.scored {
 		return nil
@@ -341,8 +337,8 @@ func (w *Workspace) Losses() []float64 {
 	return w.losses[:w.n]
 }
 
-// MetricValues returns the value of each sample for metric i of [Model.Metrics], [N], if that
-// is a mean. It returns nil where Losses does, and for other metrics.
+// MetricValues returns the per-sample values, [N], of metric i of [Model.Metrics]. It returns nil if the metric is not a mean, or
+// if Losses returns nil.
 func (w *Workspace) MetricValues(i int) []float64 {
 	if !w.scored || w.tallies[i] != nil {
 		return nil
@@ -350,8 +346,8 @@ func (w *Workspace) MetricValues(i int) []float64 {
 	return w.values[i*w.maxBatch:][:w.n]
 }
 
-// Marks returns what the samples of the batch add to the sums of metric i of [Model.Metrics],
-// if that counts. It returns nil where Losses does, and for means.
+// Marks returns the batch's contributions to the sums of metric i of [Model.Metrics]. It returns nil if the metric is a mean, or
+// if Losses returns nil.
 func (w *Workspace) Marks(i int) []Mark {
 	if !w.scored || w.tallies[i] == nil {
 		return nil
@@ -359,32 +355,30 @@ func (w *Workspace) Marks(i int) []Mark {
 	return w.tallies[i].marks
 }
 
-// Backward writes the gradient of the summed losses of the last Forward, with the same
-// params. It may be called once for each Forward, since layers overwrite what they have kept
-// with gradients.
+// Backward computes the gradient of the summed losses of the last Forward, which must have used the same params. It may be called
+// only once per Forward, because layers overwrite their saved activations with gradients.
 //
-// It overwrites all of grads, [NumParams]. When a part [lo, hi) is final it calls ready, if
-// that is not nil: layer by layer from the last to the first, until all of grads was covered
-// once. The gradient of a frozen tensor is zero; for a statistic see [Statistic]. After a
-// cancelled call, parts for which ready was not called are undefined.
+// It overwrites all of grads, [NumParams]. If ready is not nil, Backward calls it as each range [lo, hi) becomes final, from the
+// last layer to the first; the ranges cover grads exactly once. The gradient of a frozen tensor is zero; for moving statistics see
+// [Statistic]. After a cancelled call, the ranges that were not reported are undefined.
 func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
 	w.backward(params, grads, taker{window: ready})
 }
 
-// BandUnit divides the distance of each band from the beginning of its tensor: see [Workspace.BackwardInParts]. Training relies on
-// it being a multiple of the blocks of package allreduce/exact.
+// BandUnit is the alignment of each band within its tensor, in elements: see [Workspace.BackwardInParts]. Training relies on it
+// being a multiple of the block size of package allreduce/exact.
 const BandUnit = 8192
 
-// BackwardInParts is Backward for a caller that takes the gradient as it becomes final: ready gets its elements from lo on.
+// BackwardInParts is like Backward, but passes each part of the gradient to ready as it becomes final, along with its offset lo.
 //
-// With bands, large dense layers compute their gradient band by band in memory that stays in the cache, and don't write it to
-// grads. Such a part is valid until ready returns.
+// If bands is set, large dense layers compute their gradient band by band in a buffer that stays in the cache, and don't write it
+// to grads. Such a part is valid only until ready returns.
 func (w *Workspace) BackwardInParts(params, grads []float32, bands bool, ready func(lo int, part []float32)) {
 	// The gradient of a shared tensor is a sum, which finalFrom makes in grads.
 	w.backward(params, grads, taker{part: ready, bands: bands && len(w.m.shared) == 0})
 }
 
-// taker takes the gradient during a backward pass, by one of its functions or by none.
+// taker receives the gradient during a backward pass. At most one of its functions is set.
 type taker struct {
 	window func(lo, hi int)
 	part   func(lo int, part []float32)
@@ -396,13 +390,13 @@ func (w *Workspace) backward(params, grads []float32, ready taker) {
 		return
 	}
 	if w.rooms.size > 0 {
-		panic("nn: Backward in a workspace for predictions")
+		panic("nn: Backward called on an inference workspace")
 	}
 	if !w.scored || len(params) != w.m.params || len(grads) != w.m.params {
-		panic("nn: Backward without a labelled Forward, or with vectors of another model")
+		panic("nn: Backward called without a Forward with labels, or with vectors of the wrong length")
 	}
 	if w.spent {
-		panic("nn: Backward a second time after one Forward")
+		panic("nn: Backward called twice after one Forward")
 	}
 	w.spent = true
 	w.params, w.grads, w.ready, w.low = params, grads, ready, len(grads)
@@ -417,7 +411,7 @@ func (w *Workspace) backward(params, grads []float32, ready taker) {
 	w.params, w.grads, w.ready = nil, nil, taker{}
 }
 
-// propagate runs backward from the losses to the first op that learns.
+// propagate runs backward from the losses to the first trainable op.
 func (w *Workspace) propagate() {
 	for i := len(w.stages) - 1; i >= 0 && !w.aborted; i-- {
 		s := w.stages[i]
@@ -456,7 +450,7 @@ func (w *Workspace) finalFrom(lo int) {
 	w.handOver(lo, w.grads[lo:w.low])
 }
 
-// handOver reports that the gradient is final from element lo on; part has what is new.
+// handOver reports that the gradient is final from element lo on; part holds the newly final elements.
 func (w *Workspace) handOver(lo int, part []float32) {
 	if w.ready.window != nil {
 		w.ready.window(lo, w.low)
@@ -467,11 +461,11 @@ func (w *Workspace) handOver(lo int, part []float32) {
 	w.low = lo
 }
 
-// Prefetch has the next batch's products bring parts of memory into the processor's caches, such as the samples of the batch
-// after it. It changes no result.
+// Prefetch asks the matrix products of the next batch to prefetch memory into the CPU caches, such as the samples of the batch
+// after it. It does not affect results.
 func (w *Workspace) Prefetch(parts [][]byte) { w.scratch.Prefetch(parts) }
 
-// prefetch has the products that follow bring up to four vectors into the caches.
+// prefetch makes the following products prefetch up to four vectors.
 func (p part) prefetch(vectors ...[]float32) {
 	var parts [4][]byte
 	for i, v := range vectors {
@@ -484,7 +478,7 @@ func (p part) prefetch(vectors ...[]float32) {
 // ownGradient. It begins at a cache line, at the end of w.grad where the last gradient is not.
 func (w *Workspace) otherGrad(n int) []float32 {
 	if n+w.last > len(w.grad) {
-		panic("nn: an operation without ownGradient asks for memory for its gradient")
+		panic("nn: otherGrad called by an operation without ownGradient")
 	}
 	w.upper, w.last = !w.upper, n
 	if !w.upper {

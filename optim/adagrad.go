@@ -2,12 +2,11 @@ package optim
 
 import "errors"
 
-// Adagrad divides gradients by the root of the sum of all their squares so far (Duchi,
-// Hazan and Singer 2011).
+// Adagrad divides each gradient by the square root of the sum of its past squares (Duchi, Hazan and Singer 2011).
 type Adagrad struct {
-	LearningRate            Schedule `yaml:"learning_rate" json:"learning_rate"`                         // a number or a [Schedule]
-	InitialAccumulatorValue float64  `yaml:"initial_accumulator_value" json:"initial_accumulator_value"` // start of the sums of squared gradients, at least 0
-	Epsilon                 float64  `yaml:"epsilon" json:"epsilon"`                                     // added to the sum of squares before its root is taken, above 0
+	LearningRate            Schedule `yaml:"learning_rate" json:"learning_rate"`                         // learning rate: a number or a [Schedule]
+	InitialAccumulatorValue float64  `yaml:"initial_accumulator_value" json:"initial_accumulator_value"` // initial value of the accumulated squared gradients, at least 0
+	Epsilon                 float64  `yaml:"epsilon" json:"epsilon"`                                     // small constant for numerical stability, added under the square root; above 0
 }
 
 // Kind returns "adagrad".
@@ -22,8 +21,7 @@ func (s *Adagrad) make(_ []Window, version int) (Schedule, rule) {
 	return s.LearningRate, &adagrad{float32(s.InitialAccumulatorValue), divisorOf(version, s.Epsilon)}
 }
 
-// adagrad divides by the root of all squares so far (Duchi, Hazan and Singer,
-// JMLR 12, 2011):
+// adagrad is the update rule of Duchi, Hazan and Singer (JMLR 12, 2011):
 //
 //	a = a + g²
 //	p = p − lr·g/sqrt(a + initial + epsilon)      under numerics version 2: (sqrt(a + initial) + epsilon)

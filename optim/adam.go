@@ -7,22 +7,22 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Adam is the optimizer of Kingma and Ba (2015).
+// Adam implements the Adam algorithm (Kingma and Ba 2015).
 type Adam struct {
-	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // a number or a [Schedule]
-	Beta1        float64  `yaml:"beta_1" json:"beta_1"`               // decay of the mean of gradients, in [0, 1)
-	Beta2        float64  `yaml:"beta_2" json:"beta_2"`               // decay of the mean of squared gradients, in [0, 1)
-	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // added to the divisor, above 0
+	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // learning rate: a number or a [Schedule]
+	Beta1        float64  `yaml:"beta_1" json:"beta_1"`               // exponential decay rate of the first moment estimates, in [0, 1)
+	Beta2        float64  `yaml:"beta_2" json:"beta_2"`               // exponential decay rate of the second moment estimates, in [0, 1)
+	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // small constant for numerical stability, added to the denominator; above 0
 }
 
-// AdamW is [Adam] with decoupled weight decay (Loshchilov and Hutter 2019) of all parameters that are not excluded.
+// AdamW is [Adam] with decoupled weight decay (Loshchilov and Hutter 2019), applied to all parameters that are not excluded.
 type AdamW struct {
-	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // a number or a [Schedule]
-	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // each step takes learning_rate·weight_decay of each weight off it; at least 0
-	Beta1        float64  `yaml:"beta_1" json:"beta_1"`                                                                 // decay of the mean of gradients, in [0, 1)
-	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // decay of the mean of squared gradients, in [0, 1)
-	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // added to the divisor, above 0
-	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // parts of the names of tensors that don't decay; "vectors" stands for all biases and other tensors with fewer than two axes
+	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // learning rate: a number or a [Schedule]
+	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // weight decay coefficient, at least 0: each step subtracts learning_rate·weight_decay times the weight
+	Beta1        float64  `yaml:"beta_1" json:"beta_1"`                                                                 // exponential decay rate of the first moment estimates, in [0, 1)
+	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // exponential decay rate of the second moment estimates, in [0, 1)
+	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // small constant for numerical stability, added to the denominator; above 0
+	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // substrings of the names of tensors to exclude from weight decay; "vectors" matches all biases and other tensors with fewer than two axes
 }
 
 // Kind returns "adam".

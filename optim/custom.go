@@ -5,29 +5,29 @@ import (
 	"slices"
 )
 
-// Custom is an optimizer of another package. Its fields have yaml tags, so that a job file can set them.
+// Custom is a user-defined optimizer. Its fields need yaml tags, so that a job file can set them.
 type Custom interface {
 	Spec
-	// Rate returns the learning rate.
+	// Rate returns the learning rate schedule.
 	Rate() Schedule
-	// Slots returns the names of the vectors that the optimizer keeps beside the parameters. They start as zeros.
+	// Slots returns the names of the optimizer's state vectors. Each is as long as the parameters and is initialized to zeros.
 	Slots() []string
-	// Update changes some elements of the parameters by the same elements of the mean gradient and of the slots. It gets
-	// the learning rate of the step, and the number of steps before it. Each element may depend on its own values only:
-	// the vectors are divided into parts, which several goroutines update. Results have to be the same bits on every
-	// processor: see docs/guides/use-from-go.md.
+	// Update updates a range of the parameters, given the same range of the mean gradient and of each state vector. rate is the
+	// current learning rate, and step the number of completed steps. The update must be element-wise, because it is called
+	// concurrently for different ranges. Its results must be bit-identical on every CPU: see docs/guides/use-from-go.md.
 	Update(params, grads []float32, slots [][]float32, rate float64, step uint64)
 }
 
-// builtIn has the kinds of this package, which others can't take.
+// builtIn holds the kinds that custom optimizers must not use.
 var builtIn = Kinds()
 
-// Register adds a kind of optimizer to those that jobs can name. make returns it with its defaults. It has to be called before
-// jobs are read, by all programs that train together. It panics if this package has such a kind.
+// Register makes a custom optimizer available to jobs. make returns it with its defaults. Every program that takes part in a run
+// must call Register before it reads a job. It writes to a package-level registry, and is not safe to call concurrently with other
+// functions of this package. It panics if the kind is empty or built in.
 func Register(make func() Custom) {
 	kind := make().Kind()
 	if slices.Contains(builtIn, kind) || kind == "" {
-		panic(fmt.Sprintf("optim: a custom optimizer can't be called %q", kind))
+		panic(fmt.Sprintf("optim: invalid name for a custom optimizer: %q is empty or built in", kind))
 	}
 	kinds[kind] = func() Spec { return make() }
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// excluded says which tensors don't decay: those whose names have one of its words in them, as with Keras'
-// exclude_from_weight_decay(var_names=...). The word "vectors" stands for all biases, and all other tensors with fewer than two
-// axes, such as the scales of normalizations.
+// excluded lists substrings of the names of tensors that are excluded from weight decay, like Keras'
+// exclude_from_weight_decay(var_names=...). The word "vectors" matches all biases and all other tensors with fewer than two axes,
+// such as normalization scales.
 type excluded []string
 
-// vectors is the word of excluded that is no part of a name.
+// vectors is the keyword of excluded that matches by shape, not by name.
 const vectors = "vectors"
 
 // excludedBy returns what a spec excludes.
@@ -26,11 +26,11 @@ func excludedBy(spec Spec) excluded {
 	return nil
 }
 
-// CheckExcluded returns an error if a word of exclude_from_weight_decay is in the name of no tensor of a model.
+// CheckExcluded returns an error if an entry of exclude_from_weight_decay matches no tensor of the model.
 func CheckExcluded(spec Spec, windows []Window) error {
 	for _, word := range excludedBy(spec) {
 		if word != vectors && !slices.ContainsFunc(windows, excluded{word}.has) {
-			return field.Check(false, "exclude_from_weight_decay", word, "a part of the name of a tensor, such as %s", windows[0].Name)
+			return field.Check(false, "exclude_from_weight_decay", word, "a substring of a tensor name, such as %s", windows[0].Name)
 		}
 	}
 	return nil
@@ -46,5 +46,5 @@ func (e excluded) has(w Window) bool {
 }
 
 func (e excluded) validate() error {
-	return field.Check(!slices.Contains(e, ""), "exclude_from_weight_decay", []string(e), "parts of the names of tensors, such as [embedding, bias], or [vectors]")
+	return field.Check(!slices.Contains(e, ""), "exclude_from_weight_decay", []string(e), "substrings of tensor names, such as [embedding, bias], or [vectors]")
 }

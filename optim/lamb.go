@@ -2,15 +2,14 @@ package optim
 
 import "errors"
 
-// Lamb is [Adam] for large batches: the update of a tensor is scaled by the norm of the
-// tensor (You et al. 2020).
+// Lamb is a variant of [Adam] for large batches that scales each tensor's update by the tensor's norm (You et al. 2020).
 type Lamb struct {
-	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // a number or a [Schedule]
-	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // share of the weights that is added to the update, at least 0
-	Beta1        float64  `yaml:"beta_1" json:"beta_1"`                                                                 // decay of the mean of gradients, in [0, 1)
-	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // decay of the mean of squared gradients, in [0, 1)
-	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // added to the divisor, above 0
-	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // as in [AdamW]
+	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // learning rate: a number or a [Schedule]
+	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // weight decay coefficient, at least 0: this multiple of the weights is added to the update
+	Beta1        float64  `yaml:"beta_1" json:"beta_1"`                                                                 // exponential decay rate of the first moment estimates, in [0, 1)
+	Beta2        float64  `yaml:"beta_2" json:"beta_2"`                                                                 // exponential decay rate of the second moment estimates, in [0, 1)
+	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`                                                               // small constant for numerical stability, added to the denominator; above 0
+	Exclude      []string `yaml:"exclude_from_weight_decay,later,omitempty" json:"exclude_from_weight_decay,omitempty"` // tensors to exclude from weight decay, as in [AdamW]
 }
 
 // Kind returns "lamb".
@@ -49,7 +48,7 @@ func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate f
 	}
 }
 
-// whole implements the interface whole: norms are those of whole tensors.
+// whole implements perTensor: the norms are those of whole tensors.
 func (r *lamb) whole() {}
 
 func (r *lamb) spends() bool { return true }

@@ -1,21 +1,19 @@
-// Package optim turns a gradient into an update of the parameters.
+// Package optim implements optimizers and learning rate schedules.
 //
 //	gradient ──► clip by global norm ──► rule (SGD, Adam, ...) ─────► parameters
 //	                                       ▲            ▲
-//	                     LR(step) ─────────┘            └── slots
+//	                     LR(step) ─────────┘            └── optimizer state
 //
-// An Optimizer is a value without state. What it needs from earlier steps, such as momentum,
-// lies in slots: vectors as long as the parameters, which belong to the replicated state of
-// the run. The step is an argument. So an update is a pure function, and an interrupted one
-// can be computed again.
+// An Optimizer is an immutable value. The optimizer state, such as momentum, is passed to it as slots: vectors as long as the
+// parameters, which are part of the run's replicated state. The step number is an argument, too. An update is therefore a pure
+// function, and an interrupted one can be recomputed.
 //
-// Every node computes the same update and must get the same bits. Elements are updated
-// independently of one another in float32, each operation rounded, none fused. Numbers that
-// are computed once per step (learning rate, bias corrections, the norm) are float64, use
-// package fmath, and are rounded once.
+// Every node computes the same update and must get bit-identical results. Elements are updated independently in float32, with
+// every operation rounded and none fused. Per-step scalars (learning rate, bias corrections, gradient norm) are computed in
+// float64 with package fmath, and rounded once.
 //
-// The mathematics is PyTorch's, and tests compare with steps recorded from it. Names and
-// defaults are Keras'. Where the two differ:
+// The formulas follow PyTorch, and tests compare with steps recorded from it. Names and defaults follow Keras. Where the two
+// differ:
 //
 //   - Adam adds epsilon to sqrt(v̂), after the bias correction, as the paper's
 //     algorithm 1 and PyTorch do; Keras adds it before. The difference is invisible
@@ -42,37 +40,36 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
-// Optimizer updates one flat parameter vector. It is an immutable value and may be shared by
-// goroutines.
+// Optimizer updates one flat parameter vector. It is immutable and safe for concurrent use.
 type Optimizer struct {
 	params   int
 	windows  []Window
 	learned  []span  // the windows that are Learned; neighbours are joined
 	pieces   []piece // of an update
-	clip     float64 // largest global norm; 0 for no limit
+	clip     float64 // maximum global norm; 0 for no limit
 	schedule Schedule
 	rule     rule
 }
 
-// Window is a part of the flat vectors, usually one tensor, and says what changes it.
+// Window is a range of the flat vectors, usually one tensor, and describes how it is updated.
 type Window struct {
 	Lo, Hi int
-	Name   string // of the tensor, such as "dense/kernel"
-	Axes   int    // of its shape
+	Name   string // name of the tensor, such as "dense/kernel"
+	Axes   int    // number of axes of the tensor
 	Use    Use
-	// Momentum is the share of an Averaged window that a step keeps, in [0, 1):
-	// p = momentum·p + (1−momentum)·g, with g from the gradient.
+	// Momentum is the momentum of an Averaged window, in [0, 1): p = momentum·p + (1−momentum)·g, where g is its part of the gradient
+	// vector.
 	Momentum float64
-	// L1 and L2 are penalties: a step adds the gradient of L1·Σ|p| + L2·Σp² to that of the
-	// loss, before it is clipped, as in Keras.
+	// L1 and L2 are regularization factors. As in Keras, the gradient of L1·Σ|p| + L2·Σp² is added to that of the loss before
+	// clipping.
 	L1, L2 float64
 }
 
-// Use says what changes a window.
+// Use says how a window is updated.
 type Use byte
 
-// The optimizer changes Learned windows. Kept ones stay as they are. Averaged ones move
-// towards the numbers that the gradient has in their place.
+// Learned windows are updated by the optimizer. Kept windows are frozen. Averaged windows are moving averages of their part of the
+// gradient vector.
 const (
 	Learned Use = iota
 	Kept
@@ -85,9 +82,9 @@ type span struct {
 	steady bool // they are excluded from weight decay
 }
 
-// rule is the part of an optimizer that differs from the others.
+// rule is the update rule of an optimizer.
 type rule interface {
-	// slots returns the names of the vectors that the rule keeps.
+	// slots returns the names of the rule's state vectors.
 	slots() []string
 	// update changes the elements of s in all vectors. It may be called for several parts at
 	// the same time, and for those of one step in any order.
@@ -97,29 +94,27 @@ type rule interface {
 // spender is a rule that may overwrite the gradient.
 type spender interface{ spends() bool }
 
-// whole is a rule whose update has to get each tensor as a whole.
+// whole is a rule that must update each tensor in one call.
 type whole interface{ whole() }
 
-// New returns the optimizer of a spec for vectors of params elements. Gradients with a global
-// norm above clipNorm are scaled down to it; 0 is no limit. New panics if the spec is not
-// valid.
+// New returns the optimizer that spec describes, for params parameters. Gradients whose global norm exceeds clipNorm are scaled
+// down to that norm; 0 disables clipping. New panics if the spec is invalid.
 func New(spec Spec, params int, clipNorm float64) Optimizer {
 	return Over(spec, []Window{{Hi: params}}, clipNorm)
 }
 
-// Over is New for vectors whose windows differ in what changes them. Windows lie one after
-// another from 0 on, without gaps.
+// Over is like New for parameters that consist of several windows. The windows must be contiguous and start at 0.
 func Over(spec Spec, windows []Window, clipNorm float64) Optimizer {
 	return OfVersion(numerics.Newest, spec, windows, clipNorm)
 }
 
-// OfVersion is Over by the rules of a run's numerics version.
+// OfVersion is like Over for a given numerics version.
 func OfVersion(version int, spec Spec, windows []Window, clipNorm float64) Optimizer {
 	if err := spec.Validate(); err != nil {
 		panic("optim: " + err.Error())
 	}
 	if !(clipNorm >= 0) {
-		panic(fmt.Sprintf("optim: clipping at a norm of %v", clipNorm))
+		panic(fmt.Sprintf("optim: invalid clipping norm %v", clipNorm))
 	}
 	o := Optimizer{windows: windows, clip: clipNorm}
 	excluded := excludedBy(spec)
@@ -132,16 +127,16 @@ func OfVersion(version int, spec Spec, windows []Window, clipNorm float64) Optim
 	case Custom:
 		o.schedule, o.rule = s.Rate(), customRule{s}
 	default:
-		panic(fmt.Sprintf("optim: a spec of type %T", spec))
+		panic(fmt.Sprintf("optim: unsupported spec type %T", spec))
 	}
 	o.cut()
 	return o
 }
 
-// add adds the next window. steady says that its weights don't decay.
+// add adds the next window. noDecay excludes it from weight decay.
 func (o *Optimizer) add(w Window, steady bool) {
 	if w.Lo != o.params || w.Hi < w.Lo {
-		panic(fmt.Sprintf("optim: a window [%d, %d) after %d elements", w.Lo, w.Hi, o.params))
+		panic(fmt.Sprintf("optim: invalid window [%d, %d) after %d elements", w.Lo, w.Hi, o.params))
 	}
 	o.params = w.Hi
 	if w.Use != Learned || w.Lo == w.Hi {
@@ -154,14 +149,13 @@ func (o *Optimizer) add(w Window, steady bool) {
 	o.learned = append(o.learned, span{w.Lo, w.Hi, steady})
 }
 
-// ForRun returns the optimizer with the learning rates of a run of so many steps: see [Schedule.ForRun].
+// ForRun returns the optimizer with its schedule resolved for a run of the given number of steps: see [Schedule.ForRun].
 func (o Optimizer) ForRun(steps, stepsPerEpoch uint64) Optimizer {
 	o.schedule = o.schedule.ForRun(steps, stepsPerEpoch)
 	return o
 }
 
-// Slots returns the names of the vectors that the optimizer keeps, if any. All start as
-// zeros.
+// Slots returns the names of the optimizer's state vectors, if any. All are initialized to zeros.
 func (o Optimizer) Slots() []string { return o.rule.slots() }
 
 // LR returns the learning rate of a step; steps count from 0.
@@ -169,9 +163,8 @@ func (o Optimizer) LR(step, stepsPerEpoch uint64) float64 {
 	return o.schedule.At(step, stepsPerEpoch)
 }
 
-// Step updates params in place by the mean gradient grads. If the gradient is clipped, that
-// is scaled in place. slots are vectors in the order of Slots. Steps count from 0 without
-// gaps, since bias corrections depend on them.
+// Step updates params in place with the mean gradient grads. Clipping scales grads in place. slots holds the optimizer state, in
+// the order of Slots. Steps must be numbered consecutively from 0, because bias corrections depend on them.
 func (o Optimizer) Step(params, grads []float32, slots [][]float32, step, stepsPerEpoch uint64) {
 	u := o.Begin(o.LR(step, stepsPerEpoch), params, grads, slots, step)
 	for i := range u.Len() {
@@ -179,8 +172,8 @@ func (o Optimizer) Step(params, grads []float32, slots [][]float32, step, stepsP
 	}
 }
 
-// Begin starts a step with the caller's learning rate. The caller then does all pieces of the
-// update, in any order, and several at the same time if it likes.
+// Begin starts a step with the given learning rate. The caller must then apply every piece of the update, in any order and
+// possibly concurrently.
 func (o Optimizer) Begin(rate float64, params, grads []float32, slots [][]float32, step uint64) Update {
 	o.check(params, grads, slots)
 	u := Update{optimizer: o, params: params, grads: grads, slots: slots, rate: rate, step: step, factor: 1}
@@ -193,9 +186,8 @@ func (o Optimizer) Begin(rate float64, params, grads []float32, slots [][]float3
 	return u
 }
 
-// ByPieces reports whether a piece of an update depends only on its own elements of the
-// gradient, so that it can be done before the others are known. With clipping it depends on
-// the norm of the whole gradient.
+// ByPieces reports whether each piece of an update depends only on its own part of the gradient, so that it can be applied before
+// the rest is known. This is false with clipping, which needs the norm of the whole gradient.
 func (o Optimizer) ByPieces() bool { return o.clip == 0 }
 
 // Spends reports whether an update overwrites the gradient.
@@ -211,7 +203,7 @@ func (w *Window) prepared() bool {
 	return w.Use == Averaged || w.Use == Learned && (w.L1 != 0 || w.L2 != 0)
 }
 
-// prepare applies the average or the penalties of a window.
+// prepare applies the moving average or the regularization of a window.
 func (w *Window) prepare(p, g []float32) {
 	switch {
 	case w.Use == Averaged:
@@ -244,12 +236,12 @@ func regularize(g, p []float32, l1, l2 float32) {
 
 func (o Optimizer) check(params, grads []float32, slots [][]float32) {
 	if len(params) != o.params || len(grads) != o.params || len(slots) != len(o.rule.slots()) {
-		panic(fmt.Sprintf("optim: %d parameters, %d gradients and %d slots for an optimizer of %d and %d",
+		panic(fmt.Sprintf("optim: got %d parameters, %d gradients and %d state vectors, expected %d parameters and %d state vectors",
 			len(params), len(grads), len(slots), o.params, len(o.rule.slots())))
 	}
 	for _, s := range slots {
 		if len(s) != o.params {
-			panic(fmt.Sprintf("optim: a slot of %d elements for %d parameters", len(s), o.params))
+			panic(fmt.Sprintf("optim: state vector has %d elements, expected %d", len(s), o.params))
 		}
 	}
 }
@@ -268,15 +260,14 @@ func (o Optimizer) clipFactor(g []float32) float32 {
 	return float32(o.clip / norm)
 }
 
-// GlobalNorm returns the Euclidean norm of the whole vector. Squares of float32
-// are exact in float64; square i is added to lane i mod 8, in order, and the lanes
-// by a fixed tree. No gradient overflows it.
+// GlobalNorm returns the Euclidean norm of a vector. The result is reproducible: each square is exact in float64, square i is
+// added to lane i mod 8 in order, and the lanes are summed by a fixed tree. It cannot overflow.
 func GlobalNorm(g []float32) float64 { return math.Sqrt(kernel.SumSquares(g)) }
 
 // of returns the elements of a vector that lie in the span.
 func (s span) of(x []float32) []float32 { return x[s.lo:s.hi:s.hi] }
 
-// quiet replaces any NaN by the one that package kernel writes. Which NaN an overflowing step
+// quiet replaces any NaN by the canonical NaN. Which NaN an overflowing step
 // gives depends on the processor.
 func quiet(x float32) float32 {
 	if x != x {
@@ -287,13 +278,14 @@ func quiet(x float32) float32 {
 
 func sqrt(x float32) float32 { return float32(math.Sqrt(float64(x))) }
 
-// divisor is a root with epsilon, which keeps it above 0.
+// divisor is the denominator of RMSprop and Adagrad. Only numerics version 2 needs a choice here: it adds epsilon to the square
+// root.
 type divisor struct {
 	epsilon float32
-	under   bool // the root, as Keras has it; otherwise epsilon is added to the root
+	under   bool // epsilon is under the square root, as in Keras
 }
 
-// divisorOf returns the form of a numerics version.
+// divisorOf returns the divisor of a numerics version.
 func divisorOf(version int, epsilon float64) divisor {
 	return divisor{float32(epsilon), version > numerics.Released}
 }

@@ -6,13 +6,12 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// RMSprop divides gradients by the root of a moving mean of their squares (Tieleman and
-// Hinton 2012).
+// RMSprop divides each gradient by the square root of a moving average of its squares (Tieleman and Hinton 2012).
 type RMSprop struct {
-	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // a number or a [Schedule]
-	Rho          float64  `yaml:"rho" json:"rho"`                     // decay of the mean of squared gradients, in [0, 1)
-	Momentum     float64  `yaml:"momentum" json:"momentum"`           // share of the last update that is added to the next, in [0, 1)
-	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // added to the mean of squares before its root is taken, above 0
+	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // learning rate: a number or a [Schedule]
+	Rho          float64  `yaml:"rho" json:"rho"`                     // decay rate of the moving average of squared gradients, in [0, 1)
+	Momentum     float64  `yaml:"momentum" json:"momentum"`           // momentum factor, in [0, 1)
+	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // small constant for numerical stability, added under the square root; above 0
 }
 
 // Kind returns "rmsprop".
@@ -47,7 +46,7 @@ type rmsprop struct {
 
 func (r *rmsprop) slots() []string { return r.names }
 
-// spends implements spender: with momentum, d overwrites the gradient.
+// spends implements gradOverwriter: with momentum, d overwrites the gradient.
 func (r *rmsprop) spends() bool { return r.momentum != 0 }
 
 func (r *rmsprop) update(s span, params, grads []float32, slots [][]float32, rate float64, _ uint64) {

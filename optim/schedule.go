@@ -10,8 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Schedule is the learning rate of each step. A job file has a number for a constant rate,
-// or a map of the fields below.
+// Schedule is a learning rate schedule. In a job file it is a number for a constant rate, or a map of the fields below.
 //
 //	       warm-up     decay
 //	initial   ╭─────────╮
@@ -20,40 +19,39 @@ import (
 //	       ╱
 //	step 0 ╱  W       W+D
 //
-// In the W steps of the warm-up the rate rises in a straight line from initial/(W+1) to
-// initial. The decay follows, of length D; s counts its steps. Where no D is given, the decay
-// takes the rest of the run, so that its end is that of the last step.
+// During the W warm-up steps the rate increases linearly from initial/(W+1) to initial. Then it decays over D steps; s is the
+// number of steps since the warm-up. If D is not given, the decay lasts until the last step of the run.
 type Schedule struct {
-	Name         string  `yaml:"schedule" json:"schedule"`                                   // one of [Schedules]
-	Initial      float64 `yaml:"initial" json:"initial"`                                     // the rate after the warm-up, above 0
-	WarmupSteps  uint64  `yaml:"warmup_steps,omitempty" json:"warmup_steps,omitempty"`       // length W of the warm-up
-	WarmupEpochs uint64  `yaml:"warmup_epochs,omitempty" json:"warmup_epochs,omitempty"`     // W in epochs instead
-	WarmupRatio  float64 `yaml:"warmup_ratio,later,omitempty" json:"warmup_ratio,omitempty"` // W as a share of all steps of the run, in [0, 1)
-	DecaySteps   uint64  `yaml:"decay_steps,omitempty" json:"decay_steps,omitempty"`         // length D of the decay
-	DecayEpochs  uint64  `yaml:"decay_epochs,omitempty" json:"decay_epochs,omitempty"`       // D in epochs instead
-	DecayRate    float64 `yaml:"decay_rate,omitempty" json:"decay_rate,omitempty"`           // of "step" and "exponential": the factor, in (0, 1]
-	Alpha        float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`                     // of "cosine" and "linear": the share of Initial that is left at the end, in [0, 1]
+	Name         string  `yaml:"schedule" json:"schedule"`                                   // type of the schedule, one of [Schedules]
+	Initial      float64 `yaml:"initial" json:"initial"`                                     // learning rate at the end of the warm-up, above 0
+	WarmupSteps  uint64  `yaml:"warmup_steps,omitempty" json:"warmup_steps,omitempty"`       // length W of the warm-up, in steps
+	WarmupEpochs uint64  `yaml:"warmup_epochs,omitempty" json:"warmup_epochs,omitempty"`     // length of the warm-up in epochs, instead of warmup_steps
+	WarmupRatio  float64 `yaml:"warmup_ratio,later,omitempty" json:"warmup_ratio,omitempty"` // length of the warm-up as a fraction of the run's steps, in [0, 1)
+	DecaySteps   uint64  `yaml:"decay_steps,omitempty" json:"decay_steps,omitempty"`         // length D of the decay, in steps
+	DecayEpochs  uint64  `yaml:"decay_epochs,omitempty" json:"decay_epochs,omitempty"`       // length of the decay in epochs, instead of decay_steps
+	DecayRate    float64 `yaml:"decay_rate,omitempty" json:"decay_rate,omitempty"`           // for "step" and "exponential": the decay factor, in (0, 1]
+	Alpha        float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`                     // for "cosine" and "linear": the final rate as a fraction of Initial, in [0, 1]
 
-	Boundaries []uint64  `yaml:"boundaries,later,omitempty" json:"boundaries,omitempty"` // of "piecewise": ascending numbers of steps
-	Values     []float64 `yaml:"values,later,omitempty" json:"values,omitempty"`         // of "piecewise": the rate after each boundary
+	Boundaries []uint64  `yaml:"boundaries,later,omitempty" json:"boundaries,omitempty"` // for "piecewise": the steps at which the rate changes, in ascending order
+	Values     []float64 `yaml:"values,later,omitempty" json:"values,omitempty"`         // for "piecewise": the rate after each boundary
 }
 
-// Schedules lists the names that a Schedule may have.
+// Schedules returns the valid names of a Schedule.
 func Schedules() []string {
 	return []string{
 		"constant",    // Initial
-		"step",        // Initial · DecayRate^floor(s/D): falls once every D steps
+		"step",        // Initial · DecayRate^floor(s/D): drops every D steps
 		"exponential", // Initial · DecayRate^(s/D)
-		"cosine",      // from Initial to Initial · Alpha along half a cosine wave of D steps
-		"linear",      // from Initial to Initial · Alpha in a straight line of D steps
+		"cosine",      // cosine decay from Initial to Initial · Alpha over D steps
+		"linear",      // linear decay from Initial to Initial · Alpha over D steps
 		"piecewise",   // Initial up to s = Boundaries[0], then Values[0] up to Boundaries[1], and so on
 	}
 }
 
-// Constant returns the schedule that a plain number stands for.
+// Constant returns a schedule with a constant learning rate.
 func Constant(rate float64) Schedule { return Schedule{Name: "constant", Initial: rate} }
 
-// IsConstant reports whether a plain number describes the schedule completely.
+// IsConstant reports whether the schedule is a plain constant learning rate.
 func (s Schedule) IsConstant() bool { return s.Name == "constant" && s.isPlain() }
 
 // isPlain reports whether no field but name and initial is set.
@@ -62,7 +60,7 @@ func (s Schedule) isPlain() bool {
 		len(s.Boundaries) == 0 && len(s.Values) == 0
 }
 
-// FollowsRun reports whether the rate of a step depends on how long the run is.
+// FollowsRun reports whether the schedule depends on the total number of steps in the run.
 func (s Schedule) FollowsRun() bool { return s.WarmupRatio > 0 || s.fillsRun() }
 
 // fillsRun reports whether the decay takes the rest of the run.
@@ -72,8 +70,8 @@ func (s Schedule) canFillRun() bool {
 	return s.Name == "cosine" || s.Name == "linear" || s.Name == "exponential"
 }
 
-// ForRun returns the schedule of a run of so many steps, with lengths in steps in place of those that follow the run. A share
-// of them is rounded up, as Hugging Face's Trainer does.
+// ForRun resolves the schedule for a run of the given number of steps: lengths that depend on the run are replaced by numbers of
+// steps. A warm-up ratio is rounded up, as in Hugging Face's Trainer.
 func (s Schedule) ForRun(steps, stepsPerEpoch uint64) Schedule {
 	if s.WarmupRatio > 0 {
 		s.WarmupSteps, s.WarmupRatio = uint64(math.Ceil(float64(s.WarmupRatio*float64(steps)))), 0
@@ -88,7 +86,7 @@ func (s Schedule) warmup(stepsPerEpoch uint64) uint64 {
 	return s.WarmupSteps + s.WarmupEpochs*stepsPerEpoch
 }
 
-// At returns the learning rate of a step; steps count from 0. A schedule that follows the run has to come from ForRun.
+// At returns the learning rate of a step, counted from 0. A schedule that depends on the run must be resolved by ForRun first.
 func (s Schedule) At(step, stepsPerEpoch uint64) float64 {
 	warmup := s.warmup(stepsPerEpoch)
 	if step < warmup {
@@ -110,7 +108,7 @@ func (s Schedule) At(step, stepsPerEpoch uint64) float64 {
 		left := 1 - min(float64(step-warmup)/float64(decay), 1)
 		return float64(s.Initial * (s.Alpha + float64((1-s.Alpha)*left)))
 	}
-	panic(fmt.Sprintf("optim: a schedule named %q", s.Name))
+	panic(fmt.Sprintf("optim: unknown schedule %q", s.Name))
 }
 
 // piece returns the rate of a piecewise schedule, step steps after the warm-up.
@@ -145,8 +143,8 @@ func (s Schedule) validate() error {
 
 func (s Schedule) checkWarmup() error {
 	return errors.Join(checkLength("warmup", s.WarmupSteps, s.WarmupEpochs),
-		field.Check(s.WarmupRatio >= 0 && s.WarmupRatio < 1, "warmup_ratio", s.WarmupRatio, "a share of all steps, from 0 to below 1"),
-		field.Check(s.WarmupRatio == 0 || s.WarmupSteps|s.WarmupEpochs == 0, "warmup_ratio", s.WarmupRatio, "either it or warmup_steps or warmup_epochs"))
+		field.Check(s.WarmupRatio >= 0 && s.WarmupRatio < 1, "warmup_ratio", s.WarmupRatio, "a fraction of all steps, at least 0 and less than 1"),
+		field.Check(s.WarmupRatio == 0 || s.WarmupSteps|s.WarmupEpochs == 0, "warmup_ratio", s.WarmupRatio, "only one of warmup_ratio, warmup_steps and warmup_epochs"))
 }
 
 // checkDecay checks the fields of schedules that decay, and that others don't have them.
@@ -177,7 +175,7 @@ func (s Schedule) checkPieces() error {
 	}
 	ascending := slices.IsSorted(s.Boundaries) && len(slices.Compact(slices.Clone(s.Boundaries))) == len(s.Boundaries)
 	err := errors.Join(
-		field.Check(ascending, "boundaries", s.Boundaries, "ascending steps"),
+		field.Check(ascending, "boundaries", s.Boundaries, "steps in ascending order"),
 		field.Check(len(s.Values) == len(s.Boundaries), "values", s.Values, "one for each of the %d boundaries", len(s.Boundaries)))
 	for i, v := range s.Values {
 		err = errors.Join(err, checkPositive(fmt.Sprintf("values[%d]", i), v))
@@ -195,7 +193,7 @@ func (s Schedule) unused(name string, value any, ok bool) error {
 func checkLength(name string, steps, epochs uint64) error {
 	const most = 1 << 31
 	return errors.Join(
-		field.Check(steps == 0 || epochs == 0, name+"_epochs", epochs, "either it or %s_steps", name),
+		field.Check(steps == 0 || epochs == 0, name+"_epochs", epochs, "only one of %s_steps and %[1]s_epochs", name),
 		field.Check(steps <= most, name+"_steps", steps, "at most %d", most),
 		field.Check(epochs <= most, name+"_epochs", epochs, "at most %d", most))
 }

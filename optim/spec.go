@@ -8,18 +8,16 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec describes an optimizer and its numbers: a *SGD, *Adam, *AdamW, *RMSprop, *Adagrad or
-// *Lamb.
+// Spec describes an optimizer and its hyperparameters: a *SGD, *Adam, *AdamW, *RMSprop, *Adagrad or *Lamb.
 type Spec interface {
-	// Kind is the optimizer's name in a job file, such as "adam".
+	// Kind returns the optimizer's name in a job file, such as "adam".
 	Kind() string
-	// Validate returns an error for each wrong field, joined by errors.Join.
+	// Validate returns one error per invalid field, joined by errors.Join.
 	Validate() error
 }
 
-// kinds are the optimizers that a job file can name, with Keras' defaults. To add one, write
-// a file with its Spec, which has to be a maker, and a line here; docs/guides/adding-a-layer.md says
-// what else belongs to it.
+// kinds maps the optimizer names of a job file to specs with Keras' defaults. To add one, put its Spec, which must implement
+// maker, in a new file and add a line here; docs/guides/adding-a-layer.md lists the other steps.
 var kinds = map[string]func() Spec{
 	"adagrad": func() Spec { return &Adagrad{Constant(0.001), 0.1, 1e-7} },
 	"adam":    func() Spec { return &Adam{Constant(0.001), 0.9, 0.999, 1e-7} },
@@ -29,16 +27,16 @@ var kinds = map[string]func() Spec{
 	"sgd":     func() Spec { return &SGD{Constant(0.01), 0, false} },
 }
 
-// maker is a Spec that New knows.
+// maker is the Spec of a built-in optimizer.
 type maker interface {
 	// make returns the learning rate, and the rule of a numerics version for vectors with such windows.
 	make(windows []Window, version int) (Schedule, rule)
 }
 
-// Kinds lists the kinds that NewSpec knows.
+// Kinds returns the optimizer kinds that NewSpec accepts.
 func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 
-// NewSpec returns the spec of a kind with Keras' defaults, and whether there is such a kind.
+// NewSpec returns a spec of the given kind with Keras' defaults, and reports whether the kind exists.
 func NewSpec(kind string) (Spec, bool) {
 	make, ok := kinds[kind]
 	if !ok {
@@ -49,17 +47,17 @@ func NewSpec(kind string) (Spec, bool) {
 
 const maxFloat32 = math.MaxFloat32
 
-// checkFraction wants [0, 1), in float32 too, where 1−1e-9 is 1.
+// checkFraction requires [0, 1), also in float32, where 1−1e-9 rounds to 1.
 func checkFraction(name string, x float64) error {
-	return field.Check(x >= 0 && float32(x) < 1, name, x, "a number from 0 to below 1")
+	return field.Check(x >= 0 && float32(x) < 1, name, x, "at least 0 and less than 1")
 }
 
-// checkPositive wants a number above 0 that float32 can hold.
+// checkPositive requires a number above 0 that fits a float32.
 func checkPositive(name string, x float64) error {
 	return field.Check(float32(x) > 0 && float32(x) <= maxFloat32, name, x, "a number above 0")
 }
 
-// checkNotNegative wants a number of at least 0 that float32 can hold.
+// checkNotNegative requires a number of at least 0 that fits a float32.
 func checkNotNegative(name string, x float64) error {
 	return field.Check(x >= 0 && float32(x) <= maxFloat32, name, x, "a number of at least 0")
 }

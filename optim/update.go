@@ -2,15 +2,15 @@ package optim
 
 import "github.com/dlnode/dlnode/internal/compute/kernel"
 
-// Update is one step of an Optimizer, cut into pieces that read and write different elements.
-// They can be done in any order, and on several threads.
+// Update is one step of an Optimizer, split into pieces that access disjoint elements. The pieces may be applied in any order, and
+// concurrently.
 type Update struct {
 	optimizer     Optimizer
 	params, grads []float32
 	slots         [][]float32
 	rate          float64
 	step          uint64
-	factor        float32 // that clips the gradient; 1 for none
+	factor        float32 // clipping factor of the gradient; 1 for none
 }
 
 // piece is a part of the flat vectors.
@@ -20,16 +20,15 @@ type piece struct {
 	learned []span   // cut to the piece
 }
 
-// pieceLen bounds the elements of a piece, unless the rule needs whole tensors: some ten
-// microseconds of work, on vectors that fit a cache.
+// pieceLen bounds the elements of a piece, unless the rule needs whole tensors: tens of microseconds of work, on vectors that fit
+// in the cache.
 const pieceLen = 1 << 15
 
-// fewPieces is about how many pieces a small model has, so that threads can share them, and some can
-// be done before all of the gradient is known.
+// fewPieces is roughly the number of pieces of a small model, so that they can run in parallel, and some before the whole gradient
+// is known.
 const fewPieces = 8
 
-// pieceUnit divides the lengths of pieces, so that they have whole vectors and cache lines; that of the last one
-// may be any.
+// pieceUnit is the granularity of pieces, so that all but the last consist of whole SIMD vectors and cache lines.
 const pieceUnit = 128
 
 // cut makes the pieces.
@@ -65,14 +64,13 @@ func (o *Optimizer) piece(lo, hi int) {
 // Len returns the number of pieces.
 func (u *Update) Len() int { return len(u.optimizer.pieces) }
 
-// Span returns the elements [lo, hi) that piece i reads and writes, in all vectors.
-// Pieces lie end to end from 0.
+// Span returns the range [lo, hi) that piece i reads and writes in all vectors. The pieces are contiguous and start at 0.
 func (u *Update) Span(i int) (lo, hi int) {
 	p := &u.optimizer.pieces[i]
 	return p.lo, p.hi
 }
 
-// Do does piece i. The caller does each piece once.
+// Do applies piece i. The caller must apply each piece exactly once.
 func (u *Update) Do(i int) {
 	p := &u.optimizer.pieces[i]
 	if u.optimizer.clip == 0 {

@@ -131,7 +131,7 @@ func TestPiecesMayBeDoneInAnyOrder(t *testing.T) {
 }
 
 // Processors disagree on the sign of a NaN that they make, and states are compared by
-// their bits: whatever a step overflows to, only the one NaN is kept.
+// their bits: whatever a step overflows to, only the canonical NaN is kept.
 func TestAStepLeavesOneKindOfNaN(t *testing.T) {
 	inf := float32(math.Inf(1))
 	odd := []float32{inf, -inf, 3e38, -3e38, 1e30, 0, 1, math.Float32frombits(0xffc00001)}

@@ -5,20 +5,20 @@ import (
 	"fmt"
 )
 
-// Range is a run of microbatches [Lo, Hi) of one step.
+// Range is a range of microbatches [Lo, Hi) of one step.
 type Range struct{ Lo, Hi int }
 
 // Len returns the number of microbatches in the range.
 func (r Range) Len() int { return r.Hi - r.Lo }
 
-// Speed is how fast a rank computes.
+// Speed describes the compute speed of a rank.
 type Speed struct {
-	Wave    float64 // time in which each thread computes one microbatch, in any unit; more than 0
+	Wave    float64 // time for each thread to compute one microbatch, in any unit; must be positive
 	Threads int     // at least 1
 }
 
-// Takes returns the time for n microbatches. Each thread computes one at a time, in waves. If the last wave has fewer
-// microbatches than there are threads, these share them, but for the part unshared of the work.
+// Takes returns the estimated time for n microbatches. They are computed in waves of one per thread. If the last wave has fewer
+// microbatches than there are threads, all threads share its work, except for a serial fraction.
 func (s Speed) Takes(n int) float64 {
 	waves := float64(n / s.Threads)
 	if rest := n % s.Threads; rest > 0 {
@@ -27,24 +27,23 @@ func (s Speed) Takes(n int) float64 {
 	return float64(waves * s.Wave)
 }
 
-// unshared is the part of a microbatch's time that more threads don't shorten, as in Amdahl's law. It is a few percent for large
-// networks, and all for the smallest. It matters only for what a rank is expected to take with another number of microbatches than
-// it has been measured with. A larger value would take work from a slightly slower rank with many threads, and give it back after the
-// next measurement.
+// unshared is the serial fraction of a microbatch's time, as in Amdahl's law. It is a few percent for large networks, and 1 for
+// the smallest. It only affects the estimate for a number of microbatches other than the measured one. A larger value would take
+// work from a slightly slower rank with many threads, and give it back after the next measurement.
 const unshared = 0.02
 
-// Assign distributes the microbatches of a step such that the slowest rank is done as early as possible. result[rank] is the range
-// of a rank. The ranges are contiguous, in the order of the ranks, and cover every microbatch once.
+// Assign distributes the microbatches of a step so that the slowest rank finishes as early as possible. It returns one range per
+// rank. The ranges are contiguous, in rank order, and cover every microbatch once.
 //
-// Each microbatch goes to the rank that would be done first with it; of equals, to the one with the fewest microbatches, then to
-// the lowest. So ranks of equal speed differ by one microbatch at most, and with more ranks than microbatches some ranges are
+// Each microbatch goes to the rank that would finish it first; ties go to the rank with the fewest microbatches, then to the
+// lowest rank. Ranks of equal speed therefore differ by at most one microbatch. With more ranks than microbatches, some ranges are
 // empty.
 //
-// rotation moves the ranges by that number of ranks. With two ranks or more, a rotation of 1 has every microbatch computed by
-// another rank. No result of training depends on speeds or rotation.
+// rotation shifts the ranges by that many ranks. With two or more ranks, a rotation of 1 moves every microbatch to a different
+// rank. Training results depend on neither speeds nor rotation.
 func Assign(microbatches int, speeds []Speed, rotation int) []Range {
 	if microbatches < 0 || len(speeds) == 0 {
-		panic(fmt.Sprintf("shard: assign %d microbatches to %d ranks", microbatches, len(speeds)))
+		panic(fmt.Sprintf("shard: cannot assign %d microbatches to %d ranks", microbatches, len(speeds)))
 	}
 	ranges := make([]Range, len(speeds))
 	at := 0
@@ -55,7 +54,7 @@ func Assign(microbatches int, speeds []Speed, rotation int) []Range {
 	return rotate(ranges, rotation)
 }
 
-// rotate gives each rank the range of the rank by places further on.
+// rotate gives rank r the range of rank r+by.
 func rotate(ranges []Range, by int) []Range {
 	n := len(ranges)
 	rotated := make([]Range, n)
@@ -70,7 +69,7 @@ func counts(microbatches int, speeds []Speed) []int {
 	q := make(queue, len(speeds))
 	for rank, s := range speeds {
 		if !(s.Wave > 0) || s.Threads < 1 {
-			panic(fmt.Sprintf("shard: rank %d needs %v for a microbatch on each of %d threads", rank, s.Wave, s.Threads))
+			panic(fmt.Sprintf("shard: invalid speed of rank %d: time %v on %d threads", rank, s.Wave, s.Threads))
 		}
 		q[rank] = worker{speed: s, rank: rank, done: s.Takes(1)}
 	}

@@ -5,32 +5,31 @@ import (
 	"slices"
 )
 
-// Pace distributes microbatches by the measured speeds of the ranks of a view. The ranks exchange their times with every step, so
-// all of them compute the same distribution without another message. It decides which rank computes what and how long that takes,
-// never the result.
+// Pace balances the load among the ranks of a view by their measured speeds. The ranks exchange their timings in every step, so
+// all compute the same assignment without extra messages. It affects which rank computes what and how long a step takes, never the
+// result.
 //
-// The speed of a rank is the median of its last paceMemory steps, so that a few steps in which the machine did something else do
-// not count. The speeds in force are replaced only if that makes a step shorter by more than paceGain, since a rank that gets other
-// microbatches has read the wrong samples ahead. If the last paceWindow steps alone promise more than paceJump, a rank has become
-// slower or faster, and older times are forgotten.
+// The speed of a rank is the median over its last 21 steps, which ignores brief slowdowns. The assignment changes only if that
+// shortens a step by more than 10%, because a rank that gets different microbatches has prefetched the wrong samples. If the last
+// 7 steps alone promise more than 50%, the speed of a rank has changed, and older timings are discarded.
 type Pace struct {
 	waves   [][]float64 // times of the last steps by rank, as Speed.Wave; none if a rank has computed nothing
 	threads []int       // by rank
-	speeds  []Speed     // in force
-	since   int         // steps since they came into force
+	speeds  []Speed     // currently in effect
+	since   int         // steps since they took effect
 
 	assigned               []Range // the last result of Assign, for these arguments
 	microbatches, rotation int
 }
 
 const (
-	paceWindow = 7              // steps, also between two looks at the speeds
+	paceWindow = 7              // steps; also the interval at which speeds are reconsidered
 	paceMemory = 3 * paceWindow // steps
-	paceGain   = 0.10           // part of a step's time
-	paceJump   = 0.50           // part of a step's time
+	paceGain   = 0.10           // fraction of a step's time
+	paceJump   = 0.50           // fraction of a step's time
 )
 
-// NewPace returns the pace of a new view. All ranks get the same number of microbatches at first.
+// NewPace returns the Pace for a new view. It starts with an even assignment.
 func NewPace(world int) *Pace {
 	p := &Pace{waves: make([][]float64, world), threads: make([]int, world), speeds: make([]Speed, world)}
 	for rank := range world {
@@ -39,7 +38,7 @@ func NewPace(world int) *Pace {
 	return p
 }
 
-// Assign distributes the microbatches of a step: see the function Assign. The caller must not change the result.
+// Assign distributes the microbatches of a step: see the function [Assign]. The caller must not modify the result.
 func (p *Pace) Assign(microbatches, rotation int) []Range {
 	if p.assigned == nil || p.microbatches != microbatches || p.rotation != rotation {
 		p.assigned, p.microbatches, p.rotation = Assign(microbatches, p.speeds, rotation), microbatches, rotation
@@ -47,17 +46,17 @@ func (p *Pace) Assign(microbatches, rotation int) []Range {
 	return p.assigned
 }
 
-// Work is the time that a rank needed for a step.
+// Work is a rank's timing for one step.
 type Work struct {
-	Nanos   uint64 // from the start to the end of its last microbatch
-	Threads int    // that computed; 0 counts as 1
+	Nanos   uint64 // nanoseconds from the start to the end of its last microbatch
+	Threads int    // number of compute threads; 0 counts as 1
 }
 
-// Observe takes the times of all ranks for a step, with the ranges that they computed. It reports whether the next step is
-// distributed differently.
+// Observe records the timings of all ranks for a step, with the ranges that they computed. It reports whether the assignment
+// changes for the next step.
 func (p *Pace) Observe(ranges []Range, work []Work) (changed bool) {
 	if len(ranges) != len(p.waves) || len(work) != len(p.waves) {
-		panic(fmt.Sprintf("shard: %d ranges and %d times of %d ranks", len(ranges), len(work), len(p.waves)))
+		panic(fmt.Sprintf("shard: got %d ranges and %d timings for %d ranks", len(ranges), len(work), len(p.waves)))
 	}
 	microbatches := 0
 	for rank, r := range ranges {
@@ -77,7 +76,7 @@ func (p *Pace) Observe(ranges []Range, work []Work) (changed bool) {
 	return true
 }
 
-// gain returns which part of a step's time would be saved if the microbatches were distributed for these speeds.
+// gain returns the fraction of a step's time that an assignment for these speeds would save.
 func (p *Pace) gain(microbatches int, speeds []Speed) float64 {
 	now := slowest(p.Assign(microbatches, 0), speeds)
 	if now == 0 {
@@ -93,7 +92,7 @@ func (p *Pace) forget() {
 	}
 }
 
-// learn adds a rank's time for a step. The times of a rank without work shrink, until it gets some again.
+// learn records a rank's time for a step. The times of an idle rank decay until it is assigned work again.
 func (p *Pace) learn(rank, n int, w Work) {
 	seen := p.waves[rank]
 	if n == 0 {
@@ -110,7 +109,7 @@ func (p *Pace) learn(rank, n int, w Work) {
 	p.waves[rank] = append(seen, max(1, float64(w.Nanos))/waves)
 }
 
-// learned returns the speeds by the last steps at most. A rank without times counts as fast as the others.
+// learned returns the speeds over at most the given number of recent steps. A rank without timings counts as fast as the others.
 func (p *Pace) learned(steps int) []Speed {
 	speeds := make([]Speed, len(p.waves))
 	var known []float64
@@ -131,7 +130,7 @@ func (p *Pace) learned(steps int) []Speed {
 // latest returns the last n values, or all if they are fewer.
 func latest(values []float64, n int) []float64 { return values[max(0, len(values)-n):] }
 
-// median returns the middle value, the lower of two; 1 of none.
+// median returns the lower median, or 1 if there are no values.
 func median(values []float64) float64 {
 	if len(values) == 0 {
 		return 1

@@ -11,8 +11,8 @@ import (
 // there are twice as many.
 const rounds = 8
 
-// Permutation is the order of the samples in one epoch: a bijection of [0, n) that depends on the seed and the epoch. Its memory
-// does not grow with n, and any position takes constant time.
+// Permutation is the shuffled order of the samples in one epoch: a bijection of [0, n) that depends on the seed and the epoch. It
+// needs constant memory, and constant time to look up any position.
 //
 // It is a Feistel network on the fewest bits that hold n, with round keys from Philox. A result outside [0, n) is permuted again
 // until it is inside (cycle walking: Black and Rogaway, "Ciphers with arbitrary finite domains", 2002). That takes less than two
@@ -26,7 +26,7 @@ type Permutation struct {
 // NewPermutation returns the order of n samples in an epoch.
 func NewPermutation(seed, epoch uint64, n int) Permutation {
 	if n < 0 {
-		panic(fmt.Sprintf("shard: an order of %d samples", n))
+		panic(fmt.Sprintf("shard: cannot shuffle %d samples", n))
 	}
 	width := uint(0)
 	if n > 0 {
@@ -44,7 +44,7 @@ func NewPermutation(seed, epoch uint64, n int) Permutation {
 func (p *Permutation) At(i int) int {
 	x := uint64(i)
 	if x >= p.n {
-		panic(fmt.Sprintf("shard: position %d of %d samples", i, p.n))
+		panic(fmt.Sprintf("shard: position %d out of range for %d samples", i, p.n))
 	}
 	for {
 		if x = p.pass(x); x < p.n {
@@ -53,8 +53,7 @@ func (p *Permutation) At(i int) int {
 	}
 }
 
-// fill sets dst to the samples at the positions from first on. It takes four at a time through the network, since the steps of
-// a single one wait for each other.
+// fill sets dst to the samples at the positions from first on. It interleaves four positions to hide the latency of the rounds.
 func (p *Permutation) fill(dst []int, first int) {
 	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1
 	for ; len(dst) >= 4; dst, first = dst[4:], first+4 {
@@ -90,8 +89,8 @@ func (p *Permutation) pass(x uint64) uint64 {
 	return h<<p.lo | l
 }
 
-// Mix spreads a sample's id over 64 bits, so that different sets of samples have different sums of mixed ids mod 2^64; the sums of
-// plain ids are equal for {1, 4} and {2, 3}. It is a bijection (SplitMix64: Steele, Lea, Flood, 2014).
+// Mix hashes a sample ID to 64 bits, so that different sets of samples have different sums mod 2^64; plain IDs would give equal
+// sums for {1, 4} and {2, 3}. It is a bijection (SplitMix64: Steele, Lea, Flood, 2014).
 func Mix(id uint64) uint64 { return scramble(id + 0x9e3779b97f4a7c15) }
 
 // scramble is the finaliser of SplitMix64.

@@ -1,5 +1,5 @@
-// Package shard decides which samples belong to which step, microbatch and rank. The world size appears only in the last of its
-// three parts:
+// Package shard is the low-level, deterministic sampler that assigns samples to steps, microbatches and ranks; most users don't
+// need it, because package train uses it for them. Only the last of its three parts depends on the world size:
 //
 //	Permutation  which sample is at position i of an epoch    from (seed, epoch)
 //	Plan         which positions are microbatch m of step t   from (t, m)
@@ -10,11 +10,11 @@
 //	mb     │  0  │  1  │ │  0  │  1  │ │ 0 │       of Micro samples, the last may be short
 //	rank   │  0  │  1  │ │  0  │  1  │ │ 0 │       changes with every view
 //
-// All nodes compute the same from values that they have, so nothing is sent, and a step that is repeated by fewer nodes has the
-// same samples.
+// Every node computes the same assignment locally, without communication, and a step that is retried with fewer nodes has the same
+// samples.
 //
-// Architecture invariant: this package does not know what a sample is. The caller passes a function that returns the ids of the
-// records that were read, so that IDSum compares the plan with them and not with itself.
+// Architecture invariant: this package does not know what a sample is. The caller reports the IDs of the records that it actually
+// read, so that IDSum compares the plan with them and not with itself.
 package shard
 
 import (
@@ -22,11 +22,11 @@ import (
 	"slices"
 )
 
-// Plan is the order of training. Each epoch has every sample once, in an order that depends on the seed and the epoch.
+// Plan is the sample order of training. Each epoch visits every sample once, in an order that depends on the seed and the epoch.
 type Plan struct {
-	N      int // samples in the data set
-	Global int // samples of a step
-	Micro  int // samples of a microbatch, the unit of work
+	N      int // number of samples in the data set
+	Global int // global batch size
+	Micro  int // microbatch size; a microbatch is the unit of work
 	Seed   uint64
 }
 
@@ -43,7 +43,7 @@ func (p Plan) Validate() error {
 	return nil
 }
 
-// StepsPerEpoch returns the number of steps in an epoch, a short one included.
+// StepsPerEpoch returns the number of steps in an epoch, including a final partial batch.
 func (p Plan) StepsPerEpoch() int { return ceil(p.N, p.Global) }
 
 // Epoch returns the epoch that a step belongs to; both count from 0.
@@ -64,10 +64,10 @@ func (p Plan) Count(step uint64) int {
 // Microbatches returns the number of microbatches of a step. Only the last may have fewer than Micro samples; none is empty.
 func (p Plan) Microbatches(step uint64) int { return ceil(p.Count(step), p.Micro) }
 
-// MaxMicrobatches returns the greatest number of microbatches of a step, which is the number of terms in its exact sums.
+// MaxMicrobatches returns the maximum number of microbatches in a step, which is the number of terms in its exact sums.
 func (p Plan) MaxMicrobatches() int { return ceil(min(p.Global, p.N), p.Micro) }
 
-// Samples returns the samples of one microbatch in order. It uses the memory of dst if that is large enough.
+// Samples returns the sample IDs of one microbatch in order. It reuses dst if that is large enough.
 func (p Plan) Samples(step uint64, mb int, dst []int) []int {
 	lo, hi := p.StepRange(step)
 	a, b := slice(lo, hi, p.Micro, mb)
@@ -77,8 +77,8 @@ func (p Plan) Samples(step uint64, mb int, dst []int) []int {
 	return dst
 }
 
-// IDSum returns the sum mod 2^64 of the mixed ids of a step's samples. Every rank compares it with that of the samples that the
-// ranks have loaded.
+// IDSum returns the sum mod 2^64 of the hashed IDs (see [Mix]) of a step's samples. Every rank compares it with the sum over the
+// samples that the ranks actually loaded.
 func (p Plan) IDSum(step uint64, id func(sample int) uint64) uint64 {
 	lo, hi := p.StepRange(step)
 	order := NewPermutation(p.Seed, p.Epoch(step), p.N)
@@ -94,8 +94,8 @@ func (p Plan) IDSum(step uint64, id func(sample int) uint64) uint64 {
 	return sum
 }
 
-// EvalPlan is the order of an evaluation: N samples in the order of the data set, in microbatches of Micro samples. No result
-// depends on Micro.
+// EvalPlan is the sample order of an evaluation: N samples, unshuffled, in microbatches of Micro samples. Results don't depend on
+// Micro.
 type EvalPlan struct {
 	N     int
 	Micro int
@@ -107,7 +107,7 @@ func (p EvalPlan) Microbatches() int { return ceil(p.N, p.Micro) }
 // Range returns the samples [lo, hi) of one microbatch.
 func (p EvalPlan) Range(mb int) (lo, hi int) { return slice(0, p.N, p.Micro, mb) }
 
-// IDSum returns the sum mod 2^64 of the mixed ids of all samples.
+// IDSum returns the sum mod 2^64 of the hashed IDs of all samples.
 func (p EvalPlan) IDSum(id func(sample int) uint64) uint64 {
 	sum := uint64(0)
 	for i := range p.N {
@@ -119,7 +119,7 @@ func (p EvalPlan) IDSum(id func(sample int) uint64) uint64 {
 // slice returns part i of [lo, hi) in parts of a size; the last may be shorter.
 func slice(lo, hi, size, i int) (a, b int) {
 	if i < 0 || i >= ceil(hi-lo, size) {
-		panic(fmt.Sprintf("shard: there is no microbatch %d of %d samples in microbatches of %d", i, hi-lo, size))
+		panic(fmt.Sprintf("shard: microbatch %d out of range for %d samples in microbatches of %d", i, hi-lo, size))
 	}
 	a = lo + i*size
 	return a, a + min(size, hi-a)

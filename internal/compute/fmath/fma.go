@@ -4,7 +4,7 @@ import "math"
 
 const (
 	signBit   = 1 << 63
-	tailMask  = 1<<29 - 1                  // bits of a float64 that a float32 lacks
+	tailMask  = 1<<29 - 1                  // the bits of a float64 that don't fit a float32
 	halfway   = 1 << 28                    // a tail in the middle between two float32
 	minNormal = uint64(1023-126) << 52     // bits of 2^-126, float32's smallest normal
 	nan64     = uint64(0x7ff8000000000000) // a quiet NaN

@@ -1,5 +1,5 @@
-// Package fmath holds the scalar functions that training uses. They give the same bits on every
-// machine, for every compiler setting.
+// Package fmath provides the scalar math functions that training uses. Their results are bit-identical on every machine and for
+// every compiler setting.
 //
 // Package math can't give that. Its Exp is hand-written assembly on some
 // architectures and Go on others, and its Log, Pow, Sin and Cos are Go

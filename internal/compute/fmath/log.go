@@ -41,8 +41,7 @@ func logTail(z float64) float64 {
 	return float64(z*odd) + float64(w*even)
 }
 
-// split returns m in [√½, √2) and a whole k with x = m * 2^k, exactly, for a
-// positive finite x.
+// split returns m in [√½, √2) and an integer k with x = m * 2^k, exactly, for a positive finite x.
 func split(x float64) (m, k float64) {
 	var e int
 	if x < 0x1p-1022 {

@@ -7,7 +7,7 @@ import "math"
 //
 //	Pow(x, 0) = 1 and Pow(1, y) = 1 for any x, y, NaN included
 //	Pow(0, y) = 0 for y > 0 and +Inf for y < 0
-//	Pow(x, y) for x < 0 is ±|x|^y where y is whole, NaN elsewhere
+//	Pow(x, y) for x < 0 is ±|x|^y for integer y, NaN otherwise
 //	NaN if x or y is NaN
 func Pow(x, y float64) float64 {
 	switch {
@@ -31,7 +31,7 @@ func Pow(x, y float64) float64 {
 	return exp(l.hi, l.lo)
 }
 
-// powNegative is Pow for x < 0: only a whole y has a real power.
+// powNegative is Pow for x < 0: only an integer y gives a real power.
 func powNegative(x, y float64) float64 {
 	if math.Floor(y) != y {
 		return math.Float64frombits(nan64)

@@ -50,7 +50,7 @@ func reduce(x float64) (q int, r double) {
 		p4 = 8.47842766036889956997e-32 // the rest
 	)
 	if math.Abs(x) > MaxAngle {
-		panic("fmath: an angle beyond MaxAngle")
+		panic("fmath: angle exceeds MaxAngle")
 	}
 	k := math.Floor(float64(x*(2/math.Pi)) + 0.5)
 	if k == 0 {

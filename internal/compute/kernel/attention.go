@@ -19,32 +19,32 @@ import (
 //
 // where scale is 1/sqrt(Dim). A key that is masked has p[j] = +0, and a query without any key o = 0.
 //
-// There is no matrix of all pairs: some queries at a time are compared with all their keys. Their weights stay in a cache,
-// and Backward computes them again from the greatest s and the sum of each row. No bit depends on how many
-// queries that are. A key that a query doesn't see changes nothing, so one query alone, with the keys up to its
-// own step, gives the bits that the whole sequence gives.
+// The full attention matrix is never formed: a block of queries at a time is compared with all its keys. The weights stay in the
+// cache, and Backward recomputes them from the maximum score and the sum of each row. Results don't depend on the block size. Keys
+// that a query doesn't see have no effect, so a single query with the keys up to its own position gives the same bits as the whole
+// sequence.
 type Attention struct {
-	Heads, Groups int // of queries, and of keys and values; each group of keys is for Heads/Groups heads
+	Heads, Groups int // query heads and key-value heads; each key-value head serves Heads/Groups query heads
 	Dim, ValueDim int // of a head's queries and keys, and of its values
 	Causal        bool
 }
 
-// Span says which steps of a sample meet.
+// Span describes which keys each query of a sample attends to.
 type Span struct {
 	Queries, Keys int
-	// Of causal attention, query i sees the keys up to Past+i, Queries+Past is Keys. Else each sees all.
+	// In causal attention, query i sees the keys up to Past+i, and Queries+Past equals Keys. Otherwise every query sees all keys.
 	Past int
 	// Mask is 0 for each key that no query sees, or nil.
 	Mask []float32
 	// Drop is dropout of the weights after their division by the sum.
 	Drop *WeightDrop
-	// With Groups, only so many groups of heads are computed, from group First on. Groups share no element of a result.
+	// If Groups is set, only that many head groups are computed, starting at group First. Groups write disjoint results.
 	First, Groups int
 
-	there int // how many keys there are up to the last one that isn't masked
+	there int // number of keys up to the last unmasked one
 }
 
-// measured returns the span with the number of its keys but for the padding at its end, which costs no time.
+// measured returns the span with its trailing padding excluded from the keys, so that it costs no time.
 func (at Span) measured() Span {
 	at.there = at.Keys
 	for at.Mask != nil && at.there > 0 && at.Mask[at.there-1] == 0 {
@@ -53,14 +53,15 @@ func (at Span) measured() Span {
 	return at
 }
 
-// WeightDrop drops weights as [Drop] does. Those of a row, which is one of a query and a head, begin at the next block of four words.
+// WeightDrop applies [Drop] to attention weights. Each row, which belongs to one query and head, starts at the next block of four
+// words.
 type WeightDrop struct {
 	Stream    rng.Stream
 	Threshold uint32
 	Scale     float32
 }
 
-// Steps is a vector for each step: rows that lie Stride elements apart. That of head h begins with element h times its length.
+// Steps holds one vector per timestep, in rows that are Stride elements apart. The vector of head h starts at h times its length.
 type Steps struct {
 	X      []float32
 	Stride int
@@ -98,12 +99,12 @@ func (a Attention) rows() int {
 // AttentionStats is how many numbers Forward keeps for each query of each head.
 const AttentionStats = 2
 
-// Room returns how many elements of scratch memory Forward and Backward need for sequences of so many keys.
+// Room returns the number of scratch elements that Forward and Backward need for the given number of keys.
 func (a Attention) Room(keys int) int {
 	return (a.Dim + a.ValueDim + 2*a.rows()) * padded(keys)
 }
 
-// padded is a length of rows that begin at cache lines.
+// padded rounds a row length up to whole cache lines.
 func padded(n int) int { return (n + 15) &^ 15 }
 
 // Forward computes the output o from queries, keys and values. It keeps what Backward needs in stats, which has AttentionStats elements for each
@@ -136,7 +137,7 @@ func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []
 	}
 }
 
-// Backward computes the gradients dq, dk and dv from that of the output, do. Those that are not wanted have no elements.
+// Backward computes the gradients dq, dk and dv from that of the output, do. Empty ones are skipped.
 func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, stats, room []float32) {
 	at = at.measured()
 	width, some := padded(at.Keys), a.rows()
@@ -186,7 +187,7 @@ func (a Attention) heads(at Span) (first, end int) {
 	return at.First * each, (at.First + at.Groups) * each
 }
 
-// seen is how many keys the queries before one see together.
+// seen returns how many keys are visible to any of the queries before the given one.
 func (a Attention) seen(at Span, queries int) int {
 	if a.Causal {
 		return at.Past + queries
@@ -194,7 +195,8 @@ func (a Attention) seen(at Span, queries int) int {
 	return at.there
 }
 
-// eachRows calls do for some of the rows from query i on, as many as one call in assembly may have: see piece. The first of them sees so many keys.
+// eachRows calls do for blocks of rows from query i on, each small enough for one assembly call: see piece. The first row sees the
+// given number of keys.
 func (a Attention) eachRows(at Span, i, rows, keys int, do func(r, rows, seen int)) {
 	some := max(1, 8192/max(keys, 1))
 	for r := 0; r < rows; r += some {
@@ -221,12 +223,12 @@ func AffineColumns(s *Scratch, m, n, k int, a, b, bias, c []float32, ldc int) {
 		same("AffineColumns: bias", len(bias), n)
 	}
 	if len(b) < k*n || ldc < n || m > 0 && len(c) < (m-1)*ldc+n {
-		panic("kernel: AffineColumns with matrices of other sizes")
+		panic("kernel: AffineColumns: mismatched matrix sizes")
 	}
 	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, n, 1}, c, ldc, false, epilogue{bias: bias})
 }
 
-// hide makes the products of masked keys less than all others.
+// hide sets the scores of masked keys below all others.
 func (at Span) hide(p []float32, rows, keys, width int) {
 	if at.Mask == nil {
 		return
@@ -355,7 +357,7 @@ func tree32(l *[lanes]float32) float32 {
 	return l[0]
 }
 
-// power returns 2^x for x ≤ 0, and +0 below -126.5. It rounds x to a whole number k and approximates 2^(x-k) by a polynomial
+// power returns 2^x for x ≤ 0, and +0 below -126.5. It rounds x to an integer k and approximates 2^(x-k) by a polynomial
 // that is 1 at 0. The result has a relative error below 1.5·2^-23.
 func power(x float32) float32 {
 	if x < powerLimit {
@@ -372,7 +374,7 @@ func power(x float32) float32 {
 
 const (
 	powerLimit = -127     // the exponent of +0
-	powerMagic = 0x1.8p23 // adding it to |x| < 2^22 puts the nearest whole number into the lowest bits
+	powerMagic = 0x1.8p23 // adding it to |x| < 2^22 puts the nearest integer into the lowest bits
 	powerLast  = 0x1.5bba18p-10
 )
 

@@ -1,8 +1,8 @@
 package kernel
 
-// Bands calls do for bands of rows of y, each of at most so many elements if a row has no more:
-// part computes y[y0:y1] from x[x0:x1]. What comes next can then be done while a band is in the
-// cache. A convolution of single pixels in one row is cut within it.
+// Bands calls do for bands of rows of y, each within the given number of elements unless a single row is larger: part computes
+// y[y0:y1] from x[x0:x1]. The next operation can then process a band while it is in the cache. A 1×1 convolution over a single row
+// is split within that row.
 func (g Conv) Bands(most int, do func(part Conv, x0, x1, y0, y1 int)) {
 	if g.OH == 1 && g.H == 1 && g.KW == 1 && g.SW == 1 && g.Left == 0 && g.OW == g.W {
 		some := max(1, most/g.F)
@@ -47,8 +47,8 @@ func (g Depthwise) Bands(most int, do func(part Depthwise, x0, x1, y0, y1 int)) 
 
 func (g Conv) axis() axis { return axis{g.H, g.OH, g.KH, g.SH, max(g.DH, 1), g.Top} }
 
-// band returns how many outputs a band has that should have at most so many: all of them if
-// windows begin after the last input, since no part can have such a one.
+// band returns the number of outputs per band, given a maximum. It returns all outputs if some windows start beyond the last
+// input, which a part cannot represent.
 func (a axis) band(most int) int {
 	if (a.outputs-1)*a.stride-a.before >= a.inputs {
 		return a.outputs

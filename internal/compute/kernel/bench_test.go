@@ -45,7 +45,7 @@ func BenchmarkProduct(b *testing.B) {
 	}
 }
 
-// BenchmarkPeak multiplies one tile whose operands stay in the first-level cache
+// BenchmarkPeak multiplies one tile whose operands stay in the L1 cache
 // and come from two cache lines: the rate that the multipliers allow.
 func BenchmarkPeak(b *testing.B) {
 	before := Name()

@@ -16,14 +16,14 @@ func Scale(dst, x []float32, factor float32) {
 	}
 }
 
-// Softmax takes x for len(top) rows, and sets each row of y to e^(x[i]-max x) / Σ e^(x[j]-max x), where Σ is that of [Sum].
-// top and sum get the maximum and the sum of each row. y may be x.
+// Softmax treats x as len(top) rows, and sets each row of y to e^(x[i]-max x) / Σ e^(x[j]-max x), where Σ is that of [Sum]. top
+// and sum receive the maximum and the sum of each row. y may be x.
 func Softmax(y, x, top, sum []float32) {
 	width := len(x) / max(1, len(top))
 	same("Softmax: x", len(x), len(top)*width)
 	same("Softmax: y", len(y), len(x))
 	same("Softmax: sum", len(sum), len(top))
-	// Short rows take their exponentials together, since the steps of a single one wait for each other.
+	// The exponentials of short rows are computed together, because a single row is latency-bound.
 	const together = 2048
 	for first, some := 0, max(1, together/max(1, width)); first < len(top); first += some {
 		end := min(first+some, len(top))

@@ -4,8 +4,8 @@ import "math"
 
 var minusZeroKernel = define("minusZero", minusZeroGeneric)
 
-// bordered is a convolution of stride 1 of images with zeros around them. Of 4×4 pixels under windows of 3×3,
-// nearly a third of all products are with these zeros. They are left out:
+// bordered is a zero-padded convolution of stride 1. For a 4×4 image and a 3×3 kernel, nearly a third of all products involve the
+// padding. They are skipped:
 //
 //	tap 0,0     tap 1,1     tap 2,1
 //	· · · ·     ▒ ▒ ▒ ▒     ▒ ▒ ▒ ▒
@@ -13,11 +13,11 @@ var minusZeroKernel = define("minusZero", minusZeroGeneric)
 //	· ▒ ▒ ▒     ▒ ▒ ▒ ▒     ▒ ▒ ▒ ▒     · pixels of y that meet a zero
 //	· ▒ ▒ ▒     ▒ ▒ ▒ ▒     · · · ·
 //
-// No bit of a result changes: a check finds where one could, and then everything is computed with the zeros after all. A term
-// 0·w changes a sum in two cases only:
+// Results stay bit-identical: a check detects the cases in which they could differ, and the caller then recomputes with the zeros.
+// A term 0·w changes a sum in only two cases:
 //
 //   - w is infinite or NaN. Then so is the sum of a pixel whose window lies within the image.
-//     For the gradient of the weights, w is a pixel of dy, and the sum that of a tap that meets all of them.
+//     For the weight gradient, w is a pixel of dy, and the sum that of a tap that meets all of them.
 //   - The sum is -0, which a product that is too small for a float32 leaves, and 0·w is +0. Without
 //     the term, the sum stays -0 or later becomes what it becomes with it. So only results of -0 are in doubt.
 type bordered struct {
@@ -28,13 +28,13 @@ type bordered struct {
 	oh, ow, f int // of y
 }
 
-// bordered returns the convolution as one that can leave out zeros. ok is false if it is of another kind.
+// bordered returns the convolution in the form that skips padding. ok is false if it doesn't qualify.
 func (g Convs) bordered() (b bordered, ok bool) {
 	b = bordered{g.N, g.H, g.W, g.C, g.KH, g.KW, g.Top, g.Left, g.OH, g.OW, g.F}
 	return b, g.SH == 1 && g.SW == 1 && g.DH == 1 && g.DW == 1 && g.Groups == 1 && min(g.C, g.F) >= fewSteps && g.Top < g.KH && g.Left < g.KW
 }
 
-// fewSteps is how many steps a tile needs at least, so that loading and storing it takes little of its time.
+// fewSteps is the minimum number of steps that amortizes loading and storing a tile.
 const fewSteps = 64
 
 // backward is the convolution that computes the gradient at x from that at y and the flipped weights.
@@ -57,7 +57,7 @@ func (b bordered) within() area {
 	return area{b.top, min(b.oh, b.h+b.top-b.kh+1), b.left, min(b.ow, b.w+b.left-b.kw+1)}
 }
 
-// forward computes y, or returns false if it is in doubt or there are hardly any zeros.
+// forward computes y. It returns false if the result could differ from the padded one, or if there is hardly any padding.
 func (b bordered) forward(s *Scratch, x, w, y []float32) bool {
 	if inner := b.within().pixels(); inner == 0 || 20*inner > 19*b.oh*b.ow {
 		return false
@@ -67,7 +67,7 @@ func (b bordered) forward(s *Scratch, x, w, y []float32) bool {
 		b.byColumn(s, x, w, y)
 		return b.certain(y)
 	}
-	// Pixels of the same place in all images lie side by side meanwhile, so that those which meet a tap are long rows.
+	// The images are interleaved pixel by pixel, so that the pixels under a tap form long rows.
 	stride := (b.c+15)&^15 | 16 // an odd number of cache lines
 	from, to := grow(&s.image, b.h*b.w*b.n*stride), grow(&s.phase, b.oh*b.ow*b.n*b.f)
 	for i := range b.n * b.h * b.w {
@@ -146,13 +146,13 @@ func (b bordered) certain(y []float32) bool {
 	return true
 }
 
-// sparesWeightGrad reports whether the gradient of the weights has zeros to leave out, and a tap that meets all of dy.
+// sparesWeightGrad reports whether the weight gradient has zeros to skip, and a tap that covers all of dy.
 func (b bordered) sparesWeightGrad() bool {
 	return b.meets(b.top, b.left).pixels() == b.oh*b.ow && b.within().pixels() < b.oh*b.ow
 }
 
-// weightGrad computes a patch of the gradient of the weights, or returns false if it is in doubt. It takes some images at a time, so
-// that their pixels stay in the cache. The result counts only if the whole gradient is finite.
+// weightGrad computes a patch of the weight gradient, or returns false if it could differ from the padded one. It processes a few
+// images at a time, so that they stay in the cache. The result is valid only if the whole gradient is finite.
 func (b bordered) weightGrad(s *Scratch, x, dy, dw []float32, at patch, some int) bool {
 	cols := at.j1 - at.j0
 	for tap := at.i0 / b.c; tap*b.c < at.i1; tap++ {
@@ -175,7 +175,7 @@ func (b bordered) weightGrad(s *Scratch, x, dy, dw []float32, at patch, some int
 	return true
 }
 
-// finite reports whether all of dy was finite, by sums over all of it in the gradient of the weights.
+// finite reports whether all of dy was finite, by sums over all of it in the weight gradient.
 func (b bordered) finite(dw []float32) bool {
 	return MaxExponent(dw[(b.top*b.kw+b.left)*b.c*b.f:][:b.f]) != notFinite
 }

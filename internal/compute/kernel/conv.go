@@ -27,14 +27,13 @@ import "fmt"
 // all samples; Flip once a batch and InputGrad for each sample. The bias' gradient
 // is SumRows of dy.
 //
-// With Groups, the channels of x and the filters are divided into so many equal parts, and each
-// part of the filters sees its part of x: w is [KH, KW, C/Groups, F]. The loops below are
-// those of one group.
+// With Groups, the channels of x and the filters are split into that many equal groups, and each group of filters sees only its
+// group of channels: w is [KH, KW, C/Groups, F]. The loops below describe one group.
 type Conv struct {
 	H, W, C   int
 	KH, KW, F int
 	SH, SW    int // strides
-	DH, DW    int // distances between the taps of a window, 0 meaning 1
+	DH, DW    int // dilation rates, 0 meaning 1
 	Top, Left int // rows and columns of zeros before x
 	OH, OW    int // windows may extend beyond x, where they read zeros
 	Groups    int // 0 meaning 1
@@ -54,7 +53,7 @@ func (g Conv) checked(what string, x, w, y int) Conv {
 // part returns the numbers of channels and filters of a group.
 func (g Conv) part() (c, f int) { return g.C / g.Groups, g.F / g.Groups }
 
-// Forward computes y, which the bias, if it isn't nil, and relu end:
+// Forward computes y, with an optional bias and relu:
 //
 //	for oy, ox, f:
 //		s := +0
@@ -83,7 +82,7 @@ func (g Conv) Forward(s *Scratch, x, w, bias []float32, relu bool, y []float32) 
 	}
 }
 
-// padded returns the channels of a group of x with their border of zeros, and the width.
+// padded returns a group's channels of x with their zero padding, and the padded width.
 func (g Conv) padded(s *Scratch, x []float32, group int) ([]float32, int) {
 	h, w, framed := g.framed()
 	if g.Groups == 1 && !framed {
@@ -133,12 +132,12 @@ func grow[T float32 | float64](buffer *[]T, n int) []T {
 // plane is a product whose rows are the pixels of an image: strides count elements.
 type plane struct {
 	from  []float32
-	row   int // in from between the windows of neighbours in a column
-	pixel int // and in a row
+	row   int // in from, between vertically adjacent windows
+	pixel int // between horizontally adjacent windows
 
 	kh, kw, c int // the taps of a window, and the channels of each
-	down      int // in from between neighbouring taps in a column
-	right     int // and in a row
+	down      int // in from, between vertically adjacent taps
+	right     int // between horizontally adjacent taps
 
 	to      []float32
 	toRow   int
@@ -166,7 +165,7 @@ func (s *Scratch) convolve(g plane, w matrix, end epilogue) {
 	}
 }
 
-// runs are parts of a window: n of them, each of so many steps, that begin next elements apart.
+// runs are n parts of a window, of equal numbers of steps, that start next elements apart.
 type runs struct{ n, steps, next int }
 
 // runsOf cuts runs of steps into blocks of about most steps in all: whole runs,
@@ -235,7 +234,7 @@ func (s *Scratch) runsAlone(g plane, r runs, w matrix, accumulate bool, end epil
 	s.panel, s.a = panel{wide: p.wide}, matrix{}
 }
 
-// WeightGrad computes the gradient of the weights, or adds to it if accumulate:
+// WeightGrad computes the weight gradient, or adds to it if accumulate:
 //
 //	for ky, kx, c, f:
 //		s := +0, or dw[ky,kx,c,f] if accumulate
@@ -246,7 +245,7 @@ func (g Conv) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
 	Convs{g, 1}.WeightGrad(s, x, dy, dw, accumulate)
 }
 
-// weightGrad computes a patch of the gradient of the weights, as a matrix with a column for each filter.
+// weightGrad computes a patch of the weight gradient, as a matrix with a column for each filter.
 func (g Conv) weightGrad(s *Scratch, x, dy, dw []float32, at patch, accumulate bool) {
 	_, f := g.part()
 	for i := at.j0 / f; i*f < at.j1; i++ {
@@ -295,15 +294,15 @@ func (g Conv) groupGrad(s *Scratch, x []float32, width int, dy, dw []float32, at
 	s.panel, s.a = panel{wide: p.wide}, matrix{}
 }
 
-// phase is what the pixels of x whose places, counted from the border's begin, leave the
-// same remainder have in common along an axis: the taps first, first+step, ... that meet them.
+// phase describes the pixels of x whose padded coordinates have the same remainder modulo the stride along an axis. They are under
+// the same taps: first, first+step, ...
 type phase struct {
 	first, step, n int
 	late           int // pixel u·stride+r meets tap first at y[u-late]
 	turn           int // and the taps after it at every turn-th y before
 }
 
-// phaseOf returns the phase of remainder r among so many taps.
+// phaseOf returns the phase of remainder r for the given number of taps.
 func phaseOf(r, taps, stride, dilation int) phase {
 	common := gcd(stride, dilation)
 	p := phase{step: stride / common, turn: dilation / common}

@@ -1,11 +1,10 @@
 package kernel
 
-// Convs is a convolution of N samples, which follow one another in x and y. Its results are those
-// of N calls of [Conv].
+// Convs is a convolution of N samples that are contiguous in x and y. Its results equal those of N calls of [Conv].
 //
-// For small images with many channels the weights are far larger than the samples, and reading
-// them from memory for each sample would take longer than the arithmetic. So these are computed
-// together: the windows of all pixels are copied, part by part, and become the rows of a matrix.
+// For small images with many channels, the weights are far larger than the samples, and reading them for each sample would take
+// longer than the arithmetic. Such samples are batched: the windows of all pixels are copied, part by part, into the rows of a
+// matrix (im2col).
 //
 //	           part of a window
 //	sample 0 ┌─────────────────┐
@@ -17,7 +16,7 @@ type Convs struct {
 	N int
 }
 
-// Together returns how many samples a layer should hand to one call: 1 unless they are small.
+// Together returns how many samples a layer should pass to one call: 1 unless they are small.
 func (g Conv) Together() int {
 	pixels := g.OH * g.OW
 	if g.Groups > 1 || g.DW > 1 || g.KH*g.KW*g.C*g.F < 1<<16 || pixels > together/2 {
@@ -26,8 +25,8 @@ func (g Conv) Together() int {
 	return together / pixels
 }
 
-// together is how many pixels make a product efficient: few enough that their windows stay in the
-// second-level cache, kBlock steps at a time.
+// together is the number of pixels in a batched product: enough to be efficient, and few enough that their windows stay in the L2
+// cache, kBlock steps at a time.
 const together = kBlock
 
 // each calls do for some samples at a time, with the bounds of their parts of x and y.
@@ -135,8 +134,8 @@ func (g Convs) inputGrad(s *Scratch, dy, flipped, dx []float32) {
 	})
 }
 
-// phase computes a plane of the first sample, and those of the others, whose dy are so many elements apart. Pixels
-// that are not neighbours in dx are computed side by side first.
+// phase computes a plane for every sample, given that of the first and the stride between their dy. Pixels that are not adjacent
+// in dx are first computed in a contiguous buffer.
 func (g Convs) phase(s *Scratch, p plane, image int, flipped, dx []float32) {
 	n := p.rows * p.pixels
 	if n == 0 {
@@ -189,8 +188,8 @@ func (g Convs) windows(s *Scratch, x []float32) windows {
 	return p
 }
 
-// eachPart calls do for one part after the other of steps lo to hi of the windows: a matrix with a row of so many
-// steps for each pixel, which begin at step at.
+// eachPart calls do for successive parts of steps lo to hi of the windows. A part is a matrix with one row per pixel, whose
+// columns start at step at.
 func (s *Scratch) eachPart(p windows, lo, hi int, do func(a matrix, at, steps int)) {
 	r := p.runs
 	if r.n == 1 && p.rows == 1 && p.image == p.pixels*p.pixel {

@@ -1,9 +1,9 @@
 package kernel
 
-// A block of a is read in place or from a copy. A copy pays if its rows or columns lie so far apart
-// that they compete for the same lines of the first-level cache, and if enough columns of c use it.
+// A block of a is read in place or from a packed copy. The copy pays off if the stride of a causes conflict misses in the L1
+// cache, and if enough columns of c use it.
 const (
-	rowsApart, rowsFor       = 256, 256 // the least stride, and the least number of columns of c
+	rowsApart, rowsFor       = 256, 256 // the minimum stride, and the minimum number of columns of c
 	columnsApart, columnsFor = 64, 64   // the same where the columns of a are contiguous
 	lowFor                   = 256      // the least number of columns of c if the columns of a are contiguous and tiles are low
 )
@@ -40,8 +40,7 @@ func (s *Scratch) turnTiles(rows, k int) {
 	h, stride, whole := s.height, s.tileStride(k), k&^7
 	for t := range h.tiles {
 		i, high, tile := h.row(t), h.of(t), to[t*stride:][:stride]
-		// Eight rows at a time, the last ones first: what is too much of them belongs to the first
-		// rows of the next step, or lies behind the tile.
+		// Eight rows at a time, the last ones first: the surplus falls on the first rows of the next step, or beyond the tile.
 		for r := (high - 1) &^ 7; r >= 0; r -= 8 {
 			from, apart := s.a.from(i+r, 0), s.a.rs
 			if left := rows - i - r; left < 8 {
@@ -84,8 +83,7 @@ func (s *Scratch) copyTiles(k int) {
 	s.tiled = true
 }
 
-// tileStride is how far the copies of tiles with k steps lie apart: there is room for a register
-// behind each.
+// tileStride returns the distance between packed tiles of k steps, with one register of slack after each.
 func (s *Scratch) tileStride(k int) int { return s.height.of(0)*k + 16 }
 
 // copyTilesKernel copies steps of high elements each for so many tiles, which are neighbours in

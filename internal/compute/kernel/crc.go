@@ -8,8 +8,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// foldLen is how many bytes are folded at a time, and foldLeast how many it takes for that
-// to be quicker than one instruction for each eight.
+// foldLen is the number of bytes folded at a time, and minFold the length from which folding is faster than one CRC instruction
+// per eight bytes.
 const (
 	foldLen   = 256
 	foldLeast = 4 * foldLen
@@ -18,15 +18,13 @@ const (
 
 var foldCRCKernel = define[func(state *[foldLen]byte, p []byte)]("foldCRC", nil)
 
-// CRC32C returns the CRC-32C of what had crc, 0 for nothing, followed by p:
-// crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p).
+// CRC32C extends the checksum crc, initially 0, by p. It equals crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p).
 func CRC32C(crc uint32, p []byte) uint32 {
 	if len(p) < foldLeast || foldCRCKernel.run == nil {
 		return crc32.Update(crc, castagnoli, p)
 	}
-	// A CRC that goes on from some bits is the same as one that begins with zeros, of a
-	// message whose first bits were inverted where those are set; and the CRC of whole
-	// blocks is that of the state they are folded into.
+	// Continuing from a CRC is the same as starting from zero with that CRC XORed into the first bits of the message. The CRC of whole
+	// blocks is that of the state into which they are folded.
 	var state [foldLen]byte
 	copy(state[:], p)
 	binary.LittleEndian.PutUint32(state[:], binary.LittleEndian.Uint32(state[:])^^crc)

@@ -9,8 +9,8 @@ import "fmt"
 //
 //	y[oy,ox,c·M+m] = bias[c·M+m] + Σ x[oy·SH+ky·DH-Top, ox·SW+kx·DW-Left, c] · w[ky,kx,c,m]
 //
-// The sum is over ky, then kx, of which x has the element: there is no border of zeros, so that
-// infinite weights at the edge of an image make no NaN.
+// The sum is over ky, then kx, and only over elements inside x: there is no zero padding, so infinite weights at the edge of an
+// image don't produce NaN.
 //
 // A layer calls Forward for each sample; backwards WeightGrad for each sample with accumulate
 // from the second on, so that the chains of dw run over all pixels of all samples, and
@@ -19,7 +19,7 @@ type Depthwise struct {
 	H, W, C   int
 	KH, KW, M int
 	SH, SW    int // strides
-	DH, DW    int // distances between the taps of a filter, 0 meaning 1
+	DH, DW    int // dilation rates, 0 meaning 1
 	Top, Left int // by how much the first window extends beyond x
 	OH, OW    int
 }
@@ -31,7 +31,7 @@ func (g Depthwise) check(what string, x, w, y int) {
 	}
 }
 
-// Forward computes y, which the bias, if it isn't nil, and relu end:
+// Forward computes y, with an optional bias and relu:
 //
 //	for oy, ox, c, m:
 //		s := +0
@@ -57,7 +57,7 @@ func (g Depthwise) Forward(s *Scratch, x, w, bias []float32, relu bool, y []floa
 	s.merge(y, to, g.M)
 }
 
-// WeightGrad computes the gradient of the weights, or adds to it if accumulate:
+// WeightGrad computes the weight gradient, or adds to it if accumulate:
 //
 //	for ky, kx, c, m:
 //		s := +0, or dw[ky,kx,c,m] if accumulate
@@ -83,7 +83,7 @@ type strips struct {
 	filtering
 }
 
-// weightGrad adds to the gradient of the weights of channels lo to hi.
+// weightGrad adds to the weight gradient of channels lo to hi.
 func (a strips) weightGrad(_ *Scratch, lo, hi int) {
 	f := a.filtering
 	f.x, f.w, f.y, f.c = f.x[lo:], f.w[lo:], f.y[lo:], hi-lo
@@ -120,7 +120,7 @@ func (s *Scratch) split(buffer int, x []float32, m int) []float32 {
 	return to
 }
 
-// room returns memory for x after split: x itself if there is one vector.
+// room returns a buffer for x after split: x itself if there is one vector.
 func (s *Scratch) room(buffer int, x []float32, m int) []float32 {
 	if m == 1 || x == nil {
 		return x
@@ -128,7 +128,7 @@ func (s *Scratch) room(buffer int, x []float32, m int) []float32 {
 	return grow(&s.filters.parts[buffer], len(x))
 }
 
-// merge is the reverse of split.
+// merge is the inverse of split.
 func (s *Scratch) merge(x, from []float32, m int) {
 	if m > 1 {
 		Transpose(x, from, len(x)/m)

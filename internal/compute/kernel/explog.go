@@ -36,7 +36,7 @@ const (
 	ln2Hi = 0x1.62e42fefa38p-1
 	ln2Lo = 0x1.ef35793c7673p-45
 
-	// Adding roundMagic to |t| < 2^51 puts the nearest whole number into the lowest bits.
+	// Adding roundMagic to |t| < 2^51 puts the nearest integer into the lowest bits.
 	// Subtracting it again leaves that number.
 	roundMagic = 0x1.8p52
 

@@ -25,7 +25,7 @@ type layout struct {
 //			s = s + bias[j]
 //		if relu != 0:
 //			s = s if s > 0, +0 otherwise
-//		y[i*to+j] = s, or the one NaN
+//		y[i*to+j] = s, or the canonical NaN
 //
 // and for filterGrad
 //
@@ -33,7 +33,7 @@ type layout struct {
 //		s := w[tap+ky*wRow+kx*wTap+j]
 //		for i in 0..pixels:
 //			s = fma(x[i*step+ky*xRow+kx*xTap+j], y[i*to+j], s)
-//		w[tap+ky*wRow+kx*wTap+j] = s, or the one NaN
+//		w[tap+ky*wRow+kx*wTap+j] = s, or the canonical NaN
 //
 // Strides count elements; those of w may be negative. Assembly reads the fields: after a
 // change, run go generate.

@@ -26,9 +26,9 @@ import (
 //		q, two := expm1(2*min(|x|, 10))
 //		m := fma(two, q, two-1) // e^2|x| - 1
 //		y := m / (m+2)
-//		if m < 1 { y = fma(-y, m/2, m/2) } // m/2*(1-y) is y, but exacter
+//		if m < 1 { y = fma(-y, m/2, m/2) } // m/2*(1-y) is y, but more accurate
 //
-// NaN gives the one NaN. Within the limits k is from -126 to 126, so that two is a normal
+// NaN gives the canonical NaN. Within the limits k is from -126 to 126, so that two is a normal
 // number. Beyond them tanh and sigmoid round to 1. Over every seventh float32 the greatest
 // errors were 1.999 ulp (sigmoid, from -87 up; below that it is +0 instead of a number less
 // than 2^-125) and 1.865 ulp (tanh, also near 0).
@@ -41,7 +41,7 @@ import (
 var gateCoeff = [5]float32{0x1.6e59d2p-10, 0x1.12347p-7, 0x1.555446p-5, 0x1.5554ap-3, 0.5}
 
 const (
-	// Adding gateMagic to |t| < 2^22 puts the nearest whole number, plus the bias of an
+	// Adding gateMagic to |t| < 2^22 puts the nearest integer, plus the bias of an
 	// exponent, into the lowest bits. A shift by 23 bits makes an exponent of them.
 	gateMagic = 0x1.8p23 + 127
 

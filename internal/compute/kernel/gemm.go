@@ -16,8 +16,7 @@ type Scratch struct {
 	prefetchLists prefetchLists
 	panel         panel
 
-	// Of the block of a at hand: where it is, whether tile by tile in packedA, and
-	// how its rows are shared out.
+	// The current block of a: where it is, whether it is packed by tiles in packedA, and how its rows are divided.
 	a      matrix
 	tiled  bool
 	height heights
@@ -39,7 +38,7 @@ type Scratch struct {
 //			s = s + bias[j]
 //		if relu != 0:
 //			s = s if s > 0, +0 otherwise
-//		c[(t*rows+i)*crs+j] = s, or the one NaN
+//		c[(t*rows+i)*crs+j] = s, or the canonical NaN
 //
 // With pack, which is for one tile only, b[p*brs+j] is also copied to pack[p*width+j], where
 // width is the greater of cols and variant.cols, for the tiles below. The rest of pack's row is
@@ -62,9 +61,8 @@ type panel struct {
 	left int // runs still to do
 	//lint:ignore U1000 assembly counts here
 	todo int // tiles still to do
-	// While a tile multiplies, it asks memory for lines of a that later tiles read, since the processor
-	// foresees no short rows: in bytes, how far from the tile's a the first of these lies, and how
-	// much further they go with each step.
+	// While a tile multiplies, it prefetches lines of a for later tiles, because the hardware prefetcher misses short rows. These are
+	// the offset of the first line from the tile's a, and the increment per step, in bytes.
 	ahead, pace int
 	rows        int // of one tile, 1 to variant.rows, or rowsOne if a tile is half as wide
 	tile        int // how many tiles, one below the other, > 0
@@ -79,19 +77,19 @@ type panel struct {
 	wide [][8]float64 // portable only: b in float64
 }
 
-// kBlock cuts the chains of a product: so many rows of b, one tile wide, stay in
-// the first-level cache while the tiles of a column pass over them; for tiles of twice the width, in the second.
+// kBlock is the block size along k: that many rows of b, one tile wide, stay in the L1 cache while the tiles of a column pass over
+// them; for tiles of twice the width, in L2.
 const kBlock = 256
 
-// BlockRows cuts the rows: so many of a, kBlock wide, stay in the second-level cache
-// while the columns of tiles pass over them.
+// BlockRows is the block size along m: that many rows of a, kBlock wide, stay in the L2 cache while the columns of tiles pass over
+// them.
 const BlockRows = 300
 
 // callSteps bounds tiles*k of one call, so that a call in assembly, which can't
 // be preempted, stays far below 100 µs.
 const callSteps = 8192
 
-// tileSteps is how many steps a tile takes at least, with all that is done once for it.
+// tileSteps is the minimum cost of a tile in steps, including its fixed overhead.
 const tileSteps = 16
 
 // streamSteps is the same for calls all of whose b may come from memory.
@@ -206,8 +204,8 @@ func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulat
 	})
 }
 
-// gemmAlone cuts the rows of c, and k, into blocks that are about equal. Within each, columns as wide as a tile are handed down
-// as a few calls. The first block of k starts the chains, the others continue from c.
+// gemmAlone is gemm on one thread. It splits the rows of c, and k, into roughly equal blocks. Within each, a column of tiles takes
+// a few calls. The first block of k starts the chains, the others continue from c.
 func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accumulate bool, end epilogue) {
 	if m == 0 || n == 0 {
 		return
@@ -259,11 +257,11 @@ func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accu
 	if !far {
 		s.prefetchLists.next = w.prefetch
 	}
-	s.panel, s.a = panel{wide: w.wide}, matrix{} // holds on to nothing of the caller's
+	s.panel, s.a = panel{wide: w.wide}, matrix{} // drop the references to the caller's memory
 }
 
-// block computes n columns of the rows of c whose block of a has been chosen. If b is far, each column of tiles asks memory
-// for the next one's part of it.
+// block computes n columns of the rows of c whose block of a has been chosen. If b is far, each column of tiles prefetches the
+// next one's part of it.
 func (s *Scratch) block(v *variant, b matrix, p, n int, c []float32, end epilogue, far bool) {
 	w := &s.panel
 	for j := 0; j < n; j += w.cols {
@@ -321,7 +319,7 @@ func (s *Scratch) turned(v *variant, m, n, k int, a, b matrix, c []float32) {
 	s.panel, s.a = panel{wide: w.wide}, matrix{}
 }
 
-// set has a panel end so, which begins at column j.
+// set sets the epilogue of a panel that starts at column j.
 func (e epilogue) set(w *panel, j int) {
 	w.relu, w.bias = 0, nil
 	if e.relu {
@@ -332,8 +330,7 @@ func (e epilogue) set(w *panel, j int) {
 	}
 }
 
-// even returns the size of the blocks into which n is cut: at most most but for
-// rounding up to a multiple of unit, and about equal.
+// even returns the size of roughly equal blocks of n: at most most, before rounding up to a multiple of unit.
 func even(n, most, unit int) int {
 	blocks := (n + most - 1) / most
 	size := (n + blocks - 1) / blocks
@@ -441,11 +438,10 @@ func (s *Scratch) column(v *variant, b matrix, p, j int, packed bool, c []float3
 }
 
 // nearEnough is how many elements of b, all of its columns counted, stay in the
-// first-level cache without being packed.
+// L1 cache without being packed.
 const nearEnough = 8192
 
-// foresee sets what a tile asks memory for: where the rows of a follow one another, those of the
-// tiles after it.
+// foresee sets what a tile prefetches: the rows of later tiles, if the rows of a are contiguous.
 func (w *panel) foresee() {
 	const bytes, further = 4, 1024
 	w.ahead, w.pace = 0, 0

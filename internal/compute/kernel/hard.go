@@ -9,17 +9,16 @@ var (
 	hardSwishGradKernel   = define("hardSwishGrad", hardSwishGradGeneric)
 )
 
-// These activations consist of straight lines and parabolas (Howard et al. 2019), which phones compute faster than
-// exponentials. NaN stays NaN in all of them. Where a slope jumps, gradients take that of the flat side.
+// These activations are piecewise linear or quadratic (Howard et al. 2019), which is cheaper than exponentials on mobile CPUs. All
+// propagate NaN. At a kink, the gradient is that of the flat side.
 
-// ReLU6 sets dst[i] to x[i], but at least +0 and at most 6. dst may be x.
+// ReLU6 sets dst[i] to x[i], clamped to [+0, 6]. dst may be x.
 func ReLU6(dst, x []float32) { apply(relu6Kernel, dst, x) }
 
 // ReLU6Grad sets dx[i] to dy[i] if 0 < y[i] < 6 and to +0 otherwise, where y is ReLU6's result. dx may be dy.
 func ReLU6Grad(dx, dy, y []float32) { apply2(relu6GradKernel, dx, dy, y) }
 
-// HardSigmoid sets dst[i] to (x[i]+3)/6, but at least +0 and at most 1. It computes in float64 and rounds once. dst may
-// be x.
+// HardSigmoid sets dst[i] to (x[i]+3)/6, clamped to [+0, 1]. It computes in float64 and rounds once. dst may be x.
 func HardSigmoid(dst, x []float32) { apply(hardSigmoidKernel, dst, x) }
 
 // HardSigmoidGrad sets dx[i] to dy[i]/6 if 0 < y[i] < 1 and to +0 otherwise, where y is HardSigmoid's result. dx may be
@@ -65,7 +64,7 @@ func hardSigmoidGradGeneric(dx, dy, y []float32) {
 	}
 }
 
-// hardSwishGeneric takes -3 for all that is below, where the result is -0: infinity times 0 would be NaN.
+// hardSwishGeneric clamps x to -3 from below, where the result is -0: infinity times 0 would be NaN.
 func hardSwishGeneric(dst, x []float32) {
 	for i, e := range x {
 		v := max(float64(e), -3)

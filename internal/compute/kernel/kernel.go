@@ -1,5 +1,4 @@
-// Package kernel is the arithmetic over vectors and matrices of which a training step
-// consists. It gives the same bits on every CPU.
+// Package kernel implements the vector and matrix arithmetic of a training step. Its results are bit-identical on every CPU.
 //
 // Each element of a result is defined by one sequence of IEEE operations. The doc
 // comment of each exported function shows that sequence as a loop in Go, with fma(a, b, c)
@@ -24,8 +23,8 @@
 //
 // # Threads
 //
-// Kernels that take a [Scratch] share large work with its [Team], if it has one: each thread computes
-// other elements of the result. [Share] does the same for loops of the callers.
+// Kernels that take a [Scratch] run large work in parallel on its [Team], if it has one: each thread computes different elements
+// of the result. [Share] does the same for the callers' loops.
 //
 // # Variants
 //
@@ -119,7 +118,7 @@ func Use(name string) error {
 			return nil
 		}
 	}
-	err := fmt.Errorf("kernel %q is not among those this CPU runs: %q", name, Variants())
+	err := fmt.Errorf("kernel %q is not available on this CPU, which supports %q", name, Variants())
 	if why := Lacks(); why != "" {
 		err = fmt.Errorf("%w, since %s", err, why)
 	}
@@ -142,9 +141,8 @@ func Variants() []string {
 // FMA". It returns "" if a variant in assembly runs.
 func Lacks() string { return lacks() }
 
-// CheckMode returns an error unless the calling thread keeps subnormal numbers
-// and rounds to nearest. Go programs start so; code linked through cgo can break
-// it, and with it the bits of a training.
+// CheckMode returns an error unless the calling thread keeps subnormal numbers and rounds to nearest. Go programs start in this
+// mode, but code linked through cgo can change it, which breaks reproducibility.
 func CheckMode() error {
 	one := 1 + float32(opaque)
 	up, down := float32(one+0x1.8p-24), float32(one-0x1.8p-26)
@@ -167,7 +165,7 @@ const (
 	absMask32 = 1<<31 - 1
 )
 
-// quiet32 replaces any NaN by the one that kernels write.
+// quiet32 replaces any NaN by the canonical NaN.
 func quiet32(x float32) float32 {
 	if x != x {
 		return math.Float32frombits(nanBits32)
@@ -183,12 +181,11 @@ func quiet64(x float64) float64 {
 	return x
 }
 
-// tiny is the limit below which gradients become +0 on their way back through the steps of a
-// sequence. They are too small to change any sum, but their products would be subnormal, and
-// some CPUs take a hundred times as long for such a number.
+// tiny is the threshold below which gradients are flushed to +0 in backpropagation through time. They are too small to change any
+// sum, but their products would be subnormal, which is a hundred times slower on some CPUs.
 const tiny = 0x1p-100
 
-// flush32 replaces numbers below tiny by +0, and any NaN by the one that kernels write.
+// flush32 replaces numbers below tiny by +0, and any NaN by the canonical NaN.
 func flush32(x float32) float32 {
 	if -tiny < x && x < tiny {
 		return 0

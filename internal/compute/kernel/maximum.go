@@ -9,8 +9,7 @@ var (
 // if one is NaN. dst may be x.
 func Maximum(dst, x, y []float32) { apply2(maximumKernel, dst, x, y) }
 
-// MaximumGrad hands the gradient of a maximum m to one of the vectors that it was taken of, x.
-// What x doesn't get stays in dm for the others.
+// MaximumGrad routes the gradient of a maximum m to x, one of its operands. The rest stays in dm for the other operands.
 //
 //	for i := range m {
 //		dx[i] = +0

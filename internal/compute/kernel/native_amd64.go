@@ -44,8 +44,7 @@ func assembly(function, variant string) any {
 	return nil
 }
 
-// lacks lists the instructions that AVX2's variant needs and this CPU, or its operating
-// system, does not support.
+// lacks lists the instruction sets that the AVX2 variant needs and that this CPU or its operating system does not support.
 func lacks() string {
 	var missing []string
 	for _, f := range []struct {

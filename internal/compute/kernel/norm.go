@@ -21,7 +21,7 @@ var (
 //		sum[j] = sum[j] + d
 //		square[j] = square[j] + d*d
 //
-// A NaN is the one NaN in the end.
+// A NaN is the canonical NaN in the end.
 func NormSums(s *Scratch, sum, square []float64, x []float32, mean []float64) {
 	sameColumns("NormSums", len(mean), sum, square)
 	columnSums{sum, square, mean, nil, x}.add(s, "NormSums")
@@ -54,7 +54,7 @@ func (c columnSums) columns(_ *Scratch, first, end int) {
 	quietAll(c.first[first:end], c.second[first:end])
 }
 
-// NormApply moves and scales columns:
+// NormApply shifts and scales columns:
 //
 //	for i in 0..m, j in 0..n:
 //		y[i,j] = float32((float64(x[i,j])-mean[j])*scale[j] + shift[j])
@@ -64,10 +64,10 @@ func NormApply(y, x []float32, mean, scale, shift []float64) {
 	NormLimit(y, x, mean, scale, shift, Unlimited)
 }
 
-// Limits are those of a piecewise linear activation.
+// Limits are the bounds of a clamping activation.
 type Limits struct {
 	low, high float32
-	unknown   float32 // takes the place of NaN
+	unknown   float32 // the result for NaN
 }
 
 // The limits of no activation, of [ReLU] and of [ReLU6].
@@ -93,7 +93,7 @@ func NormLimit(y, x []float32, mean, scale, shift []float64, to Limits) {
 //		sum[j] = sum[j] + float64(dy[i,j])
 //		along[j] = along[j] + float64(dy[i,j])*(float64(x[i,j])-mean[j])
 //
-// A NaN is the one NaN in the end.
+// A NaN is the canonical NaN in the end.
 func NormGradSums(s *Scratch, sum, along []float64, dy, x []float32, mean []float64) {
 	same("NormGradSums: dy", len(dy), len(x))
 	sameColumns("NormGradSums", len(mean), sum, along)
@@ -123,8 +123,8 @@ func sameColumns(what string, n int, vectors ...[]float64) {
 	}
 }
 
-// mostRows is how many rows a call has at most. It passes over them for some columns at a time, and finds the lines that these share with
-// the next ones in the first-level cache.
+// mostRows is the maximum number of rows per call. A call passes over them a few columns at a time, so the cache lines shared with
+// the next columns are still in L1.
 const mostRows = 128
 
 // rowsOfCall returns how many rows of n elements a call has. A row takes a register at least.

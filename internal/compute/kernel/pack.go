@@ -18,13 +18,13 @@ var (
 // PackBlock is how many elements a packed block has; the last one may have fewer.
 const PackBlock = 64
 
-// A block in which all is +0 takes one byte; of another one that is the header.
+// A block of only +0 takes one byte; any other block starts with a header.
 const (
 	zeroBlock  = 1
 	packHeader = 3
 )
 
-// PackMax64 bounds what n packed elements take in bytes.
+// PackMax64 returns the maximum size in bytes of n packed elements.
 func PackMax64(n int) int { return packHeader*((n+PackBlock-1)/PackBlock) + 64*((n+7)/8) }
 
 // PackMax32 is PackMax64 for float32.
@@ -76,9 +76,8 @@ func pack[T any](f *function[func(dst []byte, x []T) int], dst []byte, x []T, mo
 	return dst[:n]
 }
 
-// Unpack64 sets dst to the numbers that Pack64 has packed. It returns how many elements it has
-// set and how many bytes of src it has read. If done is less than len(dst), the block that
-// begins at src[read:] is wrong, and PackFault64 returns why.
+// Unpack64 sets dst to the numbers that Pack64 has packed. It returns how many elements it has set and how many bytes of src it
+// has read. If done is less than len(dst), the block that starts at src[read:] is corrupt, and PackFault64 returns the reason.
 func Unpack64(dst []float64, src []byte) (done, read int) {
 	return unpack(unpack64Kernel, dst, src)
 }
@@ -94,8 +93,8 @@ func Unpack32(dst []float32, src []byte) (done, read int) {
 	return unpack(unpack32Kernel, dst, src)
 }
 
-// unpack unpacks whole blocks by the variant in use. Its assembly stops near the end of src,
-// beyond which it might read, and at a block that is wrong. Portable code goes on from there.
+// unpack unpacks whole blocks by the variant in use. Its assembly stops near the end of src, beyond which it might read, and at a
+// corrupt block. Portable code continues from there.
 func unpack[T any](f *function[func(dst []T, src []byte) (done, read int)], dst []T, src []byte) (done, read int) {
 	whole := len(dst) &^ (PackBlock - 1)
 	for lo, hi := piece(0, whole); lo < hi && lo == done; lo, hi = piece(hi, whole) {
@@ -106,8 +105,7 @@ func unpack[T any](f *function[func(dst []T, src []byte) (done, read int)], dst 
 	return done + d, read + r
 }
 
-// PackFault64 returns what is wrong with the first block of src, if n elements remain to be
-// unpacked, or "" if nothing is.
+// PackFault64 returns why the first block of src is corrupt, given that n elements remain to be unpacked, or "" if it is valid.
 func PackFault64(src []byte, n int) string { return format64.fault(src, n) }
 
 // PackFault32 is PackFault64 for float32.
@@ -149,12 +147,12 @@ func (f packFormat) parse(src []byte) (h packed, length int, fault string) {
 	case src[0] == 0:
 		return h, zeroBlock, ""
 	case len(src) < packHeader:
-		return h, 0, fmt.Sprintf("%d bytes of a header of %d", len(src), packHeader)
+		return h, 0, fmt.Sprintf("truncated header: %d of %d bytes", len(src), packHeader)
 	}
 	word := uint(src[0]) | uint(src[1])<<8 | uint(src[2])<<16
 	h = packed{w: word & 127, drop: word >> 7 & 63, base: word >> 13}
 	if !f.has(h) {
-		return h, 0, fmt.Sprintf("%d bits a number, %d dropped, base %d", h.w, h.drop, h.base)
+		return h, 0, fmt.Sprintf("invalid header: %d bits per number, %d dropped, base %d", h.w, h.drop, h.base)
 	}
 	return h, packHeader, ""
 }
@@ -219,7 +217,7 @@ func putEight(dst []byte, c *[8]uint64, w uint) {
 	}
 }
 
-// getEight is the reverse of putEight; it may read 64 bytes.
+// getEight is the inverse of putEight; it may read 64 bytes.
 func getEight(c *[8]uint64, src []byte, w uint) {
 	whole := w / 8
 	above := uint64(0)
@@ -244,8 +242,7 @@ func transposeBits(x uint64) uint64 {
 	return x ^ t ^ t<<28
 }
 
-// unpack decodes the first n numbers of a block, n not 0, and returns its length in
-// bytes: 0 if there is something wrong with it.
+// unpack decodes the first n numbers of a block, n > 0, and returns its length in bytes, or 0 if it is corrupt.
 func (f packFormat) unpack(b *block, src []byte, n int) int {
 	h, length, fault := f.parse(src)
 	if fault != "" {

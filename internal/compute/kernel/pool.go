@@ -34,7 +34,7 @@ func (g Pool) check(what string, x, y int) {
 	}
 }
 
-// pooling is one call of a variant: a strip of neighbouring pixels of y, whose windows have one
+// pooling is one call of a variant: a strip of adjacent pixels of y, whose windows have one
 // form and lie at equal distances. Each of the four functions is a loop over
 //
 //	for i in 0..pixels, ky in 0..kh, kx in 0..kw, j in 0..c:
@@ -97,9 +97,8 @@ const callTaps = 1 << 15
 // wide is c rounded up to whole registers.
 func (w *pooling) wide() int { return (w.c + 15) &^ 15 }
 
-// cut calls do for a strip of so many channels in pieces of bounded length. A single window
-// that is too large is cut into rows. With splits, for sums and maxima, each piece then
-// continues from the result of the ones before it, in y.
+// cut calls do for bounded pieces of a strip with the given number of channels. A single window that is too large is split into
+// rows. With splits, for sums and maxima, each piece then continues from the previous result in y.
 func (w pooling) cut(do func(pooling), channels int, splits bool) {
 	most := max(16, callTaps/w.kw&^15)
 	for j := 0; j < channels; j += most {
@@ -117,7 +116,7 @@ func (w pooling) cut(do func(pooling), channels int, splits bool) {
 	}
 }
 
-// cutPixels calls do for so many pixels at a time.
+// cutPixels calls do for the given number of pixels at a time.
 func (w pooling) cutPixels(do func(pooling), most int) {
 	for left := w.pixels; left > 0; left -= w.pixels {
 		w.pixels = min(most, left)
@@ -128,7 +127,7 @@ func (w pooling) cutPixels(do func(pooling), most int) {
 	}
 }
 
-// next moves on by so many pixels.
+// next advances by the given number of pixels.
 func (w *pooling) next(pixels int) {
 	w.x, w.y = w.x[pixels*w.step:], w.y[pixels*w.to:]
 	if w.arg != nil {
@@ -164,14 +163,14 @@ func (w pooling) cutRows(do func(pooling), splits bool) {
 	}
 }
 
-// Max computes the greatest element of each window, and in arg, as long as y, which
-// it is: ky*KW+kx as a float32. The first of equal ones counts, and NaN as greatest.
+// Max computes the maximum of each window, and stores its index ky*KW+kx as a float32 in arg, which is as long as y. Ties go to
+// the first element, and NaN counts as the maximum.
 //
 //	for oy, ox, c:
 //		m, arg := the first of the window, its index
 //		for the others x, ky before kx:
 //			if m == m && !(x <= m) { m, arg = x, its index }
-//		y[oy,ox,c] = m, or the one NaN
+//		y[oy,ox,c] = m, or the canonical NaN
 func (g Pool) Max(x, y, arg []float32) {
 	g.check("Pool.Max", len(x), len(y))
 	same("Pool.Max: arg", len(arg), len(y))

@@ -2,9 +2,9 @@ package kernel
 
 import "unsafe"
 
-// A product keeps the multipliers busy and leaves memory idle, and then waits for memory where it reads something for the first
-// time. So the loops of tiles go through a list of addresses, one every few steps, and ask memory for a tile's width of bytes
-// at each. A 0 ends the list. Nothing is read there, so an address may be of memory that is gone.
+// A matrix product is compute-bound and leaves the memory bus idle, but stalls when it reads something for the first time. So the
+// tile loops walk a zero-terminated list of addresses, one every few steps, and prefetch a tile's width of bytes at each. A
+// prefetch cannot fault, so an address may refer to freed memory.
 type prefetchLists struct {
 	column [2*kBlock + 1]uintptr // of the part of b that the next column of tiles reads
 	later  []uintptr             // of Prefetch
@@ -12,15 +12,15 @@ type prefetchLists struct {
 }
 
 const (
-	// farFrom is the number of elements from which on b is unlikely to be in the second-level cache.
+	// farFrom is the number of elements above which b is unlikely to be in the L2 cache.
 	farFrom = 1 << 17
-	// mostPrefetched bounds the bytes of a Prefetch: more would leave the second-level cache before they are read.
+	// mostPrefetched bounds the bytes of a Prefetch: more would leave the L2 cache before they are read.
 	mostPrefetched = 256 << 10
 	lineBytes      = 64
 )
 
-// Prefetch has the products that follow bring parts of memory into the caches while they multiply, instead of those of the call
-// before. It changes no result.
+// Prefetch makes the following products prefetch memory while they multiply. It replaces the previous request, and does not affect
+// results.
 func (s *Scratch) Prefetch(parts [][]byte) {
 	w, width := &s.prefetchLists, uintptr(4*active.cols)
 	list := w.later[:0]
@@ -71,8 +71,7 @@ func (w *prefetchLists) nextColumn(v *variant, b matrix, p, k, j, width, n int) 
 
 var prefetchKernel = define[func(at *byte, n int)]("prefetch", nil)
 
-// PrefetchNow asks memory for the beginning of b, and returns without waiting for it. The processor foresees the rest of a
-// longer part by itself.
+// PrefetchNow prefetches the start of b without waiting for it. The hardware prefetcher handles the rest of a longer range.
 func PrefetchNow(b []byte) {
 	const most = 4096
 	if prefetchKernel.run != nil && len(b) > 0 {

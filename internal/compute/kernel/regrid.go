@@ -36,7 +36,7 @@ func CanRegrid(unit, factor float64) bool {
 	return power(unit) && power(factor) && normal(unit, 0x1p67) && normal(factor, 0x1p126) && normal(unit*factor, 0x1p67)
 }
 
-// regridBits is the length of the parts that a whole number is cut into: three have 53 bits, and the sum of a piece's parts
+// regridBits is the length of the parts that an integer is cut into: three have 53 bits, and the sum of a piece's parts
 // fits an int32.
 const regridBits = 18
 
@@ -47,7 +47,7 @@ type regridConst struct{ high, middle, low, factor float32 }
 func regrid(part func(dst, g []float32, c regridConst) (high, middle, low int32, top uint32), dst, g []float32, unit, factor float64) (ints uint64, field uint8) {
 	same("Regrid", len(g), len(dst))
 	if !CanRegrid(unit, factor) {
-		panic("kernel: Regrid can't round to these multiples")
+		panic("kernel: Regrid: unsupported unit or factor")
 	}
 	const rounds, shift = 0x1.8p23, 1 << regridBits
 	c := regridConst{float32(rounds * shift * shift * unit), float32(rounds * shift * unit), float32(rounds * unit), float32(factor)}
@@ -80,8 +80,8 @@ func regridAddGeneric(dst, g []float32, c regridConst) (high, middle, low int32,
 	return high, middle, low, top
 }
 
-// round returns x as a multiple of the grid, and the three parts of the whole number that it is on the grid. Only the last
-// addition to a constant loses bits; what it adds is rounded to even because the parts above are even.
+// round returns x rounded to a multiple of the unit, and the three parts of its fixed-point integer. Only the last addition to a
+// constant loses bits; it rounds to even because the higher parts are even.
 func (c *regridConst) round(x float32) (r float32, high, middle, low int32) {
 	h := x + c.high
 	rest := x - (h - c.high)

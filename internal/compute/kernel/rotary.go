@@ -34,11 +34,11 @@ func SineTable(table []float32, dim int, wavelength float64) {
 	}
 }
 
-// Rotate turns the vectors of some heads in each of n steps, by the angles of its position:
+// Rotate rotates the vectors of some heads in each of n timesteps by the angles of its position:
 //
 //	x[i], x[dim/2+i] = x[i]*cos - x[dim/2+i]*sin, x[dim/2+i]*cos + x[i]*sin
 //
-// and back if reverse. That is also how the gradient turns.
+// If reverse is set it applies the inverse rotation, which is also the gradient.
 func Rotate(x Steps, turns []float32, n, heads, dim int, reverse bool) {
 	if x.X == nil {
 		return

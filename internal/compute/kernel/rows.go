@@ -26,7 +26,7 @@ func RowSums(x []float32, at float64) (sum, square float64) {
 	return quiet64(sum), quiet64(square)
 }
 
-// RowApply normalizes a row, scales and moves it:
+// RowApply normalizes, scales and shifts a row:
 //
 //	y[i] = float32(((float64(x[i])-mean)*inv)*scale[i] + shift[i])
 //

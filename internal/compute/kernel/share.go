@@ -1,14 +1,13 @@
 package kernel
 
-// Team is the threads that may help a goroutine with its loops. Package team implements it.
+// Team is a set of threads that can run a goroutine's loops in parallel. Package team implements it.
 //
-// Work is divided by the elements of its result, never along a sum. So the division, which depends on how many threads happen
-// to be free, changes no bit.
+// Work is split by the elements of its result, never along a sum. So results don't depend on how many threads happen to be idle.
 type Team interface {
 	// Threads returns how many threads should share work of a cost now, the caller included.
 	Threads(cost Cost) int
-	// Run calls do for each part from 0 to parts-1, on up to so many threads, and returns when all calls have returned. Each
-	// call gets the Scratch of its thread; own is that of the caller.
+	// Run calls do for each part from 0 to parts-1, on at most the given number of threads, and returns when all calls have returned.
+	// Each call gets the Scratch of its thread; own is that of the caller.
 	Run(own *Scratch, threads, parts int, do func(s *Scratch, part int))
 }
 
@@ -21,7 +20,7 @@ func ProductCost(m, n, k int) Cost { return Cost(m) * Cost(n) * Cost(k) }
 // PassCost is the cost of a pass over n elements that does a few operations with each.
 func PassCost(n int) Cost { return 12 * Cost(n) }
 
-// ShareWith has the kernels that get s share their work with a team. nil is none.
+// ShareWith makes the kernels that receive s run in parallel on a team. nil disables that.
 func (s *Scratch) ShareWith(t Team) { s.team = t }
 
 // Threads returns how many threads should share work of a cost now. It is 1 without a team, and within a part of shared work.
@@ -32,13 +31,13 @@ func (s *Scratch) Threads(cost Cost) int {
 	return s.team.Threads(cost)
 }
 
-// Division says how a loop is shared. The zero value leaves it to the caller.
+// Division describes how a loop is split among threads. The zero value runs it on the caller's thread.
 type Division struct {
 	threads int
 	each    int // parts for each thread
 }
 
-// Finely divides work into several parts for each thread, so that the others take over from one that is late or slow.
+// Finely splits work into several parts per thread, so that the others can steal work from a late or slow thread.
 func (s *Scratch) Finely(cost Cost) Division { return Division{s.Threads(cost), 4} }
 
 // Among divides work into one part for each thread. That suits work in which each part has a cost of its own, such as reading all
@@ -62,7 +61,7 @@ func (d Division) Coarse() Division { return Among(d.threads) }
 // Share calls do for ranges that make up [0, n), and returns when all calls have returned. If the loop is not divided, there is
 // one call, with s, and the kernels in it may share their work.
 //
-// do gets what it needs as args. A function that captured it would be allocated also where nothing is shared.
+// do receives its arguments as args. A closure would be allocated even if the loop is not parallel.
 func Share[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scratch, lo, hi int)) {
 	if !d.Divides(n) {
 		do(args, s, 0, n)
@@ -77,7 +76,7 @@ func Share[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scra
 // cutAt returns where part i of n items begins.
 func cutAt(n, i, parts int) int { return int(int64(n) * int64(i) / int64(parts)) }
 
-// lineFloats is the number of float32 in a cache line. Threads that write to the same line slow each other down.
+// lineFloats is the number of float32 in a cache line, the granularity that avoids false sharing.
 const lineFloats = lineBytes / 4
 
 // ShareLines is [Share] for the elements of a vector, or the columns of a matrix: ranges begin at multiples of a cache line.
@@ -154,8 +153,8 @@ func (p patch) slice(i, unit int) patch {
 // patchwork divides a matrix [m,n] into down × across patches. Their columns begin at multiples of unit.
 type patchwork struct{ m, n, unit, down, across int }
 
-// patchworkOf returns the division into at most so many patches with which a product is done first. The time of a patch is that of
-// its elements, and that of reading a row of a for each of its rows and a column of b for each of its columns.
+// patchworkOf returns the fastest division of a product into at most the given number of patches. A patch costs its elements, plus
+// reading a row of a for each of its rows and a column of b for each of its columns.
 func patchworkOf(m, n, most int) (best patchwork) {
 	const readRow, readColumn = 12, 8 // in multiply-adds; rows are often in the cache of the thread that has computed them
 	unit := max(active.cols, lineFloats)
@@ -170,7 +169,7 @@ func patchworkOf(m, n, most int) (best patchwork) {
 	return best
 }
 
-// leastRows is the least height of a patch: a lower tile has too few chains to keep the multipliers busy.
+// leastRows is the minimum height of a patch: a lower tile has too few chains to keep the multipliers busy.
 const leastRows = 4
 
 func (w patchwork) patch(i int) patch {

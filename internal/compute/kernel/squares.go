@@ -3,7 +3,7 @@ package kernel
 var squareLanesKernel = define("squareLanes", squareLanesGeneric)
 
 // SumSquares returns the sum of the squares of x, which are exact in float64: the square of element i is added to lane i%8, in
-// order, from +0, and neighbouring lanes are added as a tree.
+// order, from +0, and adjacent lanes are added as a tree.
 //
 //	var l [8]float64
 //	for i := range x { l[i%8] += float64(x[i])*float64(x[i]) }

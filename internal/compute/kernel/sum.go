@@ -48,8 +48,8 @@ func Lengthen(dst []float64, x []float32) {
 	}
 }
 
-// Shorten sets dst[i] to float32(x[i]). It returns false as soon as it finds that elements lose bits by that; then the contents
-// of dst are undefined.
+// Shorten sets dst[i] to float32(x[i]). It returns false as soon as it finds a conversion that is inexact; the contents of dst are
+// then undefined.
 func Shorten(dst []float32, x []float64) bool {
 	same("Shorten", len(dst), len(x))
 	const some = 1024 // a vector that loses bits does so nearly everywhere

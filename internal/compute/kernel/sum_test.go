@@ -9,7 +9,7 @@ import (
 // shortLengths end in every way behind whole registers, and take several calls of assembly.
 var shortLengths = []int{0, 1, 7, 8, 15, 17, 1000, 1024, 1039, 2100, 2*8192 + 5}
 
-// integers returns n whole numbers with 24 bits at most, of both signs and many sizes.
+// integers returns n integers with 24 bits at most, of both signs and many sizes.
 func integers(n int) []float64 {
 	v := make([]float64, n)
 	for i := range v {

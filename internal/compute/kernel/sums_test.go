@@ -81,7 +81,7 @@ func TestRoundingReturnsSumAndExponent(t *testing.T) {
 			if field != MaxExponent(g) {
 				t.Fatalf("RoundNew has seen %d, the greatest exponent field is %d", field, MaxExponent(g))
 			}
-			for i := range g { // whole numbers of all sizes that a grid holds
+			for i := range g { // integers of all sizes that a grid holds
 				g[i] = math.Float32frombits(uint32(src.next()>>32)&0x807fffff | uint32(90+src.next()%90)<<23)
 			}
 			ints, field := RoundNew(got, g, 1)

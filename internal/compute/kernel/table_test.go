@@ -210,7 +210,7 @@ func sameValue(t *testing.T, what string, got, want reflect.Value) {
 	switch want := want.Interface().(type) {
 	case []float32:
 		sameBits32(t, what, got.Interface().([]float32), want)
-	case []float64: // sums of which more may follow: the exported functions end with the one NaN
+	case []float64: // sums of which more may follow: the exported functions end with the canonical NaN
 		got := got.Interface().([]float64)
 		quietAll(got, want)
 		sameBits64(t, what, got, want)
@@ -225,7 +225,7 @@ func sameValue(t *testing.T, what string, got, want reflect.Value) {
 
 // bitsFile has a line for each function that entry.arguments can call: its name, and the
 // SHA-256 of its results for fixed arguments. A line changes only with the definition of
-// its function, and then the program's numerics version has to change, too.
+// its function, and then the program's numerics version must change, too.
 const bitsFile = "testdata/bits.txt"
 
 func TestFunctionsHaveTheRecordedBits(t *testing.T) {

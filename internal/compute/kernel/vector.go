@@ -68,7 +68,7 @@ func (r rowSum) columns(_ *Scratch, first, end int) {
 }
 
 // piece returns the next range of elements for one call in assembly. The Go runtime can't
-// preempt such a call, so it has to take far less than 100 µs, even from memory.
+// preempt such a call, so it must take far less than 100 µs, even from memory.
 func piece(done, n int) (lo, hi int) { return done, min(done+8192, n) }
 
 // apply applies a function of each element to x, in pieces. dst may be x.
@@ -90,7 +90,7 @@ func apply2(f *function[func(dst, x, y []float32)], dst, x, y []float32) {
 
 func checkRows(what string, elements, n int) {
 	if elements > 0 && (n == 0 || elements%n != 0) {
-		panic(fmt.Sprintf("kernel: %s: %d elements don't make whole rows of %d", what, elements, n))
+		panic(fmt.Sprintf("kernel: %s: %d elements are not divisible into rows of %d", what, elements, n))
 	}
 }
 
@@ -187,7 +187,7 @@ func MaxExponent(x []float32) uint8 {
 	return uint8(m >> 23)
 }
 
-// RoundAdd adds multiples of a grid, as whole numbers:
+// RoundAdd quantizes g to fixed point and accumulates the integers:
 //
 //	for i := range g {
 //		n := RoundToEven(float64(g[i])*scale) + 0
@@ -196,7 +196,7 @@ func MaxExponent(x []float32) uint8 {
 //		field = max(field, MaxExponent(g[i:i+1]))
 //	}
 //
-// With scale a power of two this is the sum of package exact: whole numbers below 2^53 add
+// With scale a power of two this is the sum of package exact: integers below 2^53 add
 // exactly. It makes no -0 if acc has none. If all |n| ≤ 2^53, ints is the difference that
 // this makes to Narrow's sum of acc; otherwise it is undefined. field is MaxExponent(g).
 func RoundAdd(acc []float64, g []float32, scale float64) (ints uint64, field uint8) {
@@ -218,7 +218,7 @@ func round(part func(acc []float64, g []float32, scale float64) (uint64, uint32)
 	return ints, uint8(top >> 23)
 }
 
-// Narrow scales totals, which are whole numbers with |x[i]| ≤ 2^53, and returns their sum mod
+// Narrow scales totals, which are integers with |x[i]| ≤ 2^53, and returns their sum mod
 // 2^64 as a checksum:
 //
 //	for i := range x {
@@ -227,7 +227,7 @@ func round(part func(acc []float64, g []float32, scale float64) (uint64, uint32)
 //		sum += uint64(n) + bits(x[i]-float64(n))
 //	}
 //
-// The second term is 0 for whole numbers other than -0. With it any flipped bit of x changes the
+// The second term is 0 for integers other than -0. With it any flipped bit of x changes the
 // sum. Numbers of 2^63 and above make the sum undefined.
 func Narrow(dst []float32, x []float64, scale float64) (sum uint64) {
 	same("Narrow", len(x), len(dst))
@@ -248,7 +248,7 @@ func NarrowDiv(dst []float32, x []float64, scale, denom float64) (sum uint64) {
 	return sum
 }
 
-// Unit turns bytes into numbers from 0 to 1: dst[i] = float32(src[i]) / 255.
+// Unit scales bytes to [0, 1]: dst[i] = float32(src[i]) / 255.
 func Unit(dst []float32, src []byte) {
 	same("Unit", len(dst), len(src))
 	whole := len(src) &^ 15

@@ -1,8 +1,7 @@
-// Package pages allocates long vectors, like make, and asks the operating system to use large
-// pages for them. Each step reads all of these vectors, and with pages of 4 KiB a good part of
-// its time goes into translating addresses.
+// Package pages allocates long vectors, like make, and asks the operating system to back them with huge pages. Each step reads all
+// of these vectors, and with 4 KiB pages much of its time goes into TLB misses.
 //
-// A system without large pages changes nothing but the speed.
+// On a system without huge pages, only the speed differs.
 package pages
 
 import (
@@ -33,7 +32,7 @@ func Float64s(n int) []float64 {
 
 var littleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 
-// LittleEndian returns the elements of x as files have them, in the memory of x. ok is false on a machine with another byte order.
+// LittleEndian returns the little-endian bytes of x without copying. ok is false on a big-endian machine.
 func LittleEndian(x []float32) (b []byte, ok bool) {
 	return BytesOf(x), littleEndian
 }
@@ -43,7 +42,7 @@ func BytesOf(x []float32) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
 }
 
-// Overlap reports whether two vectors have memory in common.
+// Overlap reports whether two vectors share memory.
 func Overlap(x, y []float32) bool {
 	if len(x) == 0 || len(y) == 0 {
 		return false
@@ -52,11 +51,10 @@ func Overlap(x, y []float32) bool {
 	return a < b+4*uintptr(len(y)) && b < a+4*uintptr(len(x))
 }
 
-// large is the size of a large page on amd64, and on arm64 with small pages of 4 KiB.
+// large is the size of a huge page on amd64, and on arm64 with 4 KiB base pages.
 const large = 2 << 20
 
-// whole returns the large pages that lie completely within n bytes at p, or nil if they are too
-// few to be worth a system call.
+// whole returns the huge pages that lie completely within n bytes at p, or nil if they are too few to be worth a system call.
 func whole(p unsafe.Pointer, n uintptr) []byte {
 	const worth = 2 * large
 	before := -uintptr(p) & (large - 1)

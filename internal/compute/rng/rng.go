@@ -2,10 +2,9 @@
 // counter-based generator Philox4x32-10 (Salmon, Moraes, Dror, Shaw: "Parallel
 // random numbers: as easy as 1, 2, 3", SC'11).
 //
-// A number from a generator with a state depends on how many were drawn before it, and
-// so on which node computed what. Here a number is a pure function of the place where it
-// is used: (seed, purpose, three coordinates, index). Any node can compute any of them, in
-// any order, any number of times.
+// A number from a stateful generator depends on how many were drawn before it, and thus on which node computed what. Here a number
+// is a pure function of where it is used: (seed, purpose, three coordinates, index). Any node can compute any of them, in any
+// order, any number of times.
 //
 //	seed ──┐
 //	purpose├─► Philox ─► key of a Stream ──┐
@@ -15,7 +14,7 @@ package rng
 
 import "math/bits"
 
-// Purpose keeps the uses of one seed apart.
+// Purpose separates the streams of different uses of one seed.
 type Purpose uint32
 
 // The purposes. Their numbers never change, since all random numbers depend on them.
@@ -29,7 +28,7 @@ const (
 	Tune    Purpose = 7 // values of a search: (trial, parameter, attempt)
 	Cut     Purpose = 8 // where a text is cut into samples: (pass)
 
-	Generate Purpose = 9  // tokens that a language model writes: (token)
+	Generate Purpose = 9  // token sampling in text generation: (token)
 	Quantize Purpose = 10 // stochastic rounding: (step, virtual worker from 1, or 0 for their mean)
 )
 
@@ -49,7 +48,7 @@ func New(seed uint64, p Purpose, a, b, c uint64) Stream {
 // is Philox of counter i under this key.
 func (s Stream) Key() (k0, k1 uint32) { return s.k0, s.k1 }
 
-// OfKey is the reverse of Key.
+// OfKey is the inverse of Key.
 func OfKey(k0, k1 uint32) Stream { return Stream{k0, k1} }
 
 // Block returns words 4i to 4i+3 of the stream.

@@ -6,12 +6,12 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 )
 
-// lookout polls for what another thread will do soon. Waking a sleeping thread takes 50 µs or more, which is longer than many loops,
-// and the system may then run it on another CPU, without its data in the cache.
+// lookout polls for an event that another thread will trigger soon. Waking a sleeping thread takes 50 µs or more, which is longer
+// than many loops, and the scheduler may then move it to another CPU with a cold cache.
 //
-// Where processes share the CPUs, the other thread may not be running, and polling keeps it from that. Under a CPU quota, polling uses
-// the quota up. So a search, from the first poll until something is found, is free only if it succeeds within shortSearch. All other
-// polling is paid from a credit, which grows by a small part of the CPU time that the process gets.
+// If processes share the CPUs, the other thread may not be running, and polling delays it further. Under a CPU quota, polling
+// consumes the quota. So a search, from the first poll until work is found, is free only if it succeeds within shortSearch. All
+// other polling is charged to a credit, which grows by a small fraction of the process's CPU time.
 type lookout struct {
 	threads int // that share the CPU time
 	credit  time.Duration
@@ -26,7 +26,7 @@ const (
 	shortSearch = 150 * time.Microsecond // longer than most work between two loops
 	reserve     = 2 * time.Millisecond   // credit that only short searches may use
 	mostCredit  = 8 * time.Millisecond
-	creditShare = 8                // of a thread's CPU time, one part in so many becomes credit
+	creditShare = 8                // 1/creditShare of a thread's CPU time becomes credit
 	countEvery  = time.Millisecond // asking for the CPU time is a system call
 )
 
@@ -53,7 +53,7 @@ func (l *lookout) poll(ready func() bool) bool {
 // found ends a search with success.
 func (l *lookout) found() { l.end(max(0, l.spent-shortSearch)) }
 
-// end ends the search, if there is one, at a price.
+// end ends the search, if there is one, and charges price to the credit.
 func (l *lookout) end(price time.Duration) {
 	l.credit, l.begun, l.spent = l.credit-price, time.Time{}, 0
 }
@@ -64,7 +64,7 @@ func (l *lookout) sleep(wake <-chan struct{}) {
 	<-wake
 }
 
-// earn adds a share of the CPU time since the last time to the credit. Where the system doesn't report that, the wall clock serves.
+// earn credits a fraction of the CPU time used since the last call. If the system doesn't report CPU time, it uses the wall clock.
 func (l *lookout) earn(now time.Time) {
 	passed := now.Sub(l.counted)
 	if passed < countEvery {

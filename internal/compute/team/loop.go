@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// loop hands out the parts of one loop after the other. They are divided into lanes, one for each thread. A thread takes parts from the
-// front of its lane, and then from the back of the others:
+// loop distributes the parts of successive parallel loops by work stealing. The parts are divided into lanes, one per thread. A
+// thread takes parts from the front of its own lane, and then steals from the back of the others:
 //
 //	lane 0   0 1 2 3      lane 1   4 5 6 7
 //	         ► ► ► ►               ► ► ► ◄     thread 0 was faster
@@ -28,7 +28,7 @@ type loop struct {
 	_       linePad
 }
 
-// lane is a range of parts that nobody has taken.
+// lane is a range of unclaimed parts.
 type lane struct {
 	parts atomic.Uint64 // first<<32 | end
 	_     linePad
@@ -84,7 +84,7 @@ func (l *lane) take(front bool) (part int, ok bool) {
 	}
 }
 
-// close waits until all parts are done. All of them have to be taken.
+// close waits until all parts are done. All of them must be taken.
 func (l *loop) close(wait *lookout, poll bool) {
 	l.width.Store(0)
 	done := func() bool { return l.left.Load() == 0 }

@@ -2,7 +2,7 @@ package team
 
 import "github.com/dlnode/dlnode/internal/compute/kernel"
 
-// Seat is where a task posts its loops, one at a time. It implements [kernel.Team].
+// Seat is the handle through which a task submits its parallel loops, one at a time. It implements [kernel.Team].
 type Seat struct {
 	team    *Team
 	loop    *loop
@@ -12,8 +12,8 @@ type Seat struct {
 
 // Threads implements [kernel.Team].
 //
-// Small loops are shared only between large ones, whose operands are spread over the threads' caches anyway. A network without any
-// large loop stays on one thread: its weights would take longer to move between the caches than a second thread saves.
+// Small loops run in parallel only between large ones, whose operands are spread over the threads' caches anyway. A network
+// without any large loop stays on one thread: moving its weights between caches would take longer than a second thread saves.
 func (s *Seat) Threads(cost kernel.Cost) int {
 	const remembered = 1024 // loops
 	t := s.team
@@ -52,8 +52,8 @@ func (s *Seat) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Sc
 	s.loop.close(&s.lookout, t.mayPoll)
 }
 
-// ParallelFor calls do(0) to do(n-1), each once, on the caller's thread and those that are free to help. It returns when all calls
-// have returned. A call should take some ten microseconds or more.
+// ParallelFor calls do(0) to do(n-1), each once, on the caller's thread and on idle threads. It returns when all calls have
+// returned. Each call should take tens of microseconds or more.
 func (s *Seat) ParallelFor(n int, do func(i int)) {
 	const few = 8 // calls, which are shared only by threads that are awake and have a part of the network in their caches
 	t, threads := s.team, min(n, s.Free())

@@ -1,16 +1,17 @@
-// Package team runs tasks on a fixed number of threads, and has the threads without a task help the others.
+// Package team is a work-stealing thread pool. It runs tasks on a fixed number of threads, and idle threads join the parallel
+// loops of the running tasks.
 //
-// A task is long: it computes microbatches. A loop is short: a product, a pass over a vector. Each task has a [Seat], at which it
-// posts one loop after the other:
+// A task is long: it computes microbatches. A loop is short: a matrix product, or a pass over a vector. Each task submits its
+// loops one at a time through a [Seat]:
 //
 //	thread 0   task 0 ──┬─ loop ─┬──┬─ loop ─┬──────┬─ loop ─┬──┤
 //	thread 1   task 1 ──────────────────┤           ├─ part ─┤
 //	thread 2            └─ part ─┘  └─ part ─┘      └─ part ─┘
 //
-// Whoever posts a loop works on it, and takes the parts that nobody else has taken. So it never waits for a thread to wake up or to
-// get a CPU, only for parts that are being computed. A loop is not divided if no thread is free, or if it is too short.
+// The thread that submits a loop works on it too, and takes all unclaimed parts. So it never waits for a thread to wake up or be
+// scheduled, only for parts that are in progress. A loop is not split if no thread is idle, or if it is too short.
 //
-// A thread without work polls for a moment before it sleeps: see lookout.
+// An idle thread polls briefly before it sleeps: see lookout.
 package team
 
 import (
@@ -24,16 +25,16 @@ import (
 
 // Config describes a team.
 type Config struct {
-	Threads   int         // at least 1, that of the caller included
+	Threads   int         // at least 1, including the caller's
 	CPUs      int         // how many threads can run at the same time; 0: as many as this process has, by affinity and cgroup quota
-	LeastCost kernel.Cost // of a thread's share of a loop; 0: leastCost
+	LeastCost kernel.Cost // minimum cost of a thread's share of a loop; 0: the default
 	Sleepy    bool        // threads never poll, as if there were too few CPUs
 }
 
 const (
-	// leastCost is about 6 µs. To hand a part over, and its operands from one cache to another, takes 1 to 2 µs.
+	// leastCost is about 6 µs. Handing over a part, and moving its operands to another cache, takes 1 to 2 µs.
 	leastCost = 1 << 18
-	// largeLoop is the number of such shares from which on a loop lasts until a sleeping thread is there.
+	// largeLoop is the number of such shares above which a loop lasts long enough for a sleeping thread to wake up.
 	largeLoop = 16
 )
 
@@ -54,7 +55,7 @@ type Team struct {
 	closed atomic.Bool
 
 	_      linePad
-	posted atomic.Uint64 // counts whatever a thread without work waits for
+	posted atomic.Uint64 // counts the events that idle threads wait for
 	_      linePad
 	asleep atomic.Int32 // threads
 	busy   atomic.Int32 // tasks that have not ended
@@ -69,7 +70,7 @@ type thread struct {
 	scratch kernel.Scratch
 	lookout lookout
 	asleep  atomic.Bool   // whoever resets it sends to wake
-	wake    chan struct{} // has room for one
+	wake    chan struct{} // has capacity 1
 }
 
 // New starts a team. The caller closes it.
@@ -95,7 +96,7 @@ func New(c Config) *Team {
 func (t *Team) Close() {
 	t.closed.Store(true)
 	t.posted.Add(1)
-	for _, h := range t.threads { // not by post, whose count of sleepers lacks one that is just falling asleep
+	for _, h := range t.threads { // not by post, whose count misses a thread that is just falling asleep
 		t.rouse(h)
 	}
 	t.wg.Wait()
@@ -104,11 +105,11 @@ func (t *Team) Close() {
 // HasSpareCPU reports whether a CPU is left if all threads run.
 func (t *Team) HasSpareCPU() bool { return t.spare }
 
-// Linger sets whether threads poll for work also while no task runs. That suits a caller who computes all the time. One who waits for
-// other goroutines between tasks needs the CPUs for these.
+// Linger sets whether threads keep polling while no task runs. This suits a caller that computes continuously. A caller that waits
+// for other goroutines between tasks needs the CPUs for those.
 func (t *Team) Linger(on bool) { update(&t.linger, on) }
 
-// update sets a flag that seldom changes. A store would take its cache line from the threads that read it.
+// update sets a flag that seldom changes. An unconditional store would invalidate its cache line for the readers.
 func update(flag *atomic.Bool, to bool) {
 	if flag.Load() != to {
 		flag.Store(to)
@@ -154,7 +155,7 @@ func (t *Team) ParallelFor(n int, do func(i int)) {
 	t.seats[len(t.threads)].ParallelFor(n, do)
 }
 
-// serve has a thread work until done.
+// serve runs a thread's work loop until done.
 func (t *Team) serve(h *thread, done func() bool) {
 	for {
 		seen := t.posted.Load()
@@ -187,7 +188,7 @@ func (t *Team) polls() bool { return t.mayPoll && (t.busy.Load() > 0 || t.linger
 // awake returns the number of threads that don't sleep.
 func (t *Team) awake() int { return len(t.threads) - int(t.asleep.Load()) }
 
-// sleep returns when the thread is roused, or at once if something was posted since seen.
+// sleep returns when the thread is woken, or at once if something was posted since seen.
 func (t *Team) sleep(h *thread, seen uint64) {
 	h.asleep.Store(true)
 	t.asleep.Add(1)
@@ -197,7 +198,7 @@ func (t *Team) sleep(h *thread, seen uint64) {
 	h.lookout.sleep(h.wake)
 }
 
-// post announces work for so many threads, and wakes those that are missing.
+// post announces work for the given number of threads, and wakes as many as are missing.
 func (t *Team) post(threads int) {
 	t.posted.Add(1)
 	missing := threads - t.awake()

@@ -92,7 +92,7 @@ func (r *weightRows) clear(name string) {
 	Label(name + "end")
 }
 
-// next goes on to the next row, and ends the function after the last.
+// next advances to the next row, and ends the function after the last.
 func (r *weightRows) next(stats GPVirtual) {
 	t := GP64()
 	Load(Param("stride"), t)

@@ -14,7 +14,7 @@ import (
 type filters struct {
 	s    isa
 	f    gotypes.Component
-	x, y GPVirtual // at the pixels at hand
+	x, y GPVirtual // at the current pixels
 	j    GPVirtual // channels done, in bytes
 	left GPVirtual // and to do
 }
@@ -35,7 +35,7 @@ func (p *filters) bytes(field string) GPVirtual {
 	return r
 }
 
-// firstTap returns the address of the first tap for the channels at hand.
+// firstTap returns the address of the first tap for the current channels.
 func (p *filters) firstTap() GPVirtual {
 	w, tap := GP64(), p.bytes("tap")
 	Load(p.f.Field("w").Base(), w)

@@ -117,7 +117,7 @@ func (s isa) load(m Mem, v Op, k *mask, size int) {
 	}
 }
 
-// store is the reverse of load.
+// store is the inverse of load.
 func (s isa) store(v Op, m Mem, k *mask, size int) {
 	switch {
 	case k == nil && size == 4:

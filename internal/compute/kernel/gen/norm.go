@@ -65,7 +65,7 @@ func sumRows(s isa) {
 
 // grid writes loops over the rows of matrices, unit elements at a time; the other
 // vectors have an element for each column, as many as the slice named by count. turn gets
-// the places of the elements at hand.
+// the places of the current elements.
 func grid(s isa, count string, unit int, masks func(n GPVirtual) []*mask, matrices, columns []stream, turn func(k []*mask, m, columns []stream)) {
 	rows := Load(Param("rows"), GP64()).(GPVirtual)
 	at := make([]stream, len(columns))
@@ -174,7 +174,7 @@ func (s isa) registers(vecs int, x stream, k []*mask) []VecVirtual {
 	return all
 }
 
-// writeBack is the reverse of registers.
+// writeBack is the inverse of registers.
 func (s isa) writeBack(all []VecVirtual, x stream, k []*mask) {
 	for i, v := range all {
 		s.store(v, x.from(i*s.lanes(8)).mem(), pick(k, 1), 8)

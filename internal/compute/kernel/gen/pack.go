@@ -50,7 +50,7 @@ func (p packer) load(x stream, i int) VecVirtual {
 	return v
 }
 
-// store is the reverse of load.
+// store is the inverse of load.
 func (p packer) store(v VecVirtual, x stream, i int) {
 	at := x.at(i * p.s.lanes(8))
 	if p.size == 8 {

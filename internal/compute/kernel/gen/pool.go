@@ -14,14 +14,14 @@ const (
 	unordered = U8(3)
 )
 
-// strip is a function over the windows of neighbouring pixels: see pooling in
+// strip is a function over the windows of adjacent pixels: see pooling in
 // package kernel.
 type strip struct {
 	s    isa
 	w    gotypes.Component
 	name string // prefix of labels
 
-	x, y, arg GPVirtual // at the channels at hand
+	x, y, arg GPVirtual // at the current channels
 	step      GPVirtual // bytes between the elements of a window
 	jump      GPVirtual // and from the end of its row to the next one
 	mask      *mask

@@ -218,7 +218,7 @@ func (s isa) wholePart(zero VecVirtual) func(v VecVirtual) VecVirtual {
 	}
 }
 
-// toInts returns what writes the instructions that turn the whole numbers in t,
+// toInts returns what writes the instructions that turn the integers in t,
 // below 2^53 and no -0, into int64. It may overwrite t.
 func (s isa) toInts() func(t VecVirtual) VecVirtual {
 	if s.wide {
