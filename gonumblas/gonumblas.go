@@ -57,7 +57,7 @@ func (i Implementation) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32,
 		i.Implementation.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc) // little to do, or a panic
 		return
 	}
-	if cost(m, n, k) < 2*enough { // too small even to pay for querying the number of threads
+	if cost(m, n, k) < 2*minPartCost { // too small even to pay for querying the number of threads
 		sgemm(transA, transB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
 		return
 	}
@@ -104,8 +104,8 @@ func byColumns(m, n int, transB bool) bool {
 // cost estimates the time of a product, in multiplications. Storing an element of C takes as long as 16.
 func cost(m, n, k int) int { return m * n * (k + 16) }
 
-// enough is the minimum cost of a part: 5 to 10 µs.
-const enough = 1 << 19
+// minPartCost is the minimum cost of a part: 5 to 10 µs.
+const minPartCost = 1 << 19
 
 // share calls f for parts that make up C [m, n], in as many goroutines as the size of the product
 // justifies.
@@ -118,7 +118,7 @@ func share(m, n, k int, columns bool, f func(rows, cols span)) {
 	if columns {
 		along = cols
 	}
-	most := min(cost(m, n, k)/enough, along.tiles())
+	most := min(cost(m, n, k)/minPartCost, along.tiles())
 	threads := min(runtime.GOMAXPROCS(0), most)
 	if threads < 2 {
 		f(span{0, m}, span{0, n})

@@ -141,7 +141,7 @@ func TestProductsAtTheSameTimeAreRight(t *testing.T) {
 		all.Go(func() {
 			for i := range 30 {
 				if i%5 == 0 {
-					time.Sleep(patience) // so that helpers give up
+					time.Sleep(pollTime) // so that helpers give up
 				}
 				if !slices.Equal(p.run(Implementation{}), alone[g]) {
 					t.Errorf("goroutine %d: product %d differs from that of one thread", g, i)

@@ -41,7 +41,7 @@ type MultiHeadAttention struct {
 func NewMultiHeadAttention(heads, keyDim int) *MultiHeadAttention {
 	return &MultiHeadAttention{
 		NumHeads: heads, KeyDim: keyDim, UseBias: true,
-		KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 
@@ -55,7 +55,7 @@ func (a *MultiHeadAttention) Validate() error {
 		checkUnits("key_dim", a.KeyDim),
 		field.Between("value_dim", a.ValueDim, 0, maxUnits),
 		field.Check(a.NumHeads < 1 || groups > 0 && a.NumHeads%groups == 0, "num_key_value_heads", a.NumKeyValueHeads, "a divisor of num_heads (%d)", a.NumHeads),
-		checkShare("dropout", a.Dropout),
+		checkFraction("dropout", a.Dropout),
 		field.Check(a.Rotary == 0 || a.Rotary >= 1 && a.Rotary <= 1e12, "rotary", a.Rotary, "0, or a wavelength from 1 to 1e12"),
 		field.Check(a.Rotary == 0 || a.KeyDim%2 == 0, "key_dim", a.KeyDim, "an even number when rotary is set"),
 		checkInitializer("kernel_initializer", a.KernelInitializer),
@@ -146,7 +146,7 @@ func (b *builder) attendToItself(a *MultiHeadAttention) error {
 	}
 	var plan plan = selfAttention{core}
 	if b.kept > 0 {
-		plan = growingAttention{core, b.sequences, b.kept}
+		plan = cachedAttention{core, b.sequences, b.kept}
 	}
 	err := b.push(operation{
 		plan: plan, name: a.Kind(), shape: []int{steps, core.width()},
@@ -166,7 +166,7 @@ func (b *builder) attention(a *MultiHeadAttention, queries, keys, mask int) atte
 	}
 	if draw := b.draw(); a.Dropout > 0 {
 		c.drop = newDropout(a.Dropout, 1, draw)
-		b.steady = false
+		b.deterministic = false
 	}
 	return c
 }
@@ -243,14 +243,14 @@ func (s vectors) of(i int) kernel.Steps {
 	return kernel.Steps{X: row(s.x, i, s.steps*s.stride)[s.at:], Stride: s.stride}
 }
 
-// attending holds the operands of attention and, in a backward pass, their gradients.
-type attending struct {
+// attentionArgs holds the operands of attention and, in a backward pass, their gradients.
+type attentionArgs struct {
 	*attention
 	q, k, v, dq, dk, dv vectors
 }
 
 // divide distributes the head groups of all samples among threads. y is the output or its gradient.
-func (a attending) divide(w *Workspace, y []float32, do func(attending, part)) {
+func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, part)) {
 	divide(w, w.scratch.Finely(kernel.Cost(w.n)*kernel.Cost(a.flops())), w.n*a.Groups, a, y, nil, do)
 }
 
@@ -260,7 +260,7 @@ func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
 		a.drop.streams[i] = a.drop.stream(w, i)
 	}
 	y := a.y[:w.n*a.span.Queries*a.width()]
-	attending{attention: a, q: q, k: k, v: v}.divide(w, y, func(a attending, p part) {
+	attentionArgs{attention: a, q: q, k: k, v: v}.divide(w, y, func(a attentionArgs, p part) {
 		var drop kernel.WeightDrop
 		y := vectors{x: p.dst, steps: a.span.Queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
@@ -274,7 +274,7 @@ func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
 
 // backward writes those of the gradients dq, dk and dv that are not empty.
 func (a *attention) backward(w *Workspace, dy []float32, q, k, v, dq, dk, dv vectors) {
-	attending{a, q, k, v, dq, dk, dv}.divide(w, dy, func(a attending, p part) {
+	attentionArgs{a, q, k, v, dq, dk, dv}.divide(w, dy, func(a attentionArgs, p part) {
 		var drop kernel.WeightDrop
 		d := vectors{x: p.dst, steps: a.span.Queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
@@ -326,7 +326,7 @@ type crossAttention struct{ attention }
 
 type crossAttentionOp struct{ attention }
 
-func (a crossAttention) bind(mem *arena, maxBatch int) jointOp {
+func (a crossAttention) bind(mem *arena, maxBatch int) mergeOp {
 	a.bindTo(mem, maxBatch)
 	return &crossAttentionOp{a.attention}
 }

@@ -23,9 +23,9 @@ type batchNorm struct {
 	norm
 	mean, variance Tensor
 
-	end     activation    // f; zero if there is none
-	limited bool          // f is a clamp
-	limits  kernel.Limits // its bounds, or those of the identity
+	end    activation    // f; zero if there is none
+	clamps bool          // f is a clamp
+	limits kernel.Limits // its bounds, or those of the identity
 
 	fed  bool // the previous operation calls observe and inputGrad
 	read bool // the next operation calls apply and back, and y is not stored
@@ -51,9 +51,9 @@ func (b *batchNorm) endWith(function string, a activation) bool {
 	b.end = a
 	switch function {
 	case "relu":
-		b.limits, b.limited = kernel.ReLULimit, true
+		b.limits, b.clamps = kernel.ReLULimit, true
 	case "relu6":
-		b.limits, b.limited = kernel.ReLU6Limit, true
+		b.limits, b.clamps = kernel.ReLU6Limit, true
 	}
 	return true
 }
@@ -64,16 +64,16 @@ func (b batchNorm) bind(mem *arena, maxBatch int) op {
 	}
 	b.at, b.inv = mem.wider(b.c), mem.wider(b.c)
 	b.sum, b.gradients, b.factors = mem.wider(2*b.c), mem.wider(2*b.c), mem.wider(3*b.c)
-	if b.end.gradient != nil && !mem.rooms {
+	if b.end.gradient != nil && !mem.pooled {
 		b.block = mem.take(b.blockRows() * b.c)
 	}
 	return &b
 }
 
-func (b *batchNorm) blockRows() int { return max(leastRows, blockFloats/b.c) }
+func (b *batchNorm) blockRows() int { return max(minBlockRows, blockFloats/b.c) }
 
-// leastRows is the minimum number of rows in a block, which amortizes the per-column setup.
-const leastRows = 16
+// minBlockRows is the minimum number of rows in a block, which amortizes the per-column setup.
+const minBlockRows = 16
 
 // blocks calls do for successive blocks of rows of a matrix.
 func (b *batchNorm) blocks(n int, do func(lo, hi int)) {
@@ -90,9 +90,9 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 	}
 	switch {
 	case b.own:
-		b.measure(&w.scratch, x)
-		b.conclude(w)
-	case b.fed && w.rooms.size > 0:
+		b.accumulate(&w.scratch, x)
+		b.finishStats(w)
+	case b.fed && w.outputBuffers.size > 0:
 		return x // observe has overwritten it
 	case b.fed && !b.read:
 		return b.y[:len(x)]
@@ -125,23 +125,23 @@ func (b *batchNorm) begin(w *Workspace) {
 	b.setFactors(w)
 }
 
-// see processes elements lo to hi of the input, which are whole rows. The chunks of a part arrive in order.
-func (b *batchNorm) see(p part, x []float32, lo, hi int) {
+// observe processes elements lo to hi of the input, which are whole rows. The chunks of a part arrive in order.
+func (b *batchNorm) observe(p part, x []float32, lo, hi int) {
 	switch {
 	case b == nil:
 	case b.own:
 		if p.leads() {
-			b.measure(p.s, x[:hi])
+			b.accumulate(p.s, x[:hi])
 		}
-	case p.w.rooms.size > 0:
+	case p.w.outputBuffers.size > 0:
 		b.apply(x[lo:hi], x[lo:hi])
 	case !b.read:
 		b.apply(b.y[lo:hi], x[lo:hi])
 	}
 }
 
-// measure extends the statistics to cover the first rows of the batch.
-func (b *batchNorm) measure(s *kernel.Scratch, x []float32) {
+// accumulate extends the statistics to cover the first rows of the batch.
+func (b *batchNorm) accumulate(s *kernel.Scratch, x []float32) {
 	if b.rows == 0 {
 		for j, v := range x[:b.c] {
 			b.at[j] = float64(v)
@@ -151,8 +151,8 @@ func (b *batchNorm) measure(s *kernel.Scratch, x []float32) {
 	b.rows = len(x) / b.c
 }
 
-// conclude computes mean and variance, after the last row.
-func (b *batchNorm) conclude(w *Workspace) {
+// finishStats computes mean and variance, after the last row.
+func (b *batchNorm) finishStats(w *Workspace) {
 	mean, variance, rows := b.sum[:b.c], b.sum[b.c:], float64(b.rows)
 	for j := range mean {
 		d := mean[j] / rows
@@ -177,7 +177,7 @@ func (b *batchNorm) setFactors(w *Workspace) {
 
 // apply computes rows of y from those of x. y may be x.
 func (b *batchNorm) apply(y, x []float32) {
-	if b.end.apply == nil || b.limited {
+	if b.end.apply == nil || b.clamps {
 		b.normalize(y, x)
 		return
 	}
@@ -219,9 +219,9 @@ func (b *batchNorm) back(p part, dy, v, x []float32) {
 		case v != nil:
 			b.end.gradient(d, d, v[lo:hi])
 		default:
-			block := p.room(blockRoom, b.block, len(x))
+			block := p.buffer(blockBuffer, b.block, len(x))
 			b.normalize(block, x)
-			if !b.end.ofInput && !b.limited {
+			if !b.end.ofInput && !b.clamps {
 				b.end.apply(block, block)
 			}
 			b.end.gradient(d, d, block)
@@ -270,7 +270,7 @@ func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 	}
 	b.gradientFactors(w, float64(len(dy)/b.c))
 	if !b.fed {
-		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) { b.settle(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
+		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) { b.inputGrad(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
 	}
 	return dy
 }
@@ -288,8 +288,8 @@ func (b *batchNorm) learn(w *Workspace) {
 	b.final(w, b.mean)
 }
 
-// settle converts rows of dy to rows of dx in place. x holds the same rows of the input.
-func (b *batchNorm) settle(dy, x []float32) {
+// inputGrad converts rows of dy to rows of dx in place. x holds the same rows of the input.
+func (b *batchNorm) inputGrad(dy, x []float32) {
 	if b == nil {
 		return
 	}

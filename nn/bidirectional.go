@@ -3,7 +3,6 @@ package nn
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -45,11 +44,11 @@ func (d *Bidirectional) Parts() []Part {
 func (d *Bidirectional) add(b *builder) error {
 	name, inner := b.name, b.parts[0][0]
 	var ways []int
-	from, silent := b.seal(), numerics.Of(b.numerics) > numerics.Released
+	from, zeroMasked := b.seal(), !b.numerics2()
 	for i, way := range []string{"forward_", "backward_"} {
 		b.begin(nil, from)
 		b.name, b.frozen = name+"/"+way+inner.name, inner.frozen
-		if err := b.recurrent(d.Layer.(recurrentSpec), i == 1, silent); err != nil {
+		if err := b.recurrent(d.Layer.(recurrentSpec), i == 1, zeroMasked); err != nil {
 			return err
 		}
 		ways = append(ways, b.seal())

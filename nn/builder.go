@@ -45,10 +45,10 @@ type builder struct {
 	depth   int    // 1 in the model's own layers, 2 in layers inside those, ...
 	current
 
-	extents []extent // of the model's rows
-	steady  bool     // nothing so far is trainable or random, so a sample's values are the same in every step
-	front   int      // number of leading layers for which that holds, and whose mask no later layer needs: see Split
-	padded  bool     // later layers may take a masked sequence by name
+	extents       []extent // of the model's rows
+	deterministic bool     // nothing so far is trainable or random, so a sample's values are the same in every step
+	front         int      // number of leading layers for which that holds, and whose mask no later layer needs: see Split
+	padded        bool     // later layers may take a masked sequence by name
 }
 
 // current is the builder's state for the layer being added.
@@ -58,7 +58,7 @@ type current struct {
 	frozen  bool           // it has trainable: false
 	parts   [][]namedLayer // of a container
 	sources []int          // the stages in its inputs
-	again   *again         // set if the layer is being applied again; else nil
+	reused  *reusedTensors // set if the layer is being applied again; else nil
 	flops   int64          // so far
 }
 
@@ -111,7 +111,7 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 func newBuilder(spec Spec, input int, layers []namedLayer) *builder {
 	b := &builder{
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen,
-		m: &Model{input: input}, layerOf: map[string]namedLayer{}, stageOf: map[string]int{}, wanted: map[string]bool{}, steady: true,
+		m: &Model{input: input}, layerOf: map[string]namedLayer{}, stageOf: map[string]int{}, wanted: map[string]bool{}, deterministic: true,
 	}
 	b.want(layers)
 	for _, o := range spec.Outputs {
@@ -160,9 +160,9 @@ func (b *builder) layer(i int, l namedLayer) error {
 		b.index, b.draws = b.skipped+i, 0
 	}
 	defer func(outer current) { b.current = outer }(b.current)
-	b.current = current{name: l.name, kind: l.spec.Kind(), frozen: l.frozen, parts: l.parts, again: b.again}
+	b.current = current{name: l.name, kind: l.spec.Kind(), frozen: l.frozen, parts: l.parts, reused: b.reused}
 	own := Row{Name: l.name, Kind: l.spec.Kind(), Depth: b.depth, Inputs: placeOf(l.spec).Inputs.List(), Params: -b.m.params}
-	from, rows, again := b.position(), len(b.m.rows), b.again != nil
+	from, rows, again := b.position(), len(b.m.rows), b.reused != nil
 	if err := b.checkStepwise(l.spec); err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (b *builder) layer(i int, l namedLayer) error {
 	for _, inside := range b.m.rows[rows:] {
 		own.Params -= inside.Params
 	}
-	if b.depth == 1 && b.steady && b.mask < 0 && !b.padded {
+	if b.depth == 1 && b.deterministic && b.mask < 0 && !b.padded {
 		b.front = i + 1
 	}
 	b.m.rows = append(b.m.rows, own)
@@ -215,7 +215,7 @@ func (b *builder) account() {
 func (b *builder) memory(lo, hi position) int64 {
 	var few, more arena
 	for i := lo.stage; i <= hi.stage; i++ {
-		s, first, end := b.m.stages[i], beforeJoint, hi.plan
+		s, first, end := b.m.stages[i], beforeMerge, hi.plan
 		if i == lo.stage {
 			first = lo.plan
 		}
@@ -230,7 +230,7 @@ func (b *builder) memory(lo, hi position) int64 {
 
 // tensor appends a tensor of the layer to the parameter vector.
 func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error) {
-	if b.again != nil {
+	if b.reused != nil {
 		return b.sameTensor(b.name+"/"+what, shape)
 	}
 	n := 1
@@ -250,7 +250,7 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 		}
 	} else {
 		b.chain.learn()
-		b.steady = false
+		b.deterministic = false
 		if s := b.m.stages[len(b.m.stages)-1]; s.learner == "" {
 			s.learner = b.name
 		}
@@ -276,7 +276,7 @@ func (b *builder) kernelAndBias(kernel string, r Regularizer, useBias bool, bias
 // statistic appends a tensor of the layer that is not a weight: see [Statistic].
 func (b *builder) statistic(what, initializer string, momentum float64, n int) (Tensor, error) {
 	t, err := b.tensor(what, initializer, n)
-	if err == nil && !b.frozen && b.again != nil {
+	if err == nil && !b.frozen && b.reused != nil {
 		return t, errors.New("a layer that updates moving statistics cannot be shared (set trainable: false, or use a separate layer)")
 	}
 	if err == nil && !b.frozen {
@@ -289,7 +289,7 @@ func (b *builder) statistic(what, initializer string, momentum float64, n int) (
 
 // regularize sets the penalty on the last tensor.
 func (b *builder) regularize(r Regularizer) {
-	if b.again == nil && !(b.frozen && b.holds) {
+	if b.reused == nil && !(b.frozen && b.holds) {
 		b.m.tensors[len(b.m.tensors)-1].Regularizer = r
 	}
 }
@@ -307,8 +307,8 @@ func (b *builder) push(o operation) error {
 		}
 	}
 	b.flops += o.flops
-	if b.again != nil {
-		o.plan = b.again.wrap(o.plan)
+	if b.reused != nil {
+		o.plan = b.reused.wrap(o.plan)
 	}
 	gradients := 0
 	if o.ownGradient && b.inner() {

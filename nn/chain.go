@@ -58,7 +58,7 @@ func (c *chain) bindTo(mem *arena, maxBatch, lo, hi int) *chainOp {
 		}
 		o.ops = append(o.ops, p.bind(mem, maxBatch))
 	}
-	o.introduce()
+	o.fuseNorms()
 	return o
 }
 
@@ -74,7 +74,7 @@ func (c *chainOp) forward(w *Workspace, x []float32) []float32 {
 		if w.cancelled() {
 			return nil
 		}
-		w.rooms.input = x
+		w.outputBuffers.input = x
 		x = op.forward(w, x)
 	}
 	if w.aborted {

@@ -38,7 +38,7 @@ func NewConv2D(filters int, size Pair, activation string) *Conv2D {
 	return &Conv2D{
 		Filters: filters, KernelSize: size, Strides: Pair{1, 1}, Padding: "valid", Activation: activation,
 		UseBias: true, KernelInitializer: "glorot_uniform", BiasInitializer: "zeros",
-		DilationRate: Pair{1, 1}, Groups: 1, Common: learning,
+		DilationRate: Pair{1, 1}, Groups: 1, Common: defaultCommon,
 	}
 }
 
@@ -88,7 +88,7 @@ func (c *Conv2D) over(b *builder, axes int) error {
 	}
 	p := conv{shape: convOf(g, c.KernelSize, c.Filters), inner: b.inner(), frozen: b.frozen}
 	p.shape.DH, p.shape.DW, p.shape.Groups = c.DilationRate[0], c.DilationRate[1], groups
-	b.surrounded(&p.shape)
+	b.fusePadding(&p.shape)
 	weights := axesOf(axes, c.KernelSize[0], c.KernelSize[1], g.C/groups, c.Filters)
 	p.kernel, p.bias, err = b.kernelAndBias(c.KernelInitializer, c.KernelRegularizer, c.UseBias, c.BiasInitializer, weights...)
 	if err != nil {
@@ -128,7 +128,7 @@ type conv struct {
 	inner  bool   // see builder.inner
 	frozen bool
 
-	beside
+	fusedNorms
 	x, y []float32
 }
 
@@ -181,7 +181,7 @@ func (c *conv) forward(w *Workspace, x []float32) []float32 {
 		W, bias := c.kernel.of(p.w.params), c.bias.orNil(p.w.params)
 		c.pieces(p.lo, p.hi, func(g kernel.Convs, x0, x1, y0, y1 int) {
 			g.Forward(p.s, c.input(p, p.src[x0:x1]), W, bias, c.relu, p.dst[y0:y1])
-			c.after.see(p, p.dst, y0, y1)
+			c.after.observe(p, p.dst, y0, y1)
 		})
 	})
 	return y
@@ -216,7 +216,7 @@ func (c conv) readsAtOnce(maxBatch int) int {
 func (c *conv) backward(w *Workspace, dy []float32) []float32 {
 	some := w.n // the weight gradient of small samples is faster for all at once
 	if c.shape.Together() == 1 {
-		some = w.atATime(c.cost(), convIn(c.shape)+convOut(c.shape))
+		some = w.samplesPerPass(c.cost(), convIn(c.shape)+convOut(c.shape))
 	}
 	return convBack{conv: c}.run(w, dy, some, w.work)
 }
@@ -231,16 +231,16 @@ type convBack struct {
 	pooled      *pooledConv // nil if there is no pooling
 	dx, flipped []float32   // nil if no operation before this one needs dx
 
-	reading           // of the current samples
-	first   int       // index of the first of them
-	d       []float32 // their gradient at the convolution's output
+	convInput           // of the current samples
+	first     int       // index of the first of them
+	d         []float32 // their gradient at the convolution's output
 }
 
 // run returns dx. buf is storage for the flipped weights.
-func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []float32 {
+func (c convBack) run(w *Workspace, dy []float32, some int, buf []float32) []float32 {
 	in, out := convIn(c.shape), convOut(c.shape)
 	if c.inner {
-		c.dx, c.flipped = w.otherGrad(w.n*in), room[:c.kernel.Len]
+		c.dx, c.flipped = w.otherGrad(w.n*in), buf[:c.kernel.Len]
 		c.shape.Flip(&w.scratch, c.flipped, c.kernel.of(w.params))
 	}
 	for ; c.first < w.n; c.first += some {
@@ -249,9 +249,9 @@ func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []fl
 		if c.pooled == nil {
 			c.d = rows(dy, c.first, end, out)
 		} else {
-			c.d = w.room(workRoom, w.work[:c.pooled.room()], n*out)
+			c.d = w.buffer(workBuffer, w.work[:c.pooled.buffer()], n*out)
 		}
-		c.reading = c.again(w, rows(c.x, c.first, end, in), c.frozen)
+		c.convInput = c.recompute(w, rows(c.x, c.first, end, in), c.frozen)
 		d := c.division(w, n)
 		if !c.inner {
 			d = w.scratch.Finely(kernel.PassCost(n * out))
@@ -284,12 +284,12 @@ func (c convBack) samples(p part) {
 			c.pooled.pool.MaxGrad(c.pooled.gradient(p.src, lo), row(c.pooled.from, lo, poolOut(c.pooled.pool)), d)
 		} else {
 			y := rows(c.y, lo, hi, out)
-			c.after.settle(d, y)
+			c.after.inputGrad(d, y)
 			if c.relu {
 				kernel.ReLUGrad(d, d, y)
 			}
 		}
-		v := c.reading.fill(c.before, i*in, x)
+		v := c.convInput.fill(c.before, i*in, x)
 		if c.inner {
 			dx := rows(c.dx, lo, hi, in)
 			kernel.Convs{Conv: c.shape, N: some}.InputGrad(p.s, d, c.flipped, dx)
@@ -335,7 +335,7 @@ func (c pooledConv) bind(mem *arena, maxBatch int) op {
 	if g := c.pool; c.divides() {
 		c.rows = min(g.OH, max(1, bandFloats/(g.SH*g.W*g.C)))
 	}
-	mem.share(c.room() + c.flippedLen())
+	mem.share(c.buffer() + c.flippedLen())
 	return &c
 }
 
@@ -347,8 +347,8 @@ func (c *pooledConv) divides() bool {
 	return c.pool.SH >= c.pool.KH && c.pool.H == c.shape.OH && c.pool.W == c.shape.OW
 }
 
-// room returns the scratch memory that bands need. The gradient of the input is computed for a whole sample at once.
-func (c *pooledConv) room() (most int) {
+// buffer returns the scratch memory that bands need. The gradient of the input is computed for a whole sample at once.
+func (c *pooledConv) buffer() (most int) {
 	if c.inner {
 		return lines(convOut(c.shape))
 	}
@@ -426,8 +426,8 @@ func (c *pooledConv) gradient(dy []float32, i int) []float32 {
 
 func (c *pooledConv) backward(w *Workspace, dy []float32) []float32 {
 	in := convIn(c.shape)
-	if some := w.atATime(c.cost(), in+convOut(c.shape)); c.inner || some > 1 {
-		return convBack{conv: &c.conv, pooled: c}.run(w, dy, some, w.work[c.room():])
+	if some := w.samplesPerPass(c.cost(), in+convOut(c.shape)); c.inner || some > 1 {
+		return convBack{conv: &c.conv, pooled: c}.run(w, dy, some, w.work[c.buffer():])
 	}
 	for i := 0; i < w.n && !c.frozen; i++ { // without dx, a single thread needs only a band at a time
 		x, d, from := row(c.x, i, in), c.gradient(dy, i), row(c.from, i, poolOut(c.pool))

@@ -45,7 +45,7 @@ type SeparableConv1D struct {
 func NewConv1D(filters, size int, activation string) *Conv1D {
 	return &Conv1D{
 		Filters: filters, KernelSize: size, Strides: 1, Padding: "valid", DilationRate: 1, Groups: 1, Activation: activation,
-		UseBias: true, KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		UseBias: true, KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 
@@ -53,7 +53,7 @@ func NewConv1D(filters, size int, activation string) *Conv1D {
 func NewSeparableConv1D(filters, size int, activation string) *SeparableConv1D {
 	return &SeparableConv1D{
 		Filters: filters, KernelSize: size, Strides: 1, Padding: "valid", DepthMultiplier: 1, DilationRate: 1, Activation: activation,
-		UseBias: true, DepthwiseInitializer: "glorot_uniform", PointwiseInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		UseBias: true, DepthwiseInitializer: "glorot_uniform", PointwiseInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 
@@ -62,12 +62,12 @@ func (*SeparableConv1D) Kind() string { return "separable_conv1d" }
 
 // Validate implements [LayerSpec].
 func (c *Conv1D) Validate() error {
-	return errors.Join(checkSteps(c.KernelSize, c.Strides, c.DilationRate), c.ofImages().Validate())
+	return errors.Join(checkSteps(c.KernelSize, c.Strides, c.DilationRate), c.as2D().Validate())
 }
 
 // Validate implements [LayerSpec].
 func (c *SeparableConv1D) Validate() error {
-	return errors.Join(checkSteps(c.KernelSize, c.Strides, c.DilationRate), c.ofImages().Validate())
+	return errors.Join(checkSteps(c.KernelSize, c.Strides, c.DilationRate), c.as2D().Validate())
 }
 
 func checkSteps(size, strides, dilation int) error {
@@ -77,8 +77,8 @@ func checkSteps(size, strides, dilation int) error {
 // across converts a number of timesteps, which checkSteps has checked, to a size in images of height 1.
 func across(n int) Pair { return Pair{1, min(max(n, 1), maxLength)} }
 
-// ofImages returns the same convolution for images of height 1.
-func (c *Conv1D) ofImages() *Conv2D {
+// as2D returns the same convolution for images of height 1.
+func (c *Conv1D) as2D() *Conv2D {
 	return &Conv2D{
 		Filters: c.Filters, KernelSize: across(c.KernelSize), Strides: across(c.Strides), Padding: c.Padding, DilationRate: across(c.DilationRate),
 		Groups: c.Groups, Activation: c.Activation, UseBias: c.UseBias, KernelInitializer: c.KernelInitializer,
@@ -86,8 +86,8 @@ func (c *Conv1D) ofImages() *Conv2D {
 	}
 }
 
-// ofImages returns the same convolution for images of height 1.
-func (c *SeparableConv1D) ofImages() *SeparableConv2D {
+// as2D returns the same convolution for images of height 1.
+func (c *SeparableConv1D) as2D() *SeparableConv2D {
 	return &SeparableConv2D{
 		Filters: c.Filters, KernelSize: across(c.KernelSize), Strides: across(c.Strides), Padding: c.Padding, DepthMultiplier: c.DepthMultiplier,
 		DilationRate: across(c.DilationRate), Activation: c.Activation, UseBias: c.UseBias, DepthwiseInitializer: c.DepthwiseInitializer,
@@ -96,5 +96,5 @@ func (c *SeparableConv1D) ofImages() *SeparableConv2D {
 	}
 }
 
-func (c *Conv1D) add(b *builder) error          { return c.ofImages().over(b, 1) }
-func (c *SeparableConv1D) add(b *builder) error { return c.ofImages().over(b, 1) }
+func (c *Conv1D) add(b *builder) error          { return c.as2D().over(b, 1) }
+func (c *SeparableConv1D) add(b *builder) error { return c.as2D().over(b, 1) }

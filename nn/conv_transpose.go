@@ -31,7 +31,7 @@ type Conv2DTranspose struct {
 func NewConv2DTranspose(filters int, size Pair, activation string) *Conv2DTranspose {
 	return &Conv2DTranspose{
 		Filters: filters, KernelSize: size, Strides: Pair{1, 1}, Padding: "valid", DilationRate: Pair{1, 1}, Activation: activation,
-		UseBias: true, KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		UseBias: true, KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 

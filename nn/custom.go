@@ -25,7 +25,7 @@ type Custom struct {
 }
 
 // NewCustom returns a Custom with its defaults: the layer is trainable.
-func NewCustom() Custom { return Custom{learning} }
+func NewCustom() Custom { return Custom{defaultCommon} }
 
 func (c *Custom) custom() *Custom { return c }
 
@@ -71,7 +71,7 @@ type CustomLoss struct {
 func RegisterLoss(name string, l CustomLoss) {
 	kind := numbers
 	if l.Classes {
-		kind = classNumber
+		kind = classIndex
 	}
 	register(losses, "loss", name, lossKind{"", kind, func(op, float64) loss { return customLoss{l} }})
 }

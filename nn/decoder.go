@@ -113,9 +113,9 @@ func (b *builder) checkStepwise(l LayerSpec) error {
 	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s", l.Kind(), field.Either(stepwise))
 }
 
-// growingAttention is the [selfAttention] of a [Decoder]: it receives the next timesteps of each sequence and caches all keys and
+// cachedAttention is the [selfAttention] of a [Decoder]: it receives the next timesteps of each sequence and caches all keys and
 // values.
-type growingAttention struct {
+type cachedAttention struct {
 	attention
 	sequences, steps int
 }
@@ -127,7 +127,7 @@ type growingAttentionOp struct {
 	newest int       // slot of the mask of x; -1: none
 }
 
-func (a growingAttention) bind(mem *arena, maxBatch int) op {
+func (a cachedAttention) bind(mem *arena, maxBatch int) op {
 	o := &growingAttentionOp{attention: a.attention, newest: a.slot}
 	o.span.Keys, o.slot = a.steps, -1
 	o.bindTo(mem, maxBatch)

@@ -62,7 +62,7 @@ func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
 	})
 }
 
-func TestADecoderRefusesLayersThatLookAhead(t *testing.T) {
+func TestADecoderRejectsLayersThatLookAhead(t *testing.T) {
 	causal := NewMultiHeadAttention(1, 2)
 	causal.UseCausalMask = true
 	for _, c := range []struct {

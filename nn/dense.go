@@ -25,7 +25,7 @@ type Dense struct {
 func NewDense(units int, activation string) *Dense {
 	return &Dense{
 		Units: units, Activation: activation, UseBias: true,
-		KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 
@@ -131,13 +131,13 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 // the L2 cache anyway, or if dy, which each band reads, doesn't.
 func (a *affine) bandLen(rows int) int {
 	const (
-		leastRows = 48 // four tiles of a product
-		cached    = 1 << 17
+		minBlockRows = 48 // four tiles of a product
+		cached       = 1 << 17
 	)
 	if a.frozen || a.adapter.rank > 0 || a.kernel.Len <= cached || rows*a.units > cached {
 		return 0
 	}
-	return (max(6*BandUnit, leastRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
+	return (max(6*BandUnit, minBlockRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
 }
 
 // inBands delivers dW from its end, one band at a time, or a few bands per thread at a time. A row that two bands share is
@@ -155,7 +155,7 @@ func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
 		}
 		first, end := lo/a.units, (hi+a.units-1)/a.units
 		divide(w, d, end-first, affineBand{a, first}, w.band, dy, affineBand.compute)
-		w.handOver(a.kernel.Off+lo, w.band[lo-first*a.units:][:hi-lo])
+		w.deliver(a.kernel.Off+lo, w.band[lo-first*a.units:][:hi-lo])
 		hi = lo
 	}
 }

@@ -47,7 +47,7 @@ type SeparableConv2D struct {
 func NewDepthwiseConv2D(size Pair, activation string) *DepthwiseConv2D {
 	return &DepthwiseConv2D{
 		KernelSize: size, Strides: Pair{1, 1}, Padding: "valid", DepthMultiplier: 1, DilationRate: Pair{1, 1}, Activation: activation,
-		UseBias: true, DepthwiseInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		UseBias: true, DepthwiseInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 
@@ -55,7 +55,7 @@ func NewDepthwiseConv2D(size Pair, activation string) *DepthwiseConv2D {
 func NewSeparableConv2D(filters int, size Pair, activation string) *SeparableConv2D {
 	return &SeparableConv2D{
 		Filters: filters, KernelSize: size, Strides: Pair{1, 1}, Padding: "valid", DepthMultiplier: 1, DilationRate: Pair{1, 1}, Activation: activation,
-		UseBias: true, DepthwiseInitializer: "glorot_uniform", PointwiseInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		UseBias: true, DepthwiseInitializer: "glorot_uniform", PointwiseInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 
@@ -180,7 +180,7 @@ type depthwise struct {
 	inner  bool   // see builder.inner
 	frozen bool
 
-	beside
+	fusedNorms
 	x, y []float32
 }
 
@@ -205,7 +205,7 @@ func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 		for i := p.lo; i < p.hi; i++ {
 			d.shape.Bands(band, func(g kernel.Depthwise, x0, x1, y0, y1 int) {
 				g.Forward(p.s, d.input(p, p.src[i*in+x0:i*in+x1]), W, bias, d.relu, p.dst[i*out+y0:i*out+y1])
-				d.after.see(p, p.dst, i*out+y0, i*out+y1)
+				d.after.observe(p, p.dst, i*out+y0, i*out+y1)
 			})
 		}
 	})
@@ -220,10 +220,10 @@ func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 	if d.inner {
 		dx = w.otherGrad(w.n * in)
 	}
-	some := w.atATime(d.shape.Cost(), in+out)
+	some := w.samplesPerPass(d.shape.Cost(), in+out)
 	for first := 0; first < w.n; first += some {
 		end := min(first+some, w.n)
-		b := depthwiseBack{d, d.again(w, rows(d.x, first, end, in), d.frozen), first}
+		b := depthwiseBack{d, d.recompute(w, rows(d.x, first, end, in), d.frozen), first}
 		divide(w, w.scratch.Finely(kernel.Cost(end-first)*d.shape.Cost()), end-first, b, dx, dy, depthwiseBack.samples)
 		for i := first; i < end && !d.frozen; i++ {
 			d.shape.WeightGrad(&w.scratch, row(b.read, i-first, in), row(dy, i, out), d.kernel.of(w.grads), i > 0)
@@ -244,7 +244,7 @@ func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 // depthwiseBack is the backward pass of a range of samples.
 type depthwiseBack struct {
 	*depthwise
-	reading
+	convInput
 	first int
 }
 
@@ -253,7 +253,7 @@ func (d depthwiseBack) samples(p part) {
 	in, out := d.in(), d.out()
 	for i := d.first + p.lo; i < d.first+p.hi; i++ {
 		g, x, y := row(p.src, i, out), row(d.x, i, in), row(d.y, i, out)
-		d.after.settle(g, y)
+		d.after.inputGrad(g, y)
 		if d.relu {
 			kernel.ReLUGrad(g, g, y)
 		}

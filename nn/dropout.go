@@ -27,16 +27,16 @@ func (*Dropout) Kind() string          { return "dropout" }
 func (*SpatialDropout2D) Kind() string { return "spatial_dropout2d" }
 
 // Validate implements [LayerSpec].
-func (d *Dropout) Validate() error { return checkShare("rate", d.Rate) }
+func (d *Dropout) Validate() error { return checkFraction("rate", d.Rate) }
 
 // Validate implements [LayerSpec].
-func (d *SpatialDropout2D) Validate() error { return checkShare("rate", d.Rate) }
+func (d *SpatialDropout2D) Validate() error { return checkFraction("rate", d.Rate) }
 
 func (d *Dropout) add(b *builder) error {
 	if d.Rate == 0 {
 		return nil
 	}
-	b.steady = false
+	b.deterministic = false
 	return b.push(operation{plan: newDropout(d.Rate, b.width, b.draw()), name: "dropout"})
 }
 
@@ -45,7 +45,7 @@ func (d *SpatialDropout2D) add(b *builder) error {
 	if err != nil || d.Rate == 0 {
 		return err
 	}
-	b.steady = false
+	b.deterministic = false
 	p := spatialDropout{dropout: newDropout(d.Rate, c, b.draw()), width: b.width}
 	return b.push(operation{plan: p, name: "spatial_dropout2d"})
 }

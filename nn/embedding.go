@@ -23,7 +23,7 @@ type Embedding struct {
 
 // NewEmbedding returns an embedding with Keras' defaults.
 func NewEmbedding(inputDim, outputDim int) *Embedding {
-	return &Embedding{InputDim: inputDim, OutputDim: outputDim, EmbeddingsInitializer: "uniform", Common: learning}
+	return &Embedding{InputDim: inputDim, OutputDim: outputDim, EmbeddingsInitializer: "uniform", Common: defaultCommon}
 }
 
 func (*Embedding) Kind() string { return "embedding" }

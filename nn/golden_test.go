@@ -152,7 +152,7 @@ func TestForwardLossesAndGradientsMatchPyTorch(t *testing.T) {
 			}
 			for i := range n {
 				if err := m.CheckTarget(row(c.Y, i, m.TargetLen())); err != nil {
-					t.Errorf("label %d is refused: %v", i, err)
+					t.Errorf("label %d is rejected: %v", i, err)
 				}
 			}
 		})

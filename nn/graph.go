@@ -105,7 +105,7 @@ func (b *builder) seal() int {
 }
 
 // begin starts a stage that takes the outputs of others. Without a merger there is one source, and the sample has its shape.
-func (b *builder) begin(j joint, from ...int) {
+func (b *builder) begin(j merger, from ...int) {
 	inside := false
 	for _, i := range from {
 		s := b.m.stages[i]
@@ -113,7 +113,7 @@ func (b *builder) begin(j joint, from ...int) {
 		s.taken = true
 	}
 	b.chain = newChain(inside)
-	b.m.stages = append(b.m.stages, &stage{from: from, joint: j, chain: b.chain})
+	b.m.stages = append(b.m.stages, &stage{from: from, merger: j, chain: b.chain})
 	b.reusable, b.closed, b.end = false, false, "no operation"
 	if j == nil {
 		s := b.m.stages[from[0]]
@@ -124,7 +124,7 @@ func (b *builder) begin(j joint, from ...int) {
 // ofData reports whether the current sample is still the raw input, and its offset in the data.
 func (b *builder) ofData() (lo int, ok bool) {
 	s := b.m.stages[len(b.m.stages)-1]
-	for len(s.from) == 1 && s.joint == nil && len(s.chain.plans) == 0 {
+	for len(s.from) == 1 && s.merger == nil && len(s.chain.plans) == 0 {
 		s = b.m.stages[s.from[0]]
 	}
 	return s.lo, len(s.from) == 0
@@ -148,8 +148,8 @@ func (s *Shared) add(b *builder) error {
 	if hasInputs(l.parts) {
 		return fmt.Errorf("%s cannot be shared, because layers nested in it have explicit inputs", s.Layer)
 	}
-	if b.again == nil {
-		b.again = &again{}
+	if b.reused == nil {
+		b.reused = &reusedTensors{}
 	}
 	b.name, b.kind, b.frozen, b.parts = l.name, l.spec.Kind(), l.frozen, l.parts
 	return b.add(l.spec)
@@ -171,7 +171,7 @@ func (b *builder) sameTensor(name string, shape []int) (Tensor, error) {
 	}
 	if t.Use != Frozen {
 		b.chain.learn()
-		b.again.tensors = append(b.again.tensors, b.share(t))
+		b.reused.tensors = append(b.reused.tensors, b.share(t))
 	}
 	return t, nil
 }
@@ -210,11 +210,11 @@ type sharedTensor struct {
 
 func (s sharedTensor) others(w *Workspace) []float32 { return w.others[s.at : s.at+s.Len] }
 
-// again collects the tensors that an operation shares with other operations.
-type again struct{ tensors []sharedTensor }
+// reusedTensors collects the tensors that an operation shares with other operations.
+type reusedTensors struct{ tensors []sharedTensor }
 
 // wrap returns the plan of an operation that adds to the gradients of its tensors.
-func (a *again) wrap(p plan) plan {
+func (a *reusedTensors) wrap(p plan) plan {
 	if len(a.tensors) == 0 {
 		return p
 	}
@@ -239,9 +239,9 @@ func (s sharing) bind(mem *arena, maxBatch int) op {
 }
 
 func (s *sharingOp) backward(w *Workspace, dy []float32) []float32 {
-	w.again = true
+	w.reusing = true
 	dx := s.op.backward(w, dy)
-	w.again = false
+	w.reusing = false
 	for _, t := range s.tensors {
 		if t.table < 0 || !w.written[t.table] { // otherwise a tied projection has written there, and this operation has added to it
 			w.addTo(t.others(w), t.of(w.grads))

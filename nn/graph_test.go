@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestGraphsThatMeanNothingAreRefused(t *testing.T) {
+func TestInvalidGraphsAreRejected(t *testing.T) {
 	layer := func(name, inputs string, activation string) LayerSpec {
 		d := NewDense(4, activation)
 		d.Name, d.Inputs = name, Names(inputs)

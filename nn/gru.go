@@ -34,7 +34,7 @@ type GRU struct {
 func NewGRU(units int) *GRU {
 	return &GRU{
 		Units: units, UseBias: true,
-		KernelInitializer: "glorot_uniform", RecurrentInitializer: "orthogonal", BiasInitializer: "zeros", Common: learning,
+		KernelInitializer: "glorot_uniform", RecurrentInitializer: "orthogonal", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 

@@ -30,15 +30,15 @@ type head struct {
 	output int // values of a sample
 	at     int // where they begin in the model's output
 
-	loss     string
-	lossKind lossKind
-	share    float64 // weight of the loss
-	target   Target
-	targetAt int    // where its part of a label begins
-	sizedBy  string // what sets the number of units, if that is not the last layer; "" if it is
-	steps    int    // timesteps, if each has a label; else 1
-	units    int    // values for one label: output/steps
-	mask     int    // of these steps, as in builder
+	loss       string
+	lossKind   lossKind
+	lossWeight float64 // weight of the loss
+	target     Target
+	targetAt   int    // where its part of a label begins
+	sizedBy    string // what sets the number of units, if that is not the last layer; "" if it is
+	steps      int    // timesteps, if each has a label; else 1
+	units      int    // values for one label: output/steps
+	mask       int    // of these steps, as in builder
 
 	inLogits  bool      // the gradient of the loss overwrites the logits, since outputs may be wide
 	smoothing float64   // label smoothing
@@ -77,13 +77,13 @@ func (h *head) meanOf(number func(p, y []float32) float64, p, y []float32) float
 // addHeads sets the outputs of a model whose layers are complete.
 func (b *builder) addHeads(spec Spec, target Target) error {
 	if len(spec.Outputs) == 0 {
-		h := &head{loss: spec.Loss, share: 1, target: target, smoothing: spec.LabelSmoothing, weights: slices.Clone(spec.ClassWeights)}
+		h := &head{loss: spec.Loss, lossWeight: 1, target: target, smoothing: spec.LabelSmoothing, weights: slices.Clone(spec.ClassWeights)}
 		return b.addHead(h, len(b.m.stages)-1)
 	}
 	for _, o := range spec.Outputs {
-		h := &head{name: o.Layer, loss: o.Loss, share: o.LossWeight, target: o.Target, smoothing: o.LabelSmoothing, weights: slices.Clone(o.ClassWeights)}
-		if h.share == 0 {
-			h.share = 1
+		h := &head{name: o.Layer, loss: o.Loss, lossWeight: o.LossWeight, target: o.Target, smoothing: o.LabelSmoothing, weights: slices.Clone(o.ClassWeights)}
+		if h.lossWeight == 0 {
+			h.lossWeight = 1
 		}
 		i, ok := b.stageOf[o.Layer]
 		if !ok {
@@ -168,7 +168,7 @@ func (h *head) fitLoss() error {
 		return fmt.Errorf("is computed from logits and needs the model to end with %s, but it ends with %s", want, end)
 	}
 	switch kind, t := h.lossKind.labels, h.target; {
-	case t.Sequence && kind != classNumber:
+	case t.Sequence && kind != classIndex:
 		return fmt.Errorf("does not support one class label per timestep: use %s", sparseCE)
 	case t.Sequence && (len(h.shape) < 2 || h.steps != t.Len):
 		return fmt.Errorf("got labels for %d timesteps and outputs of shape %s, expected [%d, classes]", t.Len, shapeString(h.shape), t.Len)
@@ -176,11 +176,11 @@ func (h *head) fitLoss() error {
 		return h.tooFewUnits(h.units)
 	case t.Sequence:
 		return nil
-	case kind == classNumber && t.Len != 1:
+	case kind == classIndex && t.Len != 1:
 		return fmt.Errorf("expects one integer class label, got labels of length %d: use %s for one-hot labels", t.Len, categoricalCE)
-	case kind == classNumber && t.Classes > h.output:
+	case kind == classIndex && t.Classes > h.output:
 		return h.tooFewUnits(h.output)
-	case kind == classNumber:
+	case kind == classIndex:
 		return nil
 	case kind == distribution && t.Len == 1:
 		return fmt.Errorf("expects one-hot labels, got integer class labels: use %s", sparseCE)
@@ -211,7 +211,7 @@ func (h *head) fitWeights() error {
 		return errors.New("does not support class_weight with one class label per timestep")
 	case kind == probabilities && h.target.Len == 1:
 		classes = 2
-	case kind == classNumber, kind == distribution:
+	case kind == classIndex, kind == distribution:
 	default:
 		return fmt.Errorf("does not support class_weight, which requires single-label classification: %s, %s, or %s with one unit", sparseCE, categoricalCE, binaryCE)
 	}
@@ -276,8 +276,8 @@ func (h *headOp) gradient(p part) {
 		if w.weighted(h.head) {
 			kernel.Scale(d, d, float32(w.weight(h.head, i, label)))
 		}
-		if h.share != 1 {
-			kernel.Scale(d, d, float32(h.share))
+		if h.lossWeight != 1 {
+			kernel.Scale(d, d, float32(h.lossWeight))
 		}
 	}
 }
@@ -300,7 +300,7 @@ func (m *Model) CheckTarget(y []float32) error {
 
 func (h *head) checkTarget(y []float32) error {
 	switch h.lossKind.labels {
-	case classNumber:
+	case classIndex:
 		for _, c := range y {
 			if err := h.checkClass(c); err != nil {
 				return err

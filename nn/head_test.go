@@ -89,7 +89,7 @@ func TestLossesOfSeveralOutputsAreAddedUp(t *testing.T) {
 	}
 }
 
-func TestOutputsThatDoNotFitAreRefused(t *testing.T) {
+func TestOutputsThatDoNotFitAreRejected(t *testing.T) {
 	for want, change := range map[string]func(*Spec){
 		"output prize: no layer of the model has this name":      func(s *Spec) { s.Outputs[0].Layer = "prize" },
 		"output price: loss mean_squared_error got labels":       func(s *Spec) { s.Outputs[0].Target.Len = 1 },

@@ -43,20 +43,20 @@ func start(name string, s rng.Stream, shape []int, dst []float32) []func() {
 		return constant(v)(s, shape, dst)
 	}
 	if name == forgetBias {
-		return atOnce(startForgetting)(s, shape, dst)
+		return serial(startForgetting)(s, shape, dst)
 	}
 	return initializers[name](s, shape, dst)
 }
 
-// atOnce is an initializer that can't be parallelized.
-func atOnce(set func(s rng.Stream, shape []int, dst []float32)) initializer {
+// serial is an initializer that can't be parallelized.
+func serial(set func(s rng.Stream, shape []int, dst []float32)) initializer {
 	return func(s rng.Stream, shape []int, dst []float32) []func() {
 		return []func(){func() { set(s, shape, dst) }}
 	}
 }
 
 func constant(v float32) initializer {
-	return atOnce(func(_ rng.Stream, _ []int, dst []float32) { fill(dst, v) })
+	return serial(func(_ rng.Stream, _ []int, dst []float32) { fill(dst, v) })
 }
 
 // drawLen is the number of elements that one function of InitParts draws at most: a multiple of the words in a block.
@@ -78,8 +78,8 @@ func glorot(in, out float64) float64 { return 2 / (in + out) }
 func he(in, _ float64) float64       { return 2 / in }
 func lecun(in, _ float64) float64    { return 1 / in }
 
-// slight is the variance of the uniform distribution in [-0.05, 0.05).
-func slight(_, _ float64) float64 { return float64(0.05*0.05) / 3 }
+// smallVariance is the variance of the uniform distribution in [-0.05, 0.05).
+func smallVariance(_, _ float64) float64 { return float64(0.05*0.05) / 3 }
 
 // forgetBias initializes an LSTM's bias: 1 for the forget gate, 0 for the others (Jozefowicz et al. 2015).
 const forgetBias = "unit_forget_bias"

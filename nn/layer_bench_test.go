@@ -24,7 +24,7 @@ func BenchmarkLayers(b *testing.B) {
 		{"hard_sigmoid", feature, []LayerSpec{NewActivation("hard_sigmoid")}},
 		{"leaky_relu", feature, []LayerSpec{NewLeakyReLU()}},
 		{"prelu", feature, []LayerSpec{NewPReLU()}},
-		{"prelu_shared", feature, []LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{1, 2}, Common: learning}}},
+		{"prelu_shared", feature, []LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{1, 2}, Common: defaultCommon}}},
 		{"depthwise", feature, []LayerSpec{NewDepthwiseConv2D(Pair{3, 3}, "linear")}},
 		{"up_nearest", feature, []LayerSpec{NewUpSampling2D(Pair{2, 2})}},
 		{"up_bilinear", feature, []LayerSpec{&UpSampling2D{Size: Pair{2, 2}, Interpolation: "bilinear"}}},

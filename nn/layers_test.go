@@ -130,7 +130,7 @@ func TestInitializersOfLayersAreKeras(t *testing.T) {
 	}
 }
 
-func TestTokensOutOfRangeAreRefused(t *testing.T) {
+func TestTokensOutOfRangeAreRejected(t *testing.T) {
 	m := mustBuild(t, Spec{Layers: []LayerSpec{NewEmbedding(5, 2), NewFlatten(), NewDense(1, "linear")}, Loss: meanSquared}, []int{2}, Target{Len: 1})
 	for _, c := range []struct {
 		x    []float32
@@ -154,7 +154,7 @@ func TestTokensOutOfRangeAreRefused(t *testing.T) {
 	}
 }
 
-func TestLayersRefuseInputsThatDoNotFit(t *testing.T) {
+func TestLayersRejectInputsThatDoNotFit(t *testing.T) {
 	last, grouped, wide := NewDense(1, "linear"), NewConv2D(4, Pair{1, 1}, "linear"), NewDepthwiseConv2D(Pair{3, 3}, "linear")
 	grouped.Groups, wide.DilationRate = 2, Pair{2, 2}
 	for _, c := range []struct {
@@ -236,7 +236,7 @@ func TestLayersBeforeTheFirstTrainableOneKeepTheirWeights(t *testing.T) {
 	}
 }
 
-func TestAnInputThatComesLaterIsSaidToDoSo(t *testing.T) {
+func TestAForwardReferenceIsReported(t *testing.T) {
 	last := NewDense(1, "linear")
 	last.Name = "w"
 	spec := Spec{Layers: []LayerSpec{NewDense(4, "relu"), &Add{Place{Inputs: "dense, w"}}, last}, Loss: meanSquared}

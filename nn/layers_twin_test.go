@@ -655,10 +655,10 @@ func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 	return layers, input, 0
 }
 
-// This is TestGradientsAreSlopesOfTheTwin for layers over axes. Normalizations divide
+// This is TestGradientsMatchFiniteDifferences for layers over axes. Normalizations divide
 // by deviations down to sqrt(0.1), one after the other, and sums are longer: 512
 // roundings of the greatest value cover it.
-func TestGradientsOfLayersAreSlopesOfTheTwin(t *testing.T) {
+func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		layers, input, vocabulary := drawnLayers(t)
 		layers = append(layers, NewFlatten(), NewDense(2, "linear"))

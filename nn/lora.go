@@ -167,7 +167,7 @@ func (b *builder) adapt(part string, own Adapted, kernel Tensor, in int) (adapte
 	if o.a, err = b.tensor(prefix+loraA, "he_uniform", in, o.rank); err == nil {
 		o.b, err = b.tensor(prefix+loraB, "zeros", o.rank, units)
 	}
-	if b.again == nil {
+	if b.reused == nil {
 		b.m.adapted = append(b.m.adapted, adapted{o, kernel})
 	}
 	return o, err

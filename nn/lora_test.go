@@ -95,7 +95,7 @@ func loraModel(l *Lora) Spec {
 	}
 }
 
-func TestOnlyAdaptersLearn(t *testing.T) {
+func TestOnlyAdaptersAreTrained(t *testing.T) {
 	l := &Lora{Rank: 2, Trainable: []string{"dense_1"}}
 	m := mustBuild(t, loraModel(l), []int{5, 8}, Target{Len: 3, Classes: 3})
 	var learned []string
@@ -142,7 +142,7 @@ func TestMergedAdaptersComputeTheSame(t *testing.T) {
 	}
 }
 
-func TestWrongAdaptersAreExplained(t *testing.T) {
+func TestInvalidAdaptersAreExplained(t *testing.T) {
 	for _, c := range []struct {
 		change func(l *Lora)
 		want   string

@@ -30,7 +30,7 @@ const (
 	numbers       labelKind = iota // finite numbers, one for each output
 	probabilities                  // numbers from 0 to 1, one for each output
 	distribution                   // the same, with a sum of 1: one class is 1 and the others are 0
-	classNumber                    // one class index, or one per timestep
+	classIndex                     // one class index, or one per timestep
 )
 
 // padding is the label of a timestep that losses and metrics ignore.
@@ -124,7 +124,7 @@ func (l *sparseCrossEntropy) ofStep(i, class int) float64 {
 func (l *sparseCrossEntropy) gradient(_ int, p, y, d []float32) {
 	if len(y) == 1 && y[0] != padding {
 		copy(d, p)
-		l.towards(classOf(y), d)
+		l.toGradient(classOf(y), d)
 		return
 	}
 	units, share := len(p)/len(y), 1/float32(countedSteps(y))
@@ -141,13 +141,13 @@ func (l *sparseCrossEntropy) gradient(_ int, p, y, d []float32) {
 			continue
 		}
 		copy(step, from)
-		l.towards(class, step)
+		l.toGradient(class, step)
 		kernel.Scale(step, step, share)
 	}
 }
 
-// towards turns the probabilities of a step into the gradient of its loss.
-func (l *sparseCrossEntropy) towards(class int, d []float32) {
+// toGradient turns the probabilities of a step into the gradient of its loss.
+func (l *sparseCrossEntropy) toGradient(class int, d []float32) {
 	if l.smoothing == 0 {
 		d[class] -= 1
 		return

@@ -37,7 +37,7 @@ type LSTM struct {
 func NewLSTM(units int) *LSTM {
 	return &LSTM{
 		Units: units, UseBias: true, UnitForgetBias: true,
-		KernelInitializer: "glorot_uniform", RecurrentInitializer: "orthogonal", BiasInitializer: "zeros", Common: learning,
+		KernelInitializer: "glorot_uniform", RecurrentInitializer: "orthogonal", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 

@@ -32,8 +32,8 @@ type Metric struct {
 type counter interface {
 	// count adds what the sample contributes to the sums.
 	count(t *tally, p, y []float32)
-	// most returns the maximum number of sums that one sample with the given number of outputs adds to.
-	most(outputs int) int
+	// maxMarks returns the maximum number of sums that one sample with the given number of outputs adds to.
+	maxMarks(outputs int) int
 	// value is the metric; 0/0 is 0, as in Keras.
 	value(sums []float64) float64
 }
@@ -173,15 +173,15 @@ func (h *head) accuracy() func(p, y []float32) float64 {
 	switch {
 	case h.units == 1 || h.lossKind.labels == probabilities:
 		return binaryHits
-	case h.lossKind.labels == classNumber:
+	case h.lossKind.labels == classIndex:
 		return sparseHit
 	}
 	return categoricalHit
 }
 
-// wantClassNumbers checks that labels are class indices.
-func wantClassNumbers(h *head) error {
-	if h.lossKind.labels != classNumber {
+// wantClassIndices checks that labels are class indices.
+func wantClassIndices(h *head) error {
+	if h.lossKind.labels != classIndex {
 		return fmt.Errorf("requires integer class labels and loss %s, got %s", sparseCE, h.loss)
 	}
 	return nil
@@ -220,7 +220,7 @@ func wantClasses(h *head) error {
 // labels reads a label as Keras' metrics do: one value for each output.
 type labels struct{ numbers bool } // a label is a class index
 
-func (h *head) labels() labels { return labels{h.lossKind.labels == classNumber} }
+func (h *head) labels() labels { return labels{h.lossKind.labels == classIndex} }
 
 func (l labels) at(y []float32, j int) float32 {
 	switch {
@@ -243,10 +243,10 @@ func (l labels) class(y []float32) int {
 	return argmax(y)
 }
 
-// agreement counts true positives, predicted positives and actual positives, per class or over all classes: sums [classes, 3], in
+// classCounter counts true positives, predicted positives and actual positives, per class or over all classes: sums [classes, 3], in
 // this order. A class is predicted if its output is above 0.5, as in Keras' Precision and Recall, or if it equals the maximum
 // output, as in Keras' F1Score. NaN predicts nothing.
-type agreement struct {
+type classCounter struct {
 	labels
 	classes int  // 1: all outputs count as one
 	top     bool // the greatest output is predicted, not those above one half
@@ -261,11 +261,11 @@ type agreement struct {
 func (h *head) softmaxed() bool { return h.lossKind.labels != probabilities }
 
 func (h *head) quotients(classes int, top bool, score func(both, predicted, named float64) float64) Metric {
-	return counted(3*classes, &agreement{labels: h.labels(), classes: classes, top: top, score: score})
+	return counted(3*classes, &classCounter{labels: h.labels(), classes: classes, top: top, score: score})
 }
 
 func (h *head) f1(classes int, support bool) Metric {
-	return counted(3*classes, &agreement{labels: h.labels(), classes: classes, top: h.softmaxed(), shares: true, support: support, score: f1Of})
+	return counted(3*classes, &classCounter{labels: h.labels(), classes: classes, top: h.softmaxed(), shares: true, support: support, score: f1Of})
 }
 
 func precisionOf(both, predicted, _ float64) float64 { return quotient(both, predicted) }
@@ -282,9 +282,9 @@ func quotient(a, b float64) float64 {
 	return a / b
 }
 
-func (a *agreement) most(outputs int) int { return 3 * min(a.classes, outputs) }
+func (a *classCounter) maxMarks(outputs int) int { return 3 * min(a.classes, outputs) }
 
-func (a *agreement) count(t *tally, p, y []float32) {
+func (a *classCounter) count(t *tally, p, y []float32) {
 	greatest := p[0]
 	for _, v := range p[1:] {
 		greatest = max(greatest, v) // NaN if there is one: then nothing is predicted
@@ -306,7 +306,7 @@ func (a *agreement) count(t *tally, p, y []float32) {
 	}
 }
 
-func (a *agreement) value(sums []float64) float64 {
+func (a *classCounter) value(sums []float64) float64 {
 	var total, weights float64
 	for ; len(sums) > 0; sums = sums[3:] {
 		weight := 1.0
@@ -329,7 +329,7 @@ const aucBuckets = 199
 // thresholds. NaN lies above no threshold.
 type rocCurve struct{ labels }
 
-func (rocCurve) most(outputs int) int { return min(2*aucBuckets, outputs) }
+func (rocCurve) maxMarks(outputs int) int { return min(2*aucBuckets, outputs) }
 
 func (c rocCurve) count(t *tally, p, y []float32) {
 	for j, v := range p {
@@ -365,24 +365,24 @@ func (rocCurve) value(sums []float64) float64 {
 	return quotient(area, float64(above*negatives))
 }
 
-// pairs counts a confusion matrix: sums [classes, classes], indexed by the true class first.
-type pairs struct {
+// confusionCounter counts a confusion matrix: sums [classes, classes], indexed by the true class first.
+type confusionCounter struct {
 	labels
 	classes int
 }
 
 func confusionMatrix(h *head) Metric {
 	k := max(2, h.units)
-	return Metric{Width: k * k, Classes: k, counter: pairs{h.labels(), k}}
+	return Metric{Width: k * k, Classes: k, counter: confusionCounter{h.labels(), k}}
 }
 
-func (pairs) most(int) int { return 1 }
+func (confusionCounter) maxMarks(int) int { return 1 }
 
-func (c pairs) count(t *tally, p, y []float32) {
+func (c confusionCounter) count(t *tally, p, y []float32) {
 	t.add(c.class(y)*c.classes+labels{}.class(p), 1)
 }
 
-func (pairs) value([]float64) float64 { panic("nn: a confusion matrix has no scalar value") }
+func (confusionCounter) value([]float64) float64 { panic("nn: a confusion matrix has no scalar value") }
 
 // sparseHit is 1 if the greatest output is that of class y[0].
 func sparseHit(p, y []float32) float64 { return hit(argmax(p) == classOf(y)) }
@@ -390,10 +390,10 @@ func sparseHit(p, y []float32) float64 { return hit(argmax(p) == classOf(y)) }
 // categoricalHit is 1 if output and label have the same argmax.
 func categoricalHit(p, y []float32) float64 { return hit(argmax(p) == argmax(y)) }
 
-// topPlaces is the k of top-k accuracy, Keras' default.
-const topPlaces = 5
+// topKSize is the k of top-k accuracy, Keras' default.
+const topKSize = 5
 
-// topHit and sparseTopHit are 1 if fewer than topPlaces outputs are greater than that of the true class.
+// topHit and sparseTopHit are 1 if fewer than topKSize outputs are greater than that of the true class.
 func topHit(p, y []float32) float64       { return amongTop(p, argmax(y)) }
 func sparseTopHit(p, y []float32) float64 { return amongTop(p, classOf(y)) }
 
@@ -404,7 +404,7 @@ func amongTop(p []float32, c int) float64 {
 			greater++
 		}
 	}
-	return hit(greater < topPlaces)
+	return hit(greater < topKSize)
 }
 
 // binaryHits is the fraction of outputs that equal their label after thresholding at 0.5.

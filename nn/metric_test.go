@@ -52,7 +52,7 @@ func metricModel(loss string, width int, metrics ...string) (*Model, error) {
 // sumsOf returns the sums of a metric over samples, added in an order.
 func sumsOf(m Metric, p, y []float32, outputs int, order []int) []float64 {
 	n := len(p) / outputs
-	t := newTally(m.Width, m.counter.most(outputs), n)
+	t := newTally(m.Width, m.counter.maxMarks(outputs), n)
 	for _, i := range order {
 		m.counter.count(t, row(p, i, outputs), row(y, i, len(y)/n))
 		t.next()
@@ -133,7 +133,7 @@ func counts(name string) bool {
 	return !slices.Contains([]string{accuracy, binaryAccuracy, meanAbsolute, meanSquared, sparseTopK, topK}, name)
 }
 
-// A sample adds to a sum once, and only integers if its label is whole: so the sums don't
+// A sample adds to a sum once, and only integers if its label is an integer: so the sums don't
 // depend on the order of samples.
 func TestMetricsDoNotDependOnTheOrderOfSamples(t *testing.T) {
 	for _, c := range readMetrics(t) {
@@ -238,7 +238,7 @@ func TestThePenaltyIsThatOfTheRegularizers(t *testing.T) {
 }
 
 // Keras rounds a label before it asks for the weight of its class, half to even.
-func TestAShareHasTheWeightOfTheNearestClass(t *testing.T) {
+func TestASoftLabelHasTheWeightOfTheNearestClass(t *testing.T) {
 	spec := Spec{Layers: []LayerSpec{NewDense(1, "sigmoid")}, Loss: binaryCE, ClassWeights: []float64{3, 5}}
 	m, err := Build(spec, []int{2}, Target{Len: 1})
 	if err != nil {

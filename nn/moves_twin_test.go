@@ -152,13 +152,13 @@ func indexIn(shape, at []int) (i int) {
 func overImages(l LayerSpec) LayerSpec {
 	switch l := l.(type) {
 	case *Conv1D:
-		return l.ofImages()
+		return l.as2D()
 	case *SeparableConv1D:
-		return l.ofImages()
+		return l.as2D()
 	case *MaxPooling1D:
-		return &MaxPooling2D{Pooling: *l.ofImages()}
+		return &MaxPooling2D{Pooling: *l.as2D()}
 	case *AveragePooling1D:
-		return &AveragePooling2D{Pooling: *l.ofImages()}
+		return &AveragePooling2D{Pooling: *l.as2D()}
 	case *ZeroPadding1D:
 		return &ZeroPadding2D{Padding: Borders{{}, l.Padding}}
 	case *Cropping1D:

@@ -48,7 +48,7 @@ func tutorialBatch(t testing.TB, n int) (*Model, []float32, *Batch) {
 	return m, params, b
 }
 
-// sameBits compares NaN with NaN and tells +0 from -0.
+// sameBits compares NaN with NaN and distinguishes +0 from -0.
 func sameBits(a, b []float32) bool {
 	return slices.EqualFunc(a, b, func(x, y float32) bool { return math.Float32bits(x) == math.Float32bits(y) })
 }
@@ -281,21 +281,21 @@ func TestCancellationStopsBetweenOperations(t *testing.T) {
 }
 
 // A second way back would meet gradients where it looks for gates and statistics.
-func TestASecondBackwardIsRefused(t *testing.T) {
+func TestASecondBackwardIsRejected(t *testing.T) {
 	m, params, b := tutorialBatch(t, 2)
 	w, grads := m.NewWorkspace(2), make([]float32, m.NumParams())
-	refused := func() (what any) {
+	rejected := func() (what any) {
 		defer func() { what = recover() }()
 		w.Backward(params, grads, nil)
 		return nil
 	}
 	for range 2 {
 		w.Forward(params, b, Key{}, true)
-		if what := refused(); what != nil {
-			t.Fatalf("the first Backward behind a Forward is refused: %v", what)
+		if what := rejected(); what != nil {
+			t.Fatalf("the first Backward after a Forward is rejected: %v", what)
 		}
-		if refused() == nil {
-			t.Error("a second Backward is not refused")
+		if rejected() == nil {
+			t.Error("a second Backward is not rejected")
 		}
 	}
 }
@@ -449,7 +449,7 @@ func momentsOf(p []float32) (mean, variance, top float64) {
 	return mean, variance, top
 }
 
-func TestFirstWeightsDependOnSeedAndTensorAlone(t *testing.T) {
+func TestInitialWeightsDependOnSeedAndTensorAlone(t *testing.T) {
 	a := mustBuild(t, Spec{Layers: []LayerSpec{NewDense(8, "tanh"), NewDense(8, "tanh")}, Loss: meanSquared}, []int{8}, Target{Len: 8})
 	b := mustBuild(t, Spec{Layers: []LayerSpec{NewDense(8, "relu"), NewDropout(0.5), NewDense(8, "linear"), NewDense(8, "linear")}, Loss: meanSquared}, []int{8}, Target{Len: 8})
 	pa, pb, other := make([]float32, a.NumParams()), make([]float32, b.NumParams()), make([]float32, a.NumParams())
@@ -551,7 +551,7 @@ func TestALayerErrorHasThePlaceInTheSpec(t *testing.T) {
 	}
 }
 
-func TestLabelsOutOfRangeAreRefused(t *testing.T) {
+func TestLabelsOutOfRangeAreRejected(t *testing.T) {
 	soft := func(units int, loss string, target Target) *Model {
 		last := map[string]string{sparseCE: "softmax", categoricalCE: "softmax", binaryCE: "sigmoid", meanSquared: "linear"}
 		return mustBuild(t, Spec{Layers: []LayerSpec{NewDense(units, last[loss])}, Loss: loss}, []int{2}, target)

@@ -32,12 +32,12 @@ type LayerNormalization struct {
 
 // NewBatchNormalization returns a layer with Keras' defaults.
 func NewBatchNormalization() *BatchNormalization {
-	return &BatchNormalization{Momentum: 0.99, Epsilon: 1e-3, Center: true, Scale: true, Common: learning}
+	return &BatchNormalization{Momentum: 0.99, Epsilon: 1e-3, Center: true, Scale: true, Common: defaultCommon}
 }
 
 // NewLayerNormalization returns a layer with Keras' defaults.
 func NewLayerNormalization() *LayerNormalization {
-	return &LayerNormalization{Epsilon: 1e-3, Center: true, Scale: true, Common: learning}
+	return &LayerNormalization{Epsilon: 1e-3, Center: true, Scale: true, Common: defaultCommon}
 }
 
 func (*BatchNormalization) Kind() string { return "batch_normalization" }
@@ -45,7 +45,7 @@ func (*LayerNormalization) Kind() string { return "layer_normalization" }
 
 // Validate implements [LayerSpec].
 func (l *BatchNormalization) Validate() error {
-	return errors.Join(checkShare("momentum", l.Momentum), checkEpsilon(l.Epsilon), checkName(l.Name))
+	return errors.Join(checkFraction("momentum", l.Momentum), checkEpsilon(l.Epsilon), checkName(l.Name))
 }
 
 // Validate implements [LayerSpec].

@@ -96,15 +96,15 @@ func volumeOf(shape []int) int {
 }
 
 // apply writes the permuted sample to dst. buf is scratch memory for one sample.
-func (o *order) apply(dst, src, room []float32) {
+func (o *order) apply(dst, src, buf []float32) {
 	switch {
 	case o.rows == nil && o.turn == 0:
 		copy(dst, src)
 	case o.rows == nil:
 		kernel.Transpose(dst, src, o.turn)
 	case o.turn > 0:
-		kernel.Transpose(room, src, o.turn)
-		src = room
+		kernel.Transpose(buf, src, o.turn)
+		src = buf
 	}
 	for i, r := range o.rows {
 		copy(row(dst, i, o.long), row(src, r, o.long))
@@ -147,6 +147,6 @@ func (r *RepeatVector) add(b *builder) error {
 	if len(b.shape) != 1 {
 		return b.wantVector()
 	}
-	o := repeat{enlarging: enlarging{h: 1, w: 1, c: b.width, size: Pair{r.N, 1}}}
+	o := repeat{upsampleShape: upsampleShape{h: 1, w: 1, c: b.width, size: Pair{r.N, 1}}}
 	return b.push(operation{plan: o, name: b.kind, shape: []int{r.N, b.width}, reusable: true, ownGradient: true})
 }

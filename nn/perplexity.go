@@ -2,18 +2,18 @@ package nn
 
 import "github.com/dlnode/dlnode/internal/compute/fmath"
 
-// surprise sums the cross-entropies of the labels and counts them: sums [2]. Its value is the perplexity, exp of their quotient.
+// perplexityCounter sums the cross-entropies of the labels and counts them: sums [2]. Its value is the perplexity, exp of their quotient.
 // All timesteps have equal weight, as in Keras Hub's Perplexity.
-type surprise struct{}
+type perplexityCounter struct{}
 
-// leastProbability is the smallest normal number of float32. The probability of a class may round to 0.
-const leastProbability = 0x1p-126
+// minProbability is the smallest normal number of float32. The probability of a class may round to 0.
+const minProbability = 0x1p-126
 
-func (surprise) most(int) int { return 2 }
+func (perplexityCounter) maxMarks(int) int { return 2 }
 
-func (surprise) count(t *tally, p, y []float32) {
-	t.add(0, -fmath.Log(max(leastProbability, float64(p[classOf(y)]))))
+func (perplexityCounter) count(t *tally, p, y []float32) {
+	t.add(0, -fmath.Log(max(minProbability, float64(p[classOf(y)]))))
 	t.add(1, 1)
 }
 
-func (surprise) value(sums []float64) float64 { return fmath.Exp(quotient(sums[0], sums[1])) }
+func (perplexityCounter) value(sums []float64) float64 { return fmath.Exp(quotient(sums[0], sums[1])) }

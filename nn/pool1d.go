@@ -66,8 +66,8 @@ func (*GlobalMaxPooling1D) Validate() error { return nil }
 // Validate implements [LayerSpec].
 func (*GlobalAveragePooling1D) Validate() error { return nil }
 
-// ofImages returns the same windows for images of height 1.
-func (p *Pooling1D) ofImages() *Pooling {
+// as2D returns the same windows for images of height 1.
+func (p *Pooling1D) as2D() *Pooling {
 	same := &Pooling{PoolSize: across(p.PoolSize), Padding: p.Padding}
 	if p.Strides != 0 {
 		same.Strides = across(p.Strides)
@@ -75,8 +75,8 @@ func (p *Pooling1D) ofImages() *Pooling {
 	return same
 }
 
-func (p *MaxPooling1D) add(b *builder) error     { return p.ofImages().max(b, 1) }
-func (p *AveragePooling1D) add(b *builder) error { return p.ofImages().average(b, 1) }
+func (p *MaxPooling1D) add(b *builder) error     { return p.as2D().max(b, 1) }
+func (p *AveragePooling1D) add(b *builder) error { return p.as2D().average(b, 1) }
 func (*GlobalMaxPooling1D) add(b *builder) error { return b.globalMax(1) }
 
 func (*GlobalAveragePooling1D) add(b *builder) error {

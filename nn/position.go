@@ -38,13 +38,13 @@ type TokenAndPositionEmbedding struct {
 
 // NewPositionEmbedding returns a position embedding with Keras Hub's defaults.
 func NewPositionEmbedding(steps int) *PositionEmbedding {
-	return &PositionEmbedding{SequenceLength: steps, Initializer: "glorot_uniform", Common: learning}
+	return &PositionEmbedding{SequenceLength: steps, Initializer: "glorot_uniform", Common: defaultCommon}
 }
 
 // NewTokenAndPositionEmbedding returns an embedding with Keras Hub's defaults.
 func NewTokenAndPositionEmbedding(vocabulary, steps, dim int) *TokenAndPositionEmbedding {
 	return &TokenAndPositionEmbedding{
-		VocabularySize: vocabulary, SequenceLength: steps, EmbeddingDim: dim, EmbeddingsInitializer: "uniform", Common: learning,
+		VocabularySize: vocabulary, SequenceLength: steps, EmbeddingDim: dim, EmbeddingsInitializer: "uniform", Common: defaultCommon,
 	}
 }
 
@@ -94,7 +94,7 @@ func (p *SinePositionEncoding) add(b *builder) error {
 	if len(b.shape) != 2 {
 		return b.wantSequence()
 	}
-	o := positions{steps: b.shape[0], d: b.shape[1], inPlace: b.reusable, wavelength: p.MaxWavelength, most: b.positions(), inner: true}
+	o := positions{steps: b.shape[0], d: b.shape[1], inPlace: b.reusable, wavelength: p.MaxWavelength, maxSize: b.positions(), inner: true}
 	return b.push(operation{plan: o, name: p.Kind(), reusable: true, flops: int64(b.width)})
 }
 
@@ -119,7 +119,7 @@ type positions struct {
 	inner, frozen bool
 
 	wavelength float64 // of sines and cosines
-	most       int     // number of positions in their table
+	maxSize    int     // number of positions in their table
 
 	y, waves []float32
 }
@@ -129,7 +129,7 @@ func (p positions) bind(mem *arena, maxBatch int) op {
 		p.y = mem.take(maxBatch * p.steps * p.d)
 	}
 	if p.wavelength > 0 {
-		p.waves = mem.take(p.most * p.d)
+		p.waves = mem.take(p.maxSize * p.d)
 		kernel.SineTable(p.waves, p.d, p.wavelength)
 	}
 	return &p

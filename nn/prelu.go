@@ -28,7 +28,7 @@ type PReLU struct {
 func NewLeakyReLU() *LeakyReLU { return &LeakyReLU{NegativeSlope: 0.3} }
 
 // NewPReLU returns a layer with Keras' defaults: one slope per input value, initialized to 0.
-func NewPReLU() *PReLU { return &PReLU{AlphaInitializer: "zeros", Common: learning} }
+func NewPReLU() *PReLU { return &PReLU{AlphaInitializer: "zeros", Common: defaultCommon} }
 
 func (*LeakyReLU) Kind() string { return "leaky_relu" }
 func (*PReLU) Kind() string     { return "prelu" }

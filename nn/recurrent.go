@@ -29,8 +29,8 @@ type cell struct {
 func (c cell) validate() error {
 	return errors.Join(
 		checkUnits("units", c.units),
-		checkShare("dropout", c.dropout),
-		checkShare("recurrent_dropout", c.carry),
+		checkFraction("dropout", c.dropout),
+		checkFraction("recurrent_dropout", c.carry),
 		checkInitializer("kernel_initializer", c.kernel),
 		checkInitializer("recurrent_initializer", c.recurrent),
 		checkInitializer("bias_initializer", c.bias),
@@ -40,17 +40,17 @@ func (c cell) validate() error {
 }
 
 // recurrent appends a recurrent layer. It reads sequences backwards if reverse, and outputs 0 at padded timesteps if zeroMasked.
-func (b *builder) recurrent(l recurrentSpec, reverse, silent bool) error {
+func (b *builder) recurrent(l recurrentSpec, reverse, zeroMasked bool) error {
 	if len(b.shape) != 2 {
 		return b.wantSequence()
 	}
 	c := l.cell()
 	r := recurrent{
-		t: b.shape[0], d: b.shape[1], u: c.units, gates: c.gates, sequences: c.sequences, reverse: reverse, silent: silent,
+		t: b.shape[0], d: b.shape[1], u: c.units, gates: c.gates, sequences: c.sequences, reverse: reverse, zeroMasked: zeroMasked,
 		slot: b.mask, inner: b.inner(), frozen: b.frozen,
 	}
 	in, carry := b.draw(), b.draw()
-	b.steady = b.steady && c.dropout == 0 && c.carry == 0
+	b.deterministic = b.deterministic && c.dropout == 0 && c.carry == 0
 	if c.dropout > 0 {
 		r.in = newDropout(c.dropout, r.d, in)
 	}
@@ -110,7 +110,7 @@ type recurrent struct {
 	bias           Tensor // Len 0: there is none
 	sequences      bool   // y is h of every step, not of the last
 	reverse        bool   // from the end of a sequence to its beginning
-	silent         bool   // padded timesteps output 0, not the previous state
+	zeroMasked     bool   // padded timesteps output 0, not the previous state
 	slot           int    // of the mask, in Workspace.masks; -1: none
 	inner, frozen  bool
 	in, carry      dropout // of x and of h; width 0: none
@@ -242,7 +242,7 @@ func (r *recurrent) emit(p part, s int) {
 	}
 	for i := p.lo; i < p.hi; i++ {
 		y := row(r.y, i*r.t+r.time(s), r.u)
-		if r.silent && !r.real(s, i) {
+		if r.zeroMasked && !r.real(s, i) {
 			clear(y)
 			continue
 		}
@@ -313,7 +313,7 @@ func (r *recurrent) stepBack(p part, s int) {
 		return
 	}
 	for i := p.lo; i < p.hi; i++ {
-		if r.silent && !r.real(s, i) {
+		if r.zeroMasked && !r.real(s, i) {
 			continue
 		}
 		addTo(row(r.dh, i, r.u), row(p.src, i*r.t+r.time(s), r.u))

@@ -73,7 +73,7 @@ var layerKinds = map[string]func() LayerSpec{
 var activations = map[string]activation{
 	"elu":          byOutput(kernel.ELU, kernel.ELUGrad),                 // exponential linear unit: x if x > 0, else e^x - 1
 	"exponential":  byOutput(kernel.Exp, kernel.Multiply),                // e^x
-	"gelu":         byInput(kernel.GELU, kernel.GELUGrad),                // Gaussian error linear unit: x·Φ(x), by the error function, not the tanh approximation
+	"gelu":         byInput(kernel.GELU32, kernel.GELU32Grad),            // Gaussian error linear unit: x·Φ(x), by the error function, not the tanh approximation
 	"hard_sigmoid": byOutput(kernel.HardSigmoid, kernel.HardSigmoidGrad), // (x + 3)/6, clipped to [0, 1]
 	"hard_swish":   byInput(kernel.HardSwish, kernel.HardSwishGrad),      // x·hard_sigmoid(x), called hard_silu in Keras
 	"leaky_relu":   leaky(0.2),                                           // x if x > 0, else 0.2·x
@@ -94,7 +94,7 @@ var losses = map[string]lossKind{
 	huber:         {"", numbers, func(op, float64) loss { return huberLoss{} }},
 	meanAbsolute:  {"", numbers, func(op, float64) loss { return absoluteError{} }},
 	meanSquared:   {"", numbers, func(op, float64) loss { return squaredError{} }},
-	sparseCE:      {"softmax", classNumber, newSparseCrossEntropy},
+	sparseCE:      {"softmax", classIndex, newSparseCrossEntropy},
 }
 
 // metrics are the metrics. See metricKind for their fields.
@@ -109,12 +109,12 @@ var metrics = map[string]metricKind{
 	f1Weighted:     {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, true) }},
 	meanAbsolute:   {false, wantEqualLengths, func(*head) Metric { return mean(absoluteError{}.metric) }},
 	meanSquared:    {false, wantEqualLengths, func(*head) Metric { return mean(squaredError{}.metric) }},
-	perplexity:     {false, wantClassNumbers, func(*head) Metric { return counted(2, surprise{}) }},
+	perplexity:     {false, wantClassIndices, func(*head) Metric { return counted(2, perplexityCounter{}) }},
 	precision:      {true, wantProbabilities, func(h *head) Metric { return h.quotients(1, false, precisionOf) }},
 	precisionMacro: {true, wantSeveralOutputs, func(h *head) Metric { return h.quotients(h.output, h.softmaxed(), precisionOf) }},
 	recall:         {true, wantProbabilities, func(h *head) Metric { return h.quotients(1, false, recallOf) }},
 	recallMacro:    {true, wantSeveralOutputs, func(h *head) Metric { return h.quotients(h.output, h.softmaxed(), recallOf) }},
-	sparseTopK:     {true, wantClassNumbers, func(*head) Metric { return mean(sparseTopHit) }},
+	sparseTopK:     {true, wantClassIndices, func(*head) Metric { return mean(sparseTopHit) }},
 	topK:           {true, wantEqualLengths, func(*head) Metric { return mean(topHit) }},
 }
 
@@ -127,8 +127,8 @@ var initializers = map[string]initializer{
 	"lecun_normal":   scaled(truncatedNormal, lecun),  // truncated normal distribution with variance 1/fan_in
 	"lecun_uniform":  scaled(uniform, lecun),          // uniform distribution with variance 1/fan_in
 	"ones":           constant(1),                     // all ones
-	"orthogonal":     atOnce(orthogonal),              // random orthogonal matrix
-	"uniform":        scaled(uniform, slight),         // uniform distribution in [-0.05, 0.05)
+	"orthogonal":     serial(orthogonal),              // random orthogonal matrix
+	"uniform":        scaled(uniform, smallVariance),  // uniform distribution in [-0.05, 0.05)
 	"zeros":          constant(0),                     // all zeros
 }
 

@@ -81,8 +81,8 @@ func (r *Rescaling) add(b *builder) error {
 	return b.rescale(make([]float64, len(factors)), factors, shifts)
 }
 
-// leastDeviation is Keras' lower bound on the divisor.
-const leastDeviation = 1e-7
+// minStddev is Keras' lower bound on the divisor.
+const minStddev = 1e-7
 
 func (n *Normalization) add(b *builder) error {
 	means, err := b.columns("mean", n.Mean)
@@ -94,7 +94,7 @@ func (n *Normalization) add(b *builder) error {
 		return err
 	}
 	for i, v := range factors {
-		factors[i] = 1 / max(math.Sqrt(v), leastDeviation)
+		factors[i] = 1 / max(math.Sqrt(v), minStddev)
 	}
 	return b.rescale(means, factors, make([]float64, len(means)))
 }

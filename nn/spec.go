@@ -83,8 +83,8 @@ func (r Regularizer) validate(name string) error {
 	return field.Within(name, errors.Join(check("l1", r.L1), check("l2", r.L2)))
 }
 
-// learning is Common's default.
-var learning = Common{Trainable: true}
+// defaultCommon is Common's default.
+var defaultCommon = Common{Trainable: true}
 
 func (c Common) common() Common { return c }
 
@@ -93,7 +93,7 @@ func commonOf(l LayerSpec) Common {
 	if c, ok := l.(interface{ common() Common }); ok {
 		return c.common()
 	}
-	return learning
+	return defaultCommon
 }
 
 // Part is a list of layers nested in another layer.
@@ -132,8 +132,8 @@ const maxUnits = 1 << 24
 
 func checkUnits(name string, n int) error { return field.Between(name, n, 1, maxUnits) }
 
-// checkShare checks a fraction in [0, 1).
-func checkShare(name string, v float64) error {
+// checkFraction checks a fraction in [0, 1).
+func checkFraction(name string, v float64) error {
 	return field.Check(v >= 0 && v < 1, name, v, "at least 0 and less than 1")
 }
 

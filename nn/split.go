@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// worthKeeping is the minimum average number of operations per backbone output value for a split to pay off. Below it, recomputing
+// minCachedFLOPs is the minimum average number of operations per backbone output value for a split to pay off. Below it, recomputing
 // a value is as fast as reading it from a cache.
-const worthKeeping = 32
+const minCachedFLOPs = 32
 
 // Split splits a model into a frozen backbone and the rest, so that the backbone's features can be cached. front holds the layers
 // before the first one that is trainable or random in training, such as a pretrained network with trainable: false. Its output for
@@ -36,7 +36,7 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	if err := b.layers("", named[:k]); err != nil {
 		return nil, nil, err
 	}
-	parts, err := b.handOver(named[k:])
+	parts, err := b.endBackbone(named[k:])
 	if err != nil {
 		return nil, nil, err
 	}
@@ -44,7 +44,7 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	for _, r := range b.m.rows {
 		flops += r.FLOPs
 	}
-	if flops < int64(worthKeeping*b.width) {
+	if flops < int64(minCachedFLOPs*b.width) {
 		return nil, nil, nil
 	}
 	b.seal()
@@ -63,9 +63,9 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	return b.m, rest, err
 }
 
-// handOver ends the backbone with all outputs that the remaining layers consume: the current sample, if the first of them has no
+// deliver ends the backbone with all outputs that the remaining layers consume: the current sample, if the first of them has no
 // explicit inputs, and the outputs that they name. It returns these in the order of the backbone's output.
-func (b *builder) handOver(to []namedLayer) (parts []Input, err error) {
+func (b *builder) endBackbone(to []namedLayer) (parts []Input, err error) {
 	flow := b.seal()
 	var stages []int
 	take := func(name string, i int) {

@@ -22,7 +22,7 @@ func freeze(layers []LayerSpec) {
 
 func (c *Common) freeze() { c.Trainable = false }
 
-func TestADividedModelHasTheBitsOfTheWhole(t *testing.T) {
+func TestASplitModelHasTheBitsOfTheWhole(t *testing.T) {
 	divided := 0
 	rapid.Check(t, func(t *rapid.T) {
 		layers, input, vocabulary := drawnLayers(t)
@@ -90,7 +90,7 @@ func TestADividedModelHasTheBitsOfTheWhole(t *testing.T) {
 	}
 }
 
-func TestAModelIsDividedWhereSomethingChanges(t *testing.T) {
+func TestAModelIsSplitAfterItsFrozenBackbone(t *testing.T) {
 	frozen := func(l LayerSpec) LayerSpec { freeze([]LayerSpec{l}); return l }
 	conv := func() LayerSpec { return NewConv2D(4, Pair{3, 3}, "relu") }
 	end := []LayerSpec{&GlobalAveragePooling2D{}, NewDense(1, "linear")}

@@ -9,10 +9,10 @@ package nn
 // Stages are in the order of the layers, which is topological. Backward visits them in reverse, so all contributions to the
 // gradient of an output are summed, in a fixed order, before its stage needs them.
 type stage struct {
-	from  []int // the stages whose outputs it takes; none for an input of the data
-	joint joint // how it merges them; nil if there is only one
-	chain *chain
-	taken bool // another stage takes its output
+	from   []int  // the stages whose outputs it takes; none for an input of the data
+	merger merger // how it merges them; nil if there is only one
+	chain  *chain
+	taken  bool // another stage takes its output
 
 	learner string // its first trainable layer; "" if there is none
 
@@ -27,18 +27,18 @@ type stage struct {
 // learns reports whether anything up to the end of the stage is trainable.
 func (s *stage) learns() bool { return s.chain.inside || s.chain.first >= 0 }
 
-// beforeJoint is the place in a stage before its first operation.
-const beforeJoint = -1
+// beforeMerge is the place in a stage before its first operation.
+const beforeMerge = -1
 
 // bindTo gives the operations of a stage from place lo to hi their memory.
 func (s *stage) bindTo(mem *arena, maxBatch, lo, hi int) *stageOp {
 	o := &stageOp{stage: s}
-	if lo == beforeJoint {
-		if s.joint != nil {
-			o.joint = s.joint.bind(mem, maxBatch)
+	if lo == beforeMerge {
+		if s.merger != nil {
+			o.merger = s.merger.bind(mem, maxBatch)
 		}
 		if s.part {
-			o.room = mem.take(maxBatch * s.width)
+			o.buffer = mem.take(maxBatch * s.width)
 		}
 		lo = 0
 	}
@@ -49,14 +49,14 @@ func (s *stage) bindTo(mem *arena, maxBatch, lo, hi int) *stageOp {
 // stageOp is a stage with its buffers.
 type stageOp struct {
 	*stage
-	joint   jointOp
+	merger  mergeOp
 	chain   *chainOp
 	sources []*stageOp
 
-	y     []float32 // [n, width], what the last forward returned
-	room  []float32 // for y, if it is a part of the samples
-	grad  []float32 // [maxBatch·width], the gradient of y accumulated so far: see shareGradients
-	given bool      // grad holds at least one contribution
+	y      []float32 // [n, width], what the last forward returned
+	buffer []float32 // for y, if it is a part of the samples
+	grad   []float32 // [maxBatch·width], the gradient of y accumulated so far: see shareGradients
+	given  bool      // grad holds at least one contribution
 }
 
 // forward returns the stage's output. x is the whole batch. It returns nil if that was cancelled.
@@ -65,8 +65,8 @@ func (s *stageOp) forward(w *Workspace, x []float32) []float32 {
 	case len(s.from) == 0:
 		s.y = s.input(w, x)
 		return s.y
-	case s.joint != nil:
-		s.y = s.joint.forward(w, s.sources)
+	case s.merger != nil:
+		s.y = s.merger.forward(w, s.sources)
 	default:
 		s.y = s.sources[0].y
 	}
@@ -79,7 +79,7 @@ func (s *stageOp) input(w *Workspace, x []float32) []float32 {
 	if !s.part {
 		return x
 	}
-	y := s.room[:w.n*s.width]
+	y := s.buffer[:w.n*s.width]
 	pick(y, x, s.lo, w.m.input, s.width)
 	return y
 }
@@ -100,8 +100,8 @@ func (s *stageOp) backward(w *Workspace, d []float32, last int) {
 	d = s.chain.backward(w, d, last)
 	switch {
 	case w.aborted || !s.stage.chain.inside:
-	case s.joint != nil:
-		s.joint.backward(w, d, s.sources)
+	case s.merger != nil:
+		s.merger.backward(w, d, s.sources)
 	default:
 		s.sources[0].receive(w, d)
 	}

@@ -74,7 +74,7 @@ func sumMarks(m Metric, marks []Mark) []float64 {
 }
 
 // Steps that an embedding marks as padding count for nothing, whatever their labels are.
-func TestLabelsOfPaddingCountForNothing(t *testing.T) {
+func TestLabelsOfPaddingAreIgnored(t *testing.T) {
 	embedding := NewEmbedding(9, 6)
 	embedding.MaskZero = true
 	spec := Spec{Layers: []LayerSpec{embedding, NewDense(4, "softmax")}, Loss: sparseCE, Metrics: []string{accuracy, perplexity}}
@@ -99,7 +99,7 @@ func TestLabelsOfPaddingCountForNothing(t *testing.T) {
 	}
 }
 
-func TestWrongLabelsForStepsAreExplained(t *testing.T) {
+func TestInvalidLabelsForStepsAreExplained(t *testing.T) {
 	softmax, labels := []LayerSpec{NewDense(3, "softmax")}, Target{Len: 4, Classes: 3, Sequence: true}
 	for _, c := range []struct {
 		spec   Spec

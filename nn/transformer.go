@@ -51,7 +51,7 @@ func NewTransformerDecoder(intermediateDim, heads int) *TransformerDecoder {
 func newTransformerBlock(intermediateDim, heads int) TransformerBlock {
 	return TransformerBlock{
 		IntermediateDim: intermediateDim, NumHeads: heads, Activation: "relu", LayerNormEpsilon: 1e-5, Normalization: "layer_normalization", UseBias: true,
-		KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: learning,
+		KernelInitializer: "glorot_uniform", BiasInitializer: "zeros", Common: defaultCommon,
 	}
 }
 

@@ -108,7 +108,7 @@ func TestTheFieldThatMakesAVocabularyTooSmallIsNamed(t *testing.T) {
 	}
 }
 
-func TestWrongTransformersAreExplained(t *testing.T) {
+func TestInvalidTransformersAreExplained(t *testing.T) {
 	encoder := func(change func(*TransformerEncoder)) LayerSpec {
 		e := NewTransformerEncoder(8, 2)
 		change(e)
@@ -161,6 +161,6 @@ func TestTwoEmbeddingsReadTheSameWords(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if err := m.CheckInput([]float32{4, 5, 0}); err == nil {
-		t.Error("a word that the vocabulary lacks is taken")
+		t.Error("an out-of-vocabulary token is accepted")
 	}
 }

@@ -159,7 +159,7 @@ func (tw *twin) slope(params []float32, b *Batch, targetLen int) []float64 {
 // A gradient is held against finite differences of the twin; outputs and losses
 // against the twin itself. Sums have at most 6 samples times 6 inputs, values
 // are around 1, depth is at most 5: 64 roundings to float32 cover it.
-func TestGradientsAreSlopesOfTheTwin(t *testing.T) {
+func TestGradientsMatchFiniteDifferences(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCase(t)
 		m, err := Build(c.spec, c.input, c.target)

@@ -48,27 +48,27 @@ func (u *UpSampling2D) over(b *builder, axes int) error {
 	if err != nil {
 		return err
 	}
-	g := enlarging{h: h, w: w, c: c, size: u.Size}
-	o := operation{plan: repeat{enlarging: g}, name: b.kind, shape: axesOf(axes, h*u.Size[0], w*u.Size[1], c), reusable: true, ownGradient: true}
+	g := upsampleShape{h: h, w: w, c: c, size: u.Size}
+	o := operation{plan: repeat{upsampleShape: g}, name: b.kind, shape: axesOf(axes, h*u.Size[0], w*u.Size[1], c), reusable: true, ownGradient: true}
 	if u.Interpolation == "bilinear" {
-		o.plan = bilinear{enlarging: g, rows: blends(h, u.Size[0]), columns: blends(w, u.Size[1])}
+		o.plan = bilinear{upsampleShape: g, rows: blends(h, u.Size[0]), columns: blends(w, u.Size[1])}
 		o.flops = 3 * int64(g.out()+h*w*u.Size[1]*c)
 	}
 	return b.push(o)
 }
 
-// enlarging is the shape of an image [h, w, c] that becomes [h·size[0], w·size[1], c].
-type enlarging struct {
+// upsampleShape is the shape of an image [h, w, c] that becomes [h·size[0], w·size[1], c].
+type upsampleShape struct {
 	h, w, c int
 	size    Pair
 }
 
-func (e *enlarging) in() int  { return e.h * e.w * e.c }
-func (e *enlarging) out() int { return e.in() * e.size[0] * e.size[1] }
+func (e *upsampleShape) in() int  { return e.h * e.w * e.c }
+func (e *upsampleShape) out() int { return e.in() * e.size[0] * e.size[1] }
 
 // repeat repeats each pixel.
 type repeat struct {
-	enlarging
+	upsampleShape
 	y []float32
 }
 
@@ -135,7 +135,7 @@ func blends(n, size int) []blend {
 
 // bilinear interpolates along the width, and then along the height.
 type bilinear struct {
-	enlarging
+	upsampleShape
 	rows, columns []blend
 
 	y []float32

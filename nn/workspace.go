@@ -30,28 +30,28 @@ type Workspace struct {
 	// Backward return at once, and Aborted returns true.
 	Cancelled func() bool
 
-	m        *Model
-	maxBatch int
-	stages   []*stageOp
-	heads    []*headOp
-	joined   []float32 // the outputs of several heads
-	counted  []float32 // labels without those of padding; nil if no head has a mask
-	others   []float32 // gradients of operations with shared weights
-	again    bool      // such an operation is running
-	rooms    rooms     // output buffers, in an inference workspace
-	tallies  []*tally  // of the count-based metrics; nil for means
-	grad     []float32 // two gradients at a time, one at each end: see otherGrad
-	upper    bool      // whether the last one is at the upper end
-	last     int       // its length
-	losses   []float64 // [maxBatch]
-	values   []float64 // [metrics, maxBatch], of means
-	bytes    int
-	scratch  kernel.Scratch
-	work     []float32   // scratch memory of an op during a call
-	band     []float32   // of the gradient of a dense layer; grows on first use
-	read     []float32   // what a convolution reads of a batch normalization
-	written  []bool      // which embedding tables already have a gradient: see tiedProjection
-	masks    [][]float32 // [n, t] each: 0 for padding, 1 for other steps
+	m             *Model
+	maxBatch      int
+	stages        []*stageOp
+	heads         []*headOp
+	joined        []float32  // the outputs of several heads
+	counted       []float32  // labels without those of padding; nil if no head has a mask
+	others        []float32  // gradients of operations with shared weights
+	reusing       bool       // such an operation is running
+	outputBuffers outputPool // output buffers, in an inference workspace
+	tallies       []*tally   // of the count-based metrics; nil for means
+	grad          []float32  // two gradients at a time, one at each end: see otherGrad
+	upper         bool       // whether the last one is at the upper end
+	last          int        // its length
+	losses        []float64  // [maxBatch]
+	values        []float64  // [metrics, maxBatch], of means
+	bytes         int
+	scratch       kernel.Scratch
+	work          []float32   // scratch memory of an op during a call
+	band          []float32   // of the gradient of a dense layer; grows on first use
+	read          []float32   // what a convolution reads of a batch normalization
+	written       []bool      // which embedding tables already have a gradient: see tiedProjection
+	masks         [][]float32 // [n, t] each: 0 for padding, 1 for other steps
 
 	// Of the current batch; params, grads, ids and ready only during a call.
 	n             int
@@ -62,12 +62,12 @@ type Workspace struct {
 	key           Key
 	ids           []uint64
 	params, grads []float32
-	ready         taker
+	ready         gradSink
 	low           int // grads[low:] is final
 	out, y        []float32
 	weights       []float32 // of the samples; nil: none
 	scored        bool      // losses and metrics are those of this batch
-	spent         bool      // Backward has run, and overwritten what operations had kept
+	consumed      bool      // Backward has run, and overwritten what operations had kept
 	aborted       bool
 }
 
@@ -79,8 +79,8 @@ type arena struct {
 	read   int // the largest chunk that a convolution reads from a batch normalization
 	wide   int // float64s in allocations of their own
 
-	rooms bool // outputs get their memory from the outputPool
-	most  int  // floats of the largest output
+	pooled  bool // outputs get their memory from the outputPool
+	maxSize int  // floats of the largest output
 }
 
 // share reserves n floats of Workspace.work, which all ops use in turn.
@@ -120,8 +120,8 @@ func (a *arena) take(n int) []float32 {
 // output is take for a result that forward writes completely. In an inference workspace it returns nil. In either case the
 // operation gets its buffer from Workspace.output.
 func (a *arena) output(n int) []float32 {
-	if a.rooms {
-		a.most = max(a.most, n)
+	if a.pooled {
+		a.maxSize = max(a.maxSize, n)
 		return nil
 	}
 	return a.take(n)
@@ -140,12 +140,12 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
 	w := &Workspace{m: m, maxBatch: maxBatch, losses: make([]float64, maxBatch), masks: make([][]float32, m.masks), written: make([]bool, len(m.tables))}
-	mem := arena{rooms: predicts}
+	mem := arena{pooled: predicts}
 	w.bind(&mem)
 	if predicts {
-		w.rooms = newRooms(mem.most, m)
+		w.outputBuffers = newOutputPool(mem.maxSize, m)
 	}
-	mem = arena{buf: pages.Float32s(mem.used), rooms: predicts}
+	mem = arena{buf: pages.Float32s(mem.used), pooled: predicts}
 	w.bind(&mem)
 	for _, h := range m.heads {
 		w.heads = append(w.heads, &headOp{head: h, of: h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)})
@@ -155,7 +155,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 	w.tallies = make([]*tally, len(m.metrics))
 	for i, metric := range m.metrics {
 		if !metric.Mean {
-			w.tallies[i] = newTally(metric.Width, min(metric.Width, metric.head.steps*metric.counter.most(metric.head.units)), maxBatch)
+			w.tallies[i] = newTally(metric.Width, min(metric.Width, metric.head.steps*metric.counter.maxMarks(metric.head.units)), maxBatch)
 			w.bytes += w.tallies[i].bytes()
 		}
 	}
@@ -166,12 +166,12 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 func (w *Workspace) bind(mem *arena) {
 	w.stages = make([]*stageOp, len(w.m.stages))
 	for i, s := range w.m.stages {
-		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeJoint, len(s.chain.plans))
+		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeMerge, len(s.chain.plans))
 		for _, from := range s.from {
 			w.stages[i].sources = append(w.stages[i].sources, w.stages[from])
 		}
 	}
-	if !mem.rooms {
+	if !mem.pooled {
 		w.shareGradients(mem)
 	}
 	if n := len(w.m.shared); n > 0 {
@@ -184,7 +184,7 @@ func (w *Workspace) bind(mem *arena) {
 	if len(w.m.heads) > 1 {
 		w.joined = mem.take(w.maxBatch * w.m.output)
 	}
-	if !mem.rooms {
+	if !mem.pooled {
 		w.grad = mem.take(w.maxBatch*w.m.widest + 15)
 	}
 	w.work, w.read = mem.take(mem.shared), mem.take(mem.read)
@@ -199,7 +199,7 @@ func (w *Workspace) Bytes() int { return w.bytes }
 func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (out []float32) {
 	w.begin(params, b, key, train)
 	for i, s := range w.stages {
-		w.rooms.stage = i
+		w.outputBuffers.stage = i
 		if w.out = s.forward(w, b.X); w.aborted {
 			break
 		}
@@ -226,7 +226,7 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 		panic("nn: Forward: wrong length of the inputs")
 	case b.Y != nil && len(b.Y) != b.N*m.TargetLen():
 		panic("nn: Forward: wrong length of the labels")
-	case b.Y != nil && w.rooms.size > 0:
+	case b.Y != nil && w.outputBuffers.size > 0:
 		panic("nn: Forward: an inference workspace does not accept labels")
 	case b.W != nil && len(b.W) != b.N:
 		panic("nn: Forward: wrong number of sample weights")
@@ -235,7 +235,7 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 	}
 	w.labels = w.m.TargetLen()
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
-	w.scored, w.spent, w.aborted, w.last = false, false, false, 0
+	w.scored, w.consumed, w.aborted, w.last = false, false, false, 0
 }
 
 // skipPadding removes the labels of padded timesteps, so that losses and metrics ignore them.
@@ -283,7 +283,7 @@ func (w *Workspace) scoreSample(i int) {
 		if w.weighted(h.head) {
 			loss = float64(w.weight(h.head, i, label) * loss)
 		}
-		if value := float64(h.share * loss); k == 0 {
+		if value := float64(h.lossWeight * loss); k == 0 {
 			w.losses[i] = value
 		} else {
 			w.losses[i] += value
@@ -362,7 +362,7 @@ func (w *Workspace) Marks(i int) []Mark {
 // last layer to the first; the ranges cover grads exactly once. The gradient of a frozen tensor is zero; for moving statistics see
 // [Statistic]. After a cancelled call, the ranges that were not reported are undefined.
 func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
-	w.backward(params, grads, taker{window: ready})
+	w.backward(params, grads, gradSink{window: ready})
 }
 
 // BandUnit is the alignment of each band within its tensor, in elements: see [Workspace.BackwardInParts]. Training relies on it
@@ -375,30 +375,30 @@ const BandUnit = 8192
 // to grads. Such a part is valid only until ready returns.
 func (w *Workspace) BackwardInParts(params, grads []float32, bands bool, ready func(lo int, part []float32)) {
 	// The gradient of a shared tensor is a sum, which finalFrom makes in grads.
-	w.backward(params, grads, taker{part: ready, bands: bands && len(w.m.shared) == 0})
+	w.backward(params, grads, gradSink{part: ready, bands: bands && len(w.m.shared) == 0})
 }
 
-// taker receives the gradient during a backward pass. At most one of its functions is set.
-type taker struct {
+// gradSink receives the gradient during a backward pass. At most one of its functions is set.
+type gradSink struct {
 	window func(lo, hi int)
 	part   func(lo int, part []float32)
 	bands  bool
 }
 
-func (w *Workspace) backward(params, grads []float32, ready taker) {
+func (w *Workspace) backward(params, grads []float32, ready gradSink) {
 	if w.aborted {
 		return
 	}
-	if w.rooms.size > 0 {
+	if w.outputBuffers.size > 0 {
 		panic("nn: Backward called on an inference workspace")
 	}
 	if !w.scored || len(params) != w.m.params || len(grads) != w.m.params {
 		panic("nn: Backward called without a Forward with labels, or with vectors of the wrong length")
 	}
-	if w.spent {
+	if w.consumed {
 		panic("nn: Backward called twice after one Forward")
 	}
-	w.spent = true
+	w.consumed = true
 	w.params, w.grads, w.ready, w.low = params, grads, ready, len(grads)
 	for _, t := range w.m.tensors {
 		if t.Use == Frozen {
@@ -408,7 +408,7 @@ func (w *Workspace) backward(params, grads []float32, ready taker) {
 	w.clear(w.others)
 	clear(w.written)
 	w.propagate()
-	w.params, w.grads, w.ready = nil, nil, taker{}
+	w.params, w.grads, w.ready = nil, nil, gradSink{}
 }
 
 // propagate runs backward from the losses to the first trainable op.
@@ -439,7 +439,7 @@ func (w *Workspace) propagate() {
 func (w *Workspace) final(t Tensor) { w.finalFrom(t.Off) }
 
 func (w *Workspace) finalFrom(lo int) {
-	if w.again {
+	if w.reusing {
 		return
 	}
 	for _, t := range w.m.shared {
@@ -447,11 +447,11 @@ func (w *Workspace) finalFrom(lo int) {
 			w.addTo(t.of(w.grads), t.others(w))
 		}
 	}
-	w.handOver(lo, w.grads[lo:w.low])
+	w.deliver(lo, w.grads[lo:w.low])
 }
 
-// handOver reports that the gradient is final from element lo on; part holds the newly final elements.
-func (w *Workspace) handOver(lo int, part []float32) {
+// deliver reports that the gradient is final from element lo on; part holds the newly final elements.
+func (w *Workspace) deliver(lo int, part []float32) {
 	if w.ready.window != nil {
 		w.ready.window(lo, w.low)
 	}

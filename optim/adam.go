@@ -74,7 +74,7 @@ func (r *adam) slots() []string { return adamSlots }
 func (r *adam) update(s span, params, grads []float32, slots [][]float32, rate float64, step uint64) {
 	c1, c2 := correction(r.beta1, step), correction(r.beta2, step)
 	decay := r.decay
-	if s.steady {
+	if s.noDecay {
 		decay = 0
 	}
 	kernel.Adam(s.of(params), s.of(grads), s.of(slots[0]), s.of(slots[1]),

@@ -32,7 +32,7 @@ func (s *Lamb) make(windows []Window, _ int) (Schedule, rule) {
 type lamb struct {
 	adam
 	windows []Window
-	steady  excluded
+	noDecay excluded
 }
 
 func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate float64, step uint64) {
@@ -40,7 +40,7 @@ func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate f
 	for _, w := range r.windows {
 		if w.Lo >= s.lo && w.Hi <= s.hi {
 			t, decay := span{lo: w.Lo, hi: w.Hi}, r.decay
-			if r.steady.has(w) {
+			if r.noDecay.has(w) {
 				decay = 0
 			}
 			r.tensor(t.of(params), t.of(grads), t.of(slots[0]), t.of(slots[1]), rate, c1, c2, decay)
@@ -51,7 +51,7 @@ func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate f
 // whole implements perTensor: the norms are those of whole tensors.
 func (r *lamb) whole() {}
 
-func (r *lamb) spends() bool { return true }
+func (r *lamb) overwritesGrad() bool { return true }
 
 // tensor updates one tensor, and overwrites the gradient with u.
 func (r *lamb) tensor(p, g, m, v []float32, rate float64, c1, c2, decay float32) {

@@ -78,8 +78,8 @@ const (
 
 // span is elements [lo, hi) of learned windows.
 type span struct {
-	lo, hi int
-	steady bool // they are excluded from weight decay
+	lo, hi  int
+	noDecay bool // they are excluded from weight decay
 }
 
 // rule is the update rule of an optimizer.
@@ -91,11 +91,11 @@ type rule interface {
 	update(s span, params, grads []float32, slots [][]float32, lr float64, step uint64)
 }
 
-// spender is a rule that may overwrite the gradient.
-type spender interface{ spends() bool }
+// gradOverwriter is a rule that may overwrite the gradient.
+type gradOverwriter interface{ overwritesGrad() bool }
 
-// whole is a rule that must update each tensor in one call.
-type whole interface{ whole() }
+// perTensor is a rule that must update each tensor in one call.
+type perTensor interface{ whole() }
 
 // New returns the optimizer that spec describes, for params parameters. Gradients whose global norm exceeds clipNorm are scaled
 // down to that norm; 0 disables clipping. New panics if the spec is invalid.
@@ -134,7 +134,7 @@ func OfVersion(version int, spec Spec, windows []Window, clipNorm float64) Optim
 }
 
 // add adds the next window. noDecay excludes it from weight decay.
-func (o *Optimizer) add(w Window, steady bool) {
+func (o *Optimizer) add(w Window, noDecay bool) {
 	if w.Lo != o.params || w.Hi < w.Lo {
 		panic(fmt.Sprintf("optim: invalid window [%d, %d) after %d elements", w.Lo, w.Hi, o.params))
 	}
@@ -142,11 +142,11 @@ func (o *Optimizer) add(w Window, steady bool) {
 	if w.Use != Learned || w.Lo == w.Hi {
 		return
 	}
-	if n := len(o.learned); n > 0 && o.learned[n-1].hi == w.Lo && o.learned[n-1].steady == steady {
+	if n := len(o.learned); n > 0 && o.learned[n-1].hi == w.Lo && o.learned[n-1].noDecay == noDecay {
 		o.learned[n-1].hi = w.Hi
 		return
 	}
-	o.learned = append(o.learned, span{w.Lo, w.Hi, steady})
+	o.learned = append(o.learned, span{w.Lo, w.Hi, noDecay})
 }
 
 // ForRun returns the optimizer with its schedule resolved for a run of the given number of steps: see [Schedule.ForRun].
@@ -192,7 +192,7 @@ func (o Optimizer) ByPieces() bool { return o.clip == 0 }
 
 // Spends reports whether an update overwrites the gradient.
 func (o Optimizer) Spends() bool {
-	if s, ok := o.rule.(spender); ok && s.spends() || o.clip > 0 {
+	if s, ok := o.rule.(gradOverwriter); ok && s.overwritesGrad() || o.clip > 0 {
 		return true
 	}
 	return slices.ContainsFunc(o.windows, func(w Window) bool { return w.Use == Learned && w.prepared() })
@@ -277,22 +277,3 @@ func quiet(x float32) float32 {
 }
 
 func sqrt(x float32) float32 { return float32(math.Sqrt(float64(x))) }
-
-// divisor is the denominator of RMSprop and Adagrad. Only numerics version 2 needs a choice here: it adds epsilon to the square
-// root.
-type divisor struct {
-	epsilon float32
-	under   bool // epsilon is under the square root, as in Keras
-}
-
-// divisorOf returns the divisor of a numerics version.
-func divisorOf(version int, epsilon float64) divisor {
-	return divisor{float32(epsilon), version > numerics.Released}
-}
-
-func (d divisor) of(square float32) float32 {
-	if d.under {
-		return sqrt(square + d.epsilon)
-	}
-	return sqrt(square) + d.epsilon
-}

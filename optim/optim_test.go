@@ -280,7 +280,7 @@ func TestElementsAreUpdatedAlone(t *testing.T) {
 }
 
 // With epsilon beside the root, as in runs of numerics version 2, RMSprop's step is 34 times as long.
-func TestAFaintGradientMovesAWeightAsInKeras(t *testing.T) {
+func TestATinyGradientMovesAWeightAsInKeras(t *testing.T) {
 	for kind, want := range map[string]float64{
 		"rmsprop": 0.001 * 1e-5 / math.Sqrt(0.1*1e-10+1e-7),
 		"adagrad": 0.001 * 1e-5 / math.Sqrt(0.1+1e-10+1e-7),

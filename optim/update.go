@@ -33,7 +33,7 @@ const pieceUnit = 128
 
 // cut makes the pieces.
 func (o *Optimizer) cut() {
-	if _, ok := o.rule.(whole); ok {
+	if _, ok := o.rule.(perTensor); ok {
 		for _, w := range o.windows {
 			o.piece(w.Lo, w.Hi)
 		}

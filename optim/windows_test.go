@@ -34,7 +34,7 @@ func TestEachWindowIsMovedInItsOwnWay(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatIsLearnedIsClipped(t *testing.T) {
+func TestOnlyTrainableWindowsAreClipped(t *testing.T) {
 	o := Over(&SGD{LearningRate: Constant(1)}, windows(), 5)
 	p := make([]float32, 9)
 	o.Step(p, []float32{6, 0, 100, 100, 100, 100, 8, 0, 0}, nil, 0, 1)
@@ -174,7 +174,7 @@ func TestAStepLeavesOneKindOfNaN(t *testing.T) {
 	}
 }
 
-func TestANormThatIsNoNumberClipsNothing(t *testing.T) {
+func TestANaNNormClipsNothing(t *testing.T) {
 	o := New(&SGD{LearningRate: Constant(1)}, 3, 0.5)
 	p := make([]float32, 3)
 	o.Step(p, []float32{1, float32(math.NaN()), 2}, nil, 0, 1)

@@ -22,15 +22,15 @@ type Speed struct {
 func (s Speed) Takes(n int) float64 {
 	waves := float64(n / s.Threads)
 	if rest := n % s.Threads; rest > 0 {
-		waves += unshared + float64((1-unshared)*float64(rest))/float64(s.Threads)
+		waves += serialFraction + float64((1-serialFraction)*float64(rest))/float64(s.Threads)
 	}
 	return float64(waves * s.Wave)
 }
 
-// unshared is the serial fraction of a microbatch's time, as in Amdahl's law. It is a few percent for large networks, and 1 for
+// serialFraction is the serial fraction of a microbatch's time, as in Amdahl's law. It is a few percent for large networks, and 1 for
 // the smallest. It only affects the estimate for a number of microbatches other than the measured one. A larger value would take
 // work from a slightly slower rank with many threads, and give it back after the next measurement.
-const unshared = 0.02
+const serialFraction = 0.02
 
 // Assign distributes the microbatches of a step so that the slowest rank finishes as early as possible. It returns one range per
 // rank. The ranges are contiguous, in rank order, and cover every microbatch once.

@@ -61,15 +61,15 @@ func (p *Pace) Observe(ranges []Range, work []Work) (changed bool) {
 	microbatches := 0
 	for rank, r := range ranges {
 		microbatches += r.Len()
-		p.learn(rank, r.Len(), work[rank])
+		p.record(rank, r.Len(), work[rank])
 	}
 	if p.since++; p.since%paceWindow != 0 {
 		return false
 	}
-	learned := p.learned(paceWindow)
+	learned := p.measured(paceWindow)
 	if p.gain(microbatches, learned) > paceJump {
 		p.forget()
-	} else if learned = p.learned(paceMemory); p.gain(microbatches, learned) <= paceGain {
+	} else if learned = p.measured(paceMemory); p.gain(microbatches, learned) <= paceGain {
 		return false
 	}
 	p.speeds, p.since, p.assigned = learned, 0, nil
@@ -92,8 +92,8 @@ func (p *Pace) forget() {
 	}
 }
 
-// learn records a rank's time for a step. The times of an idle rank decay until it is assigned work again.
-func (p *Pace) learn(rank, n int, w Work) {
+// record records a rank's time for a step. The times of an idle rank decay until it is assigned work again.
+func (p *Pace) record(rank, n int, w Work) {
 	seen := p.waves[rank]
 	if n == 0 {
 		for i := range seen {
@@ -109,8 +109,8 @@ func (p *Pace) learn(rank, n int, w Work) {
 	p.waves[rank] = append(seen, max(1, float64(w.Nanos))/waves)
 }
 
-// learned returns the speeds over at most the given number of recent steps. A rank without timings counts as fast as the others.
-func (p *Pace) learned(steps int) []Speed {
+// measured returns the speeds over at most the given number of recent steps. A rank without timings counts as fast as the others.
+func (p *Pace) measured(steps int) []Speed {
 	speeds := make([]Speed, len(p.waves))
 	var known []float64
 	for rank, seen := range p.waves {

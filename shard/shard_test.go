@@ -337,7 +337,7 @@ func owner(ranges []Range, mb int) int {
 	return rank
 }
 
-func TestInvalidPlansAreRefused(t *testing.T) {
+func TestInvalidPlansAreRejected(t *testing.T) {
 	for _, p := range []Plan{{0, 1, 1, 0}, {1, 0, 1, 0}, {1, 1, 0, 0}} {
 		if p.Validate() == nil {
 			t.Errorf("%+v is accepted", p)

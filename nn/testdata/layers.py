@@ -8,7 +8,7 @@
     venv/bin/python nn/testdata/layers.py
 
 or "uv run nn/testdata/layers.py" writes layers.json. It computes the cases that are not there
-yet: to record one anew, delete its line. There is a case for each activation of the table in
+yet: to record one again, delete its line. There is a case for each activation of the table in
 nn/registry.go, by the same name in keras.activations.
 
 As in golden.py, inputs, labels and parameters are float32 numbers, the frameworks compute
@@ -221,7 +221,7 @@ def L(kind, /, **arg):
 
 
 def lazy(f):
-    """Draws random numbers when the case that needs them has begun."""
+    """Draws random numbers when the case that needs them has started."""
     return lambda *args: lambda: f(*args)
 
 

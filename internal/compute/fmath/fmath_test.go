@@ -54,7 +54,7 @@ func TestSpecialArguments(t *testing.T) {
 	}
 }
 
-func TestAnglesBeyondTheReductionAreRefused(t *testing.T) {
+func TestAnglesBeyondTheReductionAreRejected(t *testing.T) {
 	defer func() {
 		if recover() == nil {
 			t.Error("Sin took an angle beyond MaxAngle")

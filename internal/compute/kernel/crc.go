@@ -12,7 +12,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // per eight bytes.
 const (
 	foldLen   = 256
-	foldLeast = 4 * foldLen
+	minFold   = 4 * foldLen
 	foldPiece = 1 << 16 // of one call in assembly, see piece
 )
 
@@ -20,7 +20,7 @@ var foldCRCKernel = define[func(state *[foldLen]byte, p []byte)]("foldCRC", nil)
 
 // CRC32C extends the checksum crc, initially 0, by p. It equals crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p).
 func CRC32C(crc uint32, p []byte) uint32 {
-	if len(p) < foldLeast || foldCRCKernel.run == nil {
+	if len(p) < minFold || foldCRCKernel.run == nil {
 		return crc32.Update(crc, castagnoli, p)
 	}
 	// Continuing from a CRC is the same as starting from zero with that CRC XORed into the first bits of the message. The CRC of whole

@@ -22,7 +22,7 @@ func TestCRC32CIsThatOfTheStandardLibrary(t *testing.T) {
 				t.Fatalf("%d bytes after %08x: %08x, want %08x", len(p), before, got, want)
 			}
 		}
-		for n := range 3 * foldLeast {
+		for n := range 3 * minFold {
 			compare(b[n%7 : n%7+n])
 		}
 		for range 200 {

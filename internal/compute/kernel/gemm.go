@@ -219,7 +219,7 @@ func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accu
 		return
 	}
 	v, w := active, &s.panel
-	if v.packs && a.rs == 1 && n <= turnedMost && n > 1 && m >= v.cols && k >= 8 && !accumulate && end.none() && ldc == n {
+	if v.packs && a.rs == 1 && n <= maxTransposedCols && n > 1 && m >= v.cols && k >= 8 && !accumulate && end.none() && ldc == n {
 		s.turned(v, m, n, k, a, b, c)
 		return
 	}
@@ -274,13 +274,13 @@ func (s *Scratch) block(v *variant, b matrix, p, n int, c []float32, end epilogu
 	}
 }
 
-// turnedMost is the greatest n of a product that is computed as its transpose.
-const turnedMost = 12
+// maxTransposedCols is the greatest n of a product that is computed as its transpose.
+const maxTransposedCols = 12
 
 // turnBuffers hold a tile's width of columns of a transposed product, and its rows.
 type turnBuffers struct {
 	columns [16 * maxCols]float32
-	rows    [turnedMost*maxCols + 16]float32
+	rows    [maxTransposedCols*maxCols + 16]float32
 }
 
 // turned computes a narrow product whose a has contiguous columns as the transpose
@@ -406,7 +406,7 @@ func (v *variant) tallest(m, n int) int {
 	return v.rows
 }
 
-// width returns the width of a column of tiles, if so many columns of c are left.
+// width returns the width of a column of tiles, given the number of remaining columns of c.
 func (v *variant) width(h heights, left int) int {
 	if h.of(0) <= v.rowsFour && left >= 2*v.cols {
 		return 2 * v.cols
@@ -441,8 +441,8 @@ func (s *Scratch) column(v *variant, b matrix, p, j int, packed bool, c []float3
 // L1 cache without being packed.
 const nearEnough = 8192
 
-// foresee sets what a tile prefetches: the rows of later tiles, if the rows of a are contiguous.
-func (w *panel) foresee() {
+// setPrefetch sets what a tile prefetches: the rows of later tiles, if the rows of a are contiguous.
+func (w *panel) setPrefetch() {
 	const bytes, further = 4, 1024
 	w.ahead, w.pace = 0, 0
 	if w.acs == 1 && w.ars == w.k && w.runs == 1 {
@@ -470,7 +470,7 @@ func (s *Scratch) stack(c []float32, t, tiles int) {
 	if s.tiled {
 		w.ars, w.acs, w.ats = 1, w.rows, s.tileStride(w.k)
 	}
-	w.foresee()
+	w.setPrefetch()
 	most := max(1, callSteps/max(w.k*w.runs, tileSteps))
 	for tiles > 0 {
 		w.tile = min(tiles, most)

@@ -92,7 +92,7 @@ func TestGRUGradientsAreThoseOfTheStep(t *testing.T) {
 
 // Gradients on their way back through steps become 0 before their products are subnormal. NaN,
 // infinity and larger numbers stay.
-func TestTinyGradientsEnd(t *testing.T) {
+func TestTinyGradientsAreFlushed(t *testing.T) {
 	each(t, func(t *testing.T) {
 		for _, c := range []struct{ dh, want float32 }{
 			{0x1p-99, 0x1p-100},

@@ -123,12 +123,12 @@ func sameColumns(what string, n int, vectors ...[]float64) {
 	}
 }
 
-// mostRows is the maximum number of rows per call. A call passes over them a few columns at a time, so the cache lines shared with
+// maxCallRows is the maximum number of rows per call. A call passes over them a few columns at a time, so the cache lines shared with
 // the next columns are still in L1.
-const mostRows = 128
+const maxCallRows = 128
 
 // rowsOfCall returns how many rows of n elements a call has. A row takes a register at least.
-func rowsOfCall(n int) int { return min(mostRows, max(1, 8192/max(n, 8))) }
+func rowsOfCall(n int) int { return min(maxCallRows, max(1, 8192/max(n, 8))) }
 
 // grid cuts a matrix with rows of n elements into pieces for one call each: some rows, or a
 // part of one. A piece has elements [lo, hi), which lie in columns [from, to).

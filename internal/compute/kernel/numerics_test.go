@@ -261,7 +261,7 @@ func TestUseListsTheVariants(t *testing.T) {
 		t.Errorf("variants are %v, in use is %s", Variants(), Name())
 	}
 	if (Lacks() == "") == (len(Variants()) == 1) {
-		t.Errorf("variants are %v, and what the CPU lacks is %q", Variants(), Lacks())
+		t.Errorf("variants are %v, and the missing instruction sets are %q", Variants(), Lacks())
 	}
 	if err := CheckMode(); err != nil {
 		t.Error(err)

@@ -122,26 +122,26 @@ func checkUnpacked(t *testing.T, src *source, packed []byte, x []float64) {
 
 // A vector that is cut off anywhere, or begins with any header, is as good or bad for
 // all variants: they unpack as many blocks, and read as many bytes.
-func TestAllVariantsRefuseTheSame(t *testing.T) {
+func TestAllVariantsRejectTheSame(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(41)
 		x := src.packable(300)
 		packed, packed32 := Pack64(nil, x), Pack32(nil, upper(x))
 		for cut := range packed {
-			checkRefusal(t, packed[:cut:cut], len(x))
+			checkRejection(t, packed[:cut:cut], len(x))
 		}
 		for range 4000 {
 			header := src.next()
 			for i := range 3 {
 				packed[i], packed32[i] = byte(header>>(8*i)), byte(header>>(8*i))
 			}
-			checkRefusal(t, packed, len(x))
-			checkRefusal(t, packed32, len(x))
+			checkRejection(t, packed, len(x))
+			checkRejection(t, packed32, len(x))
 		}
 	})
 }
 
-func checkRefusal(t *testing.T, packed []byte, n int) {
+func checkRejection(t *testing.T, packed []byte, n int) {
 	t.Helper()
 	var got, want [3]struct {
 		done, read int

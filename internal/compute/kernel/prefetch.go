@@ -14,9 +14,9 @@ type prefetchLists struct {
 const (
 	// farFrom is the number of elements above which b is unlikely to be in the L2 cache.
 	farFrom = 1 << 17
-	// mostPrefetched bounds the bytes of a Prefetch: more would leave the L2 cache before they are read.
-	mostPrefetched = 256 << 10
-	lineBytes      = 64
+	// maxPrefetch bounds the bytes of a Prefetch: more would leave the L2 cache before they are read.
+	maxPrefetch = 256 << 10
+	lineBytes   = 64
 )
 
 // Prefetch makes the following products prefetch memory while they multiply. It replaces the previous request, and does not affect
@@ -29,11 +29,11 @@ func (s *Scratch) Prefetch(parts [][]byte) {
 	}
 	for _, part := range parts {
 		at := uintptr(unsafe.Pointer(unsafe.SliceData(part)))
-		end := at + min(uintptr(len(part)), mostPrefetched-uintptr(len(list))*width)
+		end := at + min(uintptr(len(part)), maxPrefetch-uintptr(len(list))*width)
 		for at &^= lineBytes - 1; at < end; at += width {
 			list = append(list, at)
 		}
-		if uintptr(len(list))*width >= mostPrefetched {
+		if uintptr(len(list))*width >= maxPrefetch {
 			break
 		}
 	}

@@ -11,7 +11,7 @@ func TestPrefetchingChangesNoProduct(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(36)
 		var s Scratch
-		wanted := make([]byte, 2*mostPrefetched)
+		wanted := make([]byte, 2*maxPrefetch)
 		PrefetchNow(nil)
 		PrefetchNow(wanted[1:])
 		s.Prefetch([][]byte{nil, wanted[3:700], wanted})
@@ -22,8 +22,8 @@ func TestPrefetchingChangesNoProduct(t *testing.T) {
 			return
 		}
 		last := len(s.prefetchLists.later) - 1
-		if bytes := 4 * active.cols * last; bytes < mostPrefetched || bytes > mostPrefetched+4*active.cols {
-			t.Errorf("asks for %d bytes, want %d", bytes, mostPrefetched)
+		if bytes := 4 * active.cols * last; bytes < maxPrefetch || bytes > maxPrefetch+4*active.cols {
+			t.Errorf("asks for %d bytes, want %d", bytes, maxPrefetch)
 		}
 		const m, n, k = 50, 70, 61
 		a, b, c := src.normal(m*k), src.normal(k*n), src.normal(m*n)

@@ -55,9 +55,9 @@ func sumsOfOneTermAreShort(t *testing.T) {
 	}
 }
 
-func TestShortenRefusesEachLoss(t *testing.T) { each(t, shortenRefusesEachLoss) }
+func TestShortenRejectsEachLoss(t *testing.T) { each(t, shortenRejectsEachLoss) }
 
-func shortenRefusesEachLoss(t *testing.T) {
+func shortenRejectsEachLoss(t *testing.T) {
 	for _, n := range shortLengths {
 		for _, at := range []int{0, n / 2, n - 1} {
 			for _, lost := range []float64{1<<24 + 1, math.Float64frombits(0x7ff8000000000001), 1 << 128, 0x1p-150, -(1<<53 - 1)} {

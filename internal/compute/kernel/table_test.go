@@ -63,7 +63,7 @@ var ownTests = map[string]func(t *testing.T){
 	"quantize":        TestQuantizeIsItsLoop,
 	"regrid":          TestRegridIsRoundNewAndNarrow,
 	"regridAdd":       TestRegridIsRoundNewAndNarrow,
-	"roundAdd":        TestRoundAddAddsWholeNumbers,
+	"roundAdd":        TestRoundAddAddsIntegers,
 	"roundNew":        TestRoundingReturnsSumAndExponent,
 	"rowGradColumns":  TestColumnsOfRowsHaveTheSumsOfTheRows,
 	"softmaxRows":     TestRowsOfWeightsHaveTheBitsOfTheirPortableCode,
@@ -255,7 +255,7 @@ func TestFunctionsHaveTheRecordedBits(t *testing.T) {
 		slices.Sort(lines)
 		must(t, os.WriteFile(bitsFile, []byte(strings.Join(lines, "")), 0o644))
 	default:
-		t.Errorf("%s lacks these lines; go test ./internal/compute/kernel -run RecordedBits -record adds them:\n%s", bitsFile, strings.Join(missing, ""))
+		t.Errorf("%s is missing these lines; go test ./internal/compute/kernel -run RecordedBits -record adds them:\n%s", bitsFile, strings.Join(missing, ""))
 	}
 }
 

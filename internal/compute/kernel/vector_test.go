@@ -121,7 +121,7 @@ func checkMaxExponent(t *testing.T, x []float32) {
 	}
 }
 
-func TestRoundAddAddsWholeNumbers(t *testing.T) {
+func TestRoundAddAddsIntegers(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(3)
 		for _, n := range lengths() {
@@ -177,7 +177,7 @@ func TestNarrowReturnsTheSumOfItsArgument(t *testing.T) {
 			}
 			got, check := fenced(t, x)
 			if s := sumInts(t, got); s != want {
-				t.Fatalf("the sum of %d whole numbers is %x, want %x", n, s, want)
+				t.Fatalf("the sum of %d integers is %x, want %x", n, s, want)
 			}
 			check()
 			want = 0

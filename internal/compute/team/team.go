@@ -32,8 +32,8 @@ type Config struct {
 }
 
 const (
-	// leastCost is about 6 µs. Handing over a part, and moving its operands to another cache, takes 1 to 2 µs.
-	leastCost = 1 << 18
+	// defaultMinCost is about 6 µs. Handing over a part, and moving its operands to another cache, takes 1 to 2 µs.
+	defaultMinCost = 1 << 18
 	// largeLoop is the number of such shares above which a loop lasts long enough for a sleeping thread to wake up.
 	largeLoop = 16
 )
@@ -78,7 +78,7 @@ func New(c Config) *Team {
 	cpus := cmp.Or(c.CPUs, min(runtime.GOMAXPROCS(0), runtime.NumCPU()))
 	t := &Team{
 		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.Sleepy,
-		least: cmp.Or(c.LeastCost, leastCost), tasks: newLoop(c.Threads),
+		least: cmp.Or(c.LeastCost, defaultMinCost), tasks: newLoop(c.Threads),
 	}
 	for i := range c.Threads {
 		t.threads = append(t.threads, &thread{index: i, lookout: lookout{threads: c.Threads}, wake: make(chan struct{}, 1)})
@@ -97,7 +97,7 @@ func (t *Team) Close() {
 	t.closed.Store(true)
 	t.posted.Add(1)
 	for _, h := range t.threads { // not by post, whose count misses a thread that is just falling asleep
-		t.rouse(h)
+		t.wakeUp(h)
 	}
 	t.wg.Wait()
 }
@@ -135,7 +135,7 @@ func (t *Team) Tasks(n int, do func(i int)) {
 		do(i)
 		if t.busy.Add(-1) == 0 {
 			t.posted.Add(1)
-			t.rouse(caller)
+			t.wakeUp(caller)
 		}
 	})
 	t.post(n)
@@ -193,7 +193,7 @@ func (t *Team) sleep(h *thread, seen uint64) {
 	h.asleep.Store(true)
 	t.asleep.Add(1)
 	if t.posted.Load() != seen {
-		t.rouse(h)
+		t.wakeUp(h)
 	}
 	h.lookout.sleep(h.wake)
 }
@@ -203,14 +203,14 @@ func (t *Team) post(threads int) {
 	t.posted.Add(1)
 	missing := threads - t.awake()
 	for i := 0; missing > 0 && i < len(t.threads); i++ {
-		if t.rouse(t.threads[i]) {
+		if t.wakeUp(t.threads[i]) {
 			missing--
 		}
 	}
 }
 
-// rouse wakes a thread, and reports whether it was asleep.
-func (t *Team) rouse(h *thread) bool {
+// wakeUp wakes a thread, and reports whether it was asleep.
+func (t *Team) wakeUp(h *thread) bool {
 	if !h.asleep.CompareAndSwap(true, false) {
 		return false
 	}

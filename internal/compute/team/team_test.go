@@ -49,7 +49,7 @@ func TestEveryPartIsComputedOnce(t *testing.T) {
 	}
 }
 
-// meet returns a function whose calls return when n of them have begun.
+// meet returns a function whose calls return when n of them have started.
 func meet(n int) func() {
 	var all sync.WaitGroup
 	all.Add(n)
@@ -103,13 +103,13 @@ func TestALoopGetsNoMoreThreadsThanCPUsOrWork(t *testing.T) {
 	defer team.Close()
 	team.Linger(true)
 	for i, c := range []struct{ shares, want int }{{largeLoop - 1, 1}, {largeLoop, largeLoop}, {1000, 32}, {3, 3}, {1, 1}} {
-		if got := team.Seat(0).Threads(kernel.Cost(c.shares) * leastCost); got != c.want {
+		if got := team.Seat(0).Threads(kernel.Cost(c.shares) * defaultMinCost); got != c.want {
 			t.Errorf("loop %d, of %d shares, gets %d threads, want %d", i, c.shares, got, c.want)
 		}
 	}
 	crowded := New(Config{Threads: 64, CPUs: 2})
 	defer crowded.Close()
-	if got := crowded.Seat(0).Threads(1000 * leastCost); got != 2 {
+	if got := crowded.Seat(0).Threads(1000 * defaultMinCost); got != 2 {
 		t.Errorf("a loop gets %d threads on 2 CPUs", got)
 	}
 }

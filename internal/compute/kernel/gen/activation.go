@@ -6,7 +6,7 @@ import (
 	. "github.com/mmcloughlin/avo/reg"
 )
 
-// The constants of kernel/activation.go.
+// The constants of kernel/activation.go and kernel/gelu_numerics2.go.
 const (
 	geluLimit  = 14.5
 	swishLimit = 112

@@ -24,7 +24,7 @@ var (
 	avx512 = isa{name: "AVX512", wide: true, rows: 12, rowsOne: 14, rowsFour: 6}
 )
 
-// lanes returns how many elements of so many bytes a register holds.
+// lanes returns how many elements of the given size in bytes a register holds.
 func (s isa) lanes(size int) int {
 	if s.wide {
 		return 64 / size

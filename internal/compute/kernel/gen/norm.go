@@ -113,7 +113,7 @@ func (s isa) columns(matrices, columns []stream, turn func(k []*mask, m, columns
 	grid(s, "mean", s.lanes(8), s.mixed, matrices, columns, turn)
 }
 
-// down writes loops over the columns of float32 matrices, some registers of float64 at a time, at most so many, and for these over the
+// down writes loops over the columns of float32 matrices, some registers of float64 at a time, up to a limit, and for these over the
 // rows. block writes what is done for such columns. It calls rows once, with what is done in each row, so that all that belongs to the
 // columns stays in registers meanwhile.
 func (s isa) down(most int, matrices, columns []stream, block func(vecs int, k []*mask, m []stream, rows func(turn func()))) {
@@ -165,7 +165,7 @@ func (s isa) by(op func(ops ...Op), x stream, k []*mask, v VecVirtual) {
 	op(s.column(x, k), v, v)
 }
 
-// registers returns so many registers of float64 read from memory.
+// registers returns the given number of registers of float64 read from memory.
 func (s isa) registers(vecs int, x stream, k []*mask) []VecVirtual {
 	all := make([]VecVirtual, vecs)
 	for i := range all {

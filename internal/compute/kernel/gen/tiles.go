@@ -6,7 +6,7 @@ import (
 	. "github.com/mmcloughlin/avo/reg"
 )
 
-// copyTiles is described in kernel/copies.go. A step is one register, of which the next step
+// copyTiles is described in kernel/gemm_pack.go. A step is one register, of which the next step
 // overwrites what is too much.
 func copyTiles(s isa) {
 	s.function("copyTiles")

@@ -133,7 +133,7 @@ func add(s isa) {
 	finish()
 }
 
-// sum writes dst = x + y. Elements of x and y have so many bytes: 8, or 4 for float32.
+// sum writes dst = x + y. Elements of x and y have the given size in bytes: 8, or 4 for float32.
 func sum(s isa, name string, xSize, ySize int) {
 	s.function(name)
 	dst, x, y := open("dst", 8), open("x", xSize), open("y", ySize)

@@ -17,7 +17,7 @@ type lookout struct {
 	credit  time.Duration
 	counted time.Time     // when credit was given last
 	used    time.Duration // CPU time of the process by then
-	begun   time.Time     // of the search; zero if there is none
+	started time.Time     // of the search; zero if there is none
 	limit   time.Duration // of the search
 	spent   time.Duration // by the search
 }
@@ -25,21 +25,21 @@ type lookout struct {
 const (
 	shortSearch = 150 * time.Microsecond // longer than most work between two loops
 	reserve     = 2 * time.Millisecond   // credit that only short searches may use
-	mostCredit  = 8 * time.Millisecond
+	maxCredit   = 8 * time.Millisecond
 	creditShare = 8                // 1/creditShare of a thread's CPU time becomes credit
 	countEvery  = time.Millisecond // asking for the CPU time is a system call
 )
 
 // poll begins or continues a search. It returns true as soon as ready does, and false if the search is given up.
 func (l *lookout) poll(ready func() bool) bool {
-	if l.begun.IsZero() {
+	if l.started.IsZero() {
 		now := time.Now()
 		if l.earn(now); l.credit < shortSearch {
 			return false
 		}
-		l.begun, l.limit = now, max(shortSearch, l.credit-reserve)
+		l.started, l.limit = now, max(shortSearch, l.credit-reserve)
 	}
-	for l.spent = time.Since(l.begun); l.spent < l.limit; l.spent = time.Since(l.begun) {
+	for l.spent = time.Since(l.started); l.spent < l.limit; l.spent = time.Since(l.started) {
 		for range 32 {
 			if ready() {
 				return true
@@ -55,7 +55,7 @@ func (l *lookout) found() { l.end(max(0, l.spent-shortSearch)) }
 
 // end ends the search, if there is one, and charges price to the credit.
 func (l *lookout) end(price time.Duration) {
-	l.credit, l.begun, l.spent = l.credit-price, time.Time{}, 0
+	l.credit, l.started, l.spent = l.credit-price, time.Time{}, 0
 }
 
 // sleep ends a search and waits for a channel.
@@ -75,5 +75,5 @@ func (l *lookout) earn(now time.Time) {
 	if used > 0 {
 		each = (used - l.used) / time.Duration(l.threads)
 	}
-	l.credit, l.counted, l.used = min(l.credit+each/creditShare, mostCredit), now, used
+	l.credit, l.counted, l.used = min(l.credit+each/creditShare, maxCredit), now, used
 }

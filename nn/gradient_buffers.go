@@ -9,24 +9,24 @@ import "slices"
 //	          ├───────┤   ├───┤           one piece of memory
 //	              ├───────────┤           another one
 func (w *Workspace) shareGradients(mem *arena) {
-	taker := make([]int, len(w.stages)) // the last consumer of each stage's output
+	consumer := make([]int, len(w.stages)) // the last consumer of each stage's output
 	var order []int
 	for i, s := range w.m.stages {
 		for _, from := range s.from {
-			taker[from] = i
+			consumer[from] = i
 		}
 		if s.taken && s.learns() {
 			order = append(order, i)
 		}
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return taker[b] - taker[a] })
+	slices.SortStableFunc(order, func(a, b int) int { return consumer[b] - consumer[a] })
 	type piece struct {
 		size   int
 		stages []int // in the order of backward
 	}
 	var pieces []*piece
 	for _, i := range order {
-		at := slices.IndexFunc(pieces, func(p *piece) bool { return p.stages[len(p.stages)-1] > taker[i] })
+		at := slices.IndexFunc(pieces, func(p *piece) bool { return p.stages[len(p.stages)-1] > consumer[i] })
 		if at < 0 {
 			at = len(pieces)
 			pieces = append(pieces, new(piece))

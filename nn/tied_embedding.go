@@ -19,7 +19,7 @@ func (b *builder) reverse(l namedLayer) error {
 	if b.shape[last] != t.Shape[1] {
 		return fmt.Errorf("got input shape %s, but the last axis must be %d, the embedding dimension of %s", shapeString(b.shape), t.Shape[1], l.name)
 	}
-	p := reversal{rows: b.width / t.Shape[1], d: t.Shape[1], units: rows, table: t, slot: b.m.tableSlot(t), inner: b.inner(), frozen: l.frozen}
+	p := tiedProjection{rows: b.width / t.Shape[1], d: t.Shape[1], units: rows, table: t, slot: b.m.tableSlot(t), inner: b.inner(), frozen: l.frozen}
 	if !l.frozen {
 		b.chain.learn()
 	}
@@ -64,7 +64,7 @@ func (c *chain) sizedBy() string {
 	if last < 0 {
 		return ""
 	}
-	r, ok := c.plans[last].(reversal)
+	r, ok := c.plans[last].(tiedProjection)
 	if !ok {
 		return ""
 	}
@@ -75,10 +75,10 @@ func (c *chain) sizedBy() string {
 	return size + " of " + layer
 }
 
-// reversal is y = x·tableᵀ.
+// tiedProjection is y = x·tableᵀ.
 //
 //	x [n·rows, d]   table [units, d]   y [n·rows, units]
-type reversal struct {
+type tiedProjection struct {
 	rows, d, units int
 	table          Tensor
 	slot           int // in Workspace.written
@@ -87,12 +87,12 @@ type reversal struct {
 	x, y []float32
 }
 
-func (r reversal) bind(mem *arena, maxBatch int) op {
+func (r tiedProjection) bind(mem *arena, maxBatch int) op {
 	r.y = mem.take(maxBatch * r.rows * r.units)
 	return &r
 }
 
-func (r *reversal) forward(w *Workspace, x []float32) []float32 {
+func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 	r.x = x
 	rows := w.n * r.rows
 	kernel.GemmNT(&w.scratch, rows, r.units, r.d, x, r.table.of(w.params), r.y, false)
@@ -101,7 +101,7 @@ func (r *reversal) forward(w *Workspace, x []float32) []float32 {
 
 // backward: dtable = dyᵀ·x, dx = dy·table. The embedding, whose backward comes later, adds its own gradient to that of the
 // table.
-func (r *reversal) backward(w *Workspace, dy []float32) []float32 {
+func (r *tiedProjection) backward(w *Workspace, dy []float32) []float32 {
 	rows := w.n * r.rows
 	if !r.frozen {
 		kernel.GemmTN(&w.scratch, r.units, r.d, rows, dy, r.x, r.table.of(w.grads), w.written[r.slot])

@@ -160,7 +160,7 @@ func patchworkOf(m, n, most int) (best patchwork) {
 	unit := max(active.cols, lineFloats)
 	units, least := (n+unit-1)/unit, int64(-1)
 	for across := 1; across <= min(most, units); across++ {
-		down := max(1, min(most/across, m/leastRows))
+		down := max(1, min(most/across, m/minPatchRows))
 		rows, cols := int64((m+down-1)/down), int64(min(n, (units+across-1)/across*unit))
 		if t := rows*cols + readRow*rows + readColumn*cols; least < 0 || t < least {
 			best, least = patchwork{m, n, unit, down, across}, t
@@ -169,8 +169,8 @@ func patchworkOf(m, n, most int) (best patchwork) {
 	return best
 }
 
-// leastRows is the minimum height of a patch: a lower tile has too few chains to keep the multipliers busy.
-const leastRows = 4
+// minPatchRows is the minimum height of a patch: a lower tile has too few chains to keep the multipliers busy.
+const minPatchRows = 4
 
 func (w patchwork) patch(i int) patch {
 	row, col, units := i/w.across, i%w.across, (w.n+w.unit-1)/w.unit

@@ -64,25 +64,25 @@ func (p part) cancelled() bool { return p.own() && p.w.cancelled() }
 
 // The buffers of a thread: see [kernel.Scratch.Room].
 const (
-	workRoom  = iota // in place of Workspace.work
-	readRoom         // of Workspace.read
-	blockRoom        // of batchNorm.block
+	workBuffer  = iota // in place of Workspace.work
+	readBuffer         // of Workspace.read
+	blockBuffer        // of batchNorm.block
 )
 
-// room returns a buffer of n floats for the duration of the part: the workspace's preallocated one, or else the thread's.
-func (p part) room(which int, planned []float32, n int) []float32 {
+// buffer returns a buffer of n floats for the duration of the part: the workspace's preallocated one, or else the thread's.
+func (p part) buffer(which int, planned []float32, n int) []float32 {
 	if p.own() {
-		return p.w.room(which, planned, n)
+		return p.w.buffer(which, planned, n)
 	}
 	return p.s.Room(which, n)
 }
 
 // work returns n floats of scratch memory.
-func (p part) work(n int) []float32 { return p.room(workRoom, p.w.work, n) }
+func (p part) work(n int) []float32 { return p.buffer(workBuffer, p.w.work, n) }
 
-// room returns a buffer of n floats: the preallocated one, unless it is too small because threads compute several samples at a
+// buffer returns a buffer of n floats: the preallocated one, unless it is too small because threads compute several samples at a
 // time.
-func (w *Workspace) room(which int, planned []float32, n int) []float32 {
+func (w *Workspace) buffer(which int, planned []float32, n int) []float32 {
 	if n <= len(planned) {
 		return planned[:n]
 	}
@@ -120,9 +120,9 @@ func (w *Workspace) clear(x []float32) { w.apply(func(x, _ []float32) { clear(x)
 // addTo is dst_i += x_i.
 func (w *Workspace) addTo(dst, x []float32) { w.apply(addTo, dst, x[:len(dst)]) }
 
-// atATime returns how many samples a backward pass processes at a time if it is parallelized first over samples and then over
+// samplesPerPass returns how many samples a backward pass processes at a time if it is parallelized first over samples and then over
 // weights: as many as stay in the caches between the two phases, given the size and the cost of one sample.
-func (w *Workspace) atATime(each kernel.Cost, floats int) int {
+func (w *Workspace) samplesPerPass(each kernel.Cost, floats int) int {
 	const cached = 1 << 17 // floats of a thread
 	threads := w.scratch.Threads(kernel.Cost(w.n) * each)
 	if threads == 1 {

@@ -100,14 +100,14 @@ func (m *Maximum) add(b *builder) error  { return b.combine(maximizing, b.source
 
 // combine merges the outputs of stages element-wise.
 func (b *builder) combine(how combine, from []int) error {
-	err := b.join(func(shapes [][]int) (joint, []int, error) { return combined(how, shapes, b.paddingOf(how, from)) }, from)
+	err := b.join(func(shapes [][]int) (merger, []int, error) { return combined(how, shapes, b.paddingOf(how, from)) }, from)
 	b.flops += int64((len(from) - 1) * b.width)
 	b.reusable = how != maximizing // backward needs the output to find the maximum's source
 	return err
 }
 
 // join starts a stage that merges the outputs of other stages.
-func (b *builder) join(how func(shapes [][]int) (joint, []int, error), from []int) error {
+func (b *builder) join(how func(shapes [][]int) (merger, []int, error), from []int) error {
 	var shapes [][]int
 	for _, i := range from {
 		shapes = append(shapes, b.m.stages[i].shape)

@@ -54,12 +54,12 @@ type filtering struct {
 type tapBlock struct{ rows, cols, taps int }
 
 var (
-	sumBlock  = tapBlock{mostTaps, mostTaps, mostTaps}
+	sumBlock  = tapBlock{maxCallTaps, maxCallTaps, maxCallTaps}
 	gradBlock = tapBlock{3, 5, 10} // their gradients stay in registers
 )
 
-// mostTaps keeps calls short.
-const mostTaps = callTaps / lanes
+// maxCallTaps keeps calls short.
+const maxCallTaps = callTaps / lanes
 
 // each calls do for strips that make up f.c channels of the result. f has what all of them have in common.
 func (l *layout) each(f filtering, most tapBlock, do func(filtering)) {

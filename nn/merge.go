@@ -7,13 +7,13 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// joint is the plan by which a stage merges the outputs of several others.
-type joint interface {
-	bind(mem *arena, maxBatch int) jointOp
+// merger is the plan by which a stage merges the outputs of several others.
+type merger interface {
+	bind(mem *arena, maxBatch int) mergeOp
 }
 
-// jointOp is a merger with its buffers. It reads the outputs of its sources, and passes them their gradients in reverse order.
-type jointOp interface {
+// mergeOp is a merger with its buffers. It reads the outputs of its sources, and passes them their gradients in reverse order.
+type mergeOp interface {
 	forward(w *Workspace, sources []*stageOp) (y []float32)
 	backward(w *Workspace, dy []float32, sources []*stageOp)
 }
@@ -30,7 +30,7 @@ type concatenation struct {
 }
 
 // concatenate returns the merger that concatenates outputs along the last axis, and the shape of the result.
-func concatenate(shapes [][]int) (joint, []int, error) {
+func concatenate(shapes [][]int) (merger, []int, error) {
 	shape := slices.Clone(shapes[0])
 	last := len(shape) - 1
 	c := concatenation{rows: 1}
@@ -52,7 +52,7 @@ func mismatch(a, b []int, want string) error {
 	return fmt.Errorf("cannot merge inputs of shapes %s and %s: expected %s", shapeString(a), shapeString(b), want)
 }
 
-func (c concatenation) bind(mem *arena, maxBatch int) jointOp {
+func (c concatenation) bind(mem *arena, maxBatch int) mergeOp {
 	c.y = mem.take(maxBatch * c.rows * c.total)
 	c.part = mem.take(maxBatch * c.rows * slices.Max(c.widths))
 	return &c
@@ -200,11 +200,11 @@ func (o operand) multiply(w *Workspace, y, x []float32) {
 
 // gather reduces a gradient of the common shape to that of the operand, by summing over the broadcast axes. buf is storage for the
 // result.
-func (o operand) gather(w *Workspace, n int, dy, room []float32) []float32 {
+func (o operand) gather(w *Workspace, n int, dy, buf []float32) []float32 {
 	if o.middle == 1 {
 		return dy
 	}
-	dx := room[:n*o.len()]
+	dx := buf[:n*o.len()]
 	o.each(w, n, dy, dx, func(block, values []float32) {
 		if len(values) == 1 {
 			values[0] = kernel.Sum(block)
@@ -241,7 +241,7 @@ const (
 )
 
 // combined returns an element-wise merger of outputs, and the shape of the result. padded is nil if no padding affects the result.
-func combined(how combine, shapes [][]int, padded []paddedSteps) (joint, []int, error) {
+func combined(how combine, shapes [][]int, padded []paddedSteps) (merger, []int, error) {
 	ops, shape, err := operands(shapes)
 	if err != nil {
 		return nil, nil, err
@@ -250,7 +250,7 @@ func combined(how combine, shapes [][]int, padded []paddedSteps) (joint, []int, 
 	return elementwise{operands: ops, width: width, how: how, padded: padded}, shape, err
 }
 
-func (e elementwise) bind(mem *arena, maxBatch int) jointOp {
+func (e elementwise) bind(mem *arena, maxBatch int) mergeOp {
 	e.y = mem.output(maxBatch * e.width)
 	mem.share(e.borrow(nil, maxBatch))
 	return &e

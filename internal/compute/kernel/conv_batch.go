@@ -19,15 +19,15 @@ type Convs struct {
 // Together returns how many samples a layer should pass to one call: 1 unless they are small.
 func (g Conv) Together() int {
 	pixels := g.OH * g.OW
-	if g.Groups > 1 || g.DW > 1 || g.KH*g.KW*g.C*g.F < 1<<16 || pixels > together/2 {
+	if g.Groups > 1 || g.DW > 1 || g.KH*g.KW*g.C*g.F < 1<<16 || pixels > batchedPixels/2 {
 		return 1
 	}
-	return together / pixels
+	return batchedPixels / pixels
 }
 
-// together is the number of pixels in a batched product: enough to be efficient, and few enough that their windows stay in the L2
+// batchedPixels is the number of pixels in a batched product: enough to be efficient, and few enough that their windows stay in the L2
 // cache, kBlock steps at a time.
-const together = kBlock
+const batchedPixels = kBlock
 
 // each calls do for some samples at a time, with the bounds of their parts of x and y.
 func (g Convs) each(some int, do func(part Convs, x0, x1, y0, y1 int)) {
@@ -65,7 +65,7 @@ func (g Convs) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
 	g.Conv = g.checked("Convs.WeightGrad", len(x)/g.N, len(dw), len(dy)/g.N)
 	w, rows := weightGrad{g, x, dy, dw, accumulate}, len(dw)/g.F
 	cost := ProductCost(rows, g.F, g.N*g.OH*g.OW)
-	if b, ok := g.bordered(); ok && g.N > 1 && g.Together() > 1 && !accumulate && b.sparesWeightGrad() {
+	if b, ok := g.bordered(); ok && g.N > 1 && g.Together() > 1 && !accumulate && b.skipsWeightGradZeros() {
 		sharePatches(s, cost, rows, g.F, w, weightGrad.withoutZeros)
 		if b.finite(dw) {
 			return
@@ -196,7 +196,7 @@ func (s *Scratch) eachPart(p windows, lo, hi int, do func(a matrix, at, steps in
 		do(matrix{p.from[lo:], p.pixel, 1}, lo, hi-lo) // windows of single pixels are a matrix already
 		return
 	}
-	some, part := runsOf(r.n, r.steps, mostPart)
+	some, part := runsOf(r.n, r.steps, maxPartSteps)
 	for q := 0; q < r.n; q += some {
 		for i := 0; i < r.steps; i += part {
 			runs, steps, at := min(some, r.n-q), min(part, r.steps-i), q*r.steps+i
@@ -208,8 +208,8 @@ func (s *Scratch) eachPart(p windows, lo, hi int, do func(a matrix, at, steps in
 	}
 }
 
-// mostPart keeps the rows of parts closer than rowsApart, so that products read them in place.
-const mostPart = rowsApart - 16
+// maxPartSteps keeps the rows of parts closer than rowsApart, so that products read them in place.
+const maxPartSteps = rowsApart - 16
 
 // part copies steps i to i+steps of runs q to q+some of all windows.
 func (s *Scratch) part(p windows, q, i, some, steps int) matrix {

@@ -1,48 +1,48 @@
 package nn
 
-// beside holds the batch normalizations that are fused with a convolution; either may be nil. The convolution calls them for each
+// fusedNorms holds the batch normalizations that are fused with a convolution; either may be nil. The convolution calls them for each
 // chunk of a batch while that is in the cache:
 //
 //	forward     y = conv(before.apply(x))    after.observe(y)
 //	backward    after.inputGrad(dy, y)       dx = ...    before.back(dx, v, x)
-type beside struct{ before, after *batchNorm }
+type fusedNorms struct{ before, after *batchNorm }
 
-func (b *beside) any() bool { return b.before != nil || b.after != nil }
+func (b *fusedNorms) any() bool { return b.before != nil || b.after != nil }
 
 // input returns the convolution's input for the chunk x. It is valid until the next call.
-func (b *beside) input(p part, x []float32) []float32 {
+func (b *fusedNorms) input(p part, x []float32) []float32 {
 	if b.before == nil {
 		return x
 	}
-	y := p.room(readRoom, p.w.read, len(x))
+	y := p.buffer(readBuffer, p.w.read, len(x))
 	b.before.apply(y, x)
 	return y
 }
 
-// reading is the input of a convolution for some samples, recomputed for the weight gradient.
-type reading struct {
+// convInput is the input of a convolution for some samples, recomputed for the weight gradient.
+type convInput struct {
 	read []float32 // nil if the weights are frozen
 	v    []float32 // memory for batchNorm.applyTo
 }
 
-// again returns the convInput for a chunk x. It is valid until the next call, and complete after fill.
-func (b *beside) again(w *Workspace, x []float32, frozen bool) reading {
+// recompute returns the convInput for a chunk x. It is valid until the next call, and complete after fill.
+func (b *fusedNorms) recompute(w *Workspace, x []float32, frozen bool) convInput {
 	switch n := len(x); {
 	case frozen:
-		return reading{}
+		return convInput{}
 	case b.before == nil:
-		return reading{read: x}
+		return convInput{read: x}
 	case b.before.end.ofInput:
-		both := w.room(readRoom, w.read, lines(n)+n)
-		return reading{both[:n], both[lines(n):]}
+		both := w.buffer(readBuffer, w.read, lines(n)+n)
+		return convInput{both[:n], both[lines(n):]}
 	default:
-		read := w.room(readRoom, w.read, n)
-		return reading{read, read}
+		read := w.buffer(readBuffer, w.read, n)
+		return convInput{read, read}
 	}
 }
 
 // fill computes the input from element at on, from x. It returns the values that before.back needs.
-func (r reading) fill(before *batchNorm, at int, x []float32) (v []float32) {
+func (r convInput) fill(before *batchNorm, at int, x []float32) (v []float32) {
 	if r.v == nil {
 		return nil
 	}
@@ -52,12 +52,12 @@ func (r reading) fill(before *batchNorm, at int, x []float32) (v []float32) {
 // bandOf returns how many output values of a sample to compute at a time, so that they and their inputs stay in the cache.
 func bandOf(in, out int) int { return max(1, int(int64(bandFloats)*int64(out)/int64(max(in, out)))) }
 
-// pieceReader is a convolution that can consume the output of a batch normalization chunk by chunk.
-type pieceReader interface{ readsAtOnce(maxBatch int) int }
+// chunkReader is a convolution that can consume the output of a batch normalization chunk by chunk.
+type chunkReader interface{ readsAtOnce(maxBatch int) int }
 
 // readBy returns the normalization's plan for training, fused into the next operation if that supports it.
 func (b batchNorm) readBy(next plan, mem *arena, maxBatch int) plan {
-	if r, ok := next.(pieceReader); ok && !mem.rooms {
+	if r, ok := next.(chunkReader); ok && !mem.pooled {
 		b.read = true
 		most := lines(r.readsAtOnce(maxBatch))
 		if b.end.ofInput {
@@ -68,17 +68,17 @@ func (b batchNorm) readBy(next plan, mem *arena, maxBatch int) plan {
 	return b
 }
 
-// introduce links convolutions to their adjacent batch normalizations.
-func (c *chainOp) introduce() {
+// fuseNorms links convolutions to their adjacent batch normalizations.
+func (c *chainOp) fuseNorms() {
 	for i, op := range c.ops {
-		var sides *beside
+		var sides *fusedNorms
 		switch o := op.(type) {
 		case *conv:
-			sides = &o.beside
+			sides = &o.fusedNorms
 		case *depthwise:
-			sides = &o.beside
+			sides = &o.fusedNorms
 		case *pooledConv:
-			sides = &o.beside
+			sides = &o.fusedNorms
 		default:
 			continue
 		}

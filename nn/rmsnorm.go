@@ -11,7 +11,7 @@ type RMSNormalization struct {
 
 // NewRMSNormalization returns a layer with Keras' defaults.
 func NewRMSNormalization() *RMSNormalization {
-	return &RMSNormalization{Epsilon: 1e-6, Common: learning}
+	return &RMSNormalization{Epsilon: 1e-6, Common: defaultCommon}
 }
 
 func (*RMSNormalization) Kind() string { return "rms_normalization" }

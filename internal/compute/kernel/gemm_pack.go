@@ -86,7 +86,7 @@ func (s *Scratch) copyTiles(k int) {
 // tileStride returns the distance between packed tiles of k steps, with one register of slack after each.
 func (s *Scratch) tileStride(k int) int { return s.height.of(0)*k + 16 }
 
-// copyTilesKernel copies steps of high elements each for so many tiles, which are neighbours in
+// copyTilesKernel copies steps of high elements each for the given tiles, which are adjacent in
 // src. It reads and writes whole registers, so that elements behind those of the last step are
 // overwritten.
 //

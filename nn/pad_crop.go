@@ -107,9 +107,9 @@ func (b *builder) border(axes int, by Borders, crop bool) error {
 	return b.push(operation{plan: border{frame: f, crop: crop}, name: b.kind, shape: shape, reusable: true, ownGradient: true})
 }
 
-// surrounded fuses a preceding zero padding into a convolution, which reads zeros outside its input anyway. The padded images then
+// fusePadding fuses a preceding zero padding into a convolution, which reads zeros outside its input anyway. The padded images then
 // need no memory, and their margins no gradient.
-func (b *builder) surrounded(c *kernel.Conv) {
+func (b *builder) fusePadding(c *kernel.Conv) {
 	o, ok := b.last().(border)
 	if !ok || o.crop || o.H != c.H || o.W != c.W || o.c != c.C || c.KH*c.KW == 1 {
 		return
@@ -120,15 +120,15 @@ func (b *builder) surrounded(c *kernel.Conv) {
 		return // the last windows would start beyond the image, which bands don't support
 	}
 	*c = g
-	b.chain.plans[len(b.chain.plans)-1] = included{}
+	b.chain.plans[len(b.chain.plans)-1] = fusedAway{}
 }
 
-// included is a placeholder for an operation that was fused into the next one.
-type included struct{}
+// fusedAway is a placeholder for an operation that was fused into the next one.
+type fusedAway struct{}
 
-func (included) bind(*arena, int) op                                { return included{} }
-func (included) forward(_ *Workspace, x []float32) []float32        { return x }
-func (included) backward(_ *Workspace, dy []float32) (dx []float32) { return dy }
+func (fusedAway) bind(*arena, int) op                                { return fusedAway{} }
+func (fusedAway) forward(_ *Workspace, x []float32) []float32        { return x }
+func (fusedAway) backward(_ *Workspace, dy []float32) (dx []float32) { return dy }
 
 // frame is an image [h, w, c] inside a larger one, [H, W, c], from row top and column left on.
 type frame struct{ H, W, h, w, c, top, left int }

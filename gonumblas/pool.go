@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// crew distributes the parts of matrix products among worker goroutines. Waking a goroutine takes as long as a small product, so
+// workerPool distributes the parts of matrix products among worker goroutines. Waking a goroutine takes as long as a small product, so
 // an idle worker polls briefly for the next product before it exits.
-type crew struct {
+type workerPool struct {
 	free   atomic.Int32 // polling workers that no product has claimed
 	offers chan *job    // one job for each claimed worker
 }
 
-var helpers = crew{offers: make(chan *job, 1024)}
+var helpers = workerPool{offers: make(chan *job, 1024)}
 
-// patience is how long a worker polls for work, and the caller for the end of the last part.
-const patience = 100 * time.Microsecond
+// pollTime is how long a worker polls for work, and the caller for the end of the last part.
+const pollTime = 100 * time.Microsecond
 
 // job is a matrix product split into parts. Any idle worker takes the next part.
 type job struct {
@@ -29,7 +29,7 @@ type job struct {
 
 // run calls do for each part and returns when all are finished. If workers must be woken first, it splits the work into late parts
 // instead. These are smaller, so the caller can compute those that the workers don't reach in time.
-func (c *crew) run(helpers, parts, late int, do func(part, parts int)) {
+func (c *workerPool) run(helpers, parts, late int, do func(part, parts int)) {
 	claimed := 0
 	for claimed < helpers && c.claim() {
 		claimed++
@@ -66,7 +66,7 @@ func (j *job) work() {
 }
 
 // claim reserves a polling worker, if there is one.
-func (c *crew) claim() bool {
+func (c *workerPool) claim() bool {
 	for {
 		n := c.free.Load()
 		if n == 0 {
@@ -79,7 +79,7 @@ func (c *crew) claim() bool {
 }
 
 // help works on j, and then on any job that arrives while it polls.
-func (c *crew) help(j *job) {
+func (c *workerPool) help(j *job) {
 	for j != nil {
 		j.work()
 		if int(c.free.Load()) >= runtime.GOMAXPROCS(0)-1 {
@@ -102,7 +102,7 @@ func (c *crew) help(j *job) {
 
 // await polls a condition for at most patience. It yields to other goroutines between polls.
 func await(happened func() bool) bool {
-	for start := time.Now(); time.Since(start) < patience; runtime.Gosched() {
+	for start := time.Now(); time.Since(start) < pollTime; runtime.Gosched() {
 		for range 50 {
 			if happened() {
 				return true

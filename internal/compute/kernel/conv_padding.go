@@ -31,11 +31,11 @@ type bordered struct {
 // bordered returns the convolution in the form that skips padding. ok is false if it doesn't qualify.
 func (g Convs) bordered() (b bordered, ok bool) {
 	b = bordered{g.N, g.H, g.W, g.C, g.KH, g.KW, g.Top, g.Left, g.OH, g.OW, g.F}
-	return b, g.SH == 1 && g.SW == 1 && g.DH == 1 && g.DW == 1 && g.Groups == 1 && min(g.C, g.F) >= fewSteps && g.Top < g.KH && g.Left < g.KW
+	return b, g.SH == 1 && g.SW == 1 && g.DH == 1 && g.DW == 1 && g.Groups == 1 && min(g.C, g.F) >= minTileSteps && g.Top < g.KH && g.Left < g.KW
 }
 
-// fewSteps is the minimum number of steps that amortizes loading and storing a tile.
-const fewSteps = 64
+// minTileSteps is the minimum number of steps that amortizes loading and storing a tile.
+const minTileSteps = 64
 
 // backward is the convolution that computes the gradient at x from that at y and the flipped weights.
 func (b bordered) backward() bordered {
@@ -146,8 +146,8 @@ func (b bordered) certain(y []float32) bool {
 	return true
 }
 
-// sparesWeightGrad reports whether the weight gradient has zeros to skip, and a tap that covers all of dy.
-func (b bordered) sparesWeightGrad() bool {
+// skipsWeightGradZeros reports whether the weight gradient has zeros to skip, and a tap that covers all of dy.
+func (b bordered) skipsWeightGradZeros() bool {
 	return b.meets(b.top, b.left).pixels() == b.oh*b.ow && b.within().pixels() < b.oh*b.ow
 }
 
