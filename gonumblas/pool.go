@@ -100,7 +100,7 @@ func (c *workerPool) help(j *job) {
 	}
 }
 
-// await polls a condition for at most patience. It yields to other goroutines between polls.
+// await polls a condition for at most pollTime. It yields to other goroutines between polls.
 func await(happened func() bool) bool {
 	for start := time.Now(); time.Since(start) < pollTime; runtime.Gosched() {
 		for range 50 {

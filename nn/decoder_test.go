@@ -69,9 +69,9 @@ func TestADecoderRejectsLayersThatLookAhead(t *testing.T) {
 		layer LayerSpec
 		want  string
 	}{
-		{NewMultiHeadAttention(1, 2), "want use_causal_mask: true"},
-		{&GlobalAveragePooling1D{}, "global_average_pooling1d looks at several steps"},
-		{NewResidual(NewConv1D(4, 3, "linear")), "conv1d looks at several steps"},
+		{NewMultiHeadAttention(1, 2), "set use_causal_mask: true"},
+		{&GlobalAveragePooling1D{}, "global_average_pooling1d does not support incremental decoding"},
+		{NewResidual(NewConv1D(4, 3, "linear")), "conv1d does not support incremental decoding"},
 		{causal, ""},
 	} {
 		_, err := NewDecoder(Spec{Layers: []LayerSpec{NewEmbedding(3, 4), c.layer}}, []int{9}, 1)

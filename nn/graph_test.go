@@ -25,13 +25,13 @@ func TestInvalidGraphsAreRejected(t *testing.T) {
 		want   string
 	}{
 		{[]LayerSpec{layer("a", "", "relu"), layer("b", "c", "relu"), last}, nil, `layer 2 (b): inputs: "c" is not allowed (want a or input`},
-		{[]LayerSpec{layer("a", "", "relu"), layer("b", "input", "relu"), last}, nil, "layer 1 (a): no layer takes its output"},
+		{[]LayerSpec{layer("a", "", "relu"), layer("b", "input", "relu"), last}, nil, "layer 1 (a): its output is unused"},
 		{[]LayerSpec{layer("a", "", "relu"), NewConcat([]LayerSpec{layer("b", "input", "relu")}, []LayerSpec{layer("c", "input", "relu")}), last}, nil, "no output of the model depends on layer a"},
 		{[]LayerSpec{layer("a", "", "relu"), &Activation{"relu", Place{Inputs: "a, input"}}, last}, nil, `layer 2 (activation): inputs: "a, input" is not allowed (want one name`},
-		{[]LayerSpec{block, &Shared{Layer: "block"}, last}, nil, "layer 2 (shared): block can't be shared"},
+		{[]LayerSpec{block, &Shared{Layer: "block"}, last}, nil, "layer 2 (shared): block cannot be shared"},
 		{[]LayerSpec{layer("a", "", "relu"), &Shared{Layer: "b"}, last}, nil, `layer 2 (shared): layer: "b" is not allowed (want a`},
-		{[]LayerSpec{layer("a", "", "relu"), layer("b", "", "relu"), last}, []Input{{"x", []int{2}}, {"y", []int{2}}}, "layer 1 (a): the data have several inputs (want inputs: x or y)"},
-		{[]LayerSpec{words("a"), words("b"), &Concat{Place: Place{Inputs: "a, b"}}, NewLSTM(1)}, []Input{{"a_words", []int{2}}, {"b_words", []int{2}}}, "layer 3 (concat): got sequences with padding in different places"},
+		{[]LayerSpec{layer("a", "", "relu"), layer("b", "", "relu"), last}, []Input{{"x", []int{2}}, {"y", []int{2}}}, "layer 1 (a): the data has several inputs (set inputs to x or y)"},
+		{[]LayerSpec{words("a"), words("b"), &Concat{Place: Place{Inputs: "a, b"}}, NewLSTM(1)}, []Input{{"a_words", []int{2}}, {"b_words", []int{2}}}, "layer 3 (concat): the inputs have different padding masks"},
 	} {
 		_, err := Build(Spec{Layers: c.layers, Loss: meanSquared, Inputs: c.inputs}, []int{4}, Target{Len: 1})
 		if err == nil || !strings.Contains(err.Error(), c.want) {

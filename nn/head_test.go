@@ -91,13 +91,13 @@ func TestLossesOfSeveralOutputsAreAddedUp(t *testing.T) {
 
 func TestOutputsThatDoNotFitAreRejected(t *testing.T) {
 	for want, change := range map[string]func(*Spec){
-		"output prize: no layer of the model has this name":      func(s *Spec) { s.Outputs[0].Layer = "prize" },
-		"output price: loss mean_squared_error got labels":       func(s *Spec) { s.Outputs[0].Target.Len = 1 },
-		"output kind: loss binary_crossentropy got a model that": func(s *Spec) { s.Outputs[1].Loss = binaryCE },
-		"output price: it is an output already":                  func(s *Spec) { s.Outputs[1] = s.Outputs[0] },
-		"output sold: loss_weight: -1":                           func(s *Spec) { s.Outputs[2].LossWeight = -1 },
-		"beside outputs, want those of each output":              func(s *Spec) { s.Loss = meanSquared },
-		"labels of length 4, want the 3":                         func(s *Spec) { s.Outputs = s.Outputs[:2] },
+		"output prize: the model has no layer with this name":                    func(s *Spec) { s.Outputs[0].Layer = "prize" },
+		"output price: loss mean_squared_error expects one label value per unit": func(s *Spec) { s.Outputs[0].Target.Len = 1 },
+		"output kind: loss binary_crossentropy is computed from logits":          func(s *Spec) { s.Outputs[1].Loss = binaryCE },
+		"output price: the layer is already an output":                           func(s *Spec) { s.Outputs[1] = s.Outputs[0] },
+		"output sold: loss_weight: -1":                                           func(s *Spec) { s.Outputs[2].LossWeight = -1 },
+		"must be set per output":                                                 func(s *Spec) { s.Loss = meanSquared },
+		"labels have length 4, but the outputs need 3":                           func(s *Spec) { s.Outputs = s.Outputs[:2] },
 	} {
 		spec, target := threeOutputs()
 		spec.Outputs = slices.Clone(spec.Outputs)

@@ -137,10 +137,10 @@ func TestTokensOutOfRangeAreRejected(t *testing.T) {
 		want string
 	}{
 		{[]float32{0, 4}, ""},
-		{[]float32{0, 5}, "value 1 is 5, want a whole number from 0 to 4"},
-		{[]float32{-1, 0}, "value 0 is -1, want"},
-		{[]float32{0.5, 0}, "value 0 is 0.5, want"},
-		{[]float32{float32(math.NaN()), 0}, "value 0 is NaN, want"},
+		{[]float32{0, 5}, "value 1 is 5, but must be an integer from 0 to 4"},
+		{[]float32{-1, 0}, "value 0 is -1, but must be"},
+		{[]float32{0.5, 0}, "value 0 is 0.5, but must be"},
+		{[]float32{float32(math.NaN()), 0}, "value 0 is NaN, but must be"},
 	} {
 		err := m.CheckInput(c.x)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -162,27 +162,27 @@ func TestLayersRejectInputsThatDoNotFit(t *testing.T) {
 		input  []int
 		want   string
 	}{
-		{[]LayerSpec{NewConv2D(1, Pair{3, 3}, "linear")}, []int{28, 28}, "layer 1 (conv2d): got samples of shape 28x28, want height x width x channels: put reshape before it, [28, 28, 1] for example"},
-		{[]LayerSpec{NewConv2D(1, Pair{3, 4}, "linear")}, []int{5, 3, 1}, "layer 1 (conv2d): got samples of shape 5x3x1, want at least its window of 3x4, or padding: same"},
-		{[]LayerSpec{grouped}, []int{5, 5, 3}, "layer 1 (conv2d): got samples of shape 5x5x3, want a number of channels that groups: 2 divides"},
-		{[]LayerSpec{wide}, []int{5, 4, 3}, "layer 1 (depthwise_conv2d): got samples of shape 5x4x3, want at least its window of 5x5, or padding: same"},
-		{[]LayerSpec{&Cropping1D{Cropping: Border{2, 1}}}, []int{3, 2}, "layer 1 (cropping1d): got samples of shape 3x2, want more than cropping takes"},
-		{[]LayerSpec{NewConv1D(2, 3, "relu")}, []int{2, 2}, "layer 1 (conv1d): got samples of shape 2x2, want at least its window of 3, or padding: same"},
-		{[]LayerSpec{&RepeatVector{N: 2}}, []int{2, 2}, "layer 1 (repeat_vector): got samples of shape 2x2, want one axis: put flatten before it"},
-		{[]LayerSpec{&Permute{Dims: []int{2, 1}}}, []int{2, 2, 2}, "layer 1 (permute): dims: [2, 1] is not allowed (want the 3 axes of samples of shape 2x2x2)"},
-		{[]LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{4}}}, []int{2, 2, 2}, "layer 1 (prelu): shared_axes: [4] is not allowed (want axes from 1 to 3 of samples of shape 2x2x2)"},
-		{[]LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{1, 3}}}, []int{2, 2, 2}, "layer 1 (prelu): shared_axes: [1, 3] is not allowed (want neighbouring axes)"},
-		{[]LayerSpec{&Rescaling{Scale: Numbers{1, 2}, Offset: Numbers{0}}}, []int{2, 3}, "layer 1 (rescaling): got samples of shape 2x3 and 2 numbers in scale, want one, or 3"},
-		{[]LayerSpec{NewReshape(3, 4)}, []int{10}, "layer 1 (reshape): got samples of shape 10 with 10 values, want as many as target_shape [3 4] has"},
-		{[]LayerSpec{NewReshape(3, -1)}, []int{10}, "layer 1 (reshape): got samples of shape 10 with 10 values, want as many as target_shape [3 -1] has"},
-		{[]LayerSpec{NewLSTM(1)}, []int{10}, "layer 1 (lstm): got samples of shape 10, want time x values: put embedding or reshape before it"},
-		{[]LayerSpec{NewDense(2, "relu"), NewEmbedding(3, 3)}, []int{10}, "layer 2 (embedding): got samples of shape 2, want the whole numbers of the data themselves: one axis, and no operation before it"},
-		{[]LayerSpec{NewResidual(NewDense(3, "relu"))}, []int{4}, "layer 1 (residual): got 3 from one branch and 4 from another, want equal shapes"},
-		{[]LayerSpec{NewConcat([]LayerSpec{NewFlatten()}, nil)}, []int{4, 2}, "layer 1 (concat): got 8 from one branch and 4x2 from another, want shapes that differ in the last axis alone"},
+		{[]LayerSpec{NewConv2D(1, Pair{3, 3}, "linear")}, []int{28, 28}, "layer 1 (conv2d): expected an input of shape height x width x channels, got 28x28: add a reshape layer before it, for example to [28, 28, 1]"},
+		{[]LayerSpec{NewConv2D(1, Pair{3, 4}, "linear")}, []int{5, 3, 1}, "layer 1 (conv2d): input shape 5x3x1 is smaller than the window (3x4): use a smaller window or padding: same"},
+		{[]LayerSpec{grouped}, []int{5, 5, 3}, "layer 1 (conv2d): input channels must be divisible by groups (2), got input shape 5x5x3"},
+		{[]LayerSpec{wide}, []int{5, 4, 3}, "layer 1 (depthwise_conv2d): input shape 5x4x3 is smaller than the window (5x5): use a smaller window or padding: same"},
+		{[]LayerSpec{&Cropping1D{Cropping: Border{2, 1}}}, []int{3, 2}, "layer 1 (cropping1d): cropping leaves nothing of an input of shape 3x2"},
+		{[]LayerSpec{NewConv1D(2, 3, "relu")}, []int{2, 2}, "layer 1 (conv1d): input shape 2x2 is smaller than the window (3): use a smaller window or padding: same"},
+		{[]LayerSpec{&RepeatVector{N: 2}}, []int{2, 2}, "layer 1 (repeat_vector): expected an input with one axis, got shape 2x2: add a flatten layer before it"},
+		{[]LayerSpec{&Permute{Dims: []int{2, 1}}}, []int{2, 2, 2}, "layer 1 (permute): dims: [2, 1] is not allowed (want a permutation of the 3 axes of input shape 2x2x2)"},
+		{[]LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{4}}}, []int{2, 2, 2}, "layer 1 (prelu): shared_axes: [4] is not allowed (want axes from 1 to 3 of input shape 2x2x2)"},
+		{[]LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{1, 3}}}, []int{2, 2, 2}, "layer 1 (prelu): shared_axes: [1, 3] is not allowed (want adjacent axes)"},
+		{[]LayerSpec{&Rescaling{Scale: Numbers{1, 2}, Offset: Numbers{0}}}, []int{2, 3}, "layer 1 (rescaling): got input shape 2x3 and 2 values in scale, expected 1 or 3"},
+		{[]LayerSpec{NewReshape(3, 4)}, []int{10}, "layer 1 (reshape): cannot reshape an input of shape 10 (10 values) to target_shape [3 4]"},
+		{[]LayerSpec{NewReshape(3, -1)}, []int{10}, "layer 1 (reshape): cannot reshape an input of shape 10 (10 values) to target_shape [3 -1]"},
+		{[]LayerSpec{NewLSTM(1)}, []int{10}, "layer 1 (lstm): expected an input of shape timesteps x features, got 10: add an embedding or reshape layer before it"},
+		{[]LayerSpec{NewDense(2, "relu"), NewEmbedding(3, 3)}, []int{10}, "layer 2 (embedding): an embedding must be applied directly to the data's integer indices, with one axis and no operation before it; got input shape 2"},
+		{[]LayerSpec{NewResidual(NewDense(3, "relu"))}, []int{4}, "layer 1 (residual): cannot merge inputs of shapes 3 and 4: expected equal shapes"},
+		{[]LayerSpec{NewConcat([]LayerSpec{NewFlatten()}, nil)}, []int{4, 2}, "layer 1 (concat): cannot merge inputs of shapes 8 and 4x2: expected shapes that differ only in the last axis"},
 		{[]LayerSpec{NewResidual(NewDense(0, "relu"))}, []int{4}, "layer 1 (residual): layer 1 (dense): units: 0 is not allowed (want 1 to 16777216)"},
-		{[]LayerSpec{NewResidual(NewDense(4, "relu"), NewConv2D(2, Pair{1, 1}, "linear"))}, []int{4}, "layer 1 (residual): layer 2 (conv2d): got samples of shape 4, want height x width x channels: put reshape before it, [28, 28, 1] for example"},
+		{[]LayerSpec{NewResidual(NewDense(4, "relu"), NewConv2D(2, Pair{1, 1}, "linear"))}, []int{4}, "layer 1 (residual): layer 2 (conv2d): expected an input of shape height x width x channels, got 4: add a reshape layer before it, for example to [28, 28, 1]"},
 		{[]LayerSpec{NewBidirectional(NewDense(1, "relu"))}, []int{4}, "layer 1 (bidirectional): layer: \"dense\" is not allowed (want lstm or gru)"},
-		{[]LayerSpec{NewLayerNormalization()}, []int{4, 1}, "layer 1 (layer_normalization): got samples of shape 4x1, want at least 2 values in the last axis: a single one is always its own mean"},
+		{[]LayerSpec{NewLayerNormalization()}, []int{4, 1}, "layer 1 (layer_normalization): the last axis must have at least 2 values to normalize, got input shape 4x1"},
 	} {
 		_, err := Build(Spec{Layers: append(c.layers, last), Loss: meanSquared}, c.input, Target{Len: 1})
 		if err == nil || err.Error() != c.want {
@@ -192,7 +192,7 @@ func TestLayersRejectInputsThatDoNotFit(t *testing.T) {
 	frozen := NewDense(1, "linear")
 	frozen.Trainable = false
 	_, err := Build(Spec{Layers: []LayerSpec{frozen}, Loss: meanSquared}, []int{4}, Target{Len: 1})
-	if err == nil || !strings.Contains(err.Error(), "nothing in it learns") {
+	if err == nil || !strings.Contains(err.Error(), "has no trainable parameters") {
 		t.Errorf("a model of frozen layers: %v", err)
 	}
 }
@@ -231,7 +231,7 @@ func TestLayersBeforeTheFirstTrainableOneKeepTheirWeights(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	spec.TrainableFrom = "dense_1"
-	if _, err := Build(spec, []int{4}, Target{Len: 1}); err == nil || !strings.Contains(err.Error(), "want residual, the layer around it") {
+	if _, err := Build(spec, []int{4}, Target{Len: 1}); err == nil || !strings.Contains(err.Error(), "want residual, the enclosing layer") {
 		t.Errorf("a layer in a block: got %v", err)
 	}
 }

@@ -18,11 +18,11 @@ import (
 //
 // B is initialized to zeros, so the adapters initially have no effect. Their tensors are named lora_kernel_a and lora_kernel_b.
 type Lora struct {
-	// Rank of the adapters, at least 1.
+	// The rank of the adapters, at least 1.
 	Rank int `yaml:"rank" json:"rank"`
 	// Scaling factor: the output of an adapter is multiplied by alpha/rank. 0 means the rank.
 	Alpha float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`
-	// Layers that get adapters, by full name or by the last part of the name; * is a wildcard. An attention layer has the parts query,
+	// The layers that get adapters, by full name or by the last part of the name; * is a wildcard. An attention layer has the parts query,
 	// key, value and attention_output. By default all query and value projections, as in Keras Hub.
 	Layers []string `yaml:"layers,omitempty" json:"layers,omitempty"`
 	// Names of layers that stay fully trainable, such as a new classification head.

@@ -147,9 +147,9 @@ func TestInvalidAdaptersAreExplained(t *testing.T) {
 		change func(l *Lora)
 		want   string
 	}{
-		{func(l *Lora) { l.Layers = []string{"query", "qery"} }, `lora.layers: "qery" is not allowed (want names of dense layers or parts of attention: attention_output, dense, dense_1, key, query or value)`},
+		{func(l *Lora) { l.Layers = []string{"query", "qery"} }, `lora.layers: "qery" is not allowed (want names of dense layers or attention projections: attention_output, dense, dense_1, key, query or value)`},
 		{func(l *Lora) { l.Trainable = []string{"head"} }, `lora.trainable: "head" is not allowed (want the name of a layer)`},
-		{func(l *Lora) { l.Layers, l.Trainable = []string{"dense_1"}, []string{"dense*"} }, "dense_1 learns, so it needs no adapter"},
+		{func(l *Lora) { l.Layers, l.Trainable = []string{"dense_1"}, []string{"dense*"} }, "dense_1 is trainable, so it needs no adapter"},
 	} {
 		l := &Lora{Rank: 2}
 		c.change(l)

@@ -192,12 +192,12 @@ func TestErrorsNameTheMetricThatDoesNotFit(t *testing.T) {
 		names []string
 		want  string
 	}{
-		{meanSquared, 1, []string{meanAbsolute, auc}, "metric auc: got loss mean_squared_error, want a cross-entropy: the metric is for outputs that are probabilities"},
-		{sparseCE, 3, []string{f1Score}, "metric f1_score: got 3 units, want 1: for several, choose how to average: f1_score_macro, f1_score_micro or f1_score_weighted"},
-		{binaryCE, 1, []string{accuracy, precisionMacro}, "metric precision_macro: got 1 unit, want several to average over: use precision, recall or f1_score for one"},
-		{binaryCE, 2, []string{confusion}, "metric confusion_matrix: got binary_crossentropy of 2 units, want labels that name a class: sparse_categorical_crossentropy or categorical_crossentropy, or one unit"},
-		{sparseCE, 256, []string{confusion, auc}, "metric auc: with it the metrics have 65934 sums, want at most 65536: fewer classes, or fewer metrics that count by class"},
-		{sparseCE, 257, []string{confusion}, "metric confusion_matrix: with it the metrics have 66049 sums, want at most 65536: fewer classes, or fewer metrics that count by class"},
+		{meanSquared, 1, []string{meanAbsolute, auc}, "metric auc: requires probabilities as outputs and a cross-entropy loss, got mean_squared_error"},
+		{sparseCE, 3, []string{f1Score}, "metric f1_score: requires 1 unit, got 3: for several classes use f1_score_macro, f1_score_micro or f1_score_weighted"},
+		{binaryCE, 1, []string{accuracy, precisionMacro}, "metric precision_macro: requires several units to average over, got 1: for a single unit use precision, recall or f1_score"},
+		{binaryCE, 2, []string{confusion}, "metric confusion_matrix: requires single-label classification, got binary_crossentropy with 2 units: use sparse_categorical_crossentropy, categorical_crossentropy, or one unit"},
+		{sparseCE, 256, []string{confusion, auc}, "metric auc: the metrics would need 65934 counters, but the limit is 65536: use fewer classes or fewer per-class metrics"},
+		{sparseCE, 257, []string{confusion}, "metric confusion_matrix: the metrics would need 66049 counters, but the limit is 65536: use fewer classes or fewer per-class metrics"},
 	} {
 		_, err := metricModel(c.loss, c.width, c.names...)
 		if err == nil || err.Error() != c.want {

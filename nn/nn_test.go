@@ -507,34 +507,34 @@ func TestBuildErrorsNameTheLayer(t *testing.T) {
 		want    string
 	}{
 		{nil, meanSquared, nil, []int{4}, Target{Len: 1}, "the model has no layers"},
-		{[]LayerSpec{NewFlatten(), nil}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 2 (?): there is no layer here"},
-		{[]LayerSpec{NewFlatten()}, meanSquared, nil, []int{4}, Target{Len: 4}, "layer 1 (flatten): the model ends here without parameters, want at least one dense layer"},
+		{[]LayerSpec{NewFlatten(), nil}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 2 (?): the layer is missing"},
+		{[]LayerSpec{NewFlatten()}, meanSquared, nil, []int{4}, Target{Len: 4}, "layer 1 (flatten): the model ends here and has no parameters: add a layer with weights, such as dense"},
 		{[]LayerSpec{NewDense(0, "relu")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (dense): units: 0 is not allowed (want 1 to 16777216)"},
 		{[]LayerSpec{NewDense(3, "relu"), NewDense(3, "mish")}, meanSquared, nil, []int{4}, Target{Len: 3}, `layer 2 (dense_1): activation: "mish" is not allowed (want ` + field.Either(Activations()) + ")"},
 		{[]LayerSpec{NewDropout(1), NewDense(1, "linear")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (dropout): rate: 1 is not allowed (want at least 0 and less than 1)"},
 		{[]LayerSpec{NewDropout(math.NaN()), NewDense(1, "linear")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (dropout): rate: NaN is not allowed (want at least 0 and less than 1)"},
 		{[]LayerSpec{NewActivation("")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (activation): kind: missing (want " + field.Either(Activations()) + ")"},
 		{[]LayerSpec{named(NewDense(3, "relu"), "a/b")}, meanSquared, nil, []int{4}, Target{Len: 1}, `layer 1 (a/b): name: "a/b" is not allowed (want at most 64 of A-Z, a-z, 0-9, '_', '-' and '.')`},
-		{[]LayerSpec{named(NewDense(3, "relu"), "dense_1"), NewDense(3, "relu"), NewDense(3, "relu")}, meanSquared, nil, []int{4}, Target{Len: 3}, "layer 3 (dense_1): layer 1 has this name already"},
-		{[]LayerSpec{NewDense(3, "relu")}, meanSquared, nil, []int{28, 28}, Target{Len: 3}, "layer 1 (dense): loss mean_squared_error got samples of shape 28x3, want one axis: put flatten before the end"},
-		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, nil, []int{28, 28}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy got a model that ends with softmax over the last axis of 28x10 (put flatten before that layer), want softmax at the end: the loss is computed from its logits"},
-		{[]LayerSpec{NewDense(4, "relu"), NewDense(1, "softmax")}, sparseCE, nil, []int{4}, Target{Len: 1, Classes: 1}, "layer 2 (dense_1): softmax got 1 value, want at least 2: over one it is always 1; sigmoid is for one unit"},
-		{[]LayerSpec{NewDense(7, "softmax")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy got 10 classes but 7 units, want at least one unit a class"},
-		{[]LayerSpec{NewDense(10, "relu")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy got a model that ends with relu, want softmax at the end: the loss is computed from its logits"},
-		{[]LayerSpec{NewDense(10, "linear")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy got a model that ends with dense without an activation, want softmax at the end: the loss is computed from its logits"},
-		{[]LayerSpec{NewDense(10, "softmax"), NewDropout(0.1)}, sparseCE, nil, []int{4}, classes, "layer 2 (dropout): loss sparse_categorical_crossentropy got a model that ends with dropout, want softmax at the end: the loss is computed from its logits"},
-		{[]LayerSpec{NewDense(1, "softmax")}, binaryCE, nil, []int{4}, Target{Len: 1, Classes: 2}, "layer 1 (dense): softmax got 1 value, want at least 2: over one it is always 1; sigmoid is for one unit"},
-		{[]LayerSpec{NewDense(1, "sigmoid")}, binaryCE, nil, []int{4}, classes, "layer 1 (dense): loss binary_crossentropy got 10 classes, want 2: sparse_categorical_crossentropy takes more"},
-		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, nil, []int{4}, Target{Len: 10}, "layer 1 (dense): loss sparse_categorical_crossentropy got labels of length 10, want one class number: categorical_crossentropy takes one value a class"},
-		{[]LayerSpec{NewDense(10, "softmax")}, categoricalCE, nil, []int{4}, classes, "layer 1 (dense): loss categorical_crossentropy got class numbers, want one value a class: sparse_categorical_crossentropy takes class numbers"},
-		{[]LayerSpec{NewDense(10, "softmax")}, meanSquared, nil, []int{4}, classes, "layer 1 (dense): loss mean_squared_error got labels of length 1 but 10 units, want equal numbers"},
-		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, []string{accuracy, meanAbsolute}, []int{4}, classes, "metric mean_absolute_error: got labels of length 1 but 10 units, want equal numbers"},
+		{[]LayerSpec{named(NewDense(3, "relu"), "dense_1"), NewDense(3, "relu"), NewDense(3, "relu")}, meanSquared, nil, []int{4}, Target{Len: 3}, "layer 3 (dense_1): the name is already used by layer 1"},
+		{[]LayerSpec{NewDense(3, "relu")}, meanSquared, nil, []int{28, 28}, Target{Len: 3}, "layer 1 (dense): loss mean_squared_error expects outputs with one axis, got shape 28x3: add a flatten layer"},
+		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, nil, []int{28, 28}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with softmax over the last axis of 28x10 (add a flatten layer before it)"},
+		{[]LayerSpec{NewDense(4, "relu"), NewDense(1, "softmax")}, sparseCE, nil, []int{4}, Target{Len: 1, Classes: 1}, "layer 2 (dense_1): softmax needs at least 2 units, got 1: its output would always be 1 (use sigmoid for a single unit)"},
+		{[]LayerSpec{NewDense(7, "softmax")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy needs at least one unit per class, got 10 classes and 7 units"},
+		{[]LayerSpec{NewDense(10, "relu")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with relu"},
+		{[]LayerSpec{NewDense(10, "linear")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with dense without an activation"},
+		{[]LayerSpec{NewDense(10, "softmax"), NewDropout(0.1)}, sparseCE, nil, []int{4}, classes, "layer 2 (dropout): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with dropout"},
+		{[]LayerSpec{NewDense(1, "softmax")}, binaryCE, nil, []int{4}, Target{Len: 1, Classes: 2}, "layer 1 (dense): softmax needs at least 2 units, got 1: its output would always be 1 (use sigmoid for a single unit)"},
+		{[]LayerSpec{NewDense(1, "sigmoid")}, binaryCE, nil, []int{4}, classes, "layer 1 (dense): loss binary_crossentropy expects 2 classes, got 10: use sparse_categorical_crossentropy for more"},
+		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, nil, []int{4}, Target{Len: 10}, "layer 1 (dense): loss sparse_categorical_crossentropy expects one integer class label, got labels of length 10: use categorical_crossentropy for one-hot labels"},
+		{[]LayerSpec{NewDense(10, "softmax")}, categoricalCE, nil, []int{4}, classes, "layer 1 (dense): loss categorical_crossentropy expects one-hot labels, got integer class labels: use sparse_categorical_crossentropy"},
+		{[]LayerSpec{NewDense(10, "softmax")}, meanSquared, nil, []int{4}, classes, "layer 1 (dense): loss mean_squared_error expects one label value per unit, got labels of length 1 and 10 units"},
+		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, []string{accuracy, meanAbsolute}, []int{4}, classes, "metric mean_absolute_error: expects one label value per unit, got labels of length 1 and 10 units"},
 		{[]LayerSpec{NewDense(1, "linear")}, "hinge", nil, []int{4}, Target{Len: 1}, `loss: "hinge" is not allowed (want ` + field.Either(Losses()) + ")"},
 		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, []string{"roc"}, []int{4}, Target{Len: 1}, `metric: "roc" is not allowed (want ` + field.Either(Metrics()) + ")"},
 		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, []string{accuracy, accuracy}, []int{4}, Target{Len: 1}, `metric "accuracy" is listed twice`},
-		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, nil, nil, Target{Len: 1}, "input shape has no axes, want at least one"},
-		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, nil, []int{3, 0}, Target{Len: 1}, "input shape 3x0: want axes of at least 1 and at most 1073741824 values in all"},
-		{[]LayerSpec{NewFlatten(), NewDense(1<<24, "linear")}, meanSquared, nil, []int{1 << 20}, Target{Len: 1}, "layer 2 (dense): kernel of 1048576x16777216 makes more than 2147483647 parameters"},
+		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, nil, nil, Target{Len: 1}, "input shape must have at least one axis"},
+		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, nil, []int{3, 0}, Target{Len: 1}, "input shape 3x0: every axis must be at least 1, with at most 1073741824 values in total"},
+		{[]LayerSpec{NewFlatten(), NewDense(1<<24, "linear")}, meanSquared, nil, []int{1 << 20}, Target{Len: 1}, "layer 2 (dense): kernel of shape 1048576x16777216 brings the model to more than 2147483647 parameters"},
 	} {
 		_, err := Build(Spec{Layers: c.layers, Loss: c.loss, Metrics: c.metrics}, c.input, c.target)
 		if err == nil || err.Error() != c.want {
@@ -569,22 +569,22 @@ func TestLabelsOutOfRangeAreRejected(t *testing.T) {
 	}{
 		{sparse, []float32{9}, ""},
 		{sparse, []float32{0}, ""},
-		{sparse, []float32{10}, "label is 10, want a class number from 0 to 9"},
+		{sparse, []float32{10}, "label is 10, but must be a class index from 0 to 9"},
 		{wide, []float32{11}, ""},
-		{wide, []float32{12}, "label is 12, want a class number from 0 to 11"},
-		{sparse, []float32{-1}, "label is -1, want a class number from 0 to 9"},
-		{sparse, []float32{2.5}, "label is 2.5, want a class number from 0 to 9"},
-		{sparse, []float32{nan}, "label is NaN, want a class number from 0 to 9"},
+		{wide, []float32{12}, "label is 12, but must be a class index from 0 to 11"},
+		{sparse, []float32{-1}, "label is -1, but must be a class index from 0 to 9"},
+		{sparse, []float32{2.5}, "label is 2.5, but must be a class index from 0 to 9"},
+		{sparse, []float32{nan}, "label is NaN, but must be a class index from 0 to 9"},
 		{sparse, []float32{1, 2}, "label has 2 values, want 1"},
 		{onehot, []float32{0, 1, 0}, ""},
 		{onehot, []float32{0.25, 0.25, 0.5}, ""},
-		{onehot, []float32{0, 0, 0}, "values of the label sum to 0, want 1: one class is 1 and the others are 0"},
-		{onehot, []float32{0, 2, -1}, "value 1 of the label is 2, want a share from 0 to 1"},
+		{onehot, []float32{0, 0, 0}, "values of the label sum to 0, but must sum to 1, as in a one-hot label"},
+		{onehot, []float32{0, 2, -1}, "value 1 of the label is 2, but must be a probability from 0 to 1"},
 		{binary, []float32{1}, ""},
-		{binary, []float32{2}, "value 0 of the label is 2, want a number from 0 to 1"},
-		{binary, []float32{nan}, "value 0 of the label is NaN, want a number from 0 to 1"},
+		{binary, []float32{2}, "value 0 of the label is 2, but must be a number from 0 to 1"},
+		{binary, []float32{nan}, "value 0 of the label is NaN, but must be a number from 0 to 1"},
 		{real, []float32{-1e30, 7}, ""},
-		{real, []float32{0, inf}, "value 1 of the label is +Inf, want a finite number"},
+		{real, []float32{0, inf}, "value 1 of the label is +Inf, but must be a finite number"},
 	} {
 		got := ""
 		if err := c.m.CheckTarget(c.y); err != nil {
@@ -667,7 +667,7 @@ func drawAnyLayer(t *rapid.T) LayerSpec {
 
 func checkMessage(t *rapid.T, err error, layers int) {
 	msg := err.Error()
-	clear := []string{"want ", "no layers", "listed twice", "already"}
+	clear := []string{"want ", "must ", "expect", "needs ", "requires ", ": add ", "missing", "no layers", "listed twice", "already"}
 	if !slices.ContainsFunc(clear, func(s string) bool { return strings.Contains(msg, s) }) {
 		t.Fatalf("unclear: %q", msg)
 	}

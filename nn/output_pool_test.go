@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// samePredictions compares the output in a workspace for predictions with that in one for training. What is left in the rooms must not
+// samePredictions compares the output in an inference workspace with that in a training one. What is left in the buffers must not
 // matter.
 func samePredictions(t interface{ Fatalf(string, ...any) }, m *Model, params []float32, b *Batch) {
 	plain := &Batch{N: b.N, X: b.X}

@@ -11,7 +11,7 @@ import (
 type Place struct {
 	// Names of the layers, or of the data's inputs, that feed this layer. By default the previous layer.
 	Inputs Names `yaml:"inputs,later,omitempty" json:"inputs,omitempty"`
-	// Name of the layer, used in summaries and in the inputs of other layers. By default derived from its kind: flatten, flatten_1,
+	// The name of the layer, used in summaries and in the inputs of other layers. By default derived from its kind: flatten, flatten_1,
 	// and so on.
 	Name string `yaml:"name,later,omitempty" json:"name,omitempty"`
 }

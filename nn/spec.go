@@ -60,7 +60,7 @@ type LayerSpec interface {
 
 // Common holds the fields of every layer with parameters.
 type Common struct {
-	// Name of the layer, used in summaries and as the prefix of its tensor names. By default derived from its kind: dense, dense_1,
+	// The name of the layer, used in summaries and as the prefix of its tensor names. By default derived from its kind: dense, dense_1,
 	// and so on.
 	Name string `yaml:"name,omitempty" json:"name,omitempty"`
 	// Whether training updates the layer's parameters. A frozen batch normalization uses its moving statistics in training, too.

@@ -107,11 +107,11 @@ func TestInvalidLabelsForStepsAreExplained(t *testing.T) {
 		target Target
 		want   string
 	}{
-		{Spec{Layers: softmax, Loss: categoricalCE}, []int{4, 5}, labels, "loss categorical_crossentropy got a class number for each step, want sparse_categorical_crossentropy"},
-		{Spec{Layers: softmax, Loss: sparseCE}, []int{5}, labels, "loss sparse_categorical_crossentropy got labels for 4 steps but outputs of shape 3, want [4, classes]"},
-		{Spec{Layers: softmax, Loss: sparseCE}, []int{6, 5}, labels, "loss sparse_categorical_crossentropy got labels for 4 steps but outputs of shape 6x3, want [4, classes]"},
-		{Spec{Layers: softmax, Loss: sparseCE}, []int{4, 5}, Target{Len: 4, Classes: 9, Sequence: true}, "loss sparse_categorical_crossentropy got 9 classes but 3 units, want at least one unit a class"},
-		{Spec{Layers: softmax, Loss: sparseCE, ClassWeights: []float64{1, 1, 1}}, []int{4, 5}, labels, "loss sparse_categorical_crossentropy got class_weight, want none: the samples have a class for each step"},
+		{Spec{Layers: softmax, Loss: categoricalCE}, []int{4, 5}, labels, "loss categorical_crossentropy does not support one class label per timestep: use sparse_categorical_crossentropy"},
+		{Spec{Layers: softmax, Loss: sparseCE}, []int{5}, labels, "loss sparse_categorical_crossentropy got labels for 4 timesteps and outputs of shape 3, expected [4, classes]"},
+		{Spec{Layers: softmax, Loss: sparseCE}, []int{6, 5}, labels, "loss sparse_categorical_crossentropy got labels for 4 timesteps and outputs of shape 6x3, expected [4, classes]"},
+		{Spec{Layers: softmax, Loss: sparseCE}, []int{4, 5}, Target{Len: 4, Classes: 9, Sequence: true}, "loss sparse_categorical_crossentropy needs at least one unit per class, got 9 classes and 3 units"},
+		{Spec{Layers: softmax, Loss: sparseCE, ClassWeights: []float64{1, 1, 1}}, []int{4, 5}, labels, "loss sparse_categorical_crossentropy does not support class_weight with one class label per timestep"},
 	} {
 		if _, err := Build(c.spec, c.input, c.target); err == nil || err.Error() != "layer 1 (dense): "+c.want {
 			t.Errorf("got %v\nwant %s", err, c.want)

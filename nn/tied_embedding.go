@@ -13,7 +13,7 @@ import (
 func (b *builder) reverse(l namedLayer) error {
 	t, ok := b.tableOf(l)
 	if !ok {
-		return fmt.Errorf("%s is a %s layer, but reverse: true requires embedding or token_and_position_embedding", l.name, l.spec.Kind())
+		return fmt.Errorf("%s is of kind %s, but reverse: true requires embedding or token_and_position_embedding", l.name, l.spec.Kind())
 	}
 	last, rows := len(b.shape)-1, t.Shape[0]
 	if b.shape[last] != t.Shape[1] {

@@ -102,7 +102,7 @@ func TestTheFieldThatMakesAVocabularyTooSmallIsNamed(t *testing.T) {
 		{[]LayerSpec{whole, &Shared{Layer: "token_and_position_embedding", Reverse: true}, NewDense(9, "linear")}, ""},
 	} {
 		_, err := Build(Spec{Layers: append(c.layers, NewActivation("softmax")), Loss: sparseCE}, []int{4}, labels)
-		if want := "got 12 classes but 9 units, want at least one unit a class" + c.want; err == nil || !strings.HasSuffix(err.Error(), want) {
+		if want := "needs at least one unit per class, got 12 classes and 9 units" + c.want; err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %v\nwant ... %s", err, want)
 		}
 	}
@@ -119,12 +119,12 @@ func TestInvalidTransformersAreExplained(t *testing.T) {
 		layers []LayerSpec
 		want   string
 	}{
-		{[]LayerSpec{words, encoder(func(e *TransformerEncoder) { e.NumHeads = 6 })}, "layer 2 (transformer_encoder): got steps of 5 values, want at least one for each of num_heads 6"},
-		{[]LayerSpec{words, NewFlatten(), encoder(func(*TransformerEncoder) {})}, "layer 3 (transformer_encoder): got samples of shape 20, want time x values: put embedding or reshape before it"},
+		{[]LayerSpec{words, encoder(func(e *TransformerEncoder) { e.NumHeads = 6 })}, "layer 2 (transformer_encoder): the input has 5 features, but needs at least num_heads (6)"},
+		{[]LayerSpec{words, NewFlatten(), encoder(func(*TransformerEncoder) {})}, "layer 3 (transformer_encoder): expected an input of shape timesteps x features, got 20: add an embedding or reshape layer before it"},
 		{[]LayerSpec{words, encoder(func(e *TransformerEncoder) { e.Normalization = "norm" })}, `layer 2 (transformer_encoder): normalization: "norm" is not allowed (want layer_normalization or rms_normalization)`},
-		{[]LayerSpec{words, NewPositionEmbedding(3)}, "layer 2 (position_embedding): got sequences of 4 steps, want at most sequence_length 3"},
-		{[]LayerSpec{words, NewDense(4, "linear"), &Shared{Layer: "embedding", Reverse: true}}, "layer 3 (shared): got samples of shape 4x4, want 5 values in the last axis: those of a vector of embedding"},
-		{[]LayerSpec{words, NewDense(4, "linear"), &Shared{Layer: "dense", Reverse: true}}, "layer 3 (shared): dense is of kind dense, want embedding or token_and_position_embedding with reverse: true"},
+		{[]LayerSpec{words, NewPositionEmbedding(3)}, "layer 2 (position_embedding): input sequences of 4 timesteps are longer than sequence_length (3)"},
+		{[]LayerSpec{words, NewDense(4, "linear"), &Shared{Layer: "embedding", Reverse: true}}, "layer 3 (shared): got input shape 4x4, but the last axis must be 5, the embedding dimension of embedding"},
+		{[]LayerSpec{words, NewDense(4, "linear"), &Shared{Layer: "dense", Reverse: true}}, "layer 3 (shared): dense is of kind dense, but reverse: true requires embedding or token_and_position_embedding"},
 	} {
 		_, err := Build(Spec{Layers: append(c.layers, NewFlatten(), NewDense(1, "linear")), Loss: meanSquared}, []int{4}, Target{Len: 1})
 		if err == nil || err.Error() != c.want {

@@ -11,7 +11,7 @@ import (
 // UpSampling2D upsamples images by integer factors.
 type UpSampling2D struct {
 	Size Pair `yaml:"size" json:"size"` // upsampling factors for height and width
-	// Interpolation method: "nearest" repeats each pixel, "bilinear" interpolates between the four nearest pixels.
+	// The interpolation method: "nearest" repeats each pixel, "bilinear" interpolates between the four nearest pixels.
 	Interpolation string `yaml:"interpolation" json:"interpolation"`
 	Place         `yaml:",inline"`
 }

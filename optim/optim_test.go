@@ -203,7 +203,7 @@ func TestExcludedTensorsDoNotDecay(t *testing.T) {
 		}
 	}
 	err := CheckExcluded(&AdamW{Exclude: []string{"vectors", "embeding"}}, tensors)
-	if want := "exclude_from_weight_decay: \"embeding\" is not allowed (want a part of the name of a tensor, such as embedding/embeddings)"; err == nil || err.Error() != want {
+	if want := "exclude_from_weight_decay: \"embeding\" is not allowed (want a substring of a tensor name, such as embedding/embeddings)"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
@@ -445,20 +445,20 @@ func TestValidateNamesWrongFields(t *testing.T) {
 		{&SGD{LearningRate: Constant(math.NaN())}, "NaN is not allowed (want a number above 0)"},
 		{&SGD{LearningRate: Constant(1e300)}, "learning_rate: 1e+300 is not allowed"},
 		{&SGD{}, `learning_rate.schedule: "" is not allowed (want constant, step, exponential, cosine, linear or piecewise)`},
-		{&SGD{LearningRate: Constant(1), Momentum: 1}, "momentum: 1 is not allowed (want a number from 0 to below 1)"},
+		{&SGD{LearningRate: Constant(1), Momentum: 1}, "momentum: 1 is not allowed (want at least 0 and less than 1)"},
 		{&SGD{LearningRate: Constant(1), Nesterov: true}, "nesterov: true is not allowed (want false, or a momentum above 0)"},
 		{adam(func(s *Adam) { s.Beta1 = -0.1 }), "beta_1: -0.1 is not allowed"},
 		{adam(func(s *Adam) { s.Beta2 = 1 - 1e-9 }), "beta_2: 0.999999999 is not allowed"},
 		{adam(func(s *Adam) { s.Epsilon = 0 }), "epsilon: 0 is not allowed (want a number above 0)"},
 		{&AdamW{LearningRate: Constant(1), Epsilon: 1, WeightDecay: -1}, "weight_decay: -1 is not allowed"},
 		{schedule(func(s *Schedule) { s.Initial = -1 }), "learning_rate.initial: -1 is not allowed"},
-		{schedule(func(s *Schedule) { s.WarmupRatio = 1 }), "learning_rate.warmup_ratio: 1 is not allowed (want a share of all steps, from 0 to below 1)"},
-		{schedule(func(s *Schedule) { s.WarmupRatio, s.WarmupEpochs = 0.1, 1 }), "learning_rate.warmup_ratio: 0.1 is not allowed (want either it or warmup_steps or warmup_epochs)"},
+		{schedule(func(s *Schedule) { s.WarmupRatio = 1 }), "learning_rate.warmup_ratio: 1 is not allowed (want a fraction of all steps, at least 0 and less than 1)"},
+		{schedule(func(s *Schedule) { s.WarmupRatio, s.WarmupEpochs = 0.1, 1 }), "learning_rate.warmup_ratio: 0.1 is not allowed (want only one of warmup_ratio, warmup_steps and warmup_epochs)"},
 		{&AdamW{LearningRate: Constant(1), Epsilon: 1, Exclude: []string{""}}, "exclude_from_weight_decay: "},
 		{schedule(func(s *Schedule) { s.DecayRate = 0 }), "learning_rate.decay_rate: 0 is not allowed"},
 		{schedule(func(s *Schedule) { s.DecaySteps = 0 }), "learning_rate.decay_steps: missing"},
-		{schedule(func(s *Schedule) { s.DecayEpochs = 2 }), "learning_rate.decay_epochs: 2 is not allowed (want either it or decay_steps)"},
-		{schedule(func(s *Schedule) { s.WarmupSteps, s.WarmupEpochs = 1, 2 }), "learning_rate.warmup_epochs: 2 is not allowed (want either it or warmup_steps)"},
+		{schedule(func(s *Schedule) { s.DecayEpochs = 2 }), "learning_rate.decay_epochs: 2 is not allowed (want only one of decay_steps and decay_epochs)"},
+		{schedule(func(s *Schedule) { s.WarmupSteps, s.WarmupEpochs = 1, 2 }), "learning_rate.warmup_epochs: 2 is not allowed (want only one of warmup_steps and warmup_epochs)"},
 		{schedule(func(s *Schedule) { s.WarmupSteps = 1 << 40 }), "learning_rate.warmup_steps: 1099511627776 is not allowed"},
 		{schedule(func(s *Schedule) { s.Alpha = 0.1 }), "learning_rate.alpha: 0.1 is not allowed (want no alpha with schedule: step)"},
 		{schedule(func(s *Schedule) { s.Name = "cosine" }), "learning_rate.decay_rate: 0.5 is not allowed (want no decay_rate with schedule: cosine)"},
@@ -469,7 +469,7 @@ func TestValidateNamesWrongFields(t *testing.T) {
 		{schedule(func(s *Schedule) { *s = Schedule{Name: "piecewise", Initial: 1, Boundaries: []uint64{1}} }), "learning_rate.values: [] is not allowed (want one for each of the 1 boundaries)"},
 		{schedule(func(s *Schedule) {
 			*s = Schedule{Name: "piecewise", Initial: 1, Boundaries: []uint64{2, 2}, Values: []float64{1, 1}}
-		}), "learning_rate.boundaries: [2, 2] is not allowed (want ascending steps)"},
+		}), "learning_rate.boundaries: [2, 2] is not allowed (want steps in ascending order)"},
 		{&RMSprop{LearningRate: Constant(1), Rho: 1, Epsilon: 1}, "rho: 1 is not allowed"},
 		{&Adagrad{LearningRate: Constant(1), InitialAccumulatorValue: -1, Epsilon: 1}, "initial_accumulator_value: -1 is not allowed"},
 		{&Lamb{LearningRate: Constant(1), WeightDecay: -1, Epsilon: 1}, "weight_decay: -1 is not allowed"},

@@ -92,7 +92,7 @@ func (p *Pace) forget() {
 	}
 }
 
-// record records a rank's time for a step. The times of an idle rank decay until it is assigned work again.
+// record stores a rank's time for a step. The times of an idle rank decay until it is assigned work again.
 func (p *Pace) record(rank, n int, w Work) {
 	seen := p.waves[rank]
 	if n == 0 {
