@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,20 +96,18 @@ func (c Config) withDefaults() Config {
 		c.Bind = netip.AddrPortFrom(loopbackIP(), 0).String()
 	}
 	c.Bind = Bracket(c.Bind)
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
-	fill(&c.JoinTimeout, 10*time.Second)
-	fill(&c.RejoinEvery, 15*time.Second)
-	fill(&c.LostFor, 24*time.Hour)
-	fill(&c.UpdateEvery, 200*time.Millisecond)
-	fill(&c.LeaveTimeout, 500*time.Millisecond)
-	fill(&c.StreamTimeout, 5*time.Second)
-	fill(&c.ProbeInterval, 500*time.Millisecond)
-	fill(&c.ProbeTimeout, 250*time.Millisecond)
-	fill(&c.SuspicionMult, 4)
-	fill(&c.GossipInterval, 50*time.Millisecond)
-	fill(&c.GhostFor, 30*time.Second)
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	c.JoinTimeout = cmp.Or(c.JoinTimeout, 10*time.Second)
+	c.RejoinEvery = cmp.Or(c.RejoinEvery, 15*time.Second)
+	c.LostFor = cmp.Or(c.LostFor, 24*time.Hour)
+	c.UpdateEvery = cmp.Or(c.UpdateEvery, 200*time.Millisecond)
+	c.LeaveTimeout = cmp.Or(c.LeaveTimeout, 500*time.Millisecond)
+	c.StreamTimeout = cmp.Or(c.StreamTimeout, 5*time.Second)
+	c.ProbeInterval = cmp.Or(c.ProbeInterval, 500*time.Millisecond)
+	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, 250*time.Millisecond)
+	c.SuspicionMult = cmp.Or(c.SuspicionMult, 4)
+	c.GossipInterval = cmp.Or(c.GossipInterval, 50*time.Millisecond)
+	c.GhostFor = cmp.Or(c.GhostFor, 30*time.Second)
 	if c.Resolve == nil {
 		c.Resolve = func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
@@ -118,14 +117,6 @@ func (c Config) withDefaults() Config {
 		c.Cut = func(netip.AddrPort) bool { return false }
 	}
 	return c
-}
-
-// fill sets a field that was left zero.
-func fill[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 // Validate returns what is wrong with a configuration. It opens nothing.

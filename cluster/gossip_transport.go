@@ -129,7 +129,7 @@ func (t *transport) receiveFirst(conn *strangers.Conn) {
 		return
 	case label != t.label:
 		t.refused.Add("refused gossip", conn.RemoteAddr().String(), explainLabel(label))
-		conn.Refuse(appendLabel(nil, t.label)) // so that the caller can explain it, too
+		conn.Reject(appendLabel(nil, t.label)) // so that the caller can explain it, too
 		return
 	}
 	if t.contact(conn.LocalAddr()) != nil {

@@ -283,7 +283,7 @@ func TestUnusedConnectionsAreSwept(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.mu.Lock()
-	c.conns[connKey{addr: s.Addr()}].used = time.Now().Add(-2 * unusedConns)
+	c.conns[connKey{addr: s.Addr()}].used = time.Now().Add(-2 * idleConnTimeout)
 	c.mu.Unlock()
 	if _, err := c.Ping(t.Context(), other.Addr(), 0); err != nil {
 		t.Fatal(err)
@@ -394,7 +394,7 @@ func TestPiecesWithinAMachineArePackedOnlyWithTLS(t *testing.T) {
 		s := Serve(ServerConfig{Listener: listen(t), Handlers: Handlers{Follow: follow}, TLS: secret})
 		t.Cleanup(s.Close)
 		c := newClient(t, ClientConfig{TLS: secret})
-		for range 2 { // staysHere is known after the first call
+		for range 2 { // isSameHost is known after the first call
 			if _, err := c.Follow(t.Context(), s.Addr(), FollowRequest{Hi: 1}, 10*time.Second); err != nil {
 				t.Fatal(err)
 			}

@@ -22,8 +22,8 @@ func newMessage(b []byte) *message { return &message{bufs: mem.BufferSlice{mem.S
 
 // trackedMessage returns such a message that signals when gRPC has released b.
 func trackedMessage(b []byte) *message {
-	if len(b) < leastPooled {
-		b = append(make([]byte, 0, leastPooled), b...)
+	if len(b) < minPooled {
+		b = append(make([]byte, 0, minPooled), b...)
 	}
 	gone := make(chan struct{})
 	return &message{bufs: mem.BufferSlice{mem.NewBuffer(&b, releaseSignal(gone))}, released: gone}
@@ -38,8 +38,8 @@ func (t releaseSignal) Get(int) *[]byte { panic("rpc: no memory to give") }
 // Put implements mem.BufferPool.
 func (t releaseSignal) Put(*[]byte) { close(t) }
 
-// leastPooled is a buffer size that gRPC returns to the pool. It leaves buffers below 1 KiB to the garbage collector.
-const leastPooled = 2 << 10
+// minPooled is a buffer size that gRPC returns to the pool. It leaves buffers below 1 KiB to the garbage collector.
+const minPooled = 2 << 10
 
 // codec sends messages unchanged and leaves everything else to protobuf.
 type codec struct{ proto encoding.CodecV2 }

@@ -26,7 +26,7 @@
 // Both ends measure a link when it has come up, and report the cost in their headers (allreduce.Model). A large frame is
 // packed if the link, or its encryption (see tls.go), is slower than packing. Nodes of one machine use unix sockets
 // (unixsocket.go) and, without TLS, shared memory: a ring for large payloads (sharedmemory.go) and a mailbox for small messages
-// (mailbox.go), which a group that waits looks at for a short time before it sleeps (lookout.go).
+// (mailbox.go), which a group that waits looks at for a short time before it sleeps (poller.go).
 //
 // # How a group ends
 //

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -62,7 +63,7 @@ type Group struct {
 	near       allreduce.LinkCost // slowest link measured within the zone
 	far        allreduce.LinkCost // slowest link measured to another zone
 	packers    [2]packer          // for partial sums, and for results
-	lookout    *lookout
+	poller     *poller
 
 	inUse   atomic.Int64  // payloads that gRPC has not released
 	drained chan struct{} // holds a token if inUse has become 0
@@ -89,9 +90,9 @@ type result struct {
 // closed server the group ends at once.
 func StartGroup(s *Server, cfg GroupConfig) *Group {
 	cfg.check()
-	setDefault(&cfg.SetupTimeout, 5*time.Second)
-	setDefault(&cfg.Linger, 100*time.Millisecond)
-	setDefault(&cfg.Group.Config.SegmentBytes, allreduce.DefaultSegmentBytes)
+	cfg.SetupTimeout = cmp.Or(cfg.SetupTimeout, 5*time.Second)
+	cfg.Linger = cmp.Or(cfg.Linger, 100*time.Millisecond)
+	cfg.Group.Config.SegmentBytes = cmp.Or(cfg.Group.Config.SegmentBytes, allreduce.DefaultSegmentBytes)
 	g := &Group{
 		cfg: cfg, server: s,
 		links:    make([]*link, cfg.Group.Config.World),
@@ -100,7 +101,7 @@ func StartGroup(s *Server, cfg GroupConfig) *Group {
 		ending:   make(chan struct{}), ended: make(chan struct{}),
 	}
 	g.delivered.L = &g.mu
-	g.lookout = newLookout(g)
+	g.poller = newPoller(g)
 	g.machine = allreduce.NewGroup(cfg.Group, outlet{g})
 	for _, rank := range g.machine.Peers() {
 		g.links[rank] = newLink(g, rank)
@@ -160,7 +161,7 @@ func (g *Group) Wait() { <-g.ended }
 func (g *Group) move(do func()) {
 	g.locked(func() {
 		do()
-		g.lookout.update()
+		g.poller.update()
 	})
 	for _, l := range g.links {
 		if l != nil {
@@ -229,12 +230,12 @@ func (g *Group) tearDown() {
 	g.tasks.Wait()
 	linger.Stop()
 	g.cancel()
-	g.locked(g.lookout.end)
+	g.locked(g.poller.end)
 	for _, l := range g.links {
 		if l != nil {
 			l.queue.drop()
 			if l.memory != nil {
-				l.memory.free()
+				l.memory.Free()
 			}
 		}
 	}
@@ -297,12 +298,8 @@ func (r release) Get(int) *[]byte { panic("rpc: no memory to give") }
 // Put implements mem.BufferPool. gRPC's goroutines call it, so it must not block.
 func (r release) Put(*[]byte) {
 	r.l.inUse.Add(-1)
-	if r.l.g.inUse.Add(-1) > 0 {
-		return
-	}
-	select {
-	case r.l.g.drained <- struct{}{}:
-	default:
+	if r.l.g.inUse.Add(-1) <= 0 {
+		notify(r.l.g.drained)
 	}
 }
 
@@ -318,7 +315,7 @@ func (o outlet) End(note allreduce.ClosingNote) {
 	close(o.g.ending)
 	for _, l := range o.g.links {
 		if l != nil && l.memory != nil {
-			l.memory.waker.interrupt()
+			l.memory.Interrupt()
 		}
 	}
 }

@@ -740,13 +740,13 @@ func TestSendingAtOnceDoesNotBlock(t *testing.T) {
 			eventually(t, "gRPC has the vector", func() bool {
 				return n.group.Progress().BytesOut == uint64(8*length) && l.activity.sendStarted.Load() == 0
 			})
-			begun := time.Now()
+			start := time.Now()
 			n.group.Head([]byte(n.id))
 			for range 2 * streamWindow >> 10 {
 				l.queue.addSmall(allreduce.Frame{Fence: fence, Kind: allreduce.Echo, Payload: make([]byte, 1<<10)})
 				n.group.move(func() {})
 			}
-			if took := time.Since(begun); took > tolerance {
+			if took := time.Since(start); took > tolerance {
 				t.Errorf("it took %v", took)
 			}
 		})

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,6 +12,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
+
+	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // HealthServer answers grpc.health.v1 on a port of its own, so that a supervisor such as Kubernetes needs no secret to ask. It
@@ -43,7 +43,7 @@ func ServeHealth(l net.Listener, serving map[string]func() bool, log *slog.Logge
 	healthpb.RegisterHealthServer(s.grpc, s)
 	go func() {
 		defer close(s.done)
-		if err := s.grpc.Serve(&newestConns{Listener: l, most: healthConns}); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+		if err := s.grpc.Serve(strangers.LimitListener(l, healthConns)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			log.Error("no longer answering health checks", "addr", l.Addr(), "err", err)
 		}
 	}()
@@ -93,65 +93,4 @@ func (s *HealthServer) status(service string) healthpb.HealthCheckResponse_Servi
 		return healthpb.HealthCheckResponse_SERVING
 	}
 	return healthpb.HealthCheckResponse_NOT_SERVING
-}
-
-// newestConns is a listener that closes the oldest connection when there are too many. Whoever keeps connections open can't keep
-// a supervisor out, which needs one for some milliseconds.
-type newestConns struct {
-	net.Listener
-	most int
-
-	mu     sync.Mutex
-	open   []*listedConn // oldest first
-	closed bool
-}
-
-// listedConn is a connection that leaves the list when it is closed.
-type listedConn struct {
-	net.Conn
-	of *newestConns
-}
-
-// Accept implements net.Listener.
-func (l *newestConns) Accept() (net.Conn, error) {
-	raw, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	c := &listedConn{raw, l}
-	l.mu.Lock()
-	l.open = append(l.open, c)
-	var drop *listedConn
-	switch {
-	case l.closed:
-		drop = c
-	case len(l.open) > l.most:
-		drop = l.open[0]
-	}
-	l.mu.Unlock()
-	if drop != nil {
-		drop.Close()
-	}
-	return c, nil
-}
-
-// Close implements net.Listener. It closes the connections too: gRPC would wait for the handshakes of silent ones.
-func (l *newestConns) Close() error {
-	err := l.Listener.Close()
-	l.mu.Lock()
-	l.closed = true
-	open := slices.Clone(l.open)
-	l.mu.Unlock()
-	for _, c := range open {
-		c.Close()
-	}
-	return err
-}
-
-// Close implements net.Conn. It may be called again.
-func (c *listedConn) Close() error {
-	c.of.mu.Lock()
-	c.of.open = slices.DeleteFunc(c.of.open, func(o *listedConn) bool { return o == c })
-	c.of.mu.Unlock()
-	return c.Conn.Close()
 }

@@ -15,11 +15,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
-	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/samehost"
 )
 
 // ringStream is the stream of a link at the end that opened it.
@@ -42,7 +42,7 @@ type link struct {
 
 	pieces         [][]byte // for the reader, of the current message
 	measurement    measurement
-	memory         *memory // shared with the peer, or nil; this and the next three are set when the link comes up, with the group's lock held
+	memory         *samehost.Memory // shared with the peer, or nil; this and the next three are set when the link comes up, with the group's lock held
 	transport      Transport
 	socket         net.Conn // nil before the link is up
 	local          bool     // the peer is on this machine
@@ -71,18 +71,18 @@ func (l *link) lost(reason string) { l.update(func(m *allreduce.Group) { m.Lost(
 
 // resetReason describes a broken connection, with the time since the last frame.
 func (l *link) resetReason() string {
-	return fmt.Sprintf("stream reset after %s of silence", brief(l.g.activity.since(&l.activity.lastReceived)))
+	return fmt.Sprintf("stream reset after %s of silence", formatDuration(l.g.activity.since(&l.activity.lastReceived)))
 }
 
-// openAgain is the pause before another attempt to reach a peer that the group does not need.
-const openAgain = time.Second
+// reopenDelay is the pause before another attempt to reach a peer that the group does not need.
+const reopenDelay = time.Second
 
 // open runs on the goroutine of a link that this end opens, until the link ends.
 func (l *link) open() {
 	defer l.g.tasks.Done()
 	for l.connect() {
 		select {
-		case <-time.After(openAgain):
+		case <-time.After(reopenDelay):
 		case <-l.g.ending:
 			return
 		}
@@ -146,22 +146,12 @@ func (l *link) serve(s grpc.BidiStreamingServer[nodepb.Raw, nodepb.Raw]) {
 	l.readUntilEnd(s)
 }
 
-// infoOf returns what the credentials know about the connection of a stream.
-func infoOf(ctx context.Context) connInfo {
-	if from, ok := grpcpeer.FromContext(ctx); ok {
-		if info, ok := from.AuthInfo.(connInfo); ok {
-			return info
-		}
-	}
-	panic("rpc: the stream has no connection")
-}
-
 // attach is called when the link is up, with the group's lock held.
 func (l *link) attach(s stream, info connInfo) {
-	l.transport, l.local, l.socket, l.trusted = info.transport(), isLocalConn(info.conn), info.conn, info.trusted
-	if info.memory != nil && info.memory.take() {
+	l.transport, l.local, l.socket, l.trusted = info.transport(), samehost.IsLocalConn(info.conn), info.conn, info.trusted
+	if info.memory != nil && info.memory.Claim() {
 		l.memory = info.memory
-		l.g.lookout.add(l)
+		l.g.poller.add(l)
 	}
 	l.g.server.cfg.Log.Debug("link is up", "peer", l.name(), "transport", l.transport, "no shared memory", info.noMemory)
 	l.queue.start(s)
@@ -216,12 +206,12 @@ func (l *link) hasClosed() bool {
 
 // readMail processes the messages in the peer's mailbox, and reports whether there were any.
 func (l *link) readMail() (some bool) {
-	if l.memory == nil || !l.memory.hasMail() {
+	if l.memory == nil || !l.memory.HasMail() {
 		return false
 	}
 	for more := true; more; {
 		l.process(func() error {
-			message, err := l.memory.nextMail(l.streamReceived)
+			message, err := l.memory.NextMail(l.streamReceived)
 			if more = message != nil; more {
 				some = true
 				err = l.receive(message)
@@ -287,7 +277,7 @@ func (l *link) receive(b []byte) (err error) {
 				m.Receive(l.rank, f)
 			}
 			if shared {
-				l.memory.done()
+				l.memory.Release()
 			}
 		}
 	})
@@ -299,7 +289,7 @@ func (l *link) fromSharedMemory(f allreduce.Frame) (allreduce.Frame, error) {
 	if l.memory == nil {
 		return f, fmt.Errorf("%v has its payload in shared memory, but the link has none", f)
 	}
-	payload, err := l.memory.get(f.Payload)
+	payload, err := l.memory.Get(f.Payload)
 	if f.Payload = payload; f.Encoding == allreduce.Shared {
 		f.Encoding = allreduce.Raw
 	}
@@ -373,6 +363,14 @@ func (l *link) failed(err error, conn *clientConn, trailer metadata.MD) (again b
 		l.update(func(m *allreduce.Group) { again = m.Unreached(l.rank, reason) })
 	}
 	return again
+}
+
+// notify sends a token to c, unless c holds one already.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // isClosed reports whether a channel is closed to which nothing is ever sent.

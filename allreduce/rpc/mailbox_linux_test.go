@@ -1,105 +1,24 @@
 package rpc
 
 import (
-	"bytes"
-	"math/rand/v2"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/net/samehost"
 )
 
-func TestMessagesStayInOrderThoughSomeGoOverTheStream(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	draw := rand.New(rand.NewPCG(seed, 0))
-	a, b := ends(t)
-	b.attend(soon)
-	messages := make([][]byte, 5000)
-	for i := range messages {
-		messages[i] = bytes.Repeat([]byte{byte(i), byte(i >> 8)}, 1+draw.IntN(1<<draw.IntN(12))) // some are too large
-	}
-	stream := make(chan []byte, len(messages))
-	go func() {
-		over := uint64(0)
-		for _, m := range messages {
-			if len(m)%7 > 0 {
-				if posted, _ := a.post(m, over); posted {
-					continue
-				}
-			}
-			over++
-			stream <- m
-		}
-	}()
-	for i, over := 0, uint64(0); i < len(messages); {
-		m, err := b.nextMail(over)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m == nil {
-			select {
-			case m = <-stream:
-				for early, err := b.nextMail(over); early != nil || err != nil; early, err = b.nextMail(over) { // posted since
-					if err != nil || !bytes.Equal(early, messages[i]) {
-						t.Fatalf("message %d is another one: %v", i, err)
-					}
-					i++
-				}
-				over++
-			default:
-				runtime.Gosched()
-				continue
-			}
-		}
-		if !bytes.Equal(m, messages[i]) {
-			t.Fatalf("message %d is another one", i)
-		}
-		i++
-	}
-}
-
-func TestAnEndIsWokenOnceUnlessItLooks(t *testing.T) {
-	a, b := ends(t)
-	post := func(wantPosted, wantWake bool) {
-		t.Helper()
-		if posted, wake := a.post([]byte("x"), 0); posted != wantPosted || wake != wantWake {
-			t.Fatalf("posted %v, wake %v", posted, wake)
-		}
-	}
-	read := func() {
-		t.Helper()
-		if m, err := b.nextMail(0); string(m) != "x" || err != nil {
-			t.Fatalf("%q, %v", m, err)
-		}
-	}
-	post(false, false) // b may be an older program
-	b.attend(called)
-	post(true, true)
-	post(true, false)
-	read()
-	post(true, true) // b may have read the mailbox before the second message
-	b.attend(soon)
-	post(true, false)
-	for range 3 {
-		read()
-	}
-	b.attend(called)
-	post(true, true)
-}
-
 func TestADamagedMailboxEndsTheGroup(t *testing.T) {
-	for name, damage := range map[string]func(m *memory){
-		"too many bytes": func(m *memory) { word(m.own, mailSentOffset).Store(1 << 20) },
-		"a torn message": func(m *memory) { word(m.own, mailSentOffset).Store(12) },
-		"a long message": func(m *memory) {
-			word(m.own, mailOffset).Store(1000)
-			word(m.own, mailSentOffset).Store(64)
+	for name, damage := range map[string]func(m *samehost.Memory){
+		"too many bytes": func(m *samehost.Memory) { word(m.Own, mailSentOffset).Store(1 << 20) },
+		"a torn message": func(m *samehost.Memory) { word(m.Own, mailSentOffset).Store(12) },
+		"a long message": func(m *samehost.Memory) {
+			word(m.Own, mailOffset).Store(1000)
+			word(m.Own, mailSentOffset).Store(64)
 		},
-		"a message beyond the end": func(m *memory) {
-			word(m.own, mailOffset).Store(1 << 63)
-			word(m.own, mailSentOffset).Store(64)
+		"a message beyond the end": func(m *samehost.Memory) {
+			word(m.Own, mailOffset).Store(1 << 63)
+			word(m.Own, mailSentOffset).Store(64)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

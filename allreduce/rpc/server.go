@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,11 +11,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/experimental"
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/samehost"
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
@@ -56,8 +57,8 @@ type Server struct {
 	refused *strangers.Log
 	open    context.Context // ended by shut, before gRPC stops
 	shut    context.CancelFunc
-	door    *door         // nil without TLS
-	done    chan struct{} // closed when accepting has ended
+	screen  *strangers.TLSListener // nil without TLS
+	done    chan struct{}          // closed when accepting has ended
 	once    sync.Once
 }
 
@@ -66,11 +67,11 @@ func Serve(cfg ServerConfig) *Server {
 	if cfg.Listener == nil {
 		panic("rpc: a server needs a listener")
 	}
-	setDefault(&cfg.GroupWait, 2*time.Second)
-	setDefault(&cfg.ConnectTimeout, 5*time.Second)
-	setDefault(&cfg.AnswerTimeout, 10*time.Second)
-	setDefault(&cfg.PingIdle, time.Minute)
-	setDefault(&cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.GroupWait = cmp.Or(cfg.GroupWait, 2*time.Second)
+	cfg.ConnectTimeout = cmp.Or(cfg.ConnectTimeout, 5*time.Second)
+	cfg.AnswerTimeout = cmp.Or(cfg.AnswerTimeout, 10*time.Second)
+	cfg.PingIdle = cmp.Or(cfg.PingIdle, time.Minute)
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, done: make(chan struct{}), groups: newRegistry(), parts: newDataCalls(partCalls, partGrace), refused: strangers.NewLog(cfg.Log)}
 	s.open, s.shut = context.WithCancel(context.Background())
 	answers := &service{server: s}
@@ -86,19 +87,19 @@ func Serve(cfg ServerConfig) *Server {
 	nodepb.RegisterNodeServer(s.grpc, answers)
 	var local net.Listener
 	if cfg.Local != TCP {
-		local = listenLocal(cfg.Listener)
+		local = samehost.Listen(cfg.Listener)
 	}
 	callers := cfg.Listener
 	if cfg.TLS != nil {
-		s.door = newDoor(cfg.Listener, s.refused, min(cfg.ConnectTimeout, firstWord))
-		callers = s.door
+		s.screen = strangers.NewTLSListener(cfg.Listener, s.refused, min(cfg.ConnectTimeout, firstByteTimeout))
+		callers = s.screen
 	}
 	go s.accept(callers, local)
 	return s
 }
 
-// firstWord is how long a caller may take to begin a handshake of TLS.
-const firstWord = 2 * time.Second
+// firstByteTimeout is how long a caller may take to begin a handshake of TLS.
+const firstByteTimeout = 2 * time.Second
 
 // accept returns after Close. local is the unix socket, or nil.
 func (s *Server) accept(callers, local net.Listener) {
@@ -130,35 +131,7 @@ func (s *Server) Close() {
 	s.shut()
 	s.once.Do(s.grpc.Stop)
 	<-s.done
-	if s.door != nil {
-		s.door.wait()
+	if s.screen != nil {
+		s.screen.Wait()
 	}
-}
-
-// acceptCredentials are credentials that close new connections when the server stops. gRPC would wait for their handshake.
-type acceptCredentials struct {
-	credentials.TransportCredentials
-	server *Server
-}
-
-// ServerHandshake implements credentials.TransportCredentials.
-func (a acceptCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	arrived := context.AfterFunc(a.server.open, func() { raw.Close() })
-	time.AfterFunc(a.server.cfg.ConnectTimeout, func() { arrived() }) // by then the handshake is over, or gRPC has closed the connection
-	conn, info, err := a.TransportCredentials.ServerHandshake(raw)
-	caller, counted := raw.(*arrival)
-	if err != nil && a.server.cfg.TLS != nil {
-		if why := explainCaller(err); why != nil {
-			a.server.refused.Add("refused a caller", raw.RemoteAddr().String(), why)
-		}
-		if counted {
-			caller.Fail()
-		}
-	} else if counted {
-		caller.Pass()
-		i := info.(connInfo)
-		i.conn = caller.Conn.Conn // of which the system is asked for its rate
-		info = i
-	}
-	return conn, info, err
 }

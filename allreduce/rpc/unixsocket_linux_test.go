@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/net/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
@@ -45,7 +46,7 @@ func listenAsNobody(t *testing.T, name string) net.Listener {
 func TestASocketOfAnotherUserIsNotTrusted(t *testing.T) {
 	node := listen(t)
 	defer node.Close()
-	squatter := listenAsNobody(t, localNames(netip.MustParseAddrPort(node.addr()))[0])
+	squatter := listenAsNobody(t, samehost.SocketNames(netip.MustParseAddrPort(node.addr()))[0])
 	link := &clientConn{connConfig: connConfig{timeout: time.Second}}
 	conn, err := link.dial(t.Context(), node.addr())
 	if err != nil {
@@ -83,7 +84,7 @@ func TestAnotherUserOfTheMachineIsRefusedWithoutTheSecret(t *testing.T) {
 	s := Serve(ServerConfig{Listener: listen(t), TLS: withSecret(t, "a"), TrustUser: true, Log: log.Logger(), Handlers: answers(&pings)})
 	defer s.Close()
 	asNobody(t, func() {
-		c, err := net.Dial("unix", localNames(netip.MustParseAddrPort(s.Addr()))[0])
+		c, err := net.Dial("unix", samehost.SocketNames(netip.MustParseAddrPort(s.Addr()))[0])
 		if err != nil {
 			t.Error(err)
 			return
@@ -123,7 +124,7 @@ func TestAnotherContainerWithTheSameUserAndNetworkIsRefusedWithoutTheSecret(t *t
 	s := Serve(ServerConfig{Listener: listen(t), TLS: withSecret(t, "a"), TrustUser: true, Log: log.Logger(), Handlers: answers(&pings)})
 	defer s.Close()
 	other := exec.Command(os.Args[0], "-test.run=^TestDialAsAnotherContainer$")
-	other.Env = append(os.Environ(), "DLNODE_TEST_SOCKET="+localNames(netip.MustParseAddrPort(s.Addr()))[0])
+	other.Env = append(os.Environ(), "DLNODE_TEST_SOCKET="+samehost.SocketNames(netip.MustParseAddrPort(s.Addr()))[0])
 	other.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
 	out, err := other.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {

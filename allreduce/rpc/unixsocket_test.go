@@ -1,12 +1,11 @@
 package rpc
 
 import (
-	"context"
-	"net"
-	"net/netip"
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/net/samehost"
 )
 
 // across runs an op among nodes that may use unix sockets, and returns the networks of the links.
@@ -35,9 +34,7 @@ func across(t *testing.T, addr func(n *node) string) (networks []string) {
 	return networks
 }
 
-var netip127 = netip.MustParseAddrPort("127.0.0.1:1")
-
-func anyone(peer) bool { return true }
+func anyone(samehost.Peer) bool { return true }
 
 func TestNodesOfOneMachineUseUnixSockets(t *testing.T) {
 	if runtime.GOOS != "linux" {
@@ -53,7 +50,7 @@ func TestNodesOfOneMachineUseUnixSockets(t *testing.T) {
 func TestANodeWithoutAUnixSocketIsReachedByTCP(t *testing.T) {
 	l := listen(t)
 	defer l.Close()
-	if conn, err := dialLocal(t.Context(), l.addr(), anyone); err == nil {
+	if conn, err := samehost.Dial(t.Context(), l.addr(), anyone); err == nil {
 		t.Fatalf("reached %s", conn.RemoteAddr())
 	}
 	link := &clientConn{connConfig: connConfig{timeout: time.Second}}
@@ -64,26 +61,9 @@ func TestANodeWithoutAUnixSocketIsReachedByTCP(t *testing.T) {
 	conn.Close()
 }
 
-func TestAddressesOfOtherMachinesAreNotLocal(t *testing.T) {
-	for _, addr := range []string{"192.0.2.1:7000", "[2001:db8::1]:7000", "example.invalid:7000", "7000"} {
-		if _, err := dialLocal(context.Background(), addr, anyone); err == nil {
-			t.Errorf("%s was found on this machine", addr)
-		}
-	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range own {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && !isLocal(p.Addr()) {
-			t.Errorf("%s is not local", a)
-		}
-	}
-}
-
 func TestATakenSocketNameLeavesTCP(t *testing.T) {
 	l := listen(t)
-	first := listenLocal(l)
+	first := samehost.Listen(l)
 	if first == nil {
 		t.Skip("no abstract sockets")
 	}
@@ -94,23 +74,5 @@ func TestATakenSocketNameLeavesTCP(t *testing.T) {
 	defer c.Close()
 	if _, err := c.Ping(t.Context(), s.Addr(), 0); KindOf(err) != Rejected {
 		t.Errorf("over TCP: %v", err)
-	}
-}
-
-func TestPooledBuffersHaveTheRequestedLength(t *testing.T) {
-	p := new(wirePool)
-	for _, n := range []int{0, 1, 2, 3, 1000, 1024, 1025, 16384, 1 << 20, 1<<20 + 1, 5 << 20} {
-		for range 3 {
-			b := p.Get(n)
-			if len(*b) != n {
-				t.Fatalf("%d bytes for %d", len(*b), n)
-			}
-			p.Put(b)
-		}
-	}
-	other := make([]byte, 1000) // not from the pool
-	p.Put(&other)
-	if b := p.Get(1000); cap(*b) < 1000 {
-		t.Fatal(cap(*b))
 	}
 }

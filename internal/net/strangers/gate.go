@@ -91,8 +91,8 @@ func (c *Conn) Fail() {
 	drop(c.Conn)
 }
 
-// Refuse sends a last answer and calls Fail.
-func (c *Conn) Refuse(answer []byte) {
+// Reject sends a last answer and calls Fail.
+func (c *Conn) Reject(answer []byte) {
 	if _, err := c.Write(answer); err == nil && c.SetReadDeadline(time.Now().Add(200*time.Millisecond)) == nil {
 		_, _ = io.CopyN(io.Discard, c, 4<<10) // else the system may drop the answer
 	}

@@ -1,0 +1,38 @@
+package rpc
+
+import (
+	"math/bits"
+	"sync"
+)
+
+// bufferPool has the buffers for bulk connections, in a pool for each power of two. gRPC's own pools clear every buffer, which
+// takes a ninth of all CPU time.
+type bufferPool struct {
+	free [21]sync.Pool // by size: 1<<i bytes
+}
+
+// bulkPool is shared by all connections of the process.
+var bulkPool = new(bufferPool)
+
+// Get implements mem.BufferPool. The buffer's contents are undefined.
+func (p *bufferPool) Get(length int) *[]byte {
+	class := bits.Len(uint(max(length, 1) - 1))
+	if class >= len(p.free) {
+		b := make([]byte, length)
+		return &b
+	}
+	if b, ok := p.free[class].Get().(*[]byte); ok {
+		*b = (*b)[:length]
+		return b
+	}
+	b := make([]byte, length, 1<<class)
+	return &b
+}
+
+// Put implements mem.BufferPool.
+func (p *bufferPool) Put(b *[]byte) {
+	class := bits.Len(uint(max(cap(*b), 1) - 1))
+	if class < len(p.free) && cap(*b) == 1<<class {
+		p.free[class].Put(b)
+	}
+}

@@ -1,0 +1,156 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+// blobChunk is the size of a message with a part of a blob, in bytes.
+const blobChunk = 512 << 10
+
+// blobCall is a call that is answered with a blob.
+type blobCall struct {
+	op, addr string
+	silence  time.Duration // greatest pause before and between chunks
+	maxBytes int64
+	minRate  int64 // in bytes a second, apart from ChunkTimeout; 0 means no limit
+	open     func(ctx context.Context, p *pooledConn) (grpc.ClientStream, error)
+}
+
+// copyBlob copies a blob on the connection for blobs. took is the time from its head to its end.
+func (c *Client) copyBlob(ctx context.Context, b blobCall) (blob []byte, took time.Duration, err error) {
+	key := connKey{b.addr, true}
+	p := c.acquire(key)
+	if p == nil {
+		return nil, 0, &Error{Op: b.op, Addr: b.addr, Kind: Canceled, Message: "the client is closed"}
+	}
+	blob, took, err = c.receive(ctx, p, b)
+	c.release(key, p, err)
+	return blob, took, err
+}
+
+func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob []byte, took time.Duration, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	abortAfter := func(after time.Duration, why string) *time.Timer {
+		return time.AfterFunc(after, func() { cancel(&Error{Op: b.op, Addr: b.addr, Kind: Timeout, Message: why}) })
+	}
+	silence := abortAfter(b.silence, "no data for "+formatDuration(b.silence))
+	defer silence.Stop()
+	stream, err := b.open(ctx, p)
+	if err != nil {
+		return nil, 0, blobError(ctx, b, err, p.dialErr(), nil)
+	}
+	var whole *time.Timer
+	var start time.Time
+	blob, err = receiveBlob(stream, b.maxBytes, func(size int64, chunk int) {
+		if start.IsZero() {
+			start = time.Now()
+		}
+		if whole == nil && b.minRate > 0 {
+			limit := c.cfg.ChunkTimeout + time.Duration(float64(size)/float64(b.minRate)*float64(time.Second))
+			whole = abortAfter(limit, fmt.Sprintf("%d bytes have not arrived within %s", size, formatDuration(limit)))
+		}
+		silence.Reset(b.silence)
+		c.received.Add(uint64(chunk))
+	})
+	if whole != nil {
+		whole.Stop()
+	}
+	if err != nil {
+		return nil, 0, blobError(ctx, b, err, p.dialErr(), stream.Trailer())
+	}
+	return blob, time.Since(start), nil
+}
+
+// Received returns the number of bytes of blobs received so far.
+func (c *Client) Received() uint64 { return c.received.Load() }
+
+// receiveBlob reads a stream to its end. progress is called with the announced size and the length of each chunk. Another
+// size than the announced one is an error.
+func receiveBlob(stream grpc.ClientStream, limit int64, progress func(size int64, chunk int)) ([]byte, error) {
+	head, err := stream.Header()
+	if err != nil {
+		return nil, err
+	}
+	size, announced := blobSize(head)
+	if announced && size > limit {
+		return nil, status.Errorf(codes.FailedPrecondition, "the blob has %d bytes, at most %d allowed", size, limit)
+	}
+	progress(size, 0)
+	blob := make([]byte, 0, min(size, 64<<20))
+	for {
+		var m message
+		if err := stream.RecvMsg(&m); err == io.EOF && announced && int64(len(blob)) == size {
+			return blob, nil
+		} else if err == io.EOF {
+			return nil, status.Errorf(codes.DataLoss, "the blob has %d bytes, but ended after %d", size, len(blob))
+		} else if err != nil {
+			return nil, err
+		}
+		progress(size, m.buf.Len())
+		blob = append(blob, m.buf.ReadOnlyData()...)
+		m.buf.Free()
+		if int64(len(blob)) > size {
+			return nil, status.Errorf(codes.DataLoss, "the blob has %d bytes, but %d were received", size, len(blob))
+		}
+	}
+}
+
+// blobSize returns the announced size of a blob. There is none if the node has refused.
+func blobSize(head metadata.MD) (size int64, ok bool) {
+	v := head.Get(sizeKey)
+	if len(v) != 1 {
+		return 0, false
+	}
+	size, err := strconv.ParseInt(v[0], 10, 64)
+	return max(size, 0), err == nil && size >= 0
+}
+
+// blobError classifies err, unless receive itself has cancelled the call with an error.
+func blobError(ctx context.Context, b blobCall, err, dialErr error, trailer metadata.MD) error {
+	if cause, ok := context.Cause(ctx).(*Error); ok {
+		return cause
+	}
+	if st, ok := status.FromError(err); ok && st.Code() == codes.NotFound {
+		return fmt.Errorf("rpc: %s %s: %s: %w", b.op, b.addr, st.Message(), fs.ErrNotExist)
+	}
+	return classify(b.op, b.addr, err, dialErr, trailer)
+}
+
+// sendBlob sends a blob, given in parts, in chunks that are not copied. It returns when gRPC has released the last one. It
+// reports each chunk to t, if that is not nil.
+func sendBlob(stream grpc.ServerStream, t *dataCaller, parts ...[]byte) error {
+	left := 0
+	for _, p := range parts {
+		left += len(p)
+	}
+	if err := stream.SetHeader(metadata.Pairs(sizeKey, strconv.Itoa(left))); err != nil {
+		return err
+	}
+	for _, p := range parts {
+		for c := range slices.Chunk(p, blobChunk) {
+			m := newMessage(c)
+			if left -= len(c); left == 0 {
+				m = trackedMessage(c)
+			}
+			if err := stream.SendMsg(m); err != nil {
+				return err
+			}
+			if t != nil {
+				t.tookChunk()
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,169 @@
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/experimental"
+
+	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/net/strangers"
+)
+
+// Sizes for links and bulk connections. Windows are static: gRPC's estimate starts at 64 KiB and grows by pings, which would
+// slow down the first seconds of every group.
+const (
+	streamWindow = 2 << 20
+	connWindow   = 4 << 20
+	wireBuffer   = 512 << 10
+	maxMessage   = 16 << 20 // greatest size, in bytes, of a segment with its head too
+)
+
+// connConfig describes a client connection.
+type connConfig struct {
+	addr    string
+	timeout time.Duration // of one attempt to connect
+	tls     *tls.Config
+	bulk    bool      // use large buffers
+	local   Transport // fastest transport allowed for a node of this machine
+
+	trustUser bool           // see ClientConfig
+	log       *strangers.Log // of nodes that refuse this one, or that it refuses; nil means none
+}
+
+// clientConn is a client connection that keeps the reason of a failed attempt, and can be closed at once.
+type clientConn struct {
+	cc *grpc.ClientConn
+	connConfig
+
+	mu      sync.Mutex
+	closed  bool
+	conn    net.Conn // the last one made
+	lastErr error    // of the last attempt to connect; nil after a success
+}
+
+// newClientConn returns a connection. It connects when it is used.
+func newClientConn(c connConfig) *clientConn {
+	conn := &clientConn{connConfig: c}
+	options := []grpc.DialOption{
+		grpc.WithContextDialer(conn.dial),
+		grpc.WithTransportCredentials(newCredentials(c.tls, c.local, c.trustUser, conn.failed)),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec()), grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: c.timeout}),
+		grpc.WithIdleTimeout(0),
+		grpc.WithDisableRetry(),
+		grpc.WithDisableServiceConfig(),
+	}
+	if c.bulk {
+		options = append(options,
+			grpc.WithInitialWindowSize(streamWindow), grpc.WithInitialConnWindowSize(connWindow),
+			grpc.WithReadBufferSize(wireBuffer), grpc.WithWriteBufferSize(wireBuffer),
+			experimental.WithBufferPool(bulkPool))
+	}
+	cc, err := grpc.NewClient("passthrough:///"+c.addr, options...)
+	if err != nil {
+		panic("rpc: " + err.Error()) // invalid options: nothing was dialed yet
+	}
+	conn.cc = cc
+	return conn
+}
+
+// dial connects, and keeps the result.
+func (c *clientConn) dial(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	conn, err := net.Conn(nil), samehost.ErrNotLocal
+	if c.local != TCP {
+		conn, err = samehost.Dial(ctx, c.resolve(ctx, addr), c.trusts)
+	}
+	if err != nil {
+		var d net.Dialer
+		conn, err = d.DialContext(ctx, "tcp", addr)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed && err == nil {
+		conn.Close()
+		return nil, net.ErrClosed
+	}
+	c.conn, c.lastErr = conn, err
+	return conn, err
+}
+
+// resolve returns the address of a host name if a unix socket would save TLS, since those of a machine are found by address.
+func (c *clientConn) resolve(ctx context.Context, addr string) string {
+	host, port, err := net.SplitHostPort(addr)
+	if _, named := netip.ParseAddr(host); err != nil || named == nil || !c.trustUser {
+		return addr
+	}
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if i := slices.IndexFunc(ips, func(ip netip.Addr) bool { return samehost.IsLocal(ip.Unmap()) }); err == nil && i >= 0 {
+		return net.JoinHostPort(ips[i].Unmap().String(), port)
+	}
+	return addr
+}
+
+// trusts reports whether to use a unix socket of a user instead of TCP. With trustUser, it must be one that trusts this process,
+// too, as unix sockets aren't encrypted then. Root may ask everybody's nodes if it has no secret.
+func (c *clientConn) trusts(p samehost.Peer) bool {
+	self := os.Geteuid()
+	if c.trustUser {
+		return (p.UID == self || self == 0 && c.tls == nil) && p.SameContainer()
+	}
+	return p.UID == 0 || p.UID == self
+}
+
+// failed keeps why a connection that was made can't be used: the other end does not answer in time, or one end does not accept
+// the other, which is logged.
+func (c *clientConn) failed(err error) {
+	late := timedOut(err)
+	if !late {
+		err = &authError{err}
+	}
+	c.mu.Lock()
+	if !c.closed {
+		c.lastErr = err
+	}
+	c.mu.Unlock()
+	if late {
+		return
+	}
+	c.log.Add("a node can't be called", c.addr, err)
+}
+
+// close ends all calls and returns when the connection's goroutines have ended. It closes the socket first, since gRPC would
+// wait for up to five seconds for a peer that has stopped reading.
+func (c *clientConn) close() {
+	c.mu.Lock()
+	c.closed = true
+	if c.conn != nil {
+		c.conn.Close()
+	}
+	c.mu.Unlock()
+	c.cc.Close()
+}
+
+// isSameHost reports whether the last connection was to a node of this machine.
+func (c *clientConn) isSameHost() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.conn != nil && c.conn.RemoteAddr().Network() == "unix"
+}
+
+// dialErr returns the error of the last attempt to connect, net.ErrClosed after close.
+func (c *clientConn) dialErr() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
+	}
+	return c.lastErr
+}

@@ -1,0 +1,121 @@
+package rpc
+
+import (
+	"time"
+
+	"google.golang.org/grpc/mem"
+
+	"github.com/dlnode/dlnode/allreduce"
+)
+
+// Both ends measure a link when it has come up: the latency of a frame, and by how much further frames and bytes
+// increase it. Ops may be in progress meanwhile, so the least of several times counts.
+const (
+	pingSteps   = 5 // one small frame each
+	burstSteps  = 3 // burstFrames small frames each
+	burstFrames = 8 // of which only the last is answered
+	bulkSteps   = 4 // one frame of bulkBytes each
+	bulkBytes   = 256 << 10
+	slowBulk    = int64(50 * time.Millisecond) // a bulk frame that takes longer is the last: more would delay the first step
+)
+
+// zeros is the payload of a large probe. It must not change.
+var zeros = make([]byte, bulkBytes)
+
+// measurement is the state of measuring one link. The link's reader uses it, with the group's lock held.
+type measurement struct {
+	step      int                // pings, then bursts, then bulk frames
+	started   int64              // time when the step began; 0 at the end
+	roundTrip int64              // least time of a ping, in nanoseconds
+	burst     int64              // least time of a burst
+	bulk      int64              // least time of a bulk frame
+	cost      allreduce.LinkCost // the result
+}
+
+// measure starts the next step.
+func (l *link) measure() {
+	l.g.move(func() {
+		b := &l.measurement
+		b.started = l.g.activity.now()
+		f := allreduce.Frame{Fence: l.g.cfg.Group.Config.Fence, Kind: allreduce.Probe, Segment: uint32(b.step)}
+		switch {
+		case b.step < pingSteps:
+			l.queue.addSmall(f)
+		case b.step < pingSteps+burstSteps:
+			silent := f
+			silent.Chunk = 1
+			for range burstFrames - 1 {
+				l.queue.addSmall(silent)
+			}
+			l.queue.addSmall(f)
+		default:
+			f.Payload = zeros
+			l.queue.addLarge(f, mem.SliceBuffer(zeros))
+		}
+	})
+}
+
+// receiveProbe answers a probe, or processes an answer.
+func (l *link) receiveProbe(f allreduce.Frame) {
+	l.activity.lastReceived.Store(l.g.activity.now())
+	b := &l.measurement
+	switch {
+	case f.Kind == allreduce.Probe && f.Chunk == 0:
+		l.queue.addSmall(allreduce.Frame{Fence: f.Fence, Kind: allreduce.Echo, Segment: f.Segment})
+	case f.Kind == allreduce.Echo && int(f.Segment) == b.step && b.started != 0:
+		l.stepDone(l.g.activity.now() - b.started)
+	}
+}
+
+// stepDone records the time of a step.
+func (l *link) stepDone(took int64) {
+	b := &l.measurement
+	switch {
+	case b.step < pingSteps:
+		least(&b.roundTrip, took)
+	case b.step < pingSteps+burstSteps:
+		least(&b.burst, took)
+	default:
+		least(&b.bulk, took)
+	}
+	if b.enough() {
+		b.started = 0
+		b.cost = b.result()
+		l.g.measured(l.rank, b.cost)
+		return
+	}
+	b.step++
+	l.nextDue = true
+}
+
+// enough reports whether the step that is done is the last one.
+func (b *measurement) enough() bool {
+	return b.step == pingSteps+burstSteps+bulkSteps-1 || b.bulk > slowBulk
+}
+
+// least sets t to the lesser time; 0 means none.
+func least(t *int64, took int64) {
+	if *t == 0 || took < *t {
+		*t = took
+	}
+}
+
+// result computes the costs. The cost of a further frame is at most the latency, since a larger value is a preemption. If
+// bulk frames were no slower than pings, Beta is 0, which means not known.
+func (b *measurement) result() allreduce.LinkCost {
+	alpha := max(b.roundTrip/2, 1)
+	frame := min(max(b.burst-b.roundTrip, 0)/(burstFrames-1), alpha)
+	beta := max(b.bulk-b.roundTrip, 0) * (1 << 20) / bulkBytes
+	return allreduce.LinkCost{Alpha: time.Duration(alpha), Frame: time.Duration(frame), Beta: time.Duration(beta)}
+}
+
+// measured updates this member's Model with the cost of one more link.
+func (g *Group) measured(rank int, l allreduce.LinkCost) {
+	c := g.cfg.Group.Config
+	costs := &g.near
+	if c.Zones != nil && c.Zones[rank] != c.Zones[c.Rank] {
+		costs = &g.far
+	}
+	costs.Alpha, costs.Frame, costs.Beta = max(costs.Alpha, l.Alpha), max(costs.Frame, l.Frame), max(costs.Beta, l.Beta)
+	g.machine.SetModel(allreduce.NewModel(g.near, g.far))
+}

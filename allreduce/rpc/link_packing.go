@@ -1,0 +1,168 @@
+package rpc
+
+import (
+	"net"
+	"time"
+
+	"google.golang.org/grpc/mem"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/packing"
+	"github.com/dlnode/dlnode/internal/net/sockopt"
+)
+
+// Packing says which large frames to pack.
+type Packing uint8
+
+// The values of Packing.
+const (
+	PackIfItPays Packing = iota // on links where it saves more time than it takes
+	PackNever
+	PackAlways
+)
+
+// sampled is the number of large frames after which one is packed as a test, even if packing did not pay before.
+const sampled = 64
+
+// packer measures what packing is worth. The group's lock guards it.
+type packer struct {
+	frames int     // large frames so far
+	speed  float64 // of packing, in bytes a second: the best of late, since slower ones were disturbed
+	ratio  float64 // recent average of packed by raw bytes; 0 if not known
+
+	// The same for the Huffman code, which only quantized vectors can have.
+	coder      packing.Coder
+	codedTime  float64 // recent average of the seconds for a raw byte
+	codedRatio float64 // 1 if the last frame that was tried could not be coded
+	link       float64 // bytes a second of the link that shouldPack last decided for; 0 if not known
+}
+
+// packerFor returns the packer for frames of this kind.
+func (g *Group) packerFor(f allreduce.Frame) *packer {
+	if f.Kind == allreduce.Gather {
+		return &g.packers[1]
+	}
+	return &g.packers[0]
+}
+
+// shouldPack decides whether to pack the next large frame for a peer. Within a machine packing takes CPU time from
+// sending, so frames are packed only if they have to be encrypted, which takes even longer. On a link that has not been
+// measured yet all frames are packed, since the other choice costs more if the link is slow.
+func (g *Group) shouldPack(l *link, packer *packer) bool {
+	packer.link = 0
+	switch {
+	case g.cfg.Packing != PackIfItPays:
+		return g.cfg.Packing == PackAlways
+	case l.local && (g.cfg.TLS == nil || l.trusted):
+		return false
+	case l.local:
+		packer.link = encryptionSpeed()
+		return packer.pays(packer.link)
+	}
+	bytesPerSecond := l.load.rate(l.socket)
+	if beta := l.measurement.cost.Beta; beta > 0 && bytesPerSecond == 0 {
+		bytesPerSecond = float64(1<<20) / beta.Seconds()
+	} else if bytesPerSecond == 0 && g.sameHost(l.rank) {
+		return false
+	}
+	packer.link = bytesPerSecond
+	return packer.pays(bytesPerSecond)
+}
+
+// rateMeter reads from the system what a link carries under load. That may be far less than was measured on the idle
+// link, which lets a burst pass at first.
+type rateMeter struct {
+	calls          int
+	bytesPerSecond float64 // 0 if not known
+}
+
+// rateEvery is the number of large frames between two queries of the system.
+const rateEvery = 16
+
+// rate returns the bytes a second for the next large frame, 0 if they are not known.
+func (m *rateMeter) rate(c net.Conn) float64 {
+	if m.calls%rateEvery == 0 && c != nil {
+		m.bytesPerSecond = sockopt.DeliveryRate(c)
+	}
+	m.calls++
+	return m.bytesPerSecond
+}
+
+// sameHost reports whether a member has the same IP address as this one.
+func (g *Group) sameHost(rank int) bool {
+	host := func(rank int) string {
+		h, _, err := net.SplitHostPort(g.cfg.Addrs[rank])
+		if err != nil {
+			return "" // not a network address
+		}
+		return h
+	}
+	return host(rank) == host(g.cfg.Group.Config.Rank)
+}
+
+// pays reports whether to pack the next frame for a link with so many bytes a second, 0 if they are not known. It is true
+// as long as there is nothing to decide by, and for one of sampled frames.
+func (p *packer) pays(link float64) bool {
+	if p.ratio == 0 || p.frames%sampled == 0 {
+		return true
+	}
+	return packing.Pays(packing.Speeds{Link: link, Pack: p.speed, Unpack: p.speed}, p.ratio)
+}
+
+// learn records how long packing took, and the bytes before and after.
+func (p *packer) learn(raw, packed float64, took time.Duration) {
+	average(&p.ratio, packed/raw)
+	p.speed = max(0.99*p.speed, raw/max(took.Seconds(), 1e-9))
+}
+
+// average updates a moving average.
+func average(mean *float64, x float64) {
+	if *mean == 0 {
+		*mean = x
+	}
+	*mean += (x - *mean) / 8
+}
+
+// pack returns a packed frame, and the buffer that its payload is in.
+func (p *packer) pack(f allreduce.Frame) (allreduce.Frame, mem.Buffer) {
+	start := time.Now()
+	if f.Encoding == allreduce.Short {
+		long := bulkPool.Get(f.RawSize())
+		defer bulkPool.Put(long)
+		f = f.Lengthen(*long)
+	}
+	buf := bulkPool.Get(f.PackedSize())
+	packed, ok := p.code(f, (*buf)[:0])
+	if !ok {
+		var err error
+		if packed, err = f.Pack((*buf)[:0]); err != nil {
+			panic("rpc: " + err.Error())
+		}
+		p.learn(float64(f.RawSize()), float64(len(packed.Payload)), time.Since(start))
+	}
+	*buf = packed.Payload
+	return packed, mem.NewBuffer(buf, bulkPool)
+}
+
+// code returns a Raw frame with a Huffman code, if that is possible and saves more time than plain packing. One of sampled frames
+// is packed plainly and the next one coded, whatever has paid so far.
+func (p *packer) code(f allreduce.Frame, buf []byte) (coded allreduce.Frame, ok bool) {
+	switch turn := p.frames % sampled; {
+	case p.ratio == 0 || turn == 0:
+		return f, false
+	case p.codedRatio == 0 || turn == 1:
+	case !packing.Pays(packing.Speeds{Link: p.link, Pack: 1 / p.codedTime, Unpack: 2 / p.codedTime}, 1-(p.ratio-p.codedRatio)):
+		return f, false
+	}
+	start, raw := time.Now(), float64(f.RawSize())
+	if coded, ok = f.Code(&p.coder, buf); !ok {
+		p.codedRatio = 1
+		return f, false
+	}
+	if p.codedRatio == 1 {
+		p.codedRatio = 0
+	}
+	average(&p.codedRatio, float64(len(coded.Payload))/raw)
+	average(&p.codedTime, max(time.Since(start).Seconds(), 1e-9)/raw)
+	return coded, true
+}

@@ -1,0 +1,298 @@
+package rpc
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc/mem"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/net/samehost"
+)
+
+const (
+	// smallFrame is the greatest payload, in bytes, that is copied. Several small frames share a message.
+	smallFrame = 8 << 10
+	// smallShared is that of a link with shared memory, so that messages fit its mailbox. It can't be less: see inPlace.
+	smallShared = 1 << 10
+	// smallMessage is the greatest size of such a message.
+	smallMessage = 32 << 10
+	// directLimit is the greatest number of bytes in use by gRPC at which a message is sent without the link's goroutine.
+	directLimit = 32 << 10
+)
+
+// outgoing is a message to send. Either small or payload is set.
+type outgoing struct {
+	small   *[]byte         // small frames, one after another, in memory of newSmallMessage
+	large   allreduce.Frame // a large frame
+	payload mem.Buffer      // the payload of large, in place
+	frames  int
+	bytes   int // of payload
+}
+
+// sendQueue has the messages for one peer. A small message is sent at once by the goroutine that has caused it, if no
+// other one is sending; the rest is sent by the link's own goroutine.
+//
+// The queue needs no bound: a rank sends at most 12 bytes per element to a peer. With a bound, all ranks could block
+// each other, each waiting to send and none receiving.
+//
+// The goroutine that sends at once may be the node's main loop or the reader of another link, so it must not be blocked
+// by a peer that has stopped reading. gRPC blocks a sender only if the stream's quota is used up: 64 KiB, less what has
+// not been written of earlier messages. That is never more than inUse, since a buffer is released after it has been
+// written, but for the one empty message that wakes the reader of a mailbox. So with at most directLimit bytes in use and no other sender, SendMsg does not block.
+type sendQueue struct {
+	mu       sync.Mutex
+	idle     *sync.Cond // signalled when sending becomes false
+	stream   stream     // nil until the link is up
+	messages []outgoing
+	sending  bool // a goroutine is sending
+	closed   bool // new messages are dropped
+	spare    []outgoing
+
+	inUse atomic.Int64 // bytes of messages that gRPC has not released
+
+	wakeup chan struct{} // holds a token if the link's goroutine has something to do
+}
+
+func newSendQueue() *sendQueue {
+	q := &sendQueue{wakeup: make(chan struct{}, 1)}
+	q.idle = sync.NewCond(&q.mu)
+	return q
+}
+
+// newSmallMessage returns a message without frames, with room for one with a payload of n bytes.
+func newSmallMessage(n int) *[]byte {
+	b := bulkPool.Get(max(minPooled, messagePad+allreduce.FrameOverhead+n))
+	*b = (*b)[:messagePad]
+	clear(*b)
+	return b
+}
+
+// copies reports whether a frame is small.
+func (l *link) copies(f allreduce.Frame) bool {
+	most := smallFrame
+	if l.memory != nil {
+		most = smallShared
+	}
+	return f.Kind == allreduce.Header || len(f.Payload) <= most
+}
+
+// addSmall copies a small frame into the last message, or into a new one.
+func (q *sendQueue) addSmall(f allreduce.Frame) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		return
+	}
+	n := len(q.messages)
+	if n == 0 || q.messages[n-1].small == nil || len(*q.messages[n-1].small)+8+allreduce.FrameOverhead+len(f.Payload) > smallMessage {
+		q.messages = append(q.messages, outgoing{small: newSmallMessage(len(f.Payload))})
+		n++
+	}
+	p := &q.messages[n-1]
+	b := append(*p.small, make([]byte, (messagePad-len(*p.small))&7)...)
+	*p.small = f.Append(b)
+	if f.Kind < allreduce.Probe {
+		p.frames++
+		p.bytes += len(f.Payload)
+	}
+}
+
+// addLarge adds a large frame. The payload is freed once it is sent.
+func (q *sendQueue) addLarge(f allreduce.Frame, payload mem.Buffer) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		payload.Free()
+		return
+	}
+	c := outgoing{large: f, payload: payload}
+	if f.Kind < allreduce.Probe {
+		c.frames, c.bytes = 1, f.RawSize()
+	}
+	q.messages = append(q.messages, c)
+}
+
+// start is called when the link is up.
+func (q *sendQueue) start(s stream) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.stream = s
+}
+
+// flush sends a small message at once, or wakes the link's goroutine for all other cases.
+func (q *sendQueue) flush(l *link) {
+	q.mu.Lock()
+	if len(q.messages) == 0 || q.stream == nil || q.sending || q.closed {
+		q.mu.Unlock()
+		return
+	}
+	if len(q.messages) > 1 || q.messages[0].small == nil || q.inUse.Load()+int64(messagePrefix+len(*q.messages[0].small)) > directLimit {
+		q.mu.Unlock()
+		notify(q.wakeup)
+		return
+	}
+	one := q.messages[0]
+	q.messages = q.messages[:0]
+	q.sending = true
+	q.mu.Unlock()
+	one.send(l, q.stream)
+	if q.done() {
+		notify(q.wakeup)
+	}
+}
+
+// done is called after sending. It reports whether there is more to send.
+func (q *sendQueue) done() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.sending = false
+	q.idle.Broadcast()
+	return len(q.messages) > 0
+}
+
+// sendAll sends all messages. It ignores errors, since the reader notices a broken stream.
+func (q *sendQueue) sendAll(l *link) {
+	for {
+		q.mu.Lock()
+		if q.sending || q.closed || len(q.messages) == 0 {
+			q.mu.Unlock()
+			return
+		}
+		some := q.messages
+		q.messages, q.spare = q.spare[:0], some
+		q.sending = true
+		q.mu.Unlock()
+		for i := range some {
+			if isClosed(l.g.ending) {
+				some[i].drop()
+			} else {
+				some[i].send(l, q.stream)
+			}
+		}
+		clear(some)
+		q.done()
+	}
+}
+
+// close makes the queue drop further messages, and returns when no goroutine is sending.
+func (q *sendQueue) close() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.closed = true; q.sending; {
+		q.idle.Wait()
+	}
+}
+
+// drop frees the messages that were not sent.
+func (q *sendQueue) drop() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.closed = true
+	for i := range q.messages {
+		q.messages[i].drop()
+	}
+	q.messages = nil
+}
+
+func (c *outgoing) drop() {
+	if c.payload != nil {
+		c.payload.Free()
+	}
+}
+
+// send passes a message to gRPC.
+func (c *outgoing) send(l *link, s stream) {
+	l.activity.sendStarted.Store(l.g.activity.now())
+	if c.payload != nil {
+		c.toSharedMemory(l)
+	}
+	if c.payload != nil && c.large.Encoding == allreduce.Short {
+		c.lengthen()
+	}
+	if c.payload == nil && l.post(frames(*c.small), s) {
+		bulkPool.Put(c.small)
+		l.activity.sent(&l.g.activity, c.frames, c.bytes)
+		return
+	}
+	l.streamSent++
+	var m message
+	if c.payload == nil {
+		m.bufs = mem.BufferSlice{l.queue.buffer(c.small, len(*c.small), nil)}
+	} else {
+		head := c.large.AppendHead(make([]byte, messagePad, messagePad+allreduce.FrameOverhead))
+		payload := c.payload.ReadOnlyData()
+		m.bufs = mem.BufferSlice{mem.SliceBuffer(head), l.queue.buffer(&payload, len(head)+len(payload), c.payload)}
+	}
+	if s.SendMsg(&m) == nil {
+		l.activity.sent(&l.g.activity, c.frames, c.bytes)
+	}
+}
+
+// post puts a message into the mailbox of the link, if possible.
+func (l *link) post(message []byte, s stream) bool {
+	if l.memory == nil {
+		return false
+	}
+	posted, wake := l.memory.Post(message, l.streamSent)
+	if wake {
+		_ = s.SendMsg(newMessage(make([]byte, messagePad))) // the reader notices a broken stream
+	}
+	return posted
+}
+
+// sentBuffer is the pool to which gRPC returns the last buffer of a message, after all others.
+type sentBuffer struct {
+	queue   *sendQueue
+	bytes   int64
+	payload mem.Buffer // what the buffer is part of; nil if it is from bulkPool
+}
+
+// buffer returns the last buffer of a message with so many bytes in all.
+func (q *sendQueue) buffer(last *[]byte, bytes int, payload mem.Buffer) mem.Buffer {
+	b := &sentBuffer{q, int64(messagePrefix + bytes), payload}
+	q.inUse.Add(b.bytes)
+	return mem.NewBuffer(last, b)
+}
+
+// Get implements mem.BufferPool. It is never called.
+func (b *sentBuffer) Get(int) *[]byte { panic("rpc: no memory to give") }
+
+// Put implements mem.BufferPool.
+func (b *sentBuffer) Put(buf *[]byte) {
+	b.queue.inUse.Add(-b.bytes)
+	if b.payload != nil {
+		b.payload.Free()
+	} else {
+		bulkPool.Put(buf)
+	}
+}
+
+// lengthen replaces a Short payload, which only shared memory can have, by a Raw one.
+func (c *outgoing) lengthen() {
+	long := bulkPool.Get(c.large.RawSize())
+	c.large = c.large.Lengthen(*long)
+	c.payload.Free()
+	c.payload = mem.NewBuffer(long, bulkPool)
+}
+
+// toSharedMemory copies a payload to the memory that both ends share, if possible, and replaces the message by a small
+// one with its place.
+func (c *outgoing) toSharedMemory(l *link) {
+	f := c.large
+	if l.memory == nil || f.Encoding == allreduce.Packed || !samehost.Fits(len(f.Payload)) {
+		return
+	}
+	encoding, place, ok, err := l.memory.PutFrame(f)
+	if err != nil {
+		l.update(func(m *allreduce.Group) { m.Protocol(l.rank, err) })
+	}
+	if !ok {
+		return
+	}
+	c.payload.Free()
+	c.payload = nil
+	f.Encoding, f.Payload = encoding, place[:]
+	c.small = newSmallMessage(samehost.RefBytes)
+	*c.small = f.Append(*c.small)
+}

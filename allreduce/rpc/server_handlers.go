@@ -1,0 +1,152 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+)
+
+// service implements the generated interface for a Server. Every refusal has this node's generation with it.
+type service struct {
+	nodepb.UnimplementedNodeServer
+	server *Server
+}
+
+var errNoHandler = errors.New("this node does not answer such calls")
+
+func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Receipt, error) {
+	e := Envelope{From: m.GetFrom(), Payload: m.GetPayload()}
+	if len(m.GetTrajectory()) != len(e.Trajectory) || len(m.GetView()) != len(e.View) {
+		return nil, s.rejectCall(ctx, errors.New("malformed envelope"))
+	}
+	copy(e.Trajectory[:], m.GetTrajectory())
+	copy(e.View[:], m.GetView())
+	if s.server.cfg.Handlers.Deliver == nil {
+		return nil, s.rejectCall(ctx, errNoHandler)
+	}
+	receipt, err := s.server.cfg.Handlers.Deliver(ctx, e)
+	return &nodepb.Receipt{Payload: receipt}, s.rejectCall(ctx, err)
+}
+
+func (s *service) Ping(ctx context.Context, m *nodepb.PingRequest) (*nodepb.PingReply, error) {
+	if s.server.cfg.Handlers.Ping == nil {
+		return nil, s.rejectCall(ctx, errNoHandler)
+	}
+	payload, err := s.server.cfg.Handlers.Ping(ctx, m.GetIncarnation())
+	return &nodepb.PingReply{Payload: payload}, s.rejectCall(ctx, err)
+}
+
+func (s *service) Describe(ctx context.Context, _ *nodepb.DescribeRequest) (*nodepb.Description, error) {
+	if s.server.cfg.Handlers.Describe == nil {
+		return nil, s.rejectCall(ctx, errNoHandler)
+	}
+	payload, err := s.server.cfg.Handlers.Describe(ctx)
+	return &nodepb.Description{Payload: payload}, s.rejectCall(ctx, err)
+}
+
+func (s *service) Status(ctx context.Context, _ *nodepb.StatusRequest) (*nodepb.StatusReply, error) {
+	if s.server.cfg.Handlers.Status == nil {
+		return nil, s.rejectCall(ctx, errNoHandler)
+	}
+	page, err := s.server.cfg.Handlers.Status(ctx)
+	return &nodepb.StatusReply{Json: page}, s.rejectCall(ctx, err)
+}
+
+func (s *service) Fetch(m *nodepb.FetchRequest, stream grpc.ServerStreamingServer[nodepb.Raw]) error {
+	r := FetchRequest{Transition: m.GetTransition()}
+	if len(m.GetView()) != len(r.View) {
+		return s.rejectStream(stream, errors.New("malformed request"))
+	}
+	copy(r.View[:], m.GetView())
+	if s.server.cfg.Handlers.Fetch == nil {
+		return s.rejectStream(stream, errNoHandler)
+	}
+	blob, err := s.server.cfg.Handlers.Fetch(stream.Context(), r)
+	if err != nil {
+		return s.rejectStream(stream, err)
+	}
+	return sendBlob(stream, nil, blob)
+}
+
+// Ring serves a link that another member has opened, until the group ends. If the group is not started here yet, it waits,
+// since members learn of a view one after another.
+func (s *service) Ring(stream grpc.BidiStreamingServer[nodepb.Raw, nodepb.Raw]) error {
+	fence, from, err := caller(stream.Context())
+	if err != nil {
+		return s.rejectStream(stream, err)
+	}
+	g, note := s.server.groups.wait(stream.Context(), fence, s.server.cfg.GroupWait)
+	if note != nil {
+		return sendNote(stream, fence, *note)
+	}
+	if g == nil {
+		return s.rejectStream(stream, fmt.Errorf("this node has no group of view %v", fence))
+	}
+	if err := g.serve(from, stream); err != nil {
+		return s.rejectStream(stream, err)
+	}
+	return nil
+}
+
+// caller returns the sender and the view of a link's stream.
+func caller(ctx context.Context) (fence allreduce.Fence, from string, err error) {
+	md, _ := metadata.FromIncomingContext(ctx)
+	f, id := md.Get(fenceKey), md.Get(fromKey)
+	if len(f) != 1 || len(f[0]) != len(fence) || len(id) != 1 {
+		return fence, "", errors.New("the stream names no view or no sender")
+	}
+	return allreduce.Fence([]byte(f[0])), id[0], nil
+}
+
+// sendNote sends a closing note to the node that has opened a stream.
+func sendNote(stream grpc.ServerStream, fence allreduce.Fence, note allreduce.ClosingNote) error {
+	return stream.SendMsg(newMessage(closingMessage(fence, note)))
+}
+
+// closingMessage returns the last message of a link.
+func closingMessage(fence allreduce.Fence, note allreduce.ClosingNote) []byte {
+	return allreduce.Frame{Fence: fence, Kind: allreduce.Closing, Payload: note.Append(nil)}.Append(make([]byte, messagePad))
+}
+
+// rejectCall returns the answer to a unary call for a handler's error; nil stays nil.
+func (s *service) rejectCall(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if e := grpc.SetTrailer(ctx, s.generation()); e != nil {
+		return e
+	}
+	return rejection(err)
+}
+
+// rejectStream returns the end of a stream for an error.
+func (s *service) rejectStream(stream grpc.ServerStream, err error) error {
+	stream.SetTrailer(s.generation())
+	return rejection(err)
+}
+
+// rejection returns FailedPrecondition with the error's text, or the status for a cancelled or late call.
+func rejection(err error) error {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return status.FromContextError(err).Err()
+	}
+	return status.Error(codes.FailedPrecondition, err.Error())
+}
+
+// generation returns the metadata of a refusal.
+func (s *service) generation() metadata.MD {
+	var generation uint64
+	if s.server.cfg.Generation != nil {
+		generation = s.server.cfg.Generation()
+	}
+	return metadata.Pairs(generationKey, strconv.FormatUint(generation, 10))
+}

@@ -1,0 +1,40 @@
+//go:build !linux
+
+package samehost
+
+import (
+	"errors"
+	"net"
+)
+
+var errNoMemory = errors.New("shared memory needs Linux")
+
+// waker wakes the other end of a link.
+type waker struct{}
+
+func (waker) wait() bool { return false }
+func (waker) wake()      {}
+func (waker) interrupt() {}
+
+func (m *Memory) unmap() {}
+
+func Yield() {}
+
+// ClientHandshake shares nothing: there are no unix sockets between nodes here.
+func ClientHandshake(*net.UnixConn, bool) (m *Memory, noMemory, err error) {
+	return nil, errNoMemory, nil
+}
+
+// ServerHandshake shares nothing either.
+func ServerHandshake(*net.UnixConn, bool) (m *Memory, noMemory, err error) {
+	return nil, errNoMemory, nil
+}
+
+// Peer has no fields here, and its functions are never called: there are no abstract sockets.
+type Peer struct{ UID int }
+
+func IsTrusted(*net.UnixConn) bool { return false }
+
+func PeerOf(*net.UnixConn) Peer { return Peer{-1} }
+
+func (Peer) SameContainer() bool { return false }

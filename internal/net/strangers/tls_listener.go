@@ -1,0 +1,133 @@
+package strangers
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/net/sockopt"
+)
+
+// TLSListener is the listener of a server with TLS. It keeps connections from gRPC until their callers have begun a handshake, so a
+// caller that says nothing, or rubbish, costs a goroutine for a while and no more. See Gate for their number.
+type TLSListener struct {
+	net.Listener
+	gate    *Gate
+	log     *Log
+	timeout time.Duration // for the first bytes
+
+	ready   chan net.Conn
+	closed  chan struct{}
+	once    sync.Once
+	err     error // of Accept; set before ended is closed
+	ended   chan struct{}
+	waiting sync.WaitGroup
+}
+
+func NewTLSListener(inner net.Listener, log *Log, timeout time.Duration) *TLSListener {
+	l := &TLSListener{
+		Listener: inner, gate: NewGate(), log: log, timeout: timeout,
+		ready: make(chan net.Conn), closed: make(chan struct{}), ended: make(chan struct{}),
+	}
+	sockopt.DeferAccept(inner, 30*time.Second)
+	go l.acceptLoop()
+	return l
+}
+
+// acceptLoop accepts connections until the listener fails.
+func (l *TLSListener) acceptLoop() {
+	defer close(l.ended)
+	for {
+		l.gate.Pace()
+		raw, err := l.Listener.Accept()
+		if isTemporary(err) {
+			time.Sleep(10 * time.Millisecond) // too many open files
+			continue
+		}
+		if err != nil {
+			l.err = err
+			return
+		}
+		if c, err := l.gate.Enter(raw); err == nil {
+			l.waiting.Go(func() { l.screen(c) })
+		}
+	}
+}
+
+// isTemporary reports whether Accept may succeed later.
+func isTemporary(err error) bool {
+	t, ok := err.(interface{ Temporary() bool })
+	return ok && t.Temporary()
+}
+
+// screen passes a connection to gRPC when the caller has begun a handshake of TLS.
+func (l *TLSListener) screen(c *Conn) {
+	_ = c.SetReadDeadline(time.Now().Add(l.timeout)) // an error appears in Read
+	first := make([]byte, 64)
+	n, err := c.Read(first)
+	if err != nil {
+		c.Close() // said nothing, as the probe of a load balancer
+		return
+	}
+	if first[0] != 22 { // not a handshake
+		l.log.Add("refused a caller", c.RemoteAddr().String(), errPlaintext)
+		if bytes.HasPrefix(first[:n], []byte("PRI ")) { // HTTP/2: a dlnode without a secret
+			c.Reject(TLSRequired)
+		} else {
+			c.Fail()
+		}
+		return
+	}
+	select {
+	case l.ready <- &TLSConn{c, first[:n]}:
+	case <-l.closed:
+		c.Close()
+	}
+}
+
+// Accept implements net.Listener.
+func (l *TLSListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.ready:
+		return c, nil
+	case <-l.ended:
+		return nil, l.err
+	}
+}
+
+// Close implements net.Listener. It does not wait for callers that say nothing; Wait does.
+func (l *TLSListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return l.Listener.Close()
+}
+
+// Wait closes the connections that gRPC has not got, and returns when their goroutines have ended.
+func (l *TLSListener) Wait() {
+	<-l.ended
+	l.gate.Close()
+	l.waiting.Wait()
+}
+
+// TLSConn is a connection whose first bytes have been read.
+type TLSConn struct {
+	*Conn
+	unread []byte
+}
+
+// Read implements net.Conn.
+func (a *TLSConn) Read(b []byte) (int, error) {
+	if len(a.unread) > 0 {
+		n := copy(b, a.unread)
+		a.unread = a.unread[n:]
+		return n, nil
+	}
+	return a.Conn.Read(b)
+}
+
+// TLSRequired is what a server with TLS answers to a caller without: an alert of TLS (certificate_required). No server without TLS
+// begins like that.
+var TLSRequired = []byte{21, 3, 3, 0, 2, 2, 116}
+
+var errPlaintext = errors.New("it does not encrypt: it has no secret, or is not dlnode")
