@@ -4,13 +4,13 @@ package rundir
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/gofrs/flock"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // lockName is the name of the locked file. It stays when the lock is released, because a process that
@@ -19,7 +19,7 @@ const lockName = ".lock"
 
 // Lock is held by the process that uses a run directory. The system releases it when the process ends,
 // by kill -9 too.
-type Lock struct{ file *flock.Flock }
+type Lock struct{ file io.Closer }
 
 // InUseError is the error of Acquire for a directory that another process uses.
 type InUseError struct {
@@ -43,15 +43,15 @@ func Acquire(dir, what string) (*Lock, error) {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	path := filepath.Join(dir, lockName)
-	l := &Lock{flock.New(path, flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o644))}
-	locked, err := l.file.TryLock()
+	file, err := files.Lock(path, os.O_CREATE)
+	l := &Lock{file}
 	switch {
-	case errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.ENOLCK):
+	case errors.Is(err, errors.ErrUnsupported):
 		return l, nil
+	case errors.Is(err, files.ErrLocked):
+		return nil, &InUseError{dir, readHolder(path)}
 	case err != nil:
 		return nil, fmt.Errorf("run directory: lock %s: %w", path, err)
-	case !locked:
-		return nil, &InUseError{dir, readHolder(path)}
 	}
 	if err := writeHolder(path, what); err != nil {
 		return nil, fmt.Errorf("run directory: %w", errors.Join(err, l.Release()))
@@ -60,7 +60,7 @@ func Acquire(dir, what string) (*Lock, error) {
 }
 
 // Release ends the lock. A second call does nothing.
-func (l *Lock) Release() error { return l.file.Unlock() }
+func (l *Lock) Release() error { return l.file.Close() }
 
 // Windows locks the first byte of the file against reading, so the holder stands behind it, in a field
 // of fixed length: no process has to shorten the file.

@@ -4,32 +4,29 @@ package files
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 )
 
-// Replace writes a file, which appears whole or not at all, also if the machine fails meanwhile. A process that is killed on
-// the way leaves a temporary file, which Sweep removes.
+// Replace writes a file atomically: it appears complete or not at all, even if the machine crashes. A process that is killed
+// during the write leaves a temporary file, which Sweep removes.
 func Replace(path string, text []byte) error {
-	f, err := create(path)
+	f, lock, err := create(path)
 	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
-		failed.Path = path // nobody knows the temporary file
+		failed.Path = path // the name of the temporary file means nothing to users
 	}
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Chmod(0o644), f.Sync())
-	if !canLock { // Windows renames no open file; elsewhere, it stays locked until it has its name
-		err = errors.Join(err, f.Close())
+	defer lock.Close() // after the rename
+	if _, err = f.Write(text); errors.Is(err, fs.ErrPermission) && lock.Close() == nil {
+		_, err = f.WriteAt(text, 0) // SMB makes locks mandatory for other descriptors: see flock(2)
 	}
-	if err == nil {
+	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
-	}
-	if canLock {
-		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
 		err = errors.Join(err, ignoreMissing(os.Remove(f.Name())))
@@ -37,37 +34,31 @@ func Replace(path string, text []byte) error {
 	return err
 }
 
-// create makes a temporary file for a path and locks it, so that Sweep sees that somebody writes it.
-func create(path string) (*os.File, error) {
+// create creates a temporary file for path and locks it, so that Sweep sees that it is in use.
+func create(path string) (*os.File, io.Closer, error) {
 	for {
 		f, err := os.CreateTemp(filepath.Dir(path), prefix(path)+"*"+suffix)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if err = TryLock(f); err == nil {
-			_, err = os.Lstat(f.Name())
-		} else if !errors.Is(err, ErrLocked) {
-			return f, nil // nobody can lock files here, so nobody sweeps
-		}
+		lock, err := LockTemp(f.Name())
 		if err == nil {
-			return f, nil
+			_, err = os.Lstat(f.Name())
 		}
-		if err = errors.Join(err, f.Close()); !errors.Is(err, ErrLocked) && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		} // else a Sweep took it before it was locked
+		if !errors.Is(err, ErrLocked) && !errors.Is(err, fs.ErrNotExist) {
+			return f, lock, nil // if the file cannot be locked, Sweep cannot lock and remove it either
+		}
+		_, _ = f.Close(), lock.Close() // a Sweep got to the file before it was locked
 	}
 }
 
-// Temporary files are called .NAME.DIGITS.part.
+// Temporary files are named .NAME.DIGITS.part.
 func prefix(path string) string { return "." + filepath.Base(path) + "." }
 
 const suffix = ".part"
 
 // Sweep removes the temporary files of a path that no process writes any more. Without locks, it removes none.
 func Sweep(path string) error {
-	if !canLock {
-		return nil
-	}
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
 		return ignoreMissing(err)
@@ -86,17 +77,13 @@ func Sweep(path string) error {
 }
 
 func removeUnlocked(path string) error {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	err = TryLock(f)
+	lock, err := LockTemp(path)
 	if err == nil {
 		err = os.Remove(path)
 	} else if errors.Is(err, ErrLocked) || errors.Is(err, errors.ErrUnsupported) {
 		err = nil
 	}
-	return errors.Join(err, f.Close())
+	return errors.Join(err, lock.Close())
 }
 
 // ignoreMissing returns err, and nil if a file is missing: another process may have removed it.

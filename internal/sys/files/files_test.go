@@ -45,7 +45,7 @@ func TestSweepRemovesOnlyWhatReplaceLeaves(t *testing.T) {
 	for _, e := range entries {
 		left = append(left, e.Name())
 	}
-	if want := []string{".a.gz.12.part", ".a.part", ".b.12.part", "a"}; err != nil || canLock && !slices.Equal(left, want) {
+	if want := []string{".a.gz.12.part", ".a.part", ".b.12.part", "a"}; err != nil || advisoryLocks && !slices.Equal(left, want) {
 		t.Errorf("%v are left (%v), want %v", left, err, want)
 	}
 }

@@ -1,0 +1,43 @@
+package files
+
+import (
+	"errors"
+	"io"
+	"os"
+	"runtime"
+	"syscall"
+
+	"github.com/gofrs/flock"
+)
+
+// ErrLocked means that another process, or another Lock call in this one, holds the lock.
+var ErrLocked = errors.New("locked by another process")
+
+// advisoryLocks is true on systems with flock(2). Other locks would block writing and renaming the file, or would be released
+// when any descriptor of the file is closed.
+const advisoryLocks = runtime.GOOS != "windows" && runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && runtime.GOOS != "aix"
+
+// Lock takes an exclusive lock on the file at path without waiting. flag is 0 or os.O_CREATE. Closing the result releases the
+// lock, as does the end of the process; closing it again, or after an error, does nothing.
+//
+// The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks.
+func Lock(path string, flag int) (io.Closer, error) {
+	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o644))
+	locked, err := l.TryLock()
+	switch {
+	case errors.Is(err, syscall.ENOLCK):
+		err = errors.ErrUnsupported
+	case err == nil && !locked:
+		err = ErrLocked
+	}
+	return l, err
+}
+
+// LockTemp is Lock for an existing temporary file, which the lock marks as in use. It needs advisory locks, and returns
+// errors.ErrUnsupported on systems without them.
+func LockTemp(path string) (io.Closer, error) {
+	if !advisoryLocks {
+		return io.NopCloser(nil), errors.ErrUnsupported
+	}
+	return Lock(path, 0)
+}
