@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// Model is what links cost, as measured by one rank. It has one byte for each of six numbers, on a logarithmic
-// scale, and travels in Header frames. All ranks choose the algorithm by the slowest values of all ranks, with
-// integer arithmetic only, so that they choose the same.
+// Model is the cost model of the links, as measured by one rank. It stores six values in one byte each, on a logarithmic scale,
+// and is sent in Header frames. All ranks choose the algorithm from the slowest values over all ranks, using only integer
+// arithmetic, so they make the same choice.
 //
 //	T = alpha · hops + frame · (frames of the busiest rank) + beta · (its bytes)
 //
-// A zero byte means that the number is not known. The top bits are flags.
+// A zero byte means that the value is unknown. The top bits are flags.
 type Model uint64
 
 // Flags of a Model.
 const (
 	linked  Model = 1 << 63 // all links of the rank are up
-	spreads Model = 1 << 62 // the rank knows spread chunks; see layout
+	spreads Model = 1 << 62 // the rank supports spread chunks; see layout
 
 	flags = linked | spreads
 )
 
-// LinkCost is what sending over a link takes.
+// LinkCost is the cost of sending over a link.
 type LinkCost struct {
 	Alpha time.Duration // latency of a small frame
 	Frame time.Duration // added by each further frame
@@ -45,7 +45,7 @@ func NewModel(near, far LinkCost) Model {
 // steps has the powers of 2^(1/8), times 256. A byte b means 2^(b/8) ns.
 var steps = [8]uint64{256, 279, 304, 332, 362, 395, 431, 470}
 
-// scaled returns the greatest byte that means no more than d, 0 if d is not positive.
+// scaled returns the largest byte that encodes at most d, 0 if d is not positive.
 func scaled(d time.Duration) byte {
 	if d <= 0 {
 		return 0
@@ -61,10 +61,10 @@ func scaled(d time.Duration) byte {
 	return max(b, 1)
 }
 
-// unscaled returns the nanoseconds that a byte means.
+// unscaled returns the nanoseconds that a byte encodes.
 func unscaled(b byte) uint64 { return steps[b&7] << (b >> 3) >> 8 }
 
-// slowest returns the greater of each number of two models.
+// slowest returns the element-wise maximum of two models.
 func slowest(a, b Model) (m Model) {
 	for i := 0; i < 48; i += 8 {
 		m |= max(a>>i&255, b>>i&255) << i
@@ -75,7 +75,7 @@ func slowest(a, b Model) (m Model) {
 // costs are those of one kind of link, near or far, in nanoseconds.
 type costs struct{ alpha, frame, beta uint64 }
 
-// link returns the near (at 0) or far (at 3) part of a model, with assumed values for what is not known.
+// link returns the near (at 0) or far (at 3) part of a model, with assumed values in place of unknown ones.
 func (m Model) link(at int) costs {
 	c := [3]uint64{uint64(assumed.Alpha), uint64(assumed.Frame), uint64(assumed.Beta)}
 	for i := range c {
@@ -86,7 +86,7 @@ func (m Model) link(at int) costs {
 	return costs{c[0], c[1], c[2]}
 }
 
-// time returns what work costs. It stays below 2^64 with the slowest link that a Model can describe and the
+// time returns the cost of work. It stays below 2^64 with the slowest link that a Model can describe and the
 // largest op.
 func (c costs) time(w Work) uint64 {
 	return c.alpha*w.Hops + c.frame*w.Frames + c.beta*(w.Bytes>>10)>>10
@@ -98,7 +98,7 @@ func (r *Reducer) SetModel(m Model) { r.ownModel = r.ownModel&flags | m&^flags }
 // Linked makes this rank report, from its next header on, that all of its links are up.
 func (r *Reducer) Linked() { r.ownModel |= linked }
 
-// Choose returns the algorithm of the next op if a is requested for it. Auto selects the cheapest one by the
+// Choose returns the algorithm that the next op uses if a is requested. Auto selects the cheapest one by the
 // Models that came with the headers of the last op. Until all links of all ranks are up, the result is Ring,
 // which needs links between neighbours only. All ranks get the same result.
 func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
@@ -120,7 +120,7 @@ func (r *Reducer) all(flag Model) bool {
 	return !slices.ContainsFunc(r.models, func(m Model) bool { return m&flag == 0 })
 }
 
-// Choose returns the algorithm that costs least.
+// Choose returns the cheapest algorithm.
 func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorithm {
 	best, least := Auto, ^uint64(0)
 	for _, a := range [...]Algorithm{Exchange, Direct, Ring, TwoLevel} {
@@ -134,7 +134,7 @@ func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorit
 	return best
 }
 
-// Work is what an op costs the busiest rank: hops in sequence, and the frames and bytes that it receives
+// Work is the cost of an op for the busiest rank: sequential hops, and the frames and bytes that it receives
 // while it sends as many.
 type Work struct{ Hops, Frames, Bytes uint64 }
 

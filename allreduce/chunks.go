@@ -7,8 +7,8 @@ package allreduce
 //	0 1 2 3 0 1 2 3 0 1 2 3    spread
 //
 // The gradient becomes ready from its end to its beginning. So the ranks would all send to one rank at first, whose link would
-// be the limit while the others are idle. If chunks are spread, all links are busy from the start. Then the lengths
-// of segments differ by at most one element, and those of chunks by at most one for each of their segments.
+// be the bottleneck while the others are idle. If chunks are spread, all links are busy from the start. Then the lengths of
+// segments differ by at most one element, and those of chunks by at most one for each of their segments.
 type layout struct {
 	n       int // elements
 	world   int // chunks
@@ -16,7 +16,7 @@ type layout struct {
 	spread  bool
 }
 
-// rounds returns the greatest number of segments of a chunk that is spread.
+// rounds returns the maximum number of segments of a chunk that is spread.
 func (l layout) rounds() int { return (l.n + l.world*l.segment - 1) / (l.world * l.segment) }
 
 // chunk returns the range of chunk c; it may be empty.

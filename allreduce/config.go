@@ -15,40 +15,40 @@ const (
 // MaxWorld is the largest world.
 const MaxWorld = 4096
 
-// Config describes one rank's place in a world. Every field but Rank is equal on all ranks.
+// Config configures one rank. Every field except Rank must be equal on all ranks.
 type Config struct {
 	Rank  int   // 0 to World-1
 	World int   // 1 to MaxWorld
 	Fence Fence // name of the view
 	Zones []int // zone of each rank; nil means that all are in one
 
-	// SegmentBytes is the payload of a full Reduce frame, in bytes, rounded down to whole float64; the
+	// SegmentBytes is the payload of a full Reduce frame, in bytes, rounded down to a multiple of 8; the
 	// Gather frame of the same segment has half of it. 0 means DefaultSegmentBytes.
 	SegmentBytes int
 
 	// MaxElements bounds len(Op.Vec). It also bounds the memory for frames that arrive before this rank has
-	// started their op: about 8 bytes an element from each peer. 0 means DefaultMaxElements.
+	// started their op: about 8 bytes per element from each peer. 0 means DefaultMaxElements.
 	MaxElements int
 
 	// MaxHeader bounds len(Op.Header), in bytes. 0 means DefaultMaxHeader.
 	MaxHeader int
 }
 
-// Validate returns an error about the first field that is out of its range, nil if there is none.
+// Validate returns an error for the first field that is out of range.
 func (c Config) Validate() error {
 	switch {
 	case c.World < 1 || c.World > MaxWorld:
-		return fmt.Errorf("allreduce: world size %d, 1 to %d allowed", c.World, MaxWorld)
+		return fmt.Errorf("allreduce: world size %d must be between 1 and %d", c.World, MaxWorld)
 	case c.Rank < 0 || c.Rank >= c.World:
-		return fmt.Errorf("allreduce: rank %d in a world of %d", c.Rank, c.World)
+		return fmt.Errorf("allreduce: rank %d is out of range for world size %d", c.Rank, c.World)
 	case c.Zones != nil && len(c.Zones) != c.World:
-		return fmt.Errorf("allreduce: zones of %d ranks in a world of %d", len(c.Zones), c.World)
+		return fmt.Errorf("allreduce: got %d zones for world size %d", len(c.Zones), c.World)
 	case c.SegmentBytes < 0 || c.SegmentBytes > 0 && c.SegmentBytes < 8 || c.SegmentBytes > math.MaxInt32:
-		return fmt.Errorf("allreduce: segments of %d bytes, 8 to %d allowed", c.SegmentBytes, math.MaxInt32)
+		return fmt.Errorf("allreduce: SegmentBytes %d must be between 8 and %d", c.SegmentBytes, math.MaxInt32)
 	case c.MaxElements < 0:
-		return fmt.Errorf("allreduce: at most %d elements", c.MaxElements)
+		return fmt.Errorf("allreduce: MaxElements %d is out of range", c.MaxElements)
 	case c.MaxHeader < 0 || c.MaxHeader > math.MaxInt32:
-		return fmt.Errorf("allreduce: headers of at most %d bytes, 0 to %d allowed", c.MaxHeader, math.MaxInt32)
+		return fmt.Errorf("allreduce: MaxHeader %d must be between 0 and %d", c.MaxHeader, math.MaxInt32)
 	}
 	return nil
 }

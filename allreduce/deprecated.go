@@ -5,7 +5,7 @@ package allreduce
 // Deprecated: use LinkCost.
 type Link = LinkCost
 
-// Tree stands for Ring.
+// Tree is treated as Ring.
 //
 // Deprecated: use Ring.
 const Tree Algorithm = 3

@@ -1,4 +1,5 @@
-// Package allreduce adds one vector per rank into one vector that all ranks get.
+// Package allreduce is the low-level implementation of the all-reduce; most users don't need it, since package train runs it
+// for them. An all-reduce sums one vector per rank and delivers the sum to every rank.
 //
 // It is pure: it has no network, clock or goroutine. A [Reducer] is a state machine that is called with events
 // ([Reducer.Start], [Reducer.Receive]) and emits the frames to send. A [Group] adds the links to its peers, and how
@@ -7,33 +8,32 @@
 //
 // # Schedules
 //
-// The summands are integers in float64 (package allreduce/exact), so every order and grouping gives the same bits.
-// Hence all algorithms are one machine with different data. Vectors are cut into chunks, chunks into segments, and
-// each chunk has a tree over the ranks ([Schedule]). Sums go up the tree, where each rank adds its own summand to
-// those of its children. The root owns the chunk: it converts the total to float32 once (Op.Finish) and sends the
-// result down the same tree. Chunks are spread over the vector, so that all links are busy from the first elements that
-// are ready.
+// The summands are integers in float64 (package allreduce/exact), so every order and grouping gives a bit-identical result.
+// Hence all algorithms are one state machine with different schedules. Vectors are split into chunks, chunks into segments, and
+// each chunk has a tree over the ranks ([Schedule]). Sums go up the tree, where each rank adds its own summand to those of its
+// children. The root owns the chunk: it converts the total to float32 once (Op.Finish) and sends the result down the same tree.
+// Chunks are spread over the vector, so that all links are busy from the first elements that are ready.
 //
 //	Ring       chunk 0 of 4:  1 ──▶ 2 ──▶ 3 ──▶ 0      each chunk its own chain, the ring cut after its owner
 //	Direct     chunk 0 of 4:  1, 2, 3 ──▶ 0            each chunk its own star
 //	TwoLevel   chunk 0 of 4:  1 ─▶ 0, 3 ─▶ 2 ─▶ 0      zones {0,1} and {2,3}: one sum for each other zone
 //	Exchange   no tree: each rank sends its whole vector to all others and finishes everything itself
 //
-// Beside the vector each rank has a small header of bytes, and all ranks get all headers, down trees of their own.
+// In addition to the vector, each rank has a small header of bytes, and all ranks get all headers, each along its own tree.
 // Headers contain what must be known before a total can be finished (exponents, sample counts, digests). So an owner
 // finishes a segment once its total and every header have arrived; if the Op is Eager, it does not wait for headers.
 //
-// An op may be started Open, before any of it is ready: [Reducer.Ready] declares elements final, in any order, and
-// [Reducer.Head] passes the header. Sums of other ranks that arrive earlier are kept apart until then.
+// An op may be started Open, before any of it is ready: [Reducer.Ready] marks elements as final, in any order, and
+// [Reducer.Head] passes the header. Sums of other ranks that arrive earlier are buffered until then.
 //
 // There are no rounds and no barriers: a segment moves on as soon as it has arrived, so the segments of a chunk keep
 // all links busy. Frames of a link stay in order. A peer may be one op ahead, but never two, since no op completes
-// without a header from every rank. Its frames are held, within bounds, until Start. Any other unexpected frame is an
+// without a header from every rank. Its frames are buffered, up to a limit, until Start. Any other unexpected frame is an
 // error.
 //
 // # Checksum of the totals
 //
-// A bit may flip in memory or on the way, and all ranks would get the same wrong total. So the owner of a segment adds
+// A bit may flip in memory or in transit, and all ranks would get the same wrong total. So the owner of a segment adds
 // up its integers mod 2^64 while it converts them, and these sums travel with the results: every rank knows the sum of
 // all totals (Reducer.Total). If headers contain the sums of the ranks' own vectors, all ranks can compare them. In an
 // Exchange each rank uses the totals that it has computed itself.
@@ -44,17 +44,17 @@
 // busiest rank sends (and receives):
 //
 //	           hops          bytes
-//	Ring       2(N-1)        12 L (N-1)/N     the least for any reduce-scatter and all-gather of these widths
+//	Ring       2(N-1)        12 L (N-1)/N     the minimum for any reduce-scatter and all-gather of these widths
 //	Direct     2             12 L (N-1)/N
 //	TwoLevel   4             less than Direct between zones: 12 L (Z-1) in all for Z zones
 //	Exchange   1             8 L (N-1)
 //
 // Headers are added to that: N-1 frames in and out of a rank.
-// [Choose] selects the cheapest algorithm by what the ranks have measured of their links and sent in their headers
-// ([Model]). All ranks know the same, so they choose the same. Links beyond the ring's may come up late: until all
-// ranks have reported that theirs are up, every op is a Ring. docs/design/scaling.md has times among up to hundreds of nodes.
+// [Choose] selects the cheapest algorithm from the link costs that the ranks have measured and sent in their headers
+// ([Model]). All ranks have the same measurements, so they make the same choice. Links beyond the ring's may come up late: until all
+// ranks have reported that theirs are up, every op is a Ring. docs/design/scaling.md has timings for up to hundreds of nodes.
 //
-// Elements may be packed without loss (package packing). The sender decides that for each frame, and the frame says so.
+// Elements may be compressed losslessly (package packing). The sender decides this per frame and records it in the frame's encoding.
 //
 // Patarasuk and Yuan, "Bandwidth optimal all-reduce algorithms for clusters of workstations" (2009), prove the bound;
 // Thakur, Rabenseifner and Gropp, "Optimization of collective communication operations in MPICH" (2005), explain why no
@@ -62,6 +62,7 @@
 //
 // # Fences
 //
-// A reducer belongs to one view of the cluster. Every frame carries the view's name, its [Fence]; frames with another
-// one are refused. There is no repair: after the first error the reducer is dropped, and the next view makes a new one.
+// A reducer belongs to one view of the cluster. Every frame carries the view's name, its [Fence]; frames with a different fence
+// are rejected. There is no recovery within a view: after the first error the reducer is discarded, and the next view creates a
+// new one.
 package allreduce

@@ -5,7 +5,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// finishBlock is the number of elements that are finished at a time, so that they stay in a first-level cache.
+// finishBlock is the number of elements that are finished at a time, so that they stay in the L1 cache.
 const finishBlock = 2048
 
 // addAndFinish adds the last summand of a segment that this rank owns and finishes it block by block. The total is never
@@ -37,7 +37,7 @@ func (r *Reducer) finishPart(s *segment, at int, total []float64) uint64 {
 	return r.op.Finish(lo, hi, total[:len(total):len(total)], headers, r.op.Out[lo:hi:hi])
 }
 
-// addOwn sets dst to the own summand of a segment, from its element at on, plus as many elements in wire form; see sumWire.
+// addOwn sets dst to the local summand of a segment, from its element at on, plus as many elements in wire form; see sumWire.
 func (r *Reducer) addOwn(dst []float64, s *segment, at int, wire []byte, size int) {
 	lo, hi := s.lo+at, s.lo+at+len(dst)
 	if s.short {
@@ -47,7 +47,7 @@ func (r *Reducer) addOwn(dst []float64, s *segment, at int, wire []byte, size in
 	}
 }
 
-// lengthen moves the own summand of a segment from Op.Out to Op.Vec, if it is there.
+// lengthen moves the local summand of a segment from Op.Out to Op.Vec, if it is there.
 func (r *Reducer) lengthen(s *segment) {
 	if s.short {
 		kernel.Lengthen(r.op.Vec[s.lo:s.hi], r.op.Out[s.lo:s.hi])
@@ -55,14 +55,14 @@ func (r *Reducer) lengthen(s *segment) {
 	}
 }
 
-// add adds a summand of another rank to the own one or to segment.partial.
+// add adds a summand of another rank to the local one or to segment.partial.
 func (r *Reducer) add(s *segment, f Frame) error {
 	owner := r.plan.Chunks[s.chunk].Parent < 0
 	acc, set := s.partial, false
 	switch {
 	case acc != nil:
 	case !s.sent, r.plan.Algorithm == Exchange, s.short && owner:
-		// The own summand is not ready, or still being sent, or shorter than a sum, which is added to it while it is finished.
+		// The local summand is not ready, or still being sent, or shorter than a sum, which is added to it while it is finished.
 		acc, set = r.buffer(s.hi-s.lo), true
 		s.partial = acc
 	case f.Encoding == Packed:
@@ -79,9 +79,9 @@ func (r *Reducer) add(s *segment, f Frame) error {
 	size := f.width()
 	switch {
 	case f.Encoding == Packed && set:
-		return refusePacked(f, packing.DecodeInts(acc, r.whole(f)))
+		return rejectPacked(f, packing.DecodeInts(acc, r.whole(f)))
 	case f.Encoding == Packed:
-		return refusePacked(f, packing.AddInts(acc, r.whole(f)))
+		return rejectPacked(f, packing.AddInts(acc, r.whole(f)))
 	case set:
 		f.floats(func(at int, wire []byte) { setWire(acc[at:at+len(wire)/size], wire, size) })
 	default:
@@ -112,7 +112,7 @@ func (r *Reducer) gather(i int, sum uint64, emit Emit) {
 	}
 }
 
-// finishTotals finishes and forwards the segments whose totals are complete, once all headers are there or if the op is Eager.
+// finishTotals finishes and forwards the segments whose totals are complete, once all headers have arrived or if the op is Eager.
 func (r *Reducer) finishTotals(emit Emit) {
 	n := len(r.totals)
 	if n == 0 || r.missingHeaders > 0 && !r.op.Eager {

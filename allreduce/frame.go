@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Fence is the name of a view, cut to 16 bytes. A frame with another fence is refused.
+// Fence is the name of a view, truncated to 16 bytes. A frame with a different fence is rejected.
 type Fence [16]byte
 
 // String returns the first eight hexadecimal digits, enough to distinguish views in a log.
@@ -21,7 +21,7 @@ func (f Fence) String() string { return hex.EncodeToString(f[:4]) }
 // Kind is the kind of a frame.
 type Kind uint8
 
-// The kinds of frames, from 1.
+// The kinds of frames, starting at 1.
 const (
 	Header  Kind = iota + 1 // payload: the header of rank Chunk, as given to Op.Header
 	Reduce                  // payload: float64, the partial sum of one segment of Chunk
@@ -34,21 +34,9 @@ const (
 
 // String returns the kind's name in lower case.
 func (k Kind) String() string {
-	switch k {
-	case Header:
-		return "header"
-	case Reduce:
-		return "reduce"
-	case Gather:
-		return "gather"
-	case Share:
-		return "share"
-	case Probe:
-		return "probe"
-	case Echo:
-		return "echo"
-	case Closing:
-		return "closing"
+	names := [...]string{Header: "header", Reduce: "reduce", Gather: "gather", Share: "share", Probe: "probe", Echo: "echo", Closing: "closing"}
+	if k > 0 && int(k) < len(names) {
+		return names[k]
 	}
 	return fmt.Sprintf("kind %d", uint8(k))
 }
@@ -86,18 +74,18 @@ type Frame struct {
 	Chunk     uint32    // the chunk; in a Header or Share the rank that wrote it
 	Segment   uint32    // index within the chunk; 0 in a Header
 	Sum       uint64    // Gather: sum mod 2^64 of the integers in the segment's total; Header: a Model
-	Payload   []byte    // see Kind; functions that take a Frame say how long they keep it
+	Payload   []byte    // see Kind; functions that accept a Frame document how long they retain it
 	More      [][]byte  // rest of a payload that was received in pieces; nil in frames to send
 }
 
-// Encoding is how the elements of a payload are written.
+// Encoding is the representation of the elements in a payload.
 type Encoding uint8
 
 // The encodings.
 const (
 	Raw    Encoding = iota // as in memory, little-endian
 	Packed                 // by package packing
-	Shared                 // raw, but in memory that both ends of the link have mapped; the payload says where
+	Shared                 // raw, but in memory that both ends of the link have mapped; the payload holds their location
 	Short                  // float32 instead of float64, without loss; over a link only as Shared
 )
 
@@ -163,9 +151,9 @@ func (f Frame) Lengthen(dst []byte) Frame {
 	return f
 }
 
-// Shorten writes the payload of a Reduce or Share to dst, in half of its bytes, as float32. It returns false if that
-// would lose bits, or if the frame has no float64; then the contents of dst are undefined. Summands of one microbatch
-// always lose none: their mantissas have no more bits than those of the gradient.
+// Shorten writes the payload of a Reduce or Share to dst, in half of its bytes, as float32. It returns false if that would lose
+// bits, or if the frame has no float64; then the contents of dst are undefined. The conversion is always lossless for the
+// summands of one microbatch: their mantissas have no more bits than those of the gradient.
 func (f Frame) Shorten(dst []byte) bool {
 	return f.Encoding == Raw && (f.Kind == Reduce || f.Kind == Share) && shortenWire(dst, f.Payload)
 }
@@ -186,7 +174,7 @@ func (f Frame) RawSize() int {
 	return len(f.Payload)
 }
 
-// PackedSize returns the room that Pack needs in buf: the greatest size of the packed payload, and some more.
+// PackedSize returns the capacity that Pack needs in buf: the maximum size of the packed payload plus some slack.
 func (f Frame) PackedSize() int {
 	if f.Kind == Gather {
 		return packing.MaxFloats(len(f.Payload)/4) + 64
@@ -197,7 +185,7 @@ func (f Frame) PackedSize() int {
 // Append appends the frame in wire form to dst.
 func (f Frame) Append(dst []byte) []byte { return append(f.AppendHead(dst), f.Payload...) }
 
-// AppendHead appends the part before the payload.
+// AppendHead appends the frame header, which precedes the payload.
 func (f Frame) AppendHead(dst []byte) []byte {
 	dst = append(dst, frameVersion, byte(f.Kind), byte(f.Algorithm), byte(f.Encoding))
 	dst = binary.LittleEndian.AppendUint32(dst, f.Chunk)
@@ -215,12 +203,12 @@ func (f Frame) Padding() int { return -len(f.Payload) & 7 }
 func ParseFrame(b []byte) (Frame, error) {
 	f, err := parseHead(b)
 	if err == nil && uint64(binary.LittleEndian.Uint32(b[12:])) != uint64(len(f.Payload)) {
-		return Frame{}, fmt.Errorf("allreduce: %v: its head says %d bytes", f, binary.LittleEndian.Uint32(b[12:]))
+		return Frame{}, fmt.Errorf("allreduce: %v: its header declares %d bytes", f, binary.LittleEndian.Uint32(b[12:]))
 	}
 	return f, err
 }
 
-// ParsePieces reads a frame that was received in pieces. The first one contains all that is before the payload.
+// ParsePieces reads a frame that was received in pieces. The first piece must contain the whole frame header.
 func ParsePieces(pieces [][]byte) (Frame, error) {
 	f, err := parseHead(pieces[0])
 	if err != nil {
@@ -228,7 +216,7 @@ func ParsePieces(pieces [][]byte) (Frame, error) {
 	}
 	f.More = pieces[1:]
 	if n := binary.LittleEndian.Uint32(pieces[0][12:]); uint64(n) != uint64(f.size()) {
-		return Frame{}, fmt.Errorf("allreduce: %v: its head says %d bytes", f, n)
+		return Frame{}, fmt.Errorf("allreduce: %v: its header declares %d bytes", f, n)
 	}
 	return f, nil
 }
@@ -288,7 +276,7 @@ func NextFrame(b []byte) (f Frame, rest []byte, err error) {
 	}
 	n := uint64(binary.LittleEndian.Uint32(b[12:]))
 	if n > uint64(len(f.Payload)) {
-		return Frame{}, nil, fmt.Errorf("allreduce: %v: its head says %d bytes", f, n)
+		return Frame{}, nil, fmt.Errorf("allreduce: %v: its header declares %d bytes", f, n)
 	}
 	rest = f.Payload[n:]
 	f.Payload = f.Payload[:n:n]
@@ -314,10 +302,10 @@ func zero(b []byte) bool {
 // parseHead reads the part before the payload, and returns all that follows as payload.
 func parseHead(b []byte) (Frame, error) {
 	if len(b) < FrameOverhead {
-		return Frame{}, fmt.Errorf("allreduce: frame of %d bytes, at least %d expected", len(b), FrameOverhead)
+		return Frame{}, fmt.Errorf("allreduce: frame of %d bytes, expected at least %d", len(b), FrameOverhead)
 	}
 	if b[0] != frameVersion {
-		return Frame{}, fmt.Errorf("allreduce: frame of version %d, %d expected", b[0], frameVersion)
+		return Frame{}, fmt.Errorf("allreduce: frame of version %d, expected %d", b[0], frameVersion)
 	}
 	f := Frame{
 		Kind:      Kind(b[1]),
@@ -359,7 +347,7 @@ type ClosingNote struct {
 // Ending is how a group ended.
 type Ending uint8
 
-// The ways to end.
+// The values of Ending.
 const (
 	Broken  Ending = iota // a member is lost, or members disagree about the state
 	Orderly               // every member has completed the last op
@@ -372,7 +360,7 @@ const maxNoteString = 1024
 var errClosingNote = errors.New("allreduce: malformed closing note")
 
 // Append appends the note in wire form to dst: the ending in one byte, and three strings, each after its length in
-// two bytes. Strings are cut to maxNoteString bytes.
+// two bytes. Strings are truncated to maxNoteString bytes.
 func (n ClosingNote) Append(dst []byte) []byte {
 	dst = append(dst, byte(n.Ending))
 	for _, s := range [...]string{n.By, n.Blame, n.Reason} {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// GroupConfig describes one member's place in the group of a view.
+// GroupConfig configures one member of the group of a view.
 type GroupConfig struct {
 	Config Config
 	Names  []string // of all members, by rank
@@ -16,7 +16,7 @@ type GroupConfig struct {
 // self returns the name of this member.
 func (c GroupConfig) self() string { return c.Names[c.Config.Rank] }
 
-// Outlet receives what a Group does. It is called from inside the Group's methods.
+// Outlet receives the output of a Group. It is called from inside the Group's methods.
 type Outlet interface {
 	// Send sends a frame to some peers; see Emit.
 	Send(to []int, f Frame)
@@ -39,8 +39,8 @@ type Outlet interface {
 //	        Start, Ready, Head ────►└───────┘── Done, End ──► caller of Start
 //	        Close
 //
-// A link carries frames in both directions. One end opens it (see Opens), the other admits it. The first cause
-// ends the group for good, and is the one that is reported.
+// A link carries frames in both directions. One end opens it (see Opens), the other admits it. The first failure ends the group
+// permanently, and is the one that is reported.
 type Group struct {
 	cfg    GroupConfig
 	outlet Outlet
@@ -72,10 +72,10 @@ func (g *Group) Peers() []int { return g.peers }
 // Up reports whether the link to a peer is up.
 func (g *Group) Up(peer int) bool { return g.up[peer] }
 
-// Computing reports that no op is in progress, so the others wait for this member.
+// Computing reports whether no op is in progress, so the others wait for this member.
 func (g *Group) Computing() bool { return !g.inOp }
 
-// Waiting reports that an op is in progress to which this member has given all of its part, the header last.
+// Waiting reports whether an op is in progress to which this member has contributed all its input, ending with the header.
 func (g *Group) Waiting() bool { return g.inOp && g.sum.arrived[g.cfg.Config.Rank] }
 
 // Awaited lists the peers that the op in progress is waiting for: those whose own header or summand is missing
@@ -113,7 +113,7 @@ func (g *Group) Start(op Op) {
 	g.settle(from, err)
 }
 
-// Ready declares elements of an open op final; see Reducer.Ready. It does nothing if the group has ended.
+// Ready marks elements of an open op as final; see Reducer.Ready. It does nothing if the group has ended.
 func (g *Group) Ready(lo, hi int) {
 	if !g.ended {
 		g.sum.Ready(lo, hi, g.outlet.Send)
@@ -140,8 +140,8 @@ func (g *Group) Receive(from int, f Frame) {
 	}
 }
 
-// Admit accepts a link that a peer has opened, and returns the peer's rank. An error says why the link is
-// refused. If the group has ended, the rank is -1, and the peer should get the closing note.
+// Admit accepts a link that a peer has opened, and returns the peer's rank. An error gives the reason for rejecting the link.
+// If the group has ended, the rank is -1, and the peer should get the closing note.
 func (g *Group) Admit(from string) (rank int, err error) {
 	rank = slices.Index(g.cfg.Names, from)
 	self := g.cfg.Config.Rank
@@ -167,7 +167,7 @@ func (g *Group) isUp(peer int) {
 	}
 }
 
-// Unreached is called when a peer can't be reached at present. That ends the group if the peer is a neighbour in
+// Unreached is called when a peer can't be reached at the moment. That ends the group if the peer is a neighbour in
 // the ring. Otherwise the result is true, and the driver should try again later.
 func (g *Group) Unreached(peer int, reason string) (again bool) {
 	if Neighbours(g.cfg.Config.Rank, peer, g.cfg.Config.World) {
@@ -181,12 +181,12 @@ func (g *Group) Lost(peer int, reason string) {
 	g.end(ClosingNote{By: g.cfg.self(), Blame: g.cfg.Names[peer], Reason: strings.TrimSpace(reason)})
 }
 
-// Refused is called when a peer has refused the link: it is in another view, and no node is to blame.
+// Refused is called when a peer has rejected the link: it is in another view, and no node is to blame.
 func (g *Group) Refused(peer int, reason string) {
 	g.end(ClosingNote{By: g.cfg.self(), Reason: fmt.Sprintf("refused by %s: %s", g.cfg.Names[peer], reason)})
 }
 
-// Protocol is called when a peer has broken the protocol.
+// Protocol is called when a peer has violated the protocol.
 func (g *Group) Protocol(peer int, err error) { g.Lost(peer, "protocol: "+err.Error()) }
 
 // Setup ends the group if a link to a neighbour in the ring is still missing, limit after the group's start. A
@@ -211,7 +211,7 @@ func (g *Group) Close(ending Ending, blame, reason string) {
 	g.end(ClosingNote{By: g.cfg.self(), Blame: blame, Reason: reason, Ending: ending})
 }
 
-// settle delivers the result if the op in progress is complete, or ends the group if peer from broke the protocol.
+// settle delivers the result if the op in progress is complete, or ends the group if peer from violated the protocol.
 func (g *Group) settle(from int, err error) {
 	if err != nil {
 		g.Protocol(from, err)

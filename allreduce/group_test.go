@@ -182,7 +182,7 @@ func TestAGroupEmitsNothingAfterItsEnd(t *testing.T) {
 	g.Taken(2)
 	g.Setup(time.Second)
 	if rank, err := g.Admit("anybody"); rank != -1 || err != nil {
-		t.Errorf("a late link is refused: %d, %v", rank, err)
+		t.Errorf("a late link is rejected: %d, %v", rank, err)
 	}
 	if len(j.sent) != sent || len(j.done) != 0 || len(j.ends) != 1 {
 		t.Errorf("%d frames, was %d; %d results; %d ends", len(j.sent), sent, len(j.done), len(j.ends))
@@ -208,12 +208,12 @@ func TestAGroupAdmitsOneLinkFromEachPeer(t *testing.T) {
 			t.Errorf("world of %d, again: %v", world, err)
 		}
 		if len(j.ends) > 0 {
-			t.Errorf("world of %d: a refusal ended the group: %+v", world, j.ends)
+			t.Errorf("world of %d: a rejection ended the group: %+v", world, j.ends)
 		}
 	}
 }
 
-func TestSetupEndsAGroupThatLacksALink(t *testing.T) {
+func TestSetupEndsAGroupWithAMissingLink(t *testing.T) {
 	for _, c := range []struct {
 		left, right bool
 		want        ClosingNote

@@ -17,7 +17,7 @@ type heldFrame struct {
 type heldSize struct{ frames, bytes, headers int }
 
 // Receive processes one frame from a peer. Frames of a peer must be passed in the order in which it emitted
-// them. The payload is not kept. After an error, which names the refused frame, the reducer must be dropped.
+// them. The payload is not retained. After an error, which identifies the rejected frame, the reducer must be discarded.
 func (r *Reducer) Receive(from int, f Frame, emit Emit) error {
 	if err := r.admit(f); err != nil {
 		return err
@@ -32,23 +32,23 @@ func (r *Reducer) Receive(from int, f Frame, emit Emit) error {
 func (r *Reducer) admit(f Frame) error {
 	switch {
 	case f.Fence != r.cfg.Fence:
-		return refuse(f, "this is view %v", r.cfg.Fence)
+		return reject(f, "this is view %v", r.cfg.Fence)
 	case f.Kind < Header || f.Kind > Share:
-		return refuse(f, "it does not belong to an op")
+		return reject(f, "it does not belong to an op")
 	case f.Encoding == Shared || f.Encoding == Short && f.More != nil:
-		return refuse(f, "its payload is not in the frame")
+		return reject(f, "its payload is not in the frame")
 	case f.Algorithm == Auto:
-		return refuse(f, "it names no algorithm")
+		return reject(f, "it names no algorithm")
 	case int64(f.Chunk) >= int64(r.cfg.World):
-		return refuse(f, "the world has %d chunks", r.cfg.World)
+		return reject(f, "the world has %d chunks", r.cfg.World)
 	case r.busy && f.Seq != r.seq && f.Seq != r.seq+1:
-		return refuse(f, "op %d is in progress", r.seq)
+		return reject(f, "op %d is in progress", r.seq)
 	case !r.busy && f.Seq != r.seq+1:
-		return refuse(f, "op %d is next", r.seq+1)
+		return reject(f, "op %d is next", r.seq+1)
 	case f.Kind == Header && f.size() > r.cfg.MaxHeader:
-		return refuse(f, "a header has at most %d bytes", r.cfg.MaxHeader)
+		return reject(f, "a header has at most %d bytes", r.cfg.MaxHeader)
 	case f.Seq != r.seq && f.Kind == Gather:
-		return refuse(f, "a result before rank %d has sent its summand", r.cfg.Rank)
+		return reject(f, "a result before rank %d has sent its summand", r.cfg.Rank)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (r *Reducer) admit(f Frame) error {
 // accept processes a frame of the op in progress.
 func (r *Reducer) accept(from int, f Frame, emit Emit) error {
 	if f.Algorithm != r.plan.Algorithm {
-		return refuse(f, "op %d of %d elements is a %v here", r.seq, len(r.op.Vec), r.plan.Algorithm)
+		return reject(f, "op %d of %d elements is a %v here", r.seq, len(r.op.Vec), r.plan.Algorithm)
 	}
 	var err error
 	switch f.Kind {
@@ -78,26 +78,26 @@ func (r *Reducer) accept(from int, f Frame, emit Emit) error {
 func (r *Reducer) acceptHeader(from int, f Frame, emit Emit) error {
 	rank := int(f.Chunk)
 	if p := r.plan.Heads[rank].Parent; p != from {
-		return refuse(f, "rank %d receives it from rank %d, not from %d", r.cfg.Rank, p, from)
+		return reject(f, "rank %d receives it from rank %d, not from %d", r.cfg.Rank, p, from)
 	}
 	if r.arrived[rank] || f.Segment != 0 {
-		return refuse(f, "the header of rank %d has arrived already", rank)
+		return reject(f, "the header of rank %d has arrived already", rank)
 	}
 	r.keepHeader(rank, f, Model(f.Sum))
 	r.passHeader(rank, emit)
 	return nil
 }
 
-// acceptSummand adds a summand, or a sum, of a peer to the own summand or, while that is not ready, to
-// segment.partial. In an Exchange the own summand is being sent, so the others are always added in partial.
+// acceptSummand adds a summand, or a sum, of a peer to the local summand or, while that is not ready, to
+// segment.partial. In an Exchange the local summand is being sent, so the others are always added in partial.
 func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 	exchange := r.plan.Algorithm == Exchange
 	chunk := int(f.Chunk)
 	switch {
 	case exchange != (f.Kind == Share):
-		return refuse(f, "a %v has no such frames", r.plan.Algorithm)
+		return reject(f, "a %v has no such frames", r.plan.Algorithm)
 	case exchange && chunk != from:
-		return refuse(f, "rank %d sent it", from)
+		return reject(f, "rank %d sent it", from)
 	case exchange:
 		chunk = 0
 	}
@@ -109,9 +109,9 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 	child := slices.Index(r.summands(chunk), from)
 	switch {
 	case child < 0:
-		return refuse(f, "rank %d gets no summand for it from rank %d", r.cfg.Rank, from)
+		return reject(f, "rank %d gets no summand for it from rank %d", r.cfg.Rank, from)
 	case r.received[s.children+child]:
-		return refuse(f, "it has arrived already")
+		return reject(f, "it has arrived already")
 	}
 	r.received[s.children+child] = true
 	if s.sent && s.summands == 1 && r.plan.Chunks[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed && r.op.Align <= 1 {
@@ -137,11 +137,11 @@ func (r *Reducer) whole(f Frame) []byte {
 	return r.scratch
 }
 
-func refusePacked(f Frame, err error) error {
+func rejectPacked(f Frame, err error) error {
 	if err == nil {
 		return nil
 	}
-	return refuse(f, "%v", err)
+	return reject(f, "%v", err)
 }
 
 // acceptGather stores a finished segment and forwards it.
@@ -154,14 +154,14 @@ func (r *Reducer) acceptGather(from int, f Frame, emit Emit) error {
 	s, place := &r.segments[i], r.plan.Chunks[chunk]
 	switch {
 	case place.Parent != from:
-		return refuse(f, "rank %d receives it from rank %d, not from %d", r.cfg.Rank, place.Parent, from)
+		return reject(f, "rank %d receives it from rank %d, not from %d", r.cfg.Rank, place.Parent, from)
 	case s.summands > 0:
-		return refuse(f, "a result before rank %d has sent its summand", r.cfg.Rank)
+		return reject(f, "a result before rank %d has sent its summand", r.cfg.Rank)
 	case s.done:
-		return refuse(f, "it has arrived already")
+		return reject(f, "it has arrived already")
 	}
 	if f.Encoding == Packed {
-		err = refusePacked(f, packing.DecodeFloats(r.op.Out[s.lo:s.hi], r.whole(f)))
+		err = rejectPacked(f, packing.DecodeFloats(r.op.Out[s.lo:s.hi], r.whole(f)))
 	} else {
 		storeWire(r.op.Out[s.lo:s.hi], f)
 	}
@@ -175,14 +175,14 @@ func (r *Reducer) acceptGather(from int, f Frame, emit Emit) error {
 // find returns the index of the segment that a frame belongs to. It checks the payload's length.
 func (r *Reducer) find(f Frame, chunk int) (int, error) {
 	if chunk >= len(r.plan.Chunks) {
-		return 0, refuse(f, "a %v has %d chunks", r.plan.Algorithm, len(r.plan.Chunks))
+		return 0, reject(f, "a %v has %d chunks", r.plan.Algorithm, len(r.plan.Chunks))
 	}
 	if count := r.first[chunk+1] - r.first[chunk]; int64(f.Segment) >= int64(count) {
-		return 0, refuse(f, "this chunk has %d segments", count)
+		return 0, reject(f, "this chunk has %d segments", count)
 	}
 	i := r.first[chunk] + int(f.Segment)
 	if n := r.segments[i].hi - r.segments[i].lo; f.Encoding != Packed && f.size() != n*f.width() {
-		return 0, refuse(f, "%d elements of %d bytes expected", n, f.width())
+		return 0, reject(f, "%d elements of %d bytes expected", n, f.width())
 	}
 	return i, nil
 }
@@ -199,7 +199,7 @@ func (r *Reducer) hold(from int, f Frame) error {
 	frames := r.cfg.World + r.cfg.MaxElements/(r.cfg.SegmentBytes/8)
 	bytes := packing.MaxInts(r.cfg.MaxElements) + frames*packing.MaxInts(1) // the last elements of each frame are packed separately
 	if o.headers > r.cfg.World || o.frames > frames || o.bytes > bytes {
-		return refuse(f, "more early frames than an op of %d elements has", r.cfg.MaxElements)
+		return reject(f, "more early frames than an op of %d elements has", r.cfg.MaxElements)
 	}
 	var own []byte
 	if n := len(r.freePayloads); n > 0 {
@@ -210,11 +210,11 @@ func (r *Reducer) hold(from int, f Frame) error {
 	return nil
 }
 
-// acceptHeld processes the held frames of the op that was just started. On an error it returns the peer that broke the protocol.
+// acceptHeld processes the held frames of the op that was just started. On an error it returns the peer that violated the protocol.
 func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
 	for _, e := range r.held {
 		if !r.busy {
-			return e.from, refuse(e.frame, "op %d is complete", r.seq)
+			return e.from, reject(e.frame, "op %d is complete", r.seq)
 		}
 		if err := r.accept(e.from, e.frame, emit); err != nil {
 			return e.from, err
@@ -227,7 +227,7 @@ func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
 	return 0, nil
 }
 
-// refuse returns the error for a frame that does not belong here.
-func refuse(f Frame, format string, args ...any) error {
+// reject returns the error for a frame that does not belong here.
+func reject(f Frame, format string, args ...any) error {
 	return fmt.Errorf("allreduce: refused %v: %s", f, fmt.Sprintf(format, args...))
 }

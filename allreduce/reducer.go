@@ -13,13 +13,13 @@ type Op struct {
 	Vec    []float64 // this rank's summand; once ready it belongs to the reducer, which overwrites it, until the op is complete
 	Out    []float32 // the result, with the length of Vec; belongs to the reducer until the op is complete
 
-	// Short, if not nil, says whether this rank's summand is in Out instead of Vec: as float32, which have the bits for the
-	// integers of one microbatch. It is asked about elements that have become ready. Until then the caller may write them in an
-	// Open op. Vec serves as memory all the same.
+	// Short, if not nil, reports whether this rank's summand is in Out instead of Vec, as float32, which represents the
+	// integers of one microbatch exactly. It is called when elements have become ready; until then the caller of an Open op may
+	// write them. Vec is still used as working memory.
 	Short func() bool
 
 	// Open means that Header and Vec are not final yet: the caller passes the header to Reducer.Head and
-	// declares ranges of elements final by Reducer.Ready. Until then they belong to the caller.
+	// marks ranges as final with Reducer.Ready. Until then they belong to the caller.
 	Open bool
 
 	// Algorithm is the schedule to use; Auto selects the cheapest by the Models of all ranks. The Ring is
@@ -41,13 +41,13 @@ type Op struct {
 	// It divides 2048 and the number of elements of a full segment, and is the same on all ranks.
 	Align int
 
-	// Final, if not nil, is called with each range [lo, hi) of Out as soon as its result is there, in any
+	// Final, if not nil, is called with each range [lo, hi) of Out as soon as its result is available, in any
 	// order, before the op is complete. Out may still be read by senders, so Final must not change it. It is
 	// called from inside the Reducer's methods and must not call them.
 	Final func(lo, hi int)
 
 	// Each calls do(0) to do(n-1), in any order, possibly in parallel, and returns when all have returned.
-	// It runs Finish for several segments. nil calls them one after the other.
+	// It runs Finish for several segments. If Each is nil, they run sequentially.
 	Each func(n int, do func(i int))
 }
 
@@ -61,7 +61,7 @@ type Emit func(to []int, f Frame)
 type Reducer struct {
 	cfg       Config
 	allowed   []Algorithm
-	schedules [Exchange + 1]*Schedule // made when first used
+	schedules [Exchange + 1]*Schedule // created on first use
 
 	op       Op
 	seq      uint64 // of op; 0 before the first one
@@ -99,13 +99,13 @@ type segment struct {
 	notReady      int       // elements that the caller has not declared ready
 	summands      int       // summands that are still to be added, this rank's own one included
 	children      int       // index in Reducer.received of the first child's entry; those of the others follow
-	partial       []float64 // sum of what arrived before the own summand was ready; in an Exchange, of all that arrived; or nil
-	sent          bool      // the own summand is added, or sent
-	short         bool      // the own summand is in Op.Out; see Op.Short
+	partial       []float64 // sum of what arrived before the local summand was ready; in an Exchange, of all that arrived; or nil
+	sent          bool      // the local summand is added, or sent
+	short         bool      // the local summand is in Op.Out; see Op.Short
 	done          bool      // the result is here
 }
 
-// New makes a reducer that has not started an op. It panics if cfg is not valid.
+// New returns a reducer that has not started an op. It panics if cfg is not valid.
 func New(cfg Config) *Reducer {
 	if err := cfg.Validate(); err != nil {
 		panic(err.Error())
@@ -149,7 +149,7 @@ func (r *Reducer) Algorithm() Algorithm {
 }
 
 // Start begins the next op and processes the frames of it that have arrived already. An error means that
-// peer from broke the protocol; the reducer must be dropped then. Start panics if an op is in progress or if
+// peer from violated the protocol; the reducer must then be discarded. Start panics if an op is in progress or if
 // op is not valid.
 func (r *Reducer) Start(op Op, emit Emit) (from int, err error) {
 	r.check(op)
@@ -200,7 +200,7 @@ func (r *Reducer) reset(op Op) {
 	r.waiting = r.cfg.World + len(r.segments)
 }
 
-// makeSegments cuts the vector of the op.
+// makeSegments splits the op's vector into segments.
 func (r *Reducer) makeSegments() {
 	n, align := len(r.op.Vec), max(1, r.op.Align) // the layout counts blocks of align elements
 	l := layout{n: (n + align - 1) / align, world: len(r.plan.Chunks), segment: r.cfg.SegmentBytes / 8 / align}
@@ -236,10 +236,10 @@ func (r *Reducer) summands(c int) []int {
 // otherRanks lists all other ranks, in an Exchange.
 func (r *Reducer) otherRanks() []int { return r.plan.Heads[r.cfg.Rank].Children }
 
-// Head passes the header of an op that was started Open, once.
+// Head sets the header of an Open op. It must be called exactly once per op.
 func (r *Reducer) Head(header []byte, emit Emit) {
 	if !r.busy || !r.op.Open || r.arrived[r.cfg.Rank] {
-		panic("allreduce: a header, but no op waits for one")
+		panic("allreduce: Head called, but no op is waiting for a header")
 	}
 	r.head(header, emit)
 	r.finishTotals(emit)
@@ -255,7 +255,7 @@ func (r *Reducer) head(header []byte, emit Emit) {
 	r.passHeader(rank, emit)
 }
 
-// Ready declares elements [lo, hi) of an op that was started Open final. Each element is declared once.
+// Ready marks elements [lo, hi) of an Open op as final. Each element must be marked exactly once.
 func (r *Reducer) Ready(lo, hi int, emit Emit) {
 	if !r.busy || !r.op.Open || lo < 0 || hi < lo || hi > len(r.op.Vec) {
 		panic(fmt.Sprintf("allreduce: op %d: elements %d to %d are ready, but no op waits for them", r.seq, lo, hi))
@@ -276,7 +276,7 @@ func (r *Reducer) Ready(lo, hi int, emit Emit) {
 	r.completeIfDone()
 }
 
-// readyAll declares all elements ready. It starts with the chunk after the own one and alternates between
+// readyAll declares all elements ready. It starts with the chunk after this rank's and alternates between
 // chunks, so that all links are busy and ranks start with different chunks.
 func (r *Reducer) readyAll(emit Emit) {
 	chunks := len(r.plan.Chunks)
@@ -293,7 +293,7 @@ func (r *Reducer) readyAll(emit Emit) {
 	}
 }
 
-// ready adds or sends the own summand of a segment.
+// ready adds or sends the local summand of a segment.
 func (r *Reducer) ready(i int, emit Emit) {
 	s := &r.segments[i]
 	s.sent, s.short = true, r.op.Short != nil && r.op.Short()

@@ -621,7 +621,7 @@ func with(f Frame, change func(*Frame)) Frame {
 	return f
 }
 
-func TestUnexpectedFramesAreRefused(t *testing.T) {
+func TestUnexpectedFramesAreRejected(t *testing.T) {
 	reduce := frameOf(Direct, Reduce, 1, 0, 16) // from rank 0 or 2
 	gather := frameOf(Direct, Gather, 0, 0, 8)  // from rank 0
 	head := frameOf(Direct, Header, 0, 0, 4)    // from rank 0
@@ -693,7 +693,7 @@ func TestEarlyFramesAreHeldWithinBounds(t *testing.T) {
 	reduce := frameOf(Direct, Reduce, 1, 0, 16)
 	for name, c := range map[string]struct {
 		frames []Frame
-		want   string // of the last frame's refusal
+		want   string // of the last frame's rejection
 	}{
 		"two ops ahead":       {frames: []Frame{with(reduce, func(f *Frame) { f.Seq = 2 })}, want: "op 1 is next"},
 		"a result":            {frames: []Frame{frameOf(Direct, Gather, 0, 0, 8)}, want: "a result before rank 1 has sent its summand"},
@@ -713,7 +713,7 @@ func TestEarlyFramesAreHeldWithinBounds(t *testing.T) {
 				}
 			}
 			if err := r.Receive(2, reduce, nowhere); err != nil {
-				t.Fatalf("another peer is refused too: %v", err)
+				t.Fatalf("another peer is rejected too: %v", err)
 			}
 		})
 	}
@@ -951,7 +951,7 @@ func TestMalformedFramesAreErrors(t *testing.T) {
 	good := frameOf(Ring, Reduce, 1, 2, 8).Append(nil)
 	change := func(at int, to byte) []byte { b := slices.Clone(good); b[at] = to; return b }
 	for want, b := range map[string][]byte{
-		"at least 48 expected":               good[:FrameOverhead-1],
+		"expected at least 48":               good[:FrameOverhead-1],
 		"version 1":                          change(0, 1),
 		"unknown kind 0":                     change(1, 0),
 		"unknown kind 8":                     change(1, 8),
@@ -962,9 +962,9 @@ func TestMalformedFramesAreErrors(t *testing.T) {
 		"header frame of unknown encoding 2": frameWith(good, Header, Shared),
 		"probe frame of unknown encoding 1":  frameWith(good, Probe, Packed),
 		"echo frame of unknown encoding 2":   frameWith(good, Echo, Shared),
-		"its head says 7 bytes":              change(12, 7),
-		"its head says 9 bytes":              change(12, 9),
-		"its head says 264 bytes":            change(13, 1),
+		"its header declares 7 bytes":        change(12, 7),
+		"its header declares 9 bytes":        change(12, 9),
+		"its header declares 264 bytes":      change(13, 1),
 	} {
 		if _, err := ParseFrame(b); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

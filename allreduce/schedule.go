@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Algorithm is a way to do an all-reduce. All give the same bits, since the summands are integers.
+// Algorithm is an all-reduce algorithm. All give bit-identical results, since the summands are integers.
 type Algorithm uint8
 
 // The algorithms. The package documentation compares their costs.
@@ -32,7 +32,7 @@ func (a Algorithm) String() string {
 // that Ring and TwoLevel need, and only these algorithms.
 const MaxMesh = 16
 
-// Algorithms lists those that are possible in a world. zones has the zone of each rank, or is nil if there is
+// Algorithms lists the algorithms available for a world size. zones has the zone of each rank, or is nil if there is
 // only one.
 func Algorithms(world int, zones []int) []Algorithm {
 	all := []Algorithm{Ring}
@@ -58,7 +58,7 @@ type Schedule struct {
 	Heads     []Place // by rank
 }
 
-// Place is the place of one rank in a tree.
+// Place is the position of one rank in a tree.
 type Place struct {
 	Root     int   // rank of the tree's root
 	Parent   int   // next rank towards the root; -1 at the root

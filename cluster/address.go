@@ -39,7 +39,7 @@ func (c Config) bind() (netip.AddrPort, error) {
 	}
 	at := netip.AddrPortFrom(addr, s.port)
 	if !addr.IsLoopback() && len(c.Secret) == 0 && !c.Insecure {
-		return netip.AddrPort{}, fmt.Errorf("gossip on %s needs a secret, since any program that reaches the port could join and change the model: give all nodes the same --secret-file, or accept the risk with --insecure", at)
+		return netip.AddrPort{}, fmt.Errorf("gossip on %s needs a secret, since any program that can reach the port could join and change the model: give all nodes the same --secret-file, or accept the risk with --insecure", at)
 	}
 	return at, nil
 }
@@ -62,7 +62,7 @@ func Bracket(listen string) string {
 	return "[" + listen[:i] + "]" + listen[i:]
 }
 
-// AnyIP returns the address that stands for all addresses of this machine: 0.0.0.0, or :: if it has IPv6 alone. Where the machine
+// AnyIP returns the address that listens on all interfaces: 0.0.0.0, or :: on an IPv6-only machine. Where the machine
 // has both, Go listens on both for either of them.
 func AnyIP() netip.Addr {
 	if local := localAddrs(); len(local) > 0 && !slices.ContainsFunc(local, netip.Addr.Is4) {
@@ -71,7 +71,7 @@ func AnyIP() netip.Addr {
 	return netip.IPv4Unspecified()
 }
 
-// firstLocal returns the first address that this machine has, or the first of all. A name such as localhost may stand for an
+// firstLocal returns the first address that this machine has, or the first of all. A name such as localhost may resolve to an
 // IPv4 and an IPv6 address, of which the machine has one.
 func firstLocal(addrs []netip.AddrPort) netip.Addr {
 	local := localAddrs()
@@ -81,7 +81,7 @@ func firstLocal(addrs []netip.AddrPort) netip.Addr {
 	return addrs[0].Addr()
 }
 
-// loopbackIP returns the loopback address of this machine: 127.0.0.1, or ::1 if it has IPv6 alone.
+// loopbackIP returns the loopback address of this machine: 127.0.0.1, or ::1 on an IPv6-only machine.
 func loopbackIP() netip.Addr {
 	four, six := netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()
 	if local := localAddrs(); !slices.Contains(local, four) && slices.Contains(local, six) {
@@ -104,8 +104,8 @@ func localAddrs() (all []netip.Addr) {
 	return all
 }
 
-// AdvertiseIP returns the address under which others reach this node, as far as that is known before it has met one. It is the
-// first of these that there is:
+// AdvertiseIP returns the address at which other nodes can reach this node, as far as that is known before the first contact.
+// It is the first available of:
 //
 //   - the address of Advertise
 //   - the address of Bind, unless that is unspecified (0.0.0.0)
@@ -133,7 +133,7 @@ func parseAdvertise(text string) (netip.AddrPort, error) {
 	host, port := splitPort(text)
 	addr, err := netip.ParseAddr(host)
 	if err != nil || addr.IsUnspecified() || addr.Zone() != "" {
-		return netip.AddrPort{}, fmt.Errorf("advertise address %q: want an IP address, with or without a port", text)
+		return netip.AddrPort{}, fmt.Errorf("advertise address %q: expected an IP address, with or without a port", text)
 	}
 	n := uint64(0)
 	if port != "" {
@@ -192,11 +192,11 @@ func interfaceAddr() netip.Addr {
 	return loopbackIP()
 }
 
-// ErrLoopback is the cause of a failed join if the seed is another machine, which could not reach this node, since that
-// listens on a loopback address. Another try would not help.
-var ErrLoopback = errors.New("that is another machine, and it can't reach this node, which listens for this machine alone: set --bind to 0.0.0.0, or to an address of this machine in their network")
+// ErrLoopback is the cause of a failed join if the seed is on another machine but this node listens on a loopback address.
+// Retrying does not help.
+var ErrLoopback = errors.New("the seed is on another machine and cannot reach this node, which listens on a loopback address: set --bind to 0.0.0.0, or to this machine's address on the shared network")
 
-// hiddenFrom reports whether a node that listens on an address can't be reached by the machine that has another one.
+// hiddenFrom reports whether a node's listen address is unreachable from the machine with the other address.
 func hiddenFrom(other, bound netip.AddrPort) bool {
 	if !bound.Addr().IsLoopback() || other.Addr().IsLoopback() {
 		return false

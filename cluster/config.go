@@ -15,78 +15,78 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// DefaultPort is the gossip port where none is given, memberlist's own.
+// DefaultPort is the default gossip port, the same as memberlist's.
 const DefaultPort = 7946
 
-// maxLabelBytes is the greatest length of a label.
+// maxLabelBytes is the maximum length of a label.
 const maxLabelBytes = 248
 
-// maxIncarnation is 2⁵³-1. Up to there, numbers in JSON are exact for programs that read them as floating-point ones, as JavaScript does.
+// maxIncarnation is 2⁵³-1, the largest integer that is exact for programs that parse JSON numbers as float64, such as JavaScript.
 const maxIncarnation = 1<<53 - 1
 
-// NewIncarnation draws the number of a process.
+// NewIncarnation returns a random incarnation number for a new process.
 func NewIncarnation() uint64 { return 1 + rand.Uint64N(maxIncarnation) }
 
-// Config is what gossip needs to know: the node's name, its address, and where to find others. A zero field below Log
-// gets the default in its comment; all nodes of a cluster should have the same intervals.
+// Config configures gossip: the node's name, its address, and the seeds to join. A zero field below Log gets the default given
+// in its comment. All nodes of a cluster should use the same intervals.
 type Config struct {
-	Name        string // the node's ID; with Incarnation it must be that of every fact given to Start and Update
-	Incarnation uint64 // drawn at random by each process, not 0: see NewIncarnation
+	Name        string // the node's ID; it and Incarnation must match every fact passed to Start and Update
+	Incarnation uint64 // random per process, and not 0: see NewIncarnation
 
 	// Bind is the address to listen on, UDP and TCP: "ip:port", "ip", "host:port" or ":port". The port is DefaultPort if
 	// it is missing, and chosen by the system if it is 0. Empty: the loopback address, port 0.
 	Bind string
 
-	// Advertise is the address under which others reach this node, "ip:port" or "ip", if it is behind a translated
-	// address. Empty: the address of Bind. If that stands for all addresses of the machine, it is the one by which this node
-	// and the first other one reach each other; see Reached.
+	// Advertise is the address at which other nodes reach this node, "ip:port" or "ip"; set it behind NAT. The default is the
+	// address of Bind or, if that is a wildcard address, the local address of the first connection with another node; see
+	// Reached.
 	Advertise string
 
-	// Reached is called when this node and another one have reached each other for the first time, with this node's address
-	// for the others, if AdvertiseIP could only guess it. It returns the Addr of this node's facts from then on. It is
-	// called before the first event, from any goroutine. nil: facts are announced as they are given.
+	// Reached is called on the first contact with another node if AdvertiseIP could only guess this node's address. It receives
+	// the actual address, and returns the Addr to use in this node's facts from then on. It is called before the first event,
+	// from any goroutine. If it is nil, facts are announced unchanged.
 	Reached func(ip netip.Addr) (server string)
 
 	Secret   []byte   // of any length; its SHA-256 is the AES-256-GCM key of gossip. Empty: no encryption
-	Accept   [][]byte // other secrets that nodes may have, while Secret is being changed
+	Accept   [][]byte // additional secrets to accept during secret rotation
 	Insecure bool     // allows addresses other than loopback without a Secret
-	Label    string   // the same on all nodes of a cluster; keeps clusters on one network apart
+	Label    string   // the same on all nodes of a cluster; separates clusters on the same network
 
-	// Receive is called with each message that another node has sent by Send. It must return soon, and must not call Send. It may keep
-	// the message. nil: messages are dropped.
+	// Receive is called with each message that another node has sent with Send. It must return quickly, and must not call Send.
+	// It may keep the message. nil: messages are dropped.
 	Receive func(msg []byte)
 
 	// Join lists seeds, nodes to join: "host:port", "host", "ip", "[ip6]:port". All addresses of a host name are tried,
-	// and the name is resolved again for every try.
+	// and the name is resolved again for every attempt.
 	Join []string
 
-	// Wait lets Start succeed although no seed answers yet: this node may be the first. The search goes on until Close;
+	// Wait lets Start succeed even if no seed responds yet, since this node may be the first. Discovery continues until Close;
 	// Joined waits for it. Without Wait, Start fails after JoinTimeout.
 	Wait bool
 
 	Log *slog.Logger // nil: no log
 
 	JoinTimeout   time.Duration // how long Start tries to join a seed, and how long a node that is a seed itself waits for others: 10 s
-	RejoinEvery   time.Duration // least time between searches for seeds and lost nodes, at most twice as long: 15 s
-	LostFor       time.Duration // how long a lost node is searched for: 24 h
-	UpdateEvery   time.Duration // least time between announcements of this node's fact: 200 ms
+	RejoinEvery   time.Duration // minimum interval between attempts to reach seeds and lost nodes; up to twice as long with jitter: 15 s
+	LostFor       time.Duration // how long a lost node is retried: 24 h
+	UpdateEvery   time.Duration // minimum interval between announcements of this node's fact: 200 ms
 	LeaveTimeout  time.Duration // how long Leave may take: 500 ms
-	StreamTimeout time.Duration // of TCP connections, and of each exchange over them: 5 s
+	StreamTimeout time.Duration // for TCP connections, and for each exchange over them: 5 s
 
 	// A silent node fails a probe after about ProbeInterval and is suspected one ProbeInterval later. It counts as failed
-	// when it has not denied that for SuspicionMult·ProbeInterval, or twice as long if few nodes suspect it: after 3 to
+	// when it has not refuted the suspicion for SuspicionMult·ProbeInterval, or twice as long if few nodes suspect it: after 3 to
 	// 5 s with the defaults.
-	ProbeInterval  time.Duration // between probes; each is of one node: 500 ms
-	ProbeTimeout   time.Duration // for the answer by UDP, before TCP and other nodes are tried: 250 ms
+	ProbeInterval  time.Duration // between probes; each probes one node: 500 ms
+	ProbeTimeout   time.Duration // for the UDP reply, before TCP and other nodes are tried: 250 ms
 	SuspicionMult  int           // 4
-	GossipInterval time.Duration // between packets, if there is news: 50 ms
-	GhostFor       time.Duration // how long a failed node is still sent the news that it has failed, so that it can deny it: 30 s
+	GossipInterval time.Duration // between packets, if there are updates: 50 ms
+	GhostFor       time.Duration // how long a failed node is still told that it has failed, so that it can refute this: 30 s
 
 	// Resolve returns the addresses of a host name. Default: the system's resolver.
 	Resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 
-	// Cut reports whether everything sent to a gossip address is lost, for tests that cut a network in two. It is called
-	// from many goroutines. nil: nothing is lost.
+	// Cut reports whether everything sent to a gossip address is dropped, for tests that partition a network. It is called
+	// from many goroutines. nil: nothing is dropped.
 	Cut func(to netip.AddrPort) bool
 }
 
@@ -119,7 +119,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate returns what is wrong with a configuration. It opens nothing.
+// Validate returns an error if the configuration is invalid. It opens no sockets.
 func (c Config) Validate() error {
 	_, _, _, err := c.withDefaults().check()
 	return err
@@ -151,9 +151,9 @@ func (c Config) checkFields() error {
 	case c.Name == "":
 		return errors.New("the node has no name")
 	case c.Incarnation == 0:
-		return errors.New("the node's incarnation is 0, want a random number")
+		return errors.New("the node's incarnation is 0; it must be a random nonzero number")
 	case len(c.Accept) > 0 && len(c.Secret) == 0, slices.ContainsFunc(c.Accept, func(s []byte) bool { return len(s) == 0 }):
-		return errors.New("one of several secrets is empty")
+		return errors.New("one of the secrets is empty")
 	case len(c.Label) > maxLabelBytes:
 		return fmt.Errorf("the label has %d bytes, at most %d are allowed", len(c.Label), maxLabelBytes)
 	}

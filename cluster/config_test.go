@@ -38,8 +38,8 @@ func TestFormsOfSeeds(t *testing.T) {
 		"host:0":       "port 0 can't",
 		"http://host":  "is not a number",
 		"fe80::1%eth0": "zone",
-		"a/b":          "want host:port",
-		"[fd00::5":     "want host:port",
+		"a/b":          "expected host:port",
+		"[fd00::5":     "expected host:port",
 	} {
 		_, err := parseSeeds([]string{text})
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), fmt.Sprintf("join address %q", text)) {
@@ -142,7 +142,7 @@ level=INFO msg="gossip: two"
 level=WARN msg="gossip: three"
 level=WARN msg="gossip: four"
 level=INFO msg="gossip: five"
-level=WARN msg="refused gossip" addr=10.0.0.3:33474 reason="it has another secret"
+level=WARN msg="rejected gossip" addr=10.0.0.3:33474 reason="the peer has a different secret"
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)
@@ -158,7 +158,7 @@ func TestAJoinErrorNamesEachTry(t *testing.T) {
 		{Addr: at, Err: errors.New("no answer in time")},
 	}}
 	want := "cluster: no node answers at the join addresses: tried gone.example:7946 (no such host), " +
-		"10.0.0.6:7946 (connection refused), pods.example:7946 at 10.0.0.6:7946 (that is this node), 10.0.0.6:7946 (no answer in time)"
+		"10.0.0.6:7946 (connection refused), pods.example:7946 at 10.0.0.6:7946 (this node's own address), 10.0.0.6:7946 (no answer in time)"
 	if failed.Error() != want {
 		t.Errorf("got  %s\nwant %s", failed, want)
 	}

@@ -22,7 +22,7 @@ import (
 // gossip.
 const directTimeout = 500 * time.Millisecond
 
-// Gossip is this node's part in the cluster's gossip.
+// Gossip is this node's participant in the gossip protocol.
 type Gossip struct {
 	cfg    Config
 	self   view.Node
@@ -56,7 +56,7 @@ type Gossip struct {
 }
 
 // Start listens, announces fact and begins to join the seeds. emit gets the events about other nodes, one after another, from
-// one goroutine; the first may come before Start returns. emit must return soon. It may call Update, but not Close or Leave.
+// one goroutine; the first may come before Start returns. emit must return quickly. It may call Update, but not Close or Leave.
 //
 // Start fails if the configuration is invalid, if it can't listen on the address, and, without cfg.Wait, with a *JoinError if
 // no seed could be joined within JoinTimeout.
@@ -67,7 +67,7 @@ func Start(cfg Config, fact view.Fact, emit func(Event)) (*Gossip, error) {
 		return nil, err
 	}
 	if host, _ := splitPort(cfg.Bind); bind.Addr().IsLoopback() && host != "localhost" && net.ParseIP(host) == nil {
-		cfg.Log.Warn("the name to listen on stands for a loopback address here, see /etc/hosts: other machines can't reach this node",
+		cfg.Log.Warn("the bind host name resolves to a loopback address (see /etc/hosts): other machines cannot reach this node",
 			"name", host, "address", bind.Addr())
 	}
 	g := newGossip(cfg, seeds, emit)
@@ -118,7 +118,7 @@ func (g *Gossip) open(bind, advertise netip.AddrPort) (err error) {
 	g.addr.Store(&at)
 	g.net.serve()
 	if g.cfg.Advertise == "" && bind.Addr().IsUnspecified() {
-		return nil // the first contact tells the address
+		return nil // the first contact determines the address
 	}
 	if err = g.begin(at); err != nil {
 		g.stop()
@@ -157,10 +157,10 @@ func (g *Gossip) begin(at netip.AddrPort) error {
 		return fmt.Errorf("cluster: start gossip on %s: %w", g.net.bound, err)
 	}
 	if at != guessed {
-		g.cfg.Log.Info("other nodes reach this one at another address than it seemed", "gossip", at, "not", guessed)
+		g.cfg.Log.Info("other nodes reach this node at a different address than was guessed", "gossip", at, "not", guessed)
 	}
 	g.list.Store(list)
-	close(g.net.begun)
+	close(g.net.started)
 	return nil
 }
 
@@ -205,13 +205,13 @@ func keyring(secrets [][]byte) *memberlist.Keyring {
 	return ring
 }
 
-// Addr returns the gossip address under which others reach this node, "ip:port". It may change once, before the first event:
+// Addr returns the gossip address at which other nodes reach this node, "ip:port". It may change once, before the first event:
 // see Config.Reached.
 func (g *Gossip) Addr() string { return g.addr.Load().String() }
 
 // Joined waits until another node was found, or returns at once if there are no seeds. When it returns nil, emit has handled
-// the events of all nodes that were found. It returns a *JoinError when ctx ends before that, and at once when another try
-// would not help: errors.Is ErrSecret or ErrLoopback. The search goes on in any case. Don't call Joined from emit.
+// the events of all nodes that were found. It returns a *JoinError when ctx ends before that, and immediately when retrying
+// would not help: errors.Is ErrSecret or ErrLoopback. Discovery continues in any case. Don't call Joined from emit.
 func (g *Gossip) Joined(ctx context.Context) error {
 	if err := g.search.wait(ctx); err != nil {
 		return err
@@ -226,17 +226,17 @@ func (g *Gossip) Joined(ctx context.Context) error {
 	}
 }
 
-// Status is a summary for people.
+// Status summarizes the state of gossip, for display.
 type Status struct {
-	Addr   string // gossip address under which others reach this node
+	Addr   string // gossip address at which other nodes reach this node
 	Joined bool   // another node was found at some time, or there are no seeds
 	Live   int    // other nodes that seem alive
-	Lost   int    // failed nodes that are searched for
-	Health int    // memberlist's health score of this node: 0 is healthy, more is slow to react
-	Failed []Try  // failed tries of the last round of the search
+	Lost   int    // failed nodes that are being retried
+	Health int    // memberlist's health score of this node: 0 is healthy, higher values mean slow responses
+	Failed []Try  // failed join attempts of the last discovery round
 }
 
-// Status returns a summary of the present state.
+// Status returns a summary of the current state.
 func (g *Gossip) Status() Status {
 	s := Status{Addr: g.Addr()}
 	if list := g.list.Load(); list != nil {
@@ -308,7 +308,7 @@ func (g *Gossip) announce() {
 			return
 		}
 		if list := g.list.Load(); list != nil { // else it starts with the newest fact
-			// UpdateNode queues the fact and waits until it is sent. We don't wait, and the error says only that.
+			// UpdateNode queues the fact and waits until it is sent. We don't wait, so its timeout error is expected.
 			_ = list.UpdateNode(time.Nanosecond)
 		}
 		if !sleep(g.work, g.cfg.UpdateEvery) {
@@ -356,7 +356,7 @@ func (g *Gossip) isSelf(addr netip.AddrPort) bool {
 }
 
 // Leave announces this node's exit: to each node directly, which takes milliseconds, and by gossip. After that it neither
-// searches nor announces, but answers until Close. The error says that no node confirmed the news within LeaveTimeout, or that
+// searches nor announces, but answers until Close. An error means that no node confirmed the exit within LeaveTimeout, or that
 // ctx ended. A second call, or one after Close, does nothing.
 func (g *Gossip) Leave(ctx context.Context) error {
 	g.stopWork()
@@ -408,9 +408,8 @@ func (g *Gossip) sendExit(ctx context.Context, list *memberlist.Memberlist) {
 	}
 }
 
-// Close ends gossip without an announcement, as a crash does. When it returns, the port is free and no event comes any more.
-// It may be called any number of times. A running probe of memberlist may outlive it by a few ProbeIntervals; it holds
-// nothing but a timer.
+// Close ends gossip without an announcement, as a crash does. When it returns, the port is free and no more events are emitted.
+// It is idempotent. A running probe of memberlist may outlive it by a few ProbeIntervals; it holds nothing but a timer.
 func (g *Gossip) Close() {
 	g.once.Do(func() {
 		g.exit.Lock()

@@ -13,9 +13,9 @@ import (
 // callerMsg is the first byte of a message of Send; the caller's bytes follow.
 const callerMsg = 2
 
-// Send sends a message to some other nodes, or to all live ones if it is called without any, and waits until their systems have it. They
-// get it by Config.Receive. It is encrypted as all gossip is. The error names the nodes that could not be reached within StreamTimeout;
-// one that has failed meanwhile is none.
+// Send sends a message to the given nodes, or to all live nodes if none are given, and waits until their hosts have received
+// it. They receive it through Config.Receive. It is encrypted like all gossip. The error lists the nodes that could not be
+// reached within StreamTimeout, except those that have failed in the meantime.
 func (g *Gossip) Send(msg []byte, to ...view.Node) error {
 	g.exit.Lock()
 	list := g.list.Load()

@@ -305,7 +305,7 @@ func TestAnotherLabelIsAnotherCluster(t *testing.T) {
 	cfg = quick("b", a.Addr())
 	cfg.Label, cfg.JoinTimeout = "blue", 300*time.Millisecond
 	_, err := Start(cfg, factOf(cfg), func(Event) {})
-	if err == nil || !strings.Contains(err.Error(), "another label") {
+	if err == nil || !strings.Contains(err.Error(), "different label") {
 		t.Errorf("got %v, want an error about labels", err)
 	}
 }
@@ -429,7 +429,7 @@ func everywhere(name string, reached chan netip.Addr, join ...string) Config {
 	return cfg
 }
 
-func TestTheFirstContactTellsTheAddress(t *testing.T) {
+func TestTheFirstContactDeterminesTheAddress(t *testing.T) {
 	t.Parallel()
 	atA, atB := make(chan netip.Addr, 9), make(chan netip.Addr, 9)
 	a := start(t, everywhere("a", atA))

@@ -17,9 +17,9 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// transport is memberlist's network transport with some additions: it tells by which address the first other node reaches
+// transport is memberlist's network transport with some additions: it reports at which address the first other node reaches
 // this one, before memberlist starts; Close of the Gossip closes the connections that it opened; Config.Cut can drop what it
-// sends; and what strangers can make it receive is bounded.
+// sends; and input from unauthenticated peers is limited.
 type transport struct {
 	*memberlist.NetTransport
 	ctx   context.Context
@@ -28,15 +28,15 @@ type transport struct {
 
 	// contact is called with this machine's end of a connection that another node opened. memberlist gets the connection
 	// if it returns nil.
-	contact func(local net.Addr) error
-	streams chan net.Conn // for memberlist
-	begun   chan struct{} // closed when memberlist runs
-	down    chan struct{} // closed when the listeners have ended
-	ended   sync.Once
-	relays  sync.WaitGroup
-	label   string // of this node
-	gate    *strangers.Gate
-	refused *strangers.Log
+	contact  func(local net.Addr) error
+	streams  chan net.Conn // for memberlist
+	started  chan struct{} // closed when memberlist runs
+	down     chan struct{} // closed when the listeners have ended
+	ended    sync.Once
+	relays   sync.WaitGroup
+	label    string // of this node
+	gate     *strangers.Gate
+	rejected *strangers.Log
 
 	mu    sync.Mutex
 	ready map[string]net.Conn // opened before memberlist asks for them, by address
@@ -57,8 +57,8 @@ func listen(ctx context.Context, cfg Config, at netip.AddrPort, log *logBridge, 
 			return &transport{
 				NetTransport: inner, ctx: ctx, cut: cfg.Cut, contact: contact,
 				bound:   netip.AddrPortFrom(at.Addr(), uint16(inner.GetAutoBindPort())),
-				streams: make(chan net.Conn), begun: make(chan struct{}), down: make(chan struct{}), ready: map[string]net.Conn{},
-				label: wireLabel(cfg.Label), gate: strangers.NewGate(), refused: log.refused,
+				streams: make(chan net.Conn), started: make(chan struct{}), down: make(chan struct{}), ready: map[string]net.Conn{},
+				label: wireLabel(cfg.Label), gate: strangers.NewGate(), rejected: log.rejected,
 			}, nil
 		}
 		if at.Port() != 0 || !is(err, syscall.EADDRINUSE) {
@@ -107,12 +107,12 @@ func (t *transport) relayStreams() {
 	}
 }
 
-// receiveFirst passes on a connection when the first byte has come. The probe of a load balancer or of a port scanner says nothing,
+// receiveFirst passes on a connection once its first byte has arrived. A load balancer's probe or a port scanner sends nothing,
 // and does not count as a node.
 func (t *transport) receiveFirst(conn *strangers.Conn) {
 	release := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
 	defer release()
-	_ = conn.SetReadDeadline(time.Now().Add(firstWord)) // an error appears in Read
+	_ = conn.SetReadDeadline(time.Now().Add(firstByteTimeout)) // an error appears in Read
 	first := make([]byte, 1)
 	if _, err := conn.Read(first); err != nil {
 		_ = conn.Close()
@@ -124,11 +124,11 @@ func (t *transport) receiveFirst(conn *strangers.Conn) {
 	}
 	switch {
 	case err != nil:
-		t.refused.Add("refused gossip", conn.RemoteAddr().String(), err)
+		t.rejected.Add("rejected gossip", conn.RemoteAddr().String(), err)
 		conn.Fail()
 		return
 	case label != t.label:
-		t.refused.Add("refused gossip", conn.RemoteAddr().String(), explainLabel(label))
+		t.rejected.Add("rejected gossip", conn.RemoteAddr().String(), explainLabel(label))
 		conn.Reject(appendLabel(nil, t.label)) // so that the caller can explain it, too
 		return
 	}
@@ -136,7 +136,7 @@ func (t *transport) receiveFirst(conn *strangers.Conn) {
 		_ = conn.Close()
 		return
 	}
-	t.pass(&begunStream{Conn: conn, first: appendLabel(nil, label)})
+	t.pass(&labeledStream{Conn: conn, first: appendLabel(nil, label)})
 }
 
 // appendLabel appends the header with which a stream of memberlist begins.
@@ -160,8 +160,8 @@ func readLabel(r io.Reader) (string, error) {
 // labelled is the first byte of each stream of memberlist that has a label, as all of ours.
 const labelled = 244
 
-// firstWord is how long a new connection may be silent.
-const firstWord = 5 * time.Second
+// firstByteTimeout is how long a new connection may be silent.
+const firstByteTimeout = 5 * time.Second
 
 func (t *transport) pass(conn net.Conn) {
 	select {
@@ -176,7 +176,7 @@ func (t *transport) dropPackets() {
 	for {
 		select {
 		case <-t.PacketCh():
-		case <-t.begun:
+		case <-t.started:
 			return
 		case <-t.down:
 			return
@@ -251,7 +251,7 @@ type stream struct {
 	answered bool // something was read
 }
 
-// Read implements net.Conn. A node that refuses the label of this one answers with its own.
+// Read implements net.Conn. A node that rejects this node's label responds with its own.
 func (s *stream) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
 	if s.answered || n == 0 {
@@ -274,17 +274,17 @@ func (s *stream) Close() error {
 	return s.Conn.Close()
 }
 
-// begunStream is a connection whose label has been read. memberlist keeps what it receives until a message is whole, and only then
+// labeledStream is a connection whose label has been read. memberlist keeps what it receives until a message is complete, and only then
 // sees whether its sender has the secret.
-type begunStream struct {
+type labeledStream struct {
 	*strangers.Conn
 	first []byte
 }
 
-var errTooMuch = errors.New("too much gossip is being received at once")
+var errOverloaded = errors.New("too much gossip is being received at once")
 
 // Read implements net.Conn.
-func (s *begunStream) Read(b []byte) (int, error) {
+func (s *labeledStream) Read(b []byte) (int, error) {
 	if len(s.first) > 0 {
 		n := copy(b, s.first)
 		s.first = s.first[n:]
@@ -292,7 +292,7 @@ func (s *begunStream) Read(b []byte) (int, error) {
 	}
 	n, err := s.Conn.Read(b)
 	if s.Hold(n) != nil {
-		return 0, errTooMuch
+		return 0, errOverloaded
 	}
 	return n, err
 }

@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// Protocol is the version of what nodes send each other. It increases with each change after which older nodes can't take part.
-// Those of d352bc2 have 1. Nodes of different versions refuse each other.
+// Protocol is the version of the protocol between nodes. It increases with every incompatible change; release d352bc2 has
+// version 1. Nodes with different versions reject each other.
 const Protocol = 2
 
 // labelPrefix keeps other users of memberlist on the same port out.
 const labelPrefix = "dlnode/"
 
-// wireLabel returns the label that all gossip begins with. It is sent in clear, so it has only a hash of the cluster's label.
+// wireLabel returns the label that all gossip begins with. It is sent in plaintext, so it contains only a hash of the cluster's label.
 func wireLabel(label string) string {
 	wire := labelPrefix + strconv.Itoa(Protocol) + "/"
 	if label != "" {
@@ -25,15 +25,15 @@ func wireLabel(label string) string {
 	return wire
 }
 
-// Why a node with another label is refused.
+// Reasons for rejecting a node with a different label.
 var (
-	errNotDlnode    = errors.New("it is not dlnode")
-	errOlder        = errors.New("it runs an older release of dlnode than this node: use one release on all nodes")
-	errNewer        = errors.New("it runs a newer release of dlnode than this node: use one release on all nodes")
-	errOtherCluster = errors.New("its cluster has another label")
+	errNotDlnode    = errors.New("the peer is not dlnode")
+	errOlder        = errors.New("the peer runs an older release of dlnode than this node: use one release on all nodes")
+	errNewer        = errors.New("the peer runs a newer release of dlnode than this node: use one release on all nodes")
+	errOtherCluster = errors.New("the peer's cluster has a different label")
 )
 
-// explainLabel returns the reason for refusing a node with another label.
+// explainLabel returns the reason for rejecting a node with a different label.
 func explainLabel(wire string) error {
 	rest, ours := strings.CutPrefix(wire, labelPrefix)
 	if !ours {

@@ -17,11 +17,11 @@ func TestBothNodesSayWhichReleaseIsOlder(t *testing.T) {
 	for _, c := range []struct {
 		label, says string
 	}{
-		{"dlnode/", "it runs an older release of dlnode than this node"}, // the first release
-		{"dlnode/red", "it runs an older release"},
-		{fmt.Sprintf("dlnode/%d/", Protocol+1), "it runs a newer release"},
-		{wireLabel("blue"), "its cluster has another label"},
-		{"consul", "it is not dlnode"},
+		{"dlnode/", "the peer runs an older release of dlnode than this node"}, // the first release
+		{"dlnode/red", "the peer runs an older release"},
+		{fmt.Sprintf("dlnode/%d/", Protocol+1), "the peer runs a newer release"},
+		{wireLabel("blue"), "a different label"},
+		{"consul", "the peer is not dlnode"},
 	} {
 		t.Run(c.label, func(t *testing.T) {
 			t.Parallel()

@@ -14,17 +14,17 @@ import (
 
 // logBridge turns the lines that memberlist writes, "[WARN] memberlist: text", into records of a *slog.Logger.
 type logBridge struct {
-	to      *slog.Logger
-	refused *strangers.Log // of senders that are known
-	warned  *strangers.Log // of the other warnings, so that those about strangers can't hide them
-	silent  atomic.Bool    // set by Close, since memberlist logs errors about the sockets that it closes
+	to       *slog.Logger
+	rejected *strangers.Log // rejections of known senders
+	warned   *strangers.Log // other warnings, rate-limited separately so that rejections cannot hide them
+	silent   atomic.Bool    // set by Close, since memberlist logs errors about the sockets that it closes
 }
 
 func newLogBridge(to *slog.Logger) *logBridge {
-	return &logBridge{to: to, refused: strangers.NewLog(to), warned: strangers.NewLog(to)}
+	return &logBridge{to: to, rejected: strangers.NewLog(to), warned: strangers.NewLog(to)}
 }
 
-// The prefixes of memberlist's lines. Its errors are about single packets and nodes and harm nothing, so they are warnings
+// The prefixes of memberlist's lines. Its errors are about single packets and nodes and are harmless, so they are warnings
 // here.
 var logLevels = []struct {
 	prefix string
@@ -41,7 +41,7 @@ var logLevels = []struct {
 // logger returns the logger for memberlist.
 func (b *logBridge) logger() *log.Logger { return log.New(b, "", 0) }
 
-// Write takes one line, which package log guarantees.
+// Write expects one line, which package log guarantees.
 func (b *logBridge) Write(line []byte) (int, error) {
 	if b.silent.Load() {
 		return len(line), nil
@@ -59,22 +59,22 @@ func (b *logBridge) Write(line []byte) (int, error) {
 	case level != slog.LevelWarn:
 		b.to.Log(context.Background(), level, "gossip: "+string(text))
 	case received: // a message that can't be used
-		b.refused.Add("refused gossip", string(from), explainRefused(string(what)))
-	default: // a stranger may have caused that, too
+		b.rejected.Add("rejected gossip", string(from), explainRejection(string(what)))
+	default: // an unauthenticated peer may have caused this too
 		b.warned.Warn("gossip: " + string(text))
 	}
 	return len(line), nil
 }
 
-// explainRefused returns the reason for a line of memberlist about a message.
-func explainRefused(text string) error {
+// explainRejection returns the reason for a line of memberlist about a message.
+func explainRejection(text string) error {
 	switch has := func(s string) bool { return strings.Contains(strings.ToLower(text), s) }; {
 	case has("no installed keys could decrypt"):
-		return errors.New("it has another secret")
+		return errors.New("the peer has a different secret")
 	case has("remote state is not encrypted"):
-		return errors.New("it has no secret")
+		return errors.New("the peer has no secret")
 	case has("remote state is encrypted and encryption is not configured"):
-		return errors.New("it has a secret, and this node has none")
+		return errors.New("the peer has a secret, and this node has none")
 	case has("unacceptable label"):
 		_, rest, _ := strings.Cut(text, `"`)
 		label, _, _ := strings.Cut(rest, `"`)

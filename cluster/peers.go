@@ -16,7 +16,7 @@ import (
 const maxLost = 256
 
 // peers holds the addresses of the other nodes, and the last ones of lost nodes. memberlist forgets a failed node after a
-// while; without these addresses the halves of a cut network would never find each other again.
+// while; without these addresses the two sides of a network partition would never find each other again.
 type peers struct {
 	mu   sync.Mutex
 	live map[view.Node]netip.AddrPort
@@ -46,7 +46,7 @@ func (p *peers) up(n view.Node, addr netip.AddrPort) {
 	}
 }
 
-// left forgets a node that has left, also if it was taken for dead before that news came.
+// left forgets a node that has left, also if it was presumed dead before its announcement arrived.
 func (p *peers) left(n view.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -197,7 +197,7 @@ func TestProcs(t *testing.T) {
 	defer s.stop()
 	first := s.start(procID(0))
 	s.seeds = (<-first.addr).addr
-	begun := time.Now()
+	launchedAt := time.Now()
 	var started []*proc
 	for i := 1; i < *procs; i++ {
 		started = append(started, s.start(procID(i)))
@@ -205,8 +205,8 @@ func TestProcs(t *testing.T) {
 	for _, p := range started {
 		<-p.addr
 	}
-	listening := time.Since(begun)
-	fmt.Printf("%d processes: all listen after %.2f s, all know each other after %.2f s\n", *procs, listening.Seconds(), s.known(begun).Seconds())
+	listening := time.Since(launchedAt)
+	fmt.Printf("%d processes: all listen after %.2f s, all know each other after %.2f s\n", *procs, listening.Seconds(), s.known(launchedAt).Seconds())
 
 	time.Sleep(5 * time.Second)
 	before, since := loopback(t), time.Now()

@@ -41,7 +41,7 @@ func parseSeed(text string) (seed, error) {
 		}
 		s.addr = addr.Unmap()
 	} else if strings.ContainsAny(host, "/:[] \t") {
-		return seed{}, errors.New("want host:port, host, IP address or [IPv6 address]:port")
+		return seed{}, errors.New("expected host:port, host, IP address or [IPv6 address]:port")
 	}
 	return s, nil
 }
@@ -86,11 +86,11 @@ func (s seed) resolve(ctx context.Context, lookup func(context.Context, string) 
 	return at, nil
 }
 
-// ErrSecret is the cause of a failed join if the seed answers but has another secret. Another try would not help.
+// ErrSecret is the cause of a failed join if the seed responds but has a different secret. Retrying does not help.
 var ErrSecret = errors.New("the secrets differ")
 
 // errSelf is the cause if the seed is this node.
-var errSelf = errors.New("that is this node")
+var errSelf = errors.New("this node's own address")
 
 // Try is a failed attempt to join another node.
 type Try struct {
@@ -119,7 +119,7 @@ type JoinError struct {
 func (e *JoinError) Error() string {
 	what := "cluster: no node answers at the join addresses: tried "
 	if errors.Is(e, ErrSecret) {
-		what = "cluster: this node's secret is not that of the cluster to join: tried "
+		what = "cluster: this node's secret does not match the cluster's: tried "
 	}
 	return what + e.Tried()
 }
@@ -136,10 +136,10 @@ func (e *JoinError) Tried() string {
 	return strings.Join(tries, ", ")
 }
 
-// FoundItself reports whether one of the addresses is this node's. It then stops to wait for others after Config.JoinTimeout.
+// FoundItself reports whether one of the addresses is this node's. If so, the node stops waiting for others after Config.JoinTimeout.
 func (e *JoinError) FoundItself() bool { return selves(e.Tries) > 0 }
 
-// Unwrap returns the causes, one for each try.
+// Unwrap returns the causes, one for each attempt.
 func (e *JoinError) Unwrap() []error {
 	errs := make([]error, len(e.Tries))
 	for i, t := range e.Tries {
@@ -157,9 +157,9 @@ func explainLookup(err error) error {
 	case dns.IsNotFound:
 		return errors.New("no such host")
 	case dns.IsTimeout:
-		return errors.New("no name server answers")
+		return errors.New("no response from the DNS server")
 	}
-	return fmt.Errorf("the name can't be looked up: %s", dns.Err)
+	return fmt.Errorf("DNS lookup failed: %s", dns.Err)
 }
 
 // explain returns the reason for a failed join from memberlist's error. memberlist does not wrap errors, so there is only
@@ -190,7 +190,7 @@ func explain(err error) error {
 	case has("i/o timeout"), has("deadline exceeded"):
 		return errors.New("no answer in time")
 	case strings.HasSuffix(text, "EOF"), has("connection reset"), has("broken pipe"), has("invalid msgType"):
-		return errors.New("the connection was closed: not a gossip port of dlnode, or a cluster with another label")
+		return errors.New("the connection was closed: not a dlnode gossip port, or a cluster with a different label")
 	}
 	if i := strings.LastIndex(text, "connect: "); i >= 0 { // from a *net.OpError
 		text = text[i+len("connect: "):]

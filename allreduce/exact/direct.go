@@ -6,11 +6,11 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// ResetDirect is Reset for a sum of which this process adds all terms. If it returns true, AddBlock makes the mean of each
-// block as soon as the last of so many terms is there, with the bits that Finish gives, while the block is in the cache.
-// Then Mean has the result and there are no totals, so neither Acc nor Memory may be used.
+// ResetDirect is Reset for a sum whose terms are all added by this process. If it returns true, AddBlock computes the mean of
+// each block as soon as its last term is added, while the block is in the cache; the result is bit-identical to that of Finish.
+// Mean then returns the result and there are no totals, so Acc and Memory must not be used.
 //
-// It returns false, and has done what Reset does, if only totals give these bits: the sum of two terms is rounded once in
+// It returns false, and acts like Reset, if a bit-identical result requires totals: the sum of two terms is rounded once in
 // float32 too, that of three isn't. denom is as in Finish; for two terms it has to be a power of two.
 //
 // The mean of a single term is written to spare, which is as long as the vector and may be the gradient itself; its blocks
@@ -45,7 +45,7 @@ func (s *Sum) addDirect(b *block, g []float32, room []float64) (ints uint64, fie
 	case s.direct == 1 && kernel.CanRegrid(unit, 1/s.denom):
 		return kernel.Regrid(mean, g, unit, 1/s.denom)
 	case s.direct == 1:
-		total := room[:len(g)] // not the block's own totals, so that the system never has to provide their memory
+		total := room[:len(g)] // not the block's own totals, so that their pages are never touched
 		ints, field = kernel.RoundNew(total, g, s.scale[b.tensor])
 		finish(mean, total, unit, s.denom)
 		return ints, field

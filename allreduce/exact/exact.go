@@ -1,5 +1,6 @@
-// Package exact adds the gradients, losses and metrics of microbatches as integers
-// on a power-of-two grid, so the order and grouping of the additions don't matter.
+// Package exact is the low-level fixed-point summation that makes training reproducible; most users don't need it. It adds the
+// gradients, losses and metrics of microbatches as integers on a power-of-two grid, so the result is bit-identical for any
+// order and grouping of the additions.
 //
 // The sum of floats depends on their order, and the order in a ring depends on its
 // size. So each tensor has an exponent e, chosen so that |g| < 2^e for every element
@@ -8,7 +9,7 @@
 //
 //	n = g · 2^(B−e),  |n| ≤ 2^B,  B = 53 − ceil(log2 V)
 //
-// where V is the greatest number of terms. Such integers, held in float64,
+// where V is the maximum number of terms. Such integers, held in float64,
 // add exactly up to 2^53 on every processor, in any order, on any number of
 // threads and nodes. The total becomes float32 once (Finish).
 //
@@ -46,7 +47,7 @@ import (
 
 // Exponents are of the form max exponent field − 126, so that |g| < 2^exponent.
 const (
-	// MinExponent is the least exponent of a grid, and the one that a run
+	// MinExponent is the smallest exponent of a grid, and the one that a run
 	// starts with: the first step finds the right ones by a retry.
 	MinExponent = -126
 	// NonFinite is the exponent seen in a tensor with a NaN or an Inf.
@@ -66,8 +67,7 @@ const mantissa = 53
 // Window is one tensor's place in the flat vector: elements [Lo, Hi).
 type Window struct{ Lo, Hi int }
 
-// Bits returns B, the size of one rounded term in bits, for a sum of at most so
-// many terms: terms · 2^B ≤ 2^53.
+// Bits returns B, the size of one rounded term in bits, for a sum of at most the given number of terms: terms · 2^B ≤ 2^53.
 func Bits(terms int) int {
 	if terms < 1 {
 		panic(fmt.Sprintf("exact: a sum of %d terms", terms))
@@ -81,7 +81,7 @@ func Bits(terms int) int {
 
 // Overflow reports whether some tensor has elements of 2^e or more, so that the
 // attempt must be retried with larger exponents or, if FirstNonFinite returns true,
-// given up. It is false exactly if the sum is exact.
+// abandoned. It is false if and only if the sum is exact.
 func Overflow(exps, seen []int16) bool {
 	mustMatch(exps, seen)
 	for i, s := range seen {
@@ -125,7 +125,7 @@ func Commit(exps, seen []int16) {
 	}
 }
 
-// MergeSeen sets each exponent in dst to the greater one of dst and src.
+// MergeSeen sets each exponent in dst to the maximum of dst and src.
 func MergeSeen(dst, src []int16) {
 	mustMatch(dst, src)
 	for i, s := range src {

@@ -13,13 +13,13 @@ const CountExponent = 1 + headroom
 // Raise, Commit, MergeSeen and FirstNonFinite apply to their exponents too. Sums are
 // in groups; those of a group share a grid, as the elements of a tensor do. Each
 // sample's value is rounded before it is added, so the size of the batches that were
-// evaluated does not matter. Scalars is for one goroutine and allocates nothing after
+// evaluated does not matter. Scalars is not safe for concurrent use, and allocates nothing after
 // NewScalars.
 //
 // Losses are computed in float32, so a value of 2^128 or more counts as non-finite
 // here too. Values below 2^−126 fit every grid, as float32's subnormals do.
 type Scalars struct {
-	terms int // greatest number of samples, over all ranks
+	terms int // maximum number of samples, over all ranks
 	bits  int // Bits(terms)
 
 	first []int // by group, with one entry more: index of its first sum

@@ -6,10 +6,10 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// ResetShort is Reset for a sum to which this process adds a single term, while others may have more. AddBlock writes that
-// term to dst, which is as long as the vector and may be the gradient itself. It is written as float32, which have the
-// bits for the whole numbers that one gradient is rounded to: that is a third of the memory to read and write. Then Acc has
-// nothing of the sum, and Memory is free for the totals, which have to be made of dst.
+// ResetShort is Reset for a sum to which this process adds a single term, while others may have more. AddBlock writes that term
+// to dst, which is as long as the vector and may be the gradient itself. It is written as float32, which exactly represents the
+// integers that one gradient is rounded to, and cuts memory traffic to a third. Acc then does not hold the sum, and Memory is
+// free for the totals, which must be computed from dst.
 func (s *Sum) ResetShort(exps []int16, dst []float32) {
 	if len(dst) != len(s.acc) {
 		panic(fmt.Sprintf("exact: memory for %d elements of a sum of %d", len(dst), len(s.acc)))
@@ -31,6 +31,6 @@ func (s *Sum) addShort(b *block, g []float32) (ints uint64, field uint8) {
 		return kernel.Regrid(dst, g, 1/scale, scale)
 	}
 	ints, field = kernel.RoundNew(s.acc[b.Lo:b.Hi], g, scale)
-	kernel.Shorten(dst, s.acc[b.Lo:b.Hi]) // loses nothing unless g exceeds its grid
+	kernel.Shorten(dst, s.acc[b.Lo:b.Hi]) // lossless unless g exceeds its grid
 	return ints, field
 }

@@ -17,7 +17,7 @@ import (
 // No other method may be called meanwhile.
 type Sum struct {
 	windows []Window
-	terms   int // greatest number of microbatches, over all ranks
+	terms   int // maximum number of microbatches, over all ranks
 	bits    int // Bits(terms)
 
 	exps   []int16   // by tensor, set by Reset
@@ -26,9 +26,9 @@ type Sum struct {
 	blocks []block
 	seen   []int16 // result of Seen
 
-	direct int       // number of terms if AddBlock makes means; else 0
+	direct int       // number of terms if AddBlock computes means; else 0
 	denom  float64   // of the mean
-	mean   []float32 // where it is made
+	mean   []float32 // where it is computed
 
 	short []float32 // where AddBlock writes the only term, or nil; see ResetShort
 }
@@ -44,10 +44,10 @@ type block struct {
 	_      [22]byte
 }
 
-// blockLen is the greatest length of a block, and of a kernel's call.
+// blockLen is the maximum length of a block, and of a kernel's call.
 const blockLen = 8192
 
-// NewSum returns a sum over tensors that lie end to end from 0, of at most
+// NewSum returns a sum over contiguous tensors starting at 0, of at most
 // terms microbatches over all ranks (V in the package comment). Reset it before
 // use. The windows are kept, not copied.
 func NewSum(windows []Window, terms int) *Sum {
@@ -85,7 +85,7 @@ func (s *Sum) Reset(exps []int16) {
 // Blocks returns the number of blocks.
 func (s *Sum) Blocks() int { return len(s.blocks) }
 
-// Block returns the elements of block i. Blocks lie end to end from 0.
+// Block returns the elements of block i. Blocks are contiguous and start at 0.
 func (s *Sum) Block(i int) Window { return s.blocks[i].Window }
 
 // Add rounds one microbatch's gradient, as long as the vector, and adds it.
@@ -149,10 +149,9 @@ func (s *Sum) Acc() []float64 {
 	return s.acc
 }
 
-// Ints returns the sum mod 2^64 of all integers that were added, taken when they
-// were rounded. It is linear: the sum over all ranks' totals equals the sum of all
-// ranks' Ints, unless a bit has flipped in between, in the accumulator or on the
-// way. It is meaningless for sums that overflowed their grids.
+// Ints returns the sum mod 2^64 of all integers that were added, taken when they were rounded. It is linear: the sum over all
+// ranks' totals equals the sum of all ranks' Ints, unless a bit has flipped in between, in the accumulator or in transit. It is
+// meaningless for sums that overflowed their grids.
 func (s *Sum) Ints() (sum uint64) {
 	for i := range s.blocks {
 		sum += s.blocks[i].ints
@@ -225,7 +224,7 @@ func exponent(field uint8) int16 {
 	return int16(field) - 126
 }
 
-// checked returns a grid's exponent. It panics if Raise and Commit can't have made it.
+// checked returns a grid's exponent. It panics if Raise and Commit cannot have produced it.
 func checked(e int16) int {
 	if e < MinExponent || e >= NonFinite+headroom {
 		panic(fmt.Sprintf("exact: a grid of 2^%d", e))

@@ -13,7 +13,7 @@ import (
 )
 
 // Quantized vectors consist of blocks of small integers times a power of two, and most of these integers are near 0. A Huffman code
-// of them takes about three bits an element, where a block of the plain format takes five. It is several times slower, though.
+// of them takes about three bits per element, where a block of the plain format takes five. It is several times slower, though.
 //
 //	vector  = 127 count size symbols tag…    count and size are varints; 127 can't begin a plain block
 //	symbols = count integers of 8 bits, in size bytes of Zstandard's Huffman format with four streams (RFC 8878, section 4.2)
@@ -29,15 +29,15 @@ const (
 	maxUnitExponent = 900 // far from the ends of float64, so that scaling is exact
 )
 
-// Coder writes vectors in the Huffman format. The zero value is ready for use, by one goroutine at a time. What it writes is read
-// by the same functions as the plain format.
+// Coder writes vectors in the Huffman format. The zero value is ready to use. It is not safe for concurrent use. Its output is
+// decoded by the same functions as the plain format.
 type Coder struct {
 	huffman       huff0.Scratch
 	symbols, tags []byte
 }
 
-// AppendInts is the function AppendInts for quantized vectors and their sums. If v is not such a vector, it soon returns dst and
-// false. Otherwise it adds at most one byte for each element.
+// AppendInts is like the function AppendInts, for quantized vectors and their sums. If v is not such a vector, it returns early
+// with dst and false. Otherwise it adds at most one byte for each element.
 func (c *Coder) AppendInts(dst []byte, v []float64) ([]byte, bool) {
 	return appendCoded(c, dst, v, kernel.Pack64)
 }
@@ -156,7 +156,7 @@ func decodeCoded[T float32 | float64](dst []T, src []byte, add bool, plain func(
 		}
 	}
 	if len(symbols)+len(tags) > 0 {
-		return fmt.Errorf("packing: %d symbols and %d bytes behind the last of %d elements", len(symbols), len(tags), len(dst))
+		return fmt.Errorf("packing: %d symbols and %d trailing bytes after the last of %d elements", len(symbols), len(tags), len(dst))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package packing writes the vectors of an all-reduce in fewer bytes, without loss.
+// Package packing is the low-level lossless compression of all-reduce vectors; most users don't need it.
 //
 // Partial sums are integers in float64, results are float32. Their bits are far from
 // random: neighbours in a gradient are of similar size, a sum of a few float32 ends in
@@ -14,11 +14,11 @@
 //	code         │ s  │ 101│ 0110111001…1010110  │  w bits, the same for all 64
 //	             └────┴────┴──────────────────────┘
 //
-// Only +0 has the code 0: the least exponent is taken one lower if an element would
+// Only +0 has the code 0: the smallest exponent is taken one lower if an element would
 // have no other bit. A block of +0 only takes one byte.
 //
 // All values are restored bit for bit, also NaN, Inf, -0 and fractions, which an attempt
-// that overflows may contain. They only take more room: 515 bytes for a block of 64
+// that overflows may contain. They only take more space: 515 bytes for a block of 64
 // arbitrary float64. docs/design/packing.md has the sizes of real gradients.
 //
 // # Format
@@ -27,7 +27,7 @@
 // Numbers of more than a byte are little-endian.
 //
 //	block  = 0                            all elements are +0
-//	       | header code⁸ … code⁸         w bytes for each eight elements begun
+//	       | header code⁸ … code⁸         w bytes per group of up to eight elements
 //	header = w + drop·2^7 + base·2^13     3 bytes; w from 1 to 64
 //	code⁸  = the w/8 lowest bytes of eight codes, one code after the other,
 //	         then w%8 bytes, of which the i-th has bit 8·(w/8)+i of each code,
@@ -44,7 +44,7 @@
 //
 // # Quantized vectors
 //
-// A job with sync sends vectors of four bits an element, which take five in this format. For slow
+// A job with sync sends vectors of four bits per element, which take five in this format. For slow
 // links, [Coder] writes them in a second format, with a Huffman code. The decoders read both.
 package packing
 
@@ -54,23 +54,23 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// MaxInts returns the greatest number of bytes that AppendInts adds for n elements.
+// MaxInts returns the maximum number of bytes that AppendInts adds for n elements.
 func MaxInts(n int) int { return kernel.PackMax64(n) }
 
-// MaxFloats returns the greatest number of bytes that AppendFloats adds for n elements.
+// MaxFloats returns the maximum number of bytes that AppendFloats adds for n elements.
 func MaxFloats(n int) int { return kernel.PackMax32(n) }
 
-// AppendInts appends packed v to dst. It allocates only if dst lacks room for
+// AppendInts appends packed v to dst. It allocates only if dst has no spare capacity for
 // MaxInts(len(v)) bytes and 64 more, all of which it may overwrite.
 func AppendInts(dst []byte, v []float64) []byte { return kernel.Pack64(dst, v) }
 
-// AppendFloats appends packed v to dst. It allocates only if dst lacks room for
+// AppendFloats appends packed v to dst. It allocates only if dst has no spare capacity for
 // MaxFloats(len(v)) bytes and 64 more, all of which it may overwrite.
 func AppendFloats(dst []byte, v []float32) []byte { return kernel.Pack32(dst, v) }
 
 // AddInts adds the elements packed in src to acc. A sum that is NaN becomes
 // 0x7ff8000000000000, as everywhere in package kernel. If src is not exactly len(acc)
-// elements, it returns an error, and a part of acc is changed.
+// elements, it returns an error, and acc may be partly modified.
 func AddInts(acc []float64, src []byte) error {
 	if isCoded(src) {
 		return decodeCoded(acc, src, true, kernel.UnpackAdd64)
@@ -80,7 +80,7 @@ func AddInts(acc []float64, src []byte) error {
 }
 
 // DecodeInts sets dst to the elements packed in src. If src is not exactly len(dst)
-// elements, it returns an error, and a part of dst is changed.
+// elements, it returns an error, and dst may be partly modified.
 func DecodeInts(dst []float64, src []byte) error {
 	if isCoded(src) {
 		return decodeCoded(dst, src, false, kernel.Unpack64)
@@ -105,7 +105,7 @@ func check(done, n int, rest []byte, fault func(src []byte, n int) string) error
 		return fmt.Errorf("packing: block %d, elements [%d, %d) of %d: %s",
 			done/kernel.PackBlock, done, min(done+kernel.PackBlock, n), n, fault(rest, n-done))
 	case len(rest) > 0:
-		return fmt.Errorf("packing: %d bytes behind the last of %d elements", len(rest), n)
+		return fmt.Errorf("packing: %d trailing bytes after the last of %d elements", len(rest), n)
 	}
 	return nil
 }

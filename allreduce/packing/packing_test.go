@@ -202,22 +202,22 @@ func TestErrorsNameMalformedBlocks(t *testing.T) {
 	}
 	whole := AppendInts(nil, long)
 	second := 3 + 8*int(whole[0]&127)
-	damaged := func(f func(b []byte) []byte) []byte { return f(slices.Clone(whole)) }
+	corrupt := func(f func(b []byte) []byte) []byte { return f(slices.Clone(whole)) }
 	each(t, func(t *testing.T) {
 		for _, c := range []struct {
 			src  []byte
 			want string
 		}{
 			{nil, "block 0, elements [0, 64) of 300: missing"},
-			{damaged(func(b []byte) []byte { return b[:second] }), "block 1, elements [64, 128) of 300: missing"},
-			{damaged(func(b []byte) []byte { return b[:second+2] }), "block 1, elements [64, 128) of 300: 2 bytes of a header of 3"},
-			{damaged(func(b []byte) []byte { return b[:second+4] }), "block 1, elements [64, 128) of 300: 1 of 64 bytes"},
-			{damaged(func(b []byte) []byte { return b[:len(b)-1] }), "block 4, elements [256, 300) of 300: 59 of 60 bytes"},
-			{damaged(func(b []byte) []byte { return append(b, 7, 7) }), "2 bytes behind the last of 300 elements"},
-			{damaged(func(b []byte) []byte { b[second] = 65; return b }), "block 1, elements [64, 128) of 300: 65 bits a number"},
-			{damaged(func(b []byte) []byte { b[second] = 128; return b }), "block 1, elements [64, 128) of 300: 0 bits a number"},
-			{damaged(func(b []byte) []byte { b[0], b[1] = 1|1<<7, 26; return b }), "block 0, elements [0, 64) of 300: 1 bits a number, 53 dropped"},
-			{damaged(func(b []byte) []byte { b[0], b[1] = 60, 3; return b }), "block 0, elements [0, 64) of 300: 60 bits a number, 6 dropped"},
+			{corrupt(func(b []byte) []byte { return b[:second] }), "block 1, elements [64, 128) of 300: missing"},
+			{corrupt(func(b []byte) []byte { return b[:second+2] }), "block 1, elements [64, 128) of 300: 2 bytes of a header of 3"},
+			{corrupt(func(b []byte) []byte { return b[:second+4] }), "block 1, elements [64, 128) of 300: 1 of 64 bytes"},
+			{corrupt(func(b []byte) []byte { return b[:len(b)-1] }), "block 4, elements [256, 300) of 300: 59 of 60 bytes"},
+			{corrupt(func(b []byte) []byte { return append(b, 7, 7) }), "2 trailing bytes after the last of 300 elements"},
+			{corrupt(func(b []byte) []byte { b[second] = 65; return b }), "block 1, elements [64, 128) of 300: 65 bits a number"},
+			{corrupt(func(b []byte) []byte { b[second] = 128; return b }), "block 1, elements [64, 128) of 300: 0 bits a number"},
+			{corrupt(func(b []byte) []byte { b[0], b[1] = 1|1<<7, 26; return b }), "block 0, elements [0, 64) of 300: 1 bits a number, 53 dropped"},
+			{corrupt(func(b []byte) []byte { b[0], b[1] = 60, 3; return b }), "block 0, elements [0, 64) of 300: 60 bits a number, 6 dropped"},
 		} {
 			for _, err := range []error{DecodeInts(make([]float64, len(long)), c.src), AddInts(make([]float64, len(long)), c.src)} {
 				if err == nil || !strings.Contains(err.Error(), c.want) {

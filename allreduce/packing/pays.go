@@ -1,9 +1,9 @@
 package packing
 
-// Speeds are recent measurements, in bytes a second; 0 means not known. Those of Pack and
-// Unpack count bytes before packing, so that they can be compared with each other.
+// Speeds are recent throughput measurements in bytes per second; 0 means unknown. Pack and Unpack both count uncompressed
+// bytes, so they are comparable.
 type Speeds struct {
-	Link   float64 // what the link carries while it is busy, packed or not
+	Link   float64 // throughput of the link under load
 	Pack   float64 // bytes of elements packed
 	Unpack float64 // bytes of elements unpacked, and added or stored
 }
@@ -16,7 +16,7 @@ type Speeds struct {
 //
 // Each end of a link decides on its own, since frames say whether they are packed. If
 // packing overlaps with sending, the gain is larger; but cores that pack do not compute.
-// A speed that is not known counts as one that makes packing pay, so that it gets
+// An unknown speed is assumed to favor packing, so that it gets
 // measured. A caller that has stopped packing should try again from time to time, since
 // the ratio changes.
 func Pays(s Speeds, ratio float64) bool {
@@ -26,7 +26,7 @@ func Pays(s Speeds, ratio float64) bool {
 	return !(s.Link > 0) || (1-ratio)/s.Link > inverse(s.Pack)+inverse(s.Unpack)
 }
 
-// inverse returns 1/speed, 0 if the speed is not known.
+// inverse returns 1/speed, 0 if the speed is unknown.
 func inverse(speed float64) float64 {
 	if !(speed > 0) {
 		return 0

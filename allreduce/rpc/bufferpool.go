@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// bufferPool has the buffers for bulk connections, in a pool for each power of two. gRPC's own pools clear every buffer, which
-// takes a ninth of all CPU time.
+// bufferPool holds the buffers for bulk connections, in one pool per power of two. gRPC's own pools zero every buffer, which
+// would take a ninth of all CPU time.
 type bufferPool struct {
 	free [21]sync.Pool // by size: 1<<i bytes
 }

@@ -18,16 +18,16 @@ import (
 // blobChunk is the size of a message with a part of a blob, in bytes.
 const blobChunk = 512 << 10
 
-// blobCall is a call that is answered with a blob.
+// blobCall is a call whose response is a blob.
 type blobCall struct {
 	op, addr string
-	silence  time.Duration // greatest pause before and between chunks
+	silence  time.Duration // maximum wait for each chunk
 	maxBytes int64
-	minRate  int64 // in bytes a second, apart from ChunkTimeout; 0 means no limit
+	minRate  int64 // in bytes per second, with a grace period of ChunkTimeout; 0 means no limit
 	open     func(ctx context.Context, p *pooledConn) (grpc.ClientStream, error)
 }
 
-// copyBlob copies a blob on the connection for blobs. took is the time from its head to its end.
+// copyBlob receives a blob on the bulk connection. took is the time from its header to its last byte.
 func (c *Client) copyBlob(ctx context.Context, b blobCall) (blob []byte, took time.Duration, err error) {
 	key := connKey{b.addr, true}
 	p := c.acquire(key)
@@ -59,7 +59,7 @@ func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob [
 		}
 		if whole == nil && b.minRate > 0 {
 			limit := c.cfg.ChunkTimeout + time.Duration(float64(size)/float64(b.minRate)*float64(time.Second))
-			whole = abortAfter(limit, fmt.Sprintf("%d bytes have not arrived within %s", size, formatDuration(limit)))
+			whole = abortAfter(limit, fmt.Sprintf("%d bytes were not received within %s", size, formatDuration(limit)))
 		}
 		silence.Reset(b.silence)
 		c.received.Add(uint64(chunk))
@@ -76,8 +76,8 @@ func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob [
 // Received returns the number of bytes of blobs received so far.
 func (c *Client) Received() uint64 { return c.received.Load() }
 
-// receiveBlob reads a stream to its end. progress is called with the announced size and the length of each chunk. Another
-// size than the announced one is an error.
+// receiveBlob reads a stream to its end. progress is called with the announced size and the length of each chunk. It fails if
+// the blob does not have the announced size.
 func receiveBlob(stream grpc.ClientStream, limit int64, progress func(size int64, chunk int)) ([]byte, error) {
 	head, err := stream.Header()
 	if err != nil {
@@ -85,7 +85,7 @@ func receiveBlob(stream grpc.ClientStream, limit int64, progress func(size int64
 	}
 	size, announced := blobSize(head)
 	if announced && size > limit {
-		return nil, status.Errorf(codes.FailedPrecondition, "the blob has %d bytes, at most %d allowed", size, limit)
+		return nil, status.Errorf(codes.FailedPrecondition, "blob size %d exceeds the limit of %d bytes", size, limit)
 	}
 	progress(size, 0)
 	blob := make([]byte, 0, min(size, 64<<20))
@@ -94,7 +94,7 @@ func receiveBlob(stream grpc.ClientStream, limit int64, progress func(size int64
 		if err := stream.RecvMsg(&m); err == io.EOF && announced && int64(len(blob)) == size {
 			return blob, nil
 		} else if err == io.EOF {
-			return nil, status.Errorf(codes.DataLoss, "the blob has %d bytes, but ended after %d", size, len(blob))
+			return nil, status.Errorf(codes.DataLoss, "truncated blob: expected %d bytes, received %d", size, len(blob))
 		} else if err != nil {
 			return nil, err
 		}
@@ -102,12 +102,12 @@ func receiveBlob(stream grpc.ClientStream, limit int64, progress func(size int64
 		blob = append(blob, m.buf.ReadOnlyData()...)
 		m.buf.Free()
 		if int64(len(blob)) > size {
-			return nil, status.Errorf(codes.DataLoss, "the blob has %d bytes, but %d were received", size, len(blob))
+			return nil, status.Errorf(codes.DataLoss, "blob too long: expected %d bytes, received %d", size, len(blob))
 		}
 	}
 }
 
-// blobSize returns the announced size of a blob. There is none if the node has refused.
+// blobSize returns the announced size of a blob. There is none if the node rejected the call.
 func blobSize(head metadata.MD) (size int64, ok bool) {
 	v := head.Get(sizeKey)
 	if len(v) != 1 {

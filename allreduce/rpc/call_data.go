@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 )
 
-// PartRequest names a part of a file of a data set, with at most Length bytes.
+// PartRequest identifies a byte range of a dataset file: at most Length bytes, starting at Offset.
 type PartRequest struct {
 	Name   string
 	Offset int64
@@ -29,7 +29,7 @@ type PartRequest struct {
 // for a slow caller for at most partGrace if others are waiting. Whole files may be longer than MaxPart, since the node has
 // them in memory anyway.
 const (
-	// MaxPart is the greatest length of a part.
+	// MaxPart is the maximum length of a part, in bytes.
 	MaxPart      = 8 << 20
 	partCalls    = 16
 	partDeadline = 5 * time.Minute
@@ -68,15 +68,15 @@ func partRequest(ctx context.Context, m *nodepb.PartRequest) (r PartRequest, err
 	until, bounded := ctx.Deadline()
 	switch {
 	case !bounded || time.Until(until) > partDeadline:
-		return r, fmt.Errorf("a call for data needs a deadline within %v", partDeadline)
+		return r, fmt.Errorf("a data request needs a deadline within %v", partDeadline)
 	case len(m.GetName()) > maxPartName || m.GetOffset() > math.MaxInt64 || m.GetLength() > MaxPart:
-		return r, errors.New("malformed request for data")
+		return r, errors.New("malformed data request")
 	}
 	return PartRequest{Name: m.GetName(), Offset: int64(m.GetOffset()), Length: int(m.GetLength())}, nil
 }
 
-// Part copies a part of the data of the node at addr, of at most limit bytes. The caller verifies it. If nothing arrives
-// for the duration silence, that is a [Timeout]. fs.ErrNotExist means that the node does not have the data.
+// Part reads part of a dataset file, at most limit bytes, from the node at addr. The caller must verify it. The call fails with
+// [Timeout] if no data arrives for the duration silence, and with fs.ErrNotExist if the node does not have the data.
 func (c *Client) Part(ctx context.Context, addr string, r PartRequest, limit int64, silence time.Duration) ([]byte, error) {
 	ctx, stop := context.WithTimeout(ctx, partDeadline-time.Second)
 	defer stop()
@@ -89,10 +89,10 @@ func (c *Client) Part(ctx context.Context, addr string, r PartRequest, limit int
 	return blob, err
 }
 
-// dataCalls limits the number of calls that are answered with data at a time. If others are waiting, it closes the
+// dataCalls limits the number of data requests that are served concurrently. If others are waiting, it closes the
 // connections of callers that read too slowly, the slowest first. They may call again.
 type dataCalls struct {
-	permits   chan struct{} // holds one for each call that is being answered
+	permits   chan struct{} // holds a token for each call being served
 	slowLimit time.Duration // for reading a chunk, while others wait
 
 	mu      sync.Mutex
@@ -102,14 +102,14 @@ type dataCalls struct {
 // dataCaller is a caller that is being sent data.
 type dataCaller struct {
 	conn      net.Conn
-	lastChunk atomic.Pointer[time.Time] // when it had read the last chunk, or had start
+	lastChunk atomic.Pointer[time.Time] // when it read the last chunk, or when the transfer started
 }
 
 func newDataCalls(permits int, grace time.Duration) *dataCalls {
 	return &dataCalls{permits: make(chan struct{}, permits), slowLimit: grace, callers: map[*dataCaller]struct{}{}}
 }
 
-// enter waits for a place; leave frees it.
+// enter waits for a permit; leave releases it.
 func (q *dataCalls) enter(ctx context.Context) (err error) {
 	select {
 	case q.permits <- struct{}{}:
@@ -152,7 +152,7 @@ func (t *dataCaller) tookChunk() {
 	t.lastChunk.Store(&now)
 }
 
-// dropSlowest closes the connection of the caller with the longest time for its chunk, if that is above the limit.
+// dropSlowest closes the connection of the caller that has spent the longest on its chunk, if that exceeds the limit.
 func (q *dataCalls) dropSlowest(now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -35,7 +35,7 @@ func TestAPartOfTheDataIsCopied(t *testing.T) {
 		"before the start":    {"x", -1, 1},
 	} {
 		if _, err := c.Part(t.Context(), s.Addr(), r, 9, time.Second); KindOf(err) != Rejected {
-			t.Errorf("%s: %v, want a refusal", name, err)
+			t.Errorf("%s: %v, want a rejection", name, err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 )
 
-// pieceHead is the length of the head before the bytes of a piece: eight numbers, little-endian.
+// pieceHead is the length of the header that precedes a piece's bytes: eight little-endian uint64.
 const pieceHead = 8 * 8
 
 func encodePieceHead(p Piece) (b []byte) {
@@ -38,8 +38,9 @@ func parsePiece(b []byte) Piece {
 	}
 }
 
-// Follow gets a piece from the node at addr. The caller verifies it. If nothing arrives for the duration silence, that is a
-// [Timeout]. Follow decides whether the piece comes packed, by the recent speed of the connection.
+// Follow requests a piece of a state or log entry from the node at addr. The caller must verify it. The call fails with
+// [Timeout] if no data arrives for the duration silence. Follow requests packed elements if the recent throughput of the
+// connection makes that worthwhile.
 func (c *Client) Follow(ctx context.Context, addr string, r FollowRequest, silence time.Duration) (Piece, error) {
 	var conn *pooledConn
 	blob, took, err := c.copyBlob(ctx, blobCall{
@@ -57,7 +58,7 @@ func (c *Client) Follow(ctx context.Context, addr string, r FollowRequest, silen
 		return Piece{}, err
 	}
 	if len(blob) < pieceHead {
-		return Piece{}, &Error{Op: "follow", Addr: addr, Kind: Rejected, Message: fmt.Sprintf("the piece has %d bytes, at least %d expected", len(blob), pieceHead)}
+		return Piece{}, &Error{Op: "follow", Addr: addr, Kind: Rejected, Message: fmt.Sprintf("truncated piece: got %d bytes, expected at least %d", len(blob), pieceHead)}
 	}
 	piece := parsePiece(blob)
 	if r.Hi > r.Lo && len(piece.Bytes) > 0 {
@@ -66,11 +67,11 @@ func (c *Client) Follow(ctx context.Context, addr string, r FollowRequest, silen
 	return piece, nil
 }
 
-// piecePacking measures what packing is worth on a connection for pieces.
+// piecePacking measures whether packing pieces is worthwhile on a connection.
 type piecePacking struct {
 	mu     sync.Mutex
 	packer packer
-	link   float64 // recent average in bytes a second; 0 if not known
+	link   float64 // moving average in bytes per second; 0 if unknown
 }
 
 // shouldPack decides whether to request the next piece packed.
@@ -81,7 +82,7 @@ func (t *piecePacking) shouldPack(local bool) bool {
 	return !local && t.packer.pays(t.link)
 }
 
-// learn records how long a piece of so many bytes before packing took.
+// learn records the transfer time of a piece whose unpacked size is raw bytes.
 func (t *piecePacking) learn(p Piece, raw uint64, took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

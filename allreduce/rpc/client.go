@@ -17,49 +17,38 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// ClientConfig describes how a node calls others. The zero value is usable.
+// ClientConfig configures a Client. The zero value is usable.
 type ClientConfig struct {
-	CallTimeout  time.Duration // of a control call; an earlier deadline of its context holds, and for a Ping also a later one; 0 means 2 s
-	DialTimeout  time.Duration // of one attempt to connect; 0 means 1 s
-	ChunkTimeout time.Duration // greatest pause before and between chunks of a blob; 0 means 10 s
-	SlowestBlob  int64         // in bytes a second; a blob that arrives more slowly is given up; 0 means 128 KiB
-	MaxBlobBytes int64         // larger blobs are refused; 0 means 16 GiB
+	CallTimeout  time.Duration // per control call; an earlier context deadline applies, and for Ping also a later one; 0 means 2 s
+	DialTimeout  time.Duration // per connection attempt; 0 means 1 s
+	ChunkTimeout time.Duration // maximum wait for each chunk of a blob; 0 means 10 s
+	SlowestBlob  int64         // minimum transfer rate of a blob, in bytes per second; 0 means 128 KiB
+	MaxBlobBytes int64         // larger blobs are rejected; 0 means 16 GiB
 	TLS          *tls.Config   // nil means plain TCP
 
-	// TrustUser says that unix sockets of this user's processes on this machine need no TLS. Control calls try them, too. Without
-	// TLS, root may call the nodes of every user.
+	// TrustUser skips TLS on Unix sockets to processes of the same user on this host, and uses such sockets for control calls
+	// too. Without TLS, root may call the nodes of any user.
 	TrustUser bool
 
-	Log *slog.Logger // of nodes that refuse this process, or that it refuses; nil means none
+	Log *slog.Logger // receives authentication failures; nil disables logging
 }
 
-// withDefaults returns c with zeros replaced by the defaults.
-func (c ClientConfig) withDefaults() ClientConfig {
-	c.CallTimeout = cmp.Or(c.CallTimeout, 2*time.Second)
-	c.DialTimeout = cmp.Or(c.DialTimeout, time.Second)
-	c.ChunkTimeout = cmp.Or(c.ChunkTimeout, 10*time.Second)
-	c.SlowestBlob = cmp.Or(c.SlowestBlob, minBlobRate)
-	c.MaxBlobBytes = cmp.Or(c.MaxBlobBytes, 16<<30)
-	return c
-}
-
-// minBlobRate is the least rate of a blob in bytes a second, that of a link of 1 Mbit/s. It bounds the time for a blob by its
-// size.
+// minBlobRate is the minimum transfer rate of a blob in bytes per second (1 Mbit/s). It bounds the transfer time by the size.
 const minBlobRate = 128 << 10
 
-// FetchRequest names a state by its version and view.
+// FetchRequest identifies a state by its version and view.
 type FetchRequest struct {
 	View       allreduce.Fence
 	Transition uint64
 }
 
-// Client calls other nodes by address (host:port). It may be used by several goroutines. Every call has a deadline, and
+// Client calls other nodes by address (host:port). It is safe for concurrent use. Every call has a deadline, and
 // every error is an *Error.
 type Client struct {
-	cfg     ClientConfig
-	refused *strangers.Log
+	cfg      ClientConfig
+	rejected *strangers.Log
 
-	received atomic.Uint64 // of blobs, in bytes
+	received atomic.Uint64 // blob bytes
 
 	mu     sync.Mutex
 	closed bool
@@ -85,16 +74,21 @@ type pooledConn struct {
 // idleConnTimeout is the time after which an unused connection is closed. Nodes come and go, so addresses change.
 const idleConnTimeout = 5 * time.Minute
 
-// NewClient returns a Client. It connects when it is used.
+// NewClient returns a Client. It connects on first use.
 func NewClient(cfg ClientConfig) *Client {
-	c := &Client{cfg: cfg.withDefaults(), conns: map[connKey]*pooledConn{}}
+	cfg.CallTimeout = cmp.Or(cfg.CallTimeout, 2*time.Second)
+	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, time.Second)
+	cfg.ChunkTimeout = cmp.Or(cfg.ChunkTimeout, 10*time.Second)
+	cfg.SlowestBlob = cmp.Or(cfg.SlowestBlob, minBlobRate)
+	cfg.MaxBlobBytes = cmp.Or(cfg.MaxBlobBytes, 16<<30)
+	c := &Client{cfg: cfg, conns: map[connKey]*pooledConn{}}
 	if cfg.Log != nil {
-		c.refused = strangers.NewLog(cfg.Log)
+		c.rejected = strangers.NewLog(cfg.Log)
 	}
 	return c
 }
 
-// Close makes all calls, also later ones, fail with Canceled, and closes all connections.
+// Close closes all connections. Pending and later calls fail with Canceled.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +106,7 @@ func (c *Client) Deliver(ctx context.Context, addr string, e Envelope) ([]byte, 
 	return reply.GetPayload(), err
 }
 
-// Ping checks that the node at addr is alive. The answer does not depend on its training. The node rejects the call if it is
+// Ping checks that the node at addr is alive. The response does not wait for training. The node rejects the call if it is
 // not the given incarnation; 0 means any. A deadline of ctx replaces CallTimeout, even if it is later, since the caller knows
 // how long the node may take.
 func (c *Client) Ping(ctx context.Context, addr string, incarnation uint64) ([]byte, error) {
@@ -120,7 +114,7 @@ func (c *Client) Ping(ctx context.Context, addr string, incarnation uint64) ([]b
 	return reply.GetPayload(), err
 }
 
-// Describe returns the description of what the node at addr trains.
+// Describe returns the description of the job that the node at addr is training.
 func (c *Client) Describe(ctx context.Context, addr string) ([]byte, error) {
 	reply, err := call(ctx, c, "describe", addr, nodepb.NodeClient.Describe, &nodepb.DescribeRequest{})
 	return reply.GetPayload(), err
@@ -160,7 +154,7 @@ func call[Request, Reply any](
 	}
 }
 
-// Fetch copies the blob for r from the node at addr. The caller verifies it.
+// Fetch transfers the state identified by r from the node at addr. The caller verifies it.
 func (c *Client) Fetch(ctx context.Context, addr string, r FetchRequest) ([]byte, error) {
 	blob, _, err := c.copyBlob(ctx, blobCall{
 		op: "fetch", addr: addr, silence: c.cfg.ChunkTimeout, maxBytes: c.cfg.MaxBlobBytes, minRate: c.cfg.SlowestBlob,
@@ -188,11 +182,11 @@ func (c *Client) acquire(key connKey) *pooledConn {
 	return p
 }
 
-// connConfig returns the configuration of a connection. Those for control calls try a unix socket only if that saves TLS, since it
-// takes an attempt.
+// connConfig returns the configuration of a connection. Control connections try a Unix socket only if it avoids TLS, since that
+// costs an extra connection attempt.
 func (c *Client) connConfig(key connKey) connConfig {
 	l := connConfig{
-		addr: key.addr, timeout: c.cfg.DialTimeout, tls: c.cfg.TLS, bulk: key.bulk, local: TCP, trustUser: c.cfg.TrustUser, log: c.refused,
+		addr: key.addr, timeout: c.cfg.DialTimeout, tls: c.cfg.TLS, bulk: key.bulk, local: TCP, trustUser: c.cfg.TrustUser, log: c.rejected,
 	}
 	if key.bulk || c.cfg.TrustUser {
 		l.local = UnixSocket
@@ -229,7 +223,7 @@ func (c *Client) retire(key connKey, p *pooledConn) {
 	}
 }
 
-// sweep closes connections that were unused for long.
+// sweep closes connections that have been idle for idleConnTimeout.
 func (c *Client) sweep() {
 	for key, p := range c.conns {
 		if p.users == 0 && time.Since(p.used) > idleConnTimeout {

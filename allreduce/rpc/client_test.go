@@ -64,7 +64,7 @@ func TestEveryCallReachesItsHandler(t *testing.T) {
 	}
 }
 
-func TestARefusalCarriesTextAndGeneration(t *testing.T) {
+func TestARejectionCarriesTextAndGeneration(t *testing.T) {
 	s := serve(t, listen(t), Handlers{Ping: pong})
 	c := newClient(t, ClientConfig{})
 	_, ping := c.Ping(t.Context(), s.Addr(), 13)
@@ -73,7 +73,7 @@ func TestARefusalCarriesTextAndGeneration(t *testing.T) {
 	_, fetch := c.Fetch(t.Context(), s.Addr(), FetchRequest{})
 	_, page := c.Status(t.Context(), s.Addr())
 	for i, err := range []error{ping, deliver, describe, fetch, page} {
-		want := "this node does not answer such calls"
+		want := "this node has no handler for this call"
 		if i == 0 {
 			want = "this is another incarnation"
 		}
@@ -225,7 +225,7 @@ func TestFetchCopiesAnyBlob(t *testing.T) {
 		}
 	}
 	if _, err := c.Fetch(t.Context(), s.Addr(), FetchRequest{View: fence, Transition: 3*blobChunk + 1}); KindOf(err) != Rejected ||
-		!strings.Contains(err.Error(), "the blob has 1572865 bytes, at most 1572864 allowed") {
+		!strings.Contains(err.Error(), "blob size 1572865 exceeds the limit of 1572864 bytes") {
 		t.Fatal(err)
 	}
 }
@@ -372,7 +372,7 @@ func TestFollowReturnsPieces(t *testing.T) {
 		t.Errorf("nothing new: transition %d of %d, %d bytes: %v", p.Transition, p.Newest, len(p.Bytes), err)
 	}
 	if _, err := c.Follow(t.Context(), s.Addr(), FollowRequest{Hi: 1}, 10*time.Second); KindOf(err) != Rejected || !strings.Contains(err.Error(), "something was lost") {
-		t.Errorf("a refusal: %v", err)
+		t.Errorf("a rejection: %v", err)
 	}
 	mute := serve(t, listen(t), Handlers{})
 	if _, err := c.Follow(t.Context(), mute.Addr(), want, 10*time.Second); KindOf(err) != Rejected {

@@ -20,7 +20,7 @@ type message struct {
 // newMessage returns a message with b, which must not change.
 func newMessage(b []byte) *message { return &message{bufs: mem.BufferSlice{mem.SliceBuffer(b)}} }
 
-// trackedMessage returns such a message that signals when gRPC has released b.
+// trackedMessage is like newMessage, but the message signals when gRPC has released b.
 func trackedMessage(b []byte) *message {
 	if len(b) < minPooled {
 		b = append(make([]byte, 0, minPooled), b...)
@@ -33,7 +33,7 @@ func trackedMessage(b []byte) *message {
 type releaseSignal chan struct{}
 
 // Get implements mem.BufferPool. It is never called.
-func (t releaseSignal) Get(int) *[]byte { panic("rpc: no memory to give") }
+func (t releaseSignal) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
 
 // Put implements mem.BufferPool.
 func (t releaseSignal) Put(*[]byte) { close(t) }

@@ -13,18 +13,18 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// Why one end of a connection does not accept the other. With TLS, both ends see that, and log it.
+// Reasons for an authentication failure. With TLS, both ends detect and log it.
 var (
-	errPlaintextServer = errors.New("it does not encrypt: it has no secret, or is not the port for calls of a dlnode")
-	errSecretRequired  = errors.New("it wants a secret, and this process has none")
-	errCertRejected    = errors.New("it does not accept the certificate of this process: it has another secret")
-	errOtherUser       = errors.New("it belongs to another user of this machine, or to another container, and has not shown a secret")
+	errPlaintextServer = errors.New("the peer does not use TLS: it has no secret, or this is not a dlnode RPC port")
+	errSecretRequired  = errors.New("the peer requires a secret, and this process has none")
+	errCertRejected    = errors.New("the peer rejected the certificate of this process: it has a different secret")
+	errOtherUser       = errors.New("the peer belongs to another user or another container on this host, and has not authenticated with a secret")
 )
 
-// authError is a reason why one end does not accept the other.
+// authError is an authentication failure.
 type authError struct{ error }
 
-// explainClientError returns why a caller is refused, nil if it has said nothing wrong, as the probe of a load balancer.
+// explainClientError returns why a client is rejected, or nil if it only disconnected, as a load balancer's probe does.
 func explainClientError(err error) error {
 	switch {
 	case isAlert(err):
@@ -35,8 +35,8 @@ func explainClientError(err error) error {
 	return err
 }
 
-// explainServerError returns why the node that was called and this process don't accept each other, or that it took too long. It returns nil
-// if neither is the reason of a failed handshake.
+// explainServerError returns the authentication failure or timeout that made a handshake with a server fail, or nil for any
+// other cause.
 func explainServerError(err error) error {
 	switch {
 	case strings.Contains(err.Error(), "first record does not look like a TLS handshake"): // gRPC does not wrap it
@@ -51,20 +51,20 @@ func explainServerError(err error) error {
 	return err
 }
 
-// isAlert reports whether the other end has ended the handshake of TLS with an alert.
+// isAlert reports whether the other end aborted the TLS handshake with an alert.
 func isAlert(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error"
 }
 
-// isGone reports whether a connection was closed or a deadline is over.
+// isGone reports whether a connection was closed or a deadline was exceeded.
 func isGone(err error) bool {
 	var op *net.OpError
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.As(err, &op) || timedOut(err)
 }
 
-// dialedConn is a caller's TCP connection that notices when the other end refuses it after the handshake: with TLS 1.3, the
-// callee checks the caller last, and without TLS there is no handshake.
+// dialedConn is a client's TCP connection that detects a rejection after the handshake: with TLS 1.3 the server verifies the
+// client last, and without TLS there is no handshake.
 type dialedConn struct {
 	net.Conn
 	encrypted bool
@@ -93,7 +93,7 @@ func (c *dialedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write implements net.Conn. If the other end has closed the connection before it answered, it has said why.
+// Write implements net.Conn. If the server closed the connection before responding, Write reads the alert that explains why.
 func (c *dialedConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if err != nil && !c.answered.Load() && c.SetReadDeadline(time.Now().Add(time.Second)) == nil {

@@ -36,7 +36,7 @@ func answers(pings *int) Handlers {
 	return Handlers{Ping: func(context.Context, uint64) ([]byte, error) { *pings++; return []byte("pong"), nil }}
 }
 
-func TestWhoHasAnotherSecretOrNoneIsRefusedAndBothSaySo(t *testing.T) {
+func TestAWrongOrMissingSecretIsRejectedAndLoggedAtBothEnds(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		client, server *tls.Config
@@ -45,10 +45,10 @@ func TestWhoHasAnotherSecretOrNoneIsRefusedAndBothSaySo(t *testing.T) {
 	}{
 		{"the same", withSecret(t, "a"), withSecret(t, "a"), "", ""},
 		{"both none", nil, nil, "", ""},
-		{"another", withSecret(t, "b"), withSecret(t, "a"), "it has another secret", "it has another secret"},
-		{"none", nil, withSecret(t, "a"), "it wants a secret, and this process has none", "it has no secret, or is not dlnode"},
-		{"one, but the node has none", withSecret(t, "a"), nil, "it has no secret, or is not the port for calls", ""},
-		{"one that the node no longer accepts", withSecret(t, "a", "b"), withSecret(t, "b"), "it has another secret", "it has another secret"},
+		{"another", withSecret(t, "b"), withSecret(t, "a"), "has a different secret", "has a different secret"},
+		{"none", nil, withSecret(t, "a"), "requires a secret, and this process has none", "it has no secret, or is not dlnode"},
+		{"one, but the node has none", withSecret(t, "a"), nil, "it has no secret, or this is not a dlnode RPC port", ""},
+		{"one that the node no longer accepts", withSecret(t, "a", "b"), withSecret(t, "b"), "has a different secret", "has a different secret"},
 		{"no certificate", &tls.Config{InsecureSkipVerify: true, ServerName: "x"}, withSecret(t, "a"), "certificate", "certificate"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestTheUserOfANodeNeedsNoSecretOnItsMachine(t *testing.T) {
 }
 
 // The system accepts connections for a process that is frozen or busy. That is no proof that it is dead.
-func TestANodeThatSaysNothingIsLateAndNotUnreachable(t *testing.T) {
+func TestASilentNodeIsATimeoutNotUnreachable(t *testing.T) {
 	l := listen(t) // nobody accepts
 	defer l.Close()
 	var calls sync.WaitGroup

@@ -35,13 +35,12 @@ func (i connInfo) transport() Transport {
 	return TCP
 }
 
-// connCredentials are credentials that provide connInfo. On unix sockets they exchange greetings before the handshake, to set
-// up shared memory.
+// connCredentials are credentials that provide connInfo. On Unix sockets they set up shared memory before the gRPC handshake.
 type connCredentials struct {
 	credentials.TransportCredentials                                  // for TCP
 	local                            credentials.TransportCredentials // for unix sockets
 	share                            bool
-	trustUser                        bool        // local has no encryption, though TCP has
+	trustUser                        bool        // local is not encrypted, although TCP is
 	failed                           func(error) // see clientConn.failed
 }
 
@@ -66,7 +65,7 @@ func (c connCredentials) ClientHandshake(ctx context.Context, authority string, 
 	})
 	if err != nil {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			err = ctx.Err() // else it may say that the connection was closed
+			err = ctx.Err() // otherwise the error may only say that the connection was closed
 		}
 		if why := explainServerError(err); why != nil {
 			c.failed(why)
@@ -128,7 +127,7 @@ func (c connCredentials) Clone() credentials.TransportCredentials {
 	return c
 }
 
-// infoOf returns what the credentials know about the connection of a stream.
+// infoOf returns the connInfo of a stream.
 func infoOf(ctx context.Context) connInfo {
 	if from, ok := grpcpeer.FromContext(ctx); ok {
 		if info, ok := from.AuthInfo.(connInfo); ok {
@@ -152,7 +151,7 @@ func (a acceptCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.
 	caller, counted := raw.(*strangers.TLSConn)
 	if err != nil && a.server.cfg.TLS != nil {
 		if why := explainClientError(err); why != nil {
-			a.server.refused.Add("refused a caller", raw.RemoteAddr().String(), why)
+			a.server.rejected.Add("rejected a connection", raw.RemoteAddr().String(), why)
 		}
 		if counted {
 			caller.Fail()
@@ -160,7 +159,7 @@ func (a acceptCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.
 	} else if counted {
 		caller.Pass()
 		i := info.(connInfo)
-		i.conn = caller.Conn.Conn // of which the system is asked for its rate
+		i.conn = caller.Conn.Conn // the raw socket, whose delivery rate is queried
 		info = i
 	}
 	return conn, info, err

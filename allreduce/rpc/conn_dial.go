@@ -24,22 +24,22 @@ const (
 	streamWindow = 2 << 20
 	connWindow   = 4 << 20
 	wireBuffer   = 512 << 10
-	maxMessage   = 16 << 20 // greatest size, in bytes, of a segment with its head too
+	maxMessage   = 16 << 20 // maximum message size in bytes; also limits a segment plus its header
 )
 
 // connConfig describes a client connection.
 type connConfig struct {
 	addr    string
-	timeout time.Duration // of one attempt to connect
+	timeout time.Duration // per connection attempt
 	tls     *tls.Config
 	bulk    bool      // use large buffers
-	local   Transport // fastest transport allowed for a node of this machine
+	local   Transport // fastest transport allowed for a node on this host
 
 	trustUser bool           // see ClientConfig
-	log       *strangers.Log // of nodes that refuse this one, or that it refuses; nil means none
+	log       *strangers.Log // receives authentication failures; may be nil
 }
 
-// clientConn is a client connection that keeps the reason of a failed attempt, and can be closed at once.
+// clientConn is a client connection that records why connecting failed, and can be closed immediately.
 type clientConn struct {
 	cc *grpc.ClientConn
 	connConfig
@@ -50,7 +50,7 @@ type clientConn struct {
 	lastErr error    // of the last attempt to connect; nil after a success
 }
 
-// newClientConn returns a connection. It connects when it is used.
+// newClientConn returns a connection. It connects on first use.
 func newClientConn(c connConfig) *clientConn {
 	conn := &clientConn{connConfig: c}
 	options := []grpc.DialOption{
@@ -98,7 +98,7 @@ func (c *clientConn) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, err
 }
 
-// resolve returns the address of a host name if a unix socket would save TLS, since those of a machine are found by address.
+// resolve resolves a host name if a Unix socket would avoid TLS, since such sockets are named after the IP address.
 func (c *clientConn) resolve(ctx context.Context, addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if _, named := netip.ParseAddr(host); err != nil || named == nil || !c.trustUser {
@@ -111,8 +111,8 @@ func (c *clientConn) resolve(ctx context.Context, addr string) string {
 	return addr
 }
 
-// trusts reports whether to use a unix socket of a user instead of TCP. With trustUser, it must be one that trusts this process,
-// too, as unix sockets aren't encrypted then. Root may ask everybody's nodes if it has no secret.
+// trusts reports whether to use a peer's Unix socket instead of TCP. With trustUser the socket is not encrypted, so the peer
+// must trust this process too. Root may call any user's nodes if it has no secret.
 func (c *clientConn) trusts(p samehost.Peer) bool {
 	self := os.Geteuid()
 	if c.trustUser {
@@ -121,8 +121,7 @@ func (c *clientConn) trusts(p samehost.Peer) bool {
 	return p.UID == 0 || p.UID == self
 }
 
-// failed keeps why a connection that was made can't be used: the other end does not answer in time, or one end does not accept
-// the other, which is logged.
+// failed records why an established connection is unusable: a timeout, or an authentication failure, which is also logged.
 func (c *clientConn) failed(err error) {
 	late := timedOut(err)
 	if !late {
@@ -136,7 +135,7 @@ func (c *clientConn) failed(err error) {
 	if late {
 		return
 	}
-	c.log.Add("a node can't be called", c.addr, err)
+	c.log.Add("cannot connect to node", c.addr, err)
 }
 
 // close ends all calls and returns when the connection's goroutines have ended. It closes the socket first, since gRPC would
@@ -151,7 +150,7 @@ func (c *clientConn) close() {
 	c.cc.Close()
 }
 
-// isSameHost reports whether the last connection was to a node of this machine.
+// isSameHost reports whether the last connection was to a node on this host.
 func (c *clientConn) isSameHost() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

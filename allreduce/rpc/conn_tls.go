@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// recordBuffer collects the records of TLS. A tls.Conn writes and reads each record of 16 KiB on its own, which would be a
+// recordBuffer batches TLS records. A tls.Conn writes and reads each record of 16 KiB on its own, which would be a
 // system call each, but gRPC writes up to wireBuffer at once. So all records of one such write are sent together, and
 // as many as have arrived are read together.
 //
@@ -24,7 +24,7 @@ type recordBuffer struct {
 	net.Conn
 	in     []byte // read from the socket, and not yet by TLS
 	ahead  []byte // memory for it; nil until a read shows that more than a record is waiting
-	proved bool   // the other end has been accepted, so that it may cost memory
+	proved bool   // the peer is authenticated, so memory may be allocated for it
 
 	writes  atomic.Int32 // calls of tlsConn.Write in progress
 	closing atomic.Bool  // new ones fail
@@ -35,7 +35,7 @@ type recordBuffer struct {
 	err       error // of the socket; all later writes fail with it
 }
 
-// maxBuffered is the greatest number of bytes in the buffer: what gRPC writes at once, and what TLS adds. Once a connection
+// maxBuffered is the maximum size of the buffer: what gRPC writes at once, and what TLS adds. Once a connection
 // needs more than smallBuffered, it gets memory for all of that.
 const (
 	maxBuffered   = wireBuffer + wireBuffer>>6
@@ -96,7 +96,7 @@ func (r *recordBuffer) flush() {
 	r.out = r.out[:0]
 }
 
-// writeTogether calls do and sends at once what it has written.
+// writeTogether calls do and sends everything it wrote in a single write.
 func (r *recordBuffer) writeTogether(do func()) error {
 	r.mu.Lock()
 	r.buffering = true
@@ -175,7 +175,7 @@ func (s tlsCredentials) Clone() credentials.TransportCredentials {
 	return tlsCredentials{s.TransportCredentials.Clone()}
 }
 
-// encryptionSpeed returns how many bytes a second this machine can encrypt and decrypt, infinity if it can't be measured.
+// encryptionSpeed returns how many bytes per second this machine can encrypt and decrypt, infinity if it can't be measured.
 var encryptionSpeed = sync.OnceValue(func() float64 {
 	block, err := aes.NewCipher(make([]byte, 16))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Names of metadata, of streams and answers.
+// gRPC metadata keys.
 const (
 	fenceKey      = "dlnode-fence-bin"
 	fromKey       = "dlnode-from"
@@ -48,13 +48,13 @@ func classify(op, addr string, err, dialErr error, trailer metadata.MD) *Error {
 	return e
 }
 
-// timedOut reports whether an attempt to connect ended without an answer.
+// timedOut reports whether a connection attempt timed out.
 func timedOut(err error) bool {
 	var ne net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &ne) && ne.Timeout()
 }
 
-// formatDuration formats a duration in whole milliseconds, or finer below one.
+// formatDuration formats a duration rounded to milliseconds, or to 10 µs if it is shorter.
 func formatDuration(d time.Duration) string {
 	if d < time.Millisecond {
 		return d.Round(10 * time.Microsecond).String()

@@ -15,14 +15,14 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 )
 
-// GroupConfig describes one member's place in the group of a view.
+// GroupConfig configures one member of the group of a view.
 type GroupConfig struct {
 	Group allreduce.GroupConfig
-	Addrs []string // host:port of all members, by rank; only those that this one opens a stream to are used
+	Addrs []string // host:port of all members, by rank; only those that this member dials are used
 
-	Packing      Packing       // of large frames
-	SetupTimeout time.Duration // for all streams to come up; 0 means 5 s
-	Linger       time.Duration // greatest delay of the end for sending the closing note to peers; 0 means 100 ms
+	Packing      Packing       // when to compress large frames
+	SetupTimeout time.Duration // for establishing all streams; 0 means 5 s
+	Linger       time.Duration // maximum time that shutdown waits to send the closing note to peers; 0 means 100 ms
 	TLS          *tls.Config   // nil means no TLS
 
 	// Done delivers the result of an op, in order. headers are by rank, valid until the next Start; total is
@@ -30,7 +30,7 @@ type GroupConfig struct {
 	// every method of the Group except Wait.
 	Done func(seq uint64, headers [][]byte, total uint64, out []float32)
 
-	// Down is called exactly once, when the group has ended and all its goroutines but the calling one have
+	// Down is called exactly once, when the group has ended and all its other goroutines have
 	// returned; it must not call Wait. An op in progress has no result, and its vectors belong to the caller
 	// again. The note gives the reason, and the node at fault.
 	Down func(note allreduce.ClosingNote)
@@ -85,9 +85,9 @@ type result struct {
 	since   int64 // when it was complete
 }
 
-// StartGroup starts the group of a view and returns at once. The streams are opened in the background, and ops may
-// be started before they are up. It panics if cfg is not valid, or if s has a group of this view already. On a
-// closed server the group ends at once.
+// StartGroup starts the group of a view and returns immediately. Streams are opened in the background, and ops may be started
+// before they are established. It panics if cfg is invalid or if s already has a group for this view. On a closed server the
+// group ends immediately.
 func StartGroup(s *Server, cfg GroupConfig) *Group {
 	cfg.check()
 	cfg.SetupTimeout = cmp.Or(cfg.SetupTimeout, 5*time.Second)
@@ -110,7 +110,7 @@ func StartGroup(s *Server, cfg GroupConfig) *Group {
 	if s.groups.add(g) {
 		g.open()
 	} else {
-		g.Close(allreduce.Broken, "", "the node stops")
+		g.Close(allreduce.Broken, "", "the node is shutting down")
 	}
 	go g.run()
 	return g
@@ -138,14 +138,14 @@ func (g *Group) Start(op allreduce.Op) {
 	})
 }
 
-// Ready declares elements [lo, hi) of an op that was started Open final, and starts to send them; see
+// Ready marks elements [lo, hi) of an Open op as final and starts sending them; see
 // allreduce.Reducer.
 func (g *Group) Ready(lo, hi int) {
 	g.move(func() { g.machine.Ready(lo, hi) })
-	runtime.Gosched() // lets the links' goroutines run, while the caller's goes on computing
+	runtime.Gosched() // lets the links' goroutines run, while the caller continues to compute
 }
 
-// Head passes the header of an op that was started Open.
+// Head passes the header of an Open op.
 func (g *Group) Head(header []byte) { g.move(func() { g.machine.Head(header) }) }
 
 // Close ends the group. Its peers get a note with the reason and the node at fault, "" for none. Close does not wait;
@@ -177,7 +177,7 @@ func (g *Group) locked(do func()) {
 	do()
 }
 
-// deliver calls Done, if there is a result and gRPC has released the memory that it is in. With force it does not wait
+// deliver calls Done, if there is a result and gRPC has released its memory. With force it does not wait
 // for that, and no Done is running when it returns. If Done starts an op that completes at once, the loop delivers
 // that result too.
 func (g *Group) deliver(force bool) {
@@ -293,7 +293,7 @@ func (l *link) inPlace(b []byte) mem.Buffer {
 type release struct{ l *link }
 
 // Get implements mem.BufferPool. It is never called.
-func (r release) Get(int) *[]byte { panic("rpc: no memory to give") }
+func (r release) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
 
 // Put implements mem.BufferPool. gRPC's goroutines call it, so it must not block.
 func (r release) Put(*[]byte) {

@@ -9,18 +9,17 @@ import (
 	"github.com/dlnode/dlnode/internal/net/samehost"
 )
 
-// While an op waits for peers that share memory with this member, the group looks at their mailboxes for a short time before it
-// sleeps: waking a process takes as long as the all-reduce of a small network. Between two ops that follow each other closely it
-// looks at nothing, but its peers may use the mailboxes all the same, since it will read them soon.
+// While an op waits for peers that share memory with this member, the group polls their mailboxes briefly before it sleeps:
+// waking a process takes as long as the all-reduce of a small model. The group does not poll between two closely spaced ops,
+// but its peers may still post without waking it, since it will read the mailboxes soon.
 const (
-	// pollTimeout is how long a group looks in vain.
+	// pollTimeout is how long a group polls without receiving anything.
 	pollTimeout = 200 * time.Microsecond
-	// shortStep is the greatest time from op to op in which messages may lie in a mailbox.
+	// shortStep is the maximum interval between ops during which messages may stay unread.
 	shortStep = 3 * time.Millisecond
-	// preemption is a time for which another thread has had the CPU. It shows that there are more busy threads than CPUs: then
-	// a group that looks keeps others from their work.
+	// preemption is how long another thread must have held the CPU to indicate oversubscription. Polling would then delay other work.
 	preemption = 100 * time.Microsecond
-	// After a preemption, the group sleeps at once in the next minSkipped ops, and in twice as many each time, up to maxSkipped.
+	// After a preemption, the group skips polling for minSkipped ops, and for twice as many each time, up to maxSkipped.
 	minSkipped, maxSkipped = 16, 1024
 )
 
@@ -28,13 +27,13 @@ const (
 type poller struct {
 	g       *Group
 	links   []*link       // with shared memory; guarded by the group's lock
-	waiting atomic.Bool   // for peers: the op in progress has all of this member's part, or a link is being measured
+	waiting atomic.Bool   // for peers: this member has contributed all its input to the current op, or a link is being measured
 	due     chan struct{} // holds a token if the mailboxes should be read
 	single  bool          // only one goroutine of this process runs at a time
 
 	// The rest belongs to the goroutine.
-	since   int64 // when it last ended to wait for an op
-	skip    int   // ops in which the group sleeps at once
+	since   int64 // when it last stopped waiting for an op
+	skip    int   // remaining ops without polling
 	skipped int   // skip after the last preemption
 }
 
@@ -90,7 +89,7 @@ func (p *poller) run() {
 			continue
 		}
 		setReadMode(links, samehost.OnWake)
-		readMail(links) // what a peer has posted before it could see that
+		readMail(links) // messages posted before the peer saw the new mode
 	}
 }
 

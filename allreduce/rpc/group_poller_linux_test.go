@@ -73,7 +73,7 @@ func TestProgressOfAnEndedGroupReadsNoMailbox(t *testing.T) {
 }
 
 // A member that has promised to look at its mailboxes soon may take longer for its next step.
-func TestProgressHasMailReadThatWasLeftLying(t *testing.T) {
+func TestProgressDrainsUnreadMailboxes(t *testing.T) {
 	nodes := newSharingWorld(t, 2, SharedMemory, nil)
 	up(t, nodes)
 	g := nodes[1].group

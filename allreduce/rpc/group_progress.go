@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// groupActivity counts for GroupProgress. Times are results of now, 0 for none. They follow the monotonic clock, so
-// changes of the system's time don't matter.
+// groupActivity holds the counters for GroupProgress. Times are results of now, 0 for none. They follow the monotonic clock, so
+// changes of the system clock don't matter.
 type groupActivity struct {
 	base                  time.Time
 	op, bytesIn, bytesOut atomic.Uint64
 	opStarted             atomic.Int64
 }
 
-// linkActivity is the part of one link.
+// linkActivity holds the counters of one link.
 type linkActivity struct {
 	framesIn, framesOut atomic.Uint64
 	lastReceived        atomic.Int64
@@ -32,7 +32,7 @@ func (a *groupActivity) time(nanos int64) time.Time {
 	return a.base.Add(time.Duration(nanos))
 }
 
-// since returns the time that has passed.
+// since returns the time elapsed since at.
 func (a *groupActivity) since(at *atomic.Int64) time.Duration {
 	return time.Duration(a.now() - at.Load())
 }
@@ -61,7 +61,7 @@ func (l *linkActivity) sent(a *groupActivity, frames, n int) {
 	l.sendStarted.Store(0)
 }
 
-// Progress returns what the group has done. It may be called from any goroutine.
+// Progress returns a snapshot of the group's progress. It is safe for concurrent use.
 func (g *Group) Progress() GroupProgress {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // rememberedEnds is the number of ended groups that a registry remembers, so that a late member gets the closing note at once.
 const rememberedEnds = 16
 
-// registry has the groups of a server by their fences.
+// registry holds the groups of a server, keyed by fence.
 type registry struct {
 	mu      sync.Mutex
 	closed  bool
@@ -62,13 +62,13 @@ func (r *registry) remove(g *Group) {
 	r.announce()
 }
 
-// announce wakes all that wait. The lock is held.
+// announce wakes all waiters. The lock is held.
 func (r *registry) announce() {
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
 
-// close makes add refuse further groups, and returns the current ones.
+// close makes add reject further groups, and returns the current ones.
 func (r *registry) close() []*Group {
 	r.mu.Lock()
 	defer r.mu.Unlock()

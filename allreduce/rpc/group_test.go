@@ -424,7 +424,7 @@ func TestClosingTheServerEndsItsGroup(t *testing.T) {
 	up(t, nodes)
 	nodes[0].server.Close()
 	for _, n := range nodes {
-		if d := wait(t, "Down of "+n.id, n.down); d.ClosingNote != (allreduce.ClosingNote{By: "node-0", Reason: "the node stops"}) {
+		if d := wait(t, "Down of "+n.id, n.down); d.ClosingNote != (allreduce.ClosingNote{By: "node-0", Reason: "the node is shutting down"}) {
 			t.Errorf("%s blames %q: %v", n.id, d.Blame, d.Reason)
 		}
 	}
@@ -447,7 +447,7 @@ func TestAStreamWaitsForItsGroup(t *testing.T) {
 	}
 }
 
-func TestAStreamOfAnotherViewIsRefused(t *testing.T) {
+func TestAStreamOfAnotherViewIsRejected(t *testing.T) {
 	nodes := []*node{newNode(t, 0), newNode(t, 1)}
 	nodes[1].start(1, nodes, func(c *GroupConfig) { c.Group.Config.Fence[0]++; c.SetupTimeout = time.Minute })
 	start := time.Now()
@@ -473,9 +473,9 @@ func TestALateStreamGetsTheClosingNote(t *testing.T) {
 	}
 }
 
-func TestUnexpectedStreamsAreRefused(t *testing.T) {
+func TestUnexpectedStreamsAreRejected(t *testing.T) {
 	for name, c := range map[string]struct{ from, want string }{
-		"a stranger":  {"node-9", "node-9 must not open a stream to node-1"},
+		"a outsider":  {"node-9", "node-9 must not open a stream to node-1"},
 		"from right":  {"node-2", "node-2 must not open a stream to node-1"},
 		"a duplicate": {"node-0", "node-0 has already opened its stream of view fece0000"},
 	} {
@@ -532,7 +532,7 @@ func TestBadFramesEndTheGroup(t *testing.T) {
 	for want, wire := range map[string][]byte{
 		"protocol: allreduce: frame of version 120":                                                                                       bytes.Repeat([]byte("x"), 1<<20),
 		"protocol: allreduce: refused frame (view fece0000, op 1, ring, header, chunk 0, segment 0, 2097152 bytes)":                       header.Append(pad()),
-		"protocol: allreduce: frame (view fece0000, op 1, ring, gather, chunk 0, segment 0, 0 bytes): its head says 1 bytes":              short,
+		"protocol: allreduce: frame (view fece0000, op 1, ring, gather, chunk 0, segment 0, 0 bytes): its header declares 1 bytes":        short,
 		"protocol: allreduce: refused frame (view fece0000, op 0, auto, probe, chunk 0, segment 0, 0 bytes): it does not belong to an op": flood,
 		"protocol: allreduce: frame of 4 bytes":                                                                                           []byte("garbage"),
 		"protocol: allreduce: refused frame (view fece0000, op 1,":                                                                        gather.Append(pad()),

@@ -16,8 +16,8 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// HealthServer answers grpc.health.v1 on a port of its own, so that a supervisor such as Kubernetes needs no secret to ask. It
-// says whether each service is serving, and nothing else.
+// HealthServer serves grpc.health.v1 on a separate port, so that a supervisor such as Kubernetes can probe it without a secret.
+// It reports only whether each service is serving.
 type HealthServer struct {
 	healthpb.UnimplementedHealthServer
 	serving map[string]func() bool
@@ -28,11 +28,11 @@ type HealthServer struct {
 const (
 	healthConns    = 32               // a newer connection closes the oldest one
 	healthIdle     = 30 * time.Second // after which an unused connection is closed
-	healthInterval = time.Second      // in which Watch looks for a change
+	healthInterval = time.Second      // how often Watch checks for a change
 )
 
-// ServeHealth starts to answer at l, which the server closes. serving says for each service whether it is serving; the functions
-// are called by several goroutines and must not block.
+// ServeHealth starts serving on l, which the server closes. serving maps each service name to a function that reports whether
+// it is serving; these functions must be safe for concurrent use and must not block.
 func ServeHealth(l net.Listener, serving map[string]func() bool, log *slog.Logger) *HealthServer {
 	s := &HealthServer{serving: serving, done: make(chan struct{}), grpc: grpc.NewServer(
 		grpc.ConnectionTimeout(5*time.Second),
@@ -56,7 +56,7 @@ func (s *HealthServer) Close() {
 	<-s.done
 }
 
-// Check implements the service.
+// Check implements grpc.health.v1.Health.
 func (s *HealthServer) Check(_ context.Context, r *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
 	is := s.status(r.Service)
 	if is == healthpb.HealthCheckResponse_SERVICE_UNKNOWN {
@@ -65,7 +65,7 @@ func (s *HealthServer) Check(_ context.Context, r *healthpb.HealthCheckRequest) 
 	return &healthpb.HealthCheckResponse{Status: is}, nil
 }
 
-// Watch implements the service.
+// Watch implements grpc.health.v1.Health.
 func (s *HealthServer) Watch(r *healthpb.HealthCheckRequest, stream grpc.ServerStreamingServer[healthpb.HealthCheckResponse]) error {
 	look := time.NewTicker(healthInterval)
 	defer look.Stop()

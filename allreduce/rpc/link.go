@@ -31,7 +31,7 @@ type stream interface {
 	RecvMsg(m any) error
 }
 
-// link is the connection to another member: one stream for both directions, on a socket of its own.
+// link is the connection to another member: one bidirectional stream on a dedicated socket.
 type link struct {
 	g        *Group
 	rank     int
@@ -94,7 +94,7 @@ func (l *link) connect() (again bool) {
 	c := &l.g.cfg
 	conn := newClientConn(connConfig{
 		addr: c.Addrs[l.rank], timeout: c.SetupTimeout, tls: c.TLS, bulk: true,
-		local: l.g.server.cfg.Local, trustUser: l.g.server.cfg.TrustUser, log: l.g.server.refused,
+		local: l.g.server.cfg.Local, trustUser: l.g.server.cfg.TrustUser, log: l.g.server.rejected,
 	})
 	defer conn.close() // also ends the sender, if it is blocked
 	l.conn.Store(conn)
@@ -105,7 +105,7 @@ func (l *link) connect() (again bool) {
 		return l.failed(err, conn, nil)
 	}
 	head, err := s.Header()
-	if names := head.Get(fromKey); err != nil || len(names) != 1 { // a closing note, or a refusal
+	if names := head.Get(fromKey); err != nil || len(names) != 1 { // a closing note, or a rejection
 		if err = l.read(s); err != nil {
 			return l.failed(err, conn, s.Trailer())
 		}
@@ -174,7 +174,7 @@ func (l *link) read(s stream) error {
 	for {
 		m := message{piecewise: true}
 		err := s.RecvMsg(&m)
-		l.readMail() // what the peer has posted before
+		l.readMail() // messages posted before this one
 		if l.hasClosed() || isClosed(l.g.ending) && err != nil {
 			return nil
 		} else if err != nil {
@@ -194,7 +194,7 @@ func (l *link) read(s stream) error {
 			l.streamReceived++
 			return l.receive(b)
 		})
-		l.readMail() // what it has posted after it
+		l.readMail() // messages posted after it
 	}
 }
 
@@ -222,7 +222,7 @@ func (l *link) readMail() (some bool) {
 	return some
 }
 
-// process calls do, which processes a message, and what follows from it.
+// process calls do, which processes a message, and then handles its consequences.
 func (l *link) process(do func() error) {
 	l.reading.Lock()
 	err := do()
@@ -384,7 +384,7 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 // serve accepts a stream that another member has opened, and returns when the group has ended. An error means that the
-// stream is refused.
+// stream is rejected.
 func (g *Group) serve(from string, s grpc.BidiStreamingServer[nodepb.Raw, nodepb.Raw]) error {
 	var l *link
 	var err error

@@ -8,8 +8,8 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 )
 
-// Both ends measure a link when it has come up: the latency of a frame, and by how much further frames and bytes
-// increase it. Ops may be in progress meanwhile, so the least of several times counts.
+// Both ends measure a link once it is established: the latency of a frame, and the cost of each additional frame and byte. Ops
+// may run concurrently, so the minimum of several measurements is used.
 const (
 	pingSteps   = 5 // one small frame each
 	burstSteps  = 3 // burstFrames small frames each
@@ -26,9 +26,9 @@ var zeros = make([]byte, bulkBytes)
 type measurement struct {
 	step      int                // pings, then bursts, then bulk frames
 	started   int64              // time when the step began; 0 at the end
-	roundTrip int64              // least time of a ping, in nanoseconds
-	burst     int64              // least time of a burst
-	bulk      int64              // least time of a bulk frame
+	roundTrip int64              // minimum time of a ping, in nanoseconds
+	burst     int64              // minimum time of a burst
+	bulk      int64              // minimum time of a bulk frame
 	cost      allreduce.LinkCost // the result
 }
 
@@ -93,15 +93,15 @@ func (b *measurement) enough() bool {
 	return b.step == pingSteps+burstSteps+bulkSteps-1 || b.bulk > slowBulk
 }
 
-// least sets t to the lesser time; 0 means none.
+// least lowers *t to took; 0 means unset.
 func least(t *int64, took int64) {
 	if *t == 0 || took < *t {
 		*t = took
 	}
 }
 
-// result computes the costs. The cost of a further frame is at most the latency, since a larger value is a preemption. If
-// bulk frames were no slower than pings, Beta is 0, which means not known.
+// result computes the costs. The cost of a further frame is at most the latency, since a larger value is noise. If
+// bulk frames were no slower than pings, Beta is 0, which means unknown.
 func (b *measurement) result() allreduce.LinkCost {
 	alpha := max(b.roundTrip/2, 1)
 	frame := min(max(b.burst-b.roundTrip, 0)/(burstFrames-1), alpha)

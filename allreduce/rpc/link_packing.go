@@ -11,30 +11,30 @@ import (
 	"github.com/dlnode/dlnode/internal/net/sockopt"
 )
 
-// Packing says which large frames to pack.
+// Packing selects when large frames are compressed losslessly; see package packing.
 type Packing uint8
 
 // The values of Packing.
 const (
-	PackIfItPays Packing = iota // on links where it saves more time than it takes
+	PackIfItPays Packing = iota // on links where compression saves more time than it costs
 	PackNever
 	PackAlways
 )
 
-// sampled is the number of large frames after which one is packed as a test, even if packing did not pay before.
+// sampled is the number of large frames after which one is packed as a test, even if packing has not been worthwhile.
 const sampled = 64
 
-// packer measures what packing is worth. The group's lock guards it.
+// packer measures whether packing is worthwhile. The group's lock guards it.
 type packer struct {
 	frames int     // large frames so far
-	speed  float64 // of packing, in bytes a second: the best of late, since slower ones were disturbed
-	ratio  float64 // recent average of packed by raw bytes; 0 if not known
+	speed  float64 // packing speed in bytes per second: the recent maximum, since slower samples are noise
+	ratio  float64 // moving average of packed size / raw size; 0 if unknown
 
 	// The same for the Huffman code, which only quantized vectors can have.
 	coder      packing.Coder
-	codedTime  float64 // recent average of the seconds for a raw byte
+	codedTime  float64 // moving average of seconds per raw byte
 	codedRatio float64 // 1 if the last frame that was tried could not be coded
-	link       float64 // bytes a second of the link that shouldPack last decided for; 0 if not known
+	link       float64 // bytes per second of the link that shouldPack last decided for; 0 if unknown
 }
 
 // packerFor returns the packer for frames of this kind.
@@ -69,17 +69,17 @@ func (g *Group) shouldPack(l *link, packer *packer) bool {
 	return packer.pays(bytesPerSecond)
 }
 
-// rateMeter reads from the system what a link carries under load. That may be far less than was measured on the idle
-// link, which lets a burst pass at first.
+// rateMeter queries the kernel for a link's throughput under load. That can be far below the rate measured on the idle link,
+// which allows an initial burst.
 type rateMeter struct {
 	calls          int
-	bytesPerSecond float64 // 0 if not known
+	bytesPerSecond float64 // 0 if unknown
 }
 
 // rateEvery is the number of large frames between two queries of the system.
 const rateEvery = 16
 
-// rate returns the bytes a second for the next large frame, 0 if they are not known.
+// rate returns the bytes per second for the next large frame, 0 if they are not known.
 func (m *rateMeter) rate(c net.Conn) float64 {
 	if m.calls%rateEvery == 0 && c != nil {
 		m.bytesPerSecond = sockopt.DeliveryRate(c)
@@ -100,8 +100,8 @@ func (g *Group) sameHost(rank int) bool {
 	return host(rank) == host(g.cfg.Group.Config.Rank)
 }
 
-// pays reports whether to pack the next frame for a link with so many bytes a second, 0 if they are not known. It is true
-// as long as there is nothing to decide by, and for one of sampled frames.
+// pays reports whether to pack the next frame for a link with the given throughput in bytes per second (0 if unknown). It is
+// always true until there are measurements, and for one in every sampled frames.
 func (p *packer) pays(link float64) bool {
 	if p.ratio == 0 || p.frames%sampled == 0 {
 		return true
@@ -145,7 +145,7 @@ func (p *packer) pack(f allreduce.Frame) (allreduce.Frame, mem.Buffer) {
 }
 
 // code returns a Raw frame with a Huffman code, if that is possible and saves more time than plain packing. One of sampled frames
-// is packed plainly and the next one coded, whatever has paid so far.
+// is packed plainly and the next one coded, regardless of earlier measurements.
 func (p *packer) code(f allreduce.Frame, buf []byte) (coded allreduce.Frame, ok bool) {
 	switch turn := p.frames % sampled; {
 	case p.ratio == 0 || turn == 0:

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// smallFrame is the greatest payload, in bytes, that is copied. Several small frames share a message.
+	// smallFrame is the maximum payload, in bytes, that is copied. Several small frames share a message.
 	smallFrame = 8 << 10
-	// smallShared is that of a link with shared memory, so that messages fit its mailbox. It can't be less: see inPlace.
+	// smallShared is the same limit for a link with shared memory, so that messages fit its mailbox. It can't be less: see inPlace.
 	smallShared = 1 << 10
-	// smallMessage is the greatest size of such a message.
+	// smallMessage is the maximum size of such a message.
 	smallMessage = 32 << 10
-	// directLimit is the greatest number of bytes in use by gRPC at which a message is sent without the link's goroutine.
+	// directLimit is the maximum number of bytes in use by gRPC at which a message is sent without the link's goroutine.
 	directLimit = 32 << 10
 )
 
@@ -30,16 +30,17 @@ type outgoing struct {
 	bytes   int // of payload
 }
 
-// sendQueue has the messages for one peer. A small message is sent at once by the goroutine that has caused it, if no
+// sendQueue holds the messages for one peer. A small message is sent directly by the goroutine that produced it, if no
 // other one is sending; the rest is sent by the link's own goroutine.
 //
 // The queue needs no bound: a rank sends at most 12 bytes per element to a peer. With a bound, all ranks could block
 // each other, each waiting to send and none receiving.
 //
-// The goroutine that sends at once may be the node's main loop or the reader of another link, so it must not be blocked
-// by a peer that has stopped reading. gRPC blocks a sender only if the stream's quota is used up: 64 KiB, less what has
-// not been written of earlier messages. That is never more than inUse, since a buffer is released after it has been
-// written, but for the one empty message that wakes the reader of a mailbox. So with at most directLimit bytes in use and no other sender, SendMsg does not block.
+// The goroutine that sends directly may be the node's main loop or the reader of another link, so it must not be blocked by a
+// peer that has stopped reading. gRPC blocks a sender only if the stream's quota is used up: 64 KiB, less what has not been
+// written of earlier messages. That is never more than inUse, since a buffer is released after it has been written, but for the
+// one empty message that wakes the reader of a mailbox. So with at most directLimit bytes in use and no other sender, SendMsg
+// does not block.
 type sendQueue struct {
 	mu       sync.Mutex
 	idle     *sync.Cond // signalled when sending becomes false
@@ -248,7 +249,7 @@ type sentBuffer struct {
 	payload mem.Buffer // what the buffer is part of; nil if it is from bulkPool
 }
 
-// buffer returns the last buffer of a message with so many bytes in all.
+// buffer returns the last buffer of a message with the given total size.
 func (q *sendQueue) buffer(last *[]byte, bytes int, payload mem.Buffer) mem.Buffer {
 	b := &sentBuffer{q, int64(messagePrefix + bytes), payload}
 	q.inUse.Add(b.bytes)
@@ -256,7 +257,7 @@ func (q *sendQueue) buffer(last *[]byte, bytes int, payload mem.Buffer) mem.Buff
 }
 
 // Get implements mem.BufferPool. It is never called.
-func (b *sentBuffer) Get(int) *[]byte { panic("rpc: no memory to give") }
+func (b *sentBuffer) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
 
 // Put implements mem.BufferPool.
 func (b *sentBuffer) Put(buf *[]byte) {
@@ -276,8 +277,8 @@ func (c *outgoing) lengthen() {
 	c.payload = mem.NewBuffer(long, bulkPool)
 }
 
-// toSharedMemory copies a payload to the memory that both ends share, if possible, and replaces the message by a small
-// one with its place.
+// toSharedMemory copies a payload to the memory that both ends share, if possible, and replaces the message with a small one
+// that refers to it.
 func (c *outgoing) toSharedMemory(l *link) {
 	f := c.large
 	if l.memory == nil || f.Encoding == allreduce.Packed || !samehost.Fits(len(f.Payload)) {

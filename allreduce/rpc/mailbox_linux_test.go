@@ -8,8 +8,8 @@ import (
 	"github.com/dlnode/dlnode/internal/net/samehost"
 )
 
-func TestADamagedMailboxEndsTheGroup(t *testing.T) {
-	for name, damage := range map[string]func(m *samehost.Memory){
+func TestACorruptMailboxEndsTheGroup(t *testing.T) {
+	for name, corrupt := range map[string]func(m *samehost.Memory){
 		"too many bytes": func(m *samehost.Memory) { word(m.Own, mailSentOffset).Store(1 << 20) },
 		"a torn message": func(m *samehost.Memory) { word(m.Own, mailSentOffset).Store(12) },
 		"a long message": func(m *samehost.Memory) {
@@ -24,11 +24,11 @@ func TestADamagedMailboxEndsTheGroup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := sharer(t)
 			s, m := openSharing(t, n)
-			damage(m)
+			corrupt(m)
 			if err := s.SendMsg(newMessage(pad())); err != nil {
 				t.Fatal(err)
 			}
-			if d := wait(t, "Down", n.down); d.Blame != "node-0" || !strings.Contains(d.Reason, "mailbox is damaged") {
+			if d := wait(t, "Down", n.down); d.Blame != "node-0" || !strings.Contains(d.Reason, "mailbox is corrupt") {
 				t.Errorf("blames %q: %s", d.Blame, d.Reason)
 			}
 		})

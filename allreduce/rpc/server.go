@@ -19,8 +19,8 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// Handlers answer calls, each on a goroutine of its own. ctx ends when the caller gives up. The caller gets an error as
-// Rejected, with its text. A nil handler rejects every call.
+// Handlers serve calls, each on its own goroutine. ctx is canceled when the caller gives up. A returned error reaches the
+// caller as Rejected, with its text. A nil handler rejects every call.
 type Handlers struct {
 	Deliver  func(ctx context.Context, e Envelope) (receipt []byte, err error)
 	Ping     func(ctx context.Context, incarnation uint64) (payload []byte, err error) // must not wait for training
@@ -35,34 +35,34 @@ type Handlers struct {
 type ServerConfig struct {
 	Listener   net.Listener // closed by the Server
 	Handlers   Handlers
-	Generation func() uint64 // sent with refusals; must not block; nil means 0
-	Local      Transport     // fastest transport allowed for links to nodes of this machine
-	GroupWait  time.Duration // for a stream to wait until its group is started here; 0 means 2 s
+	Generation func() uint64 // sent with rejections; must not block; nil means 0
+	Local      Transport     // fastest transport allowed for links to nodes on this host
+	GroupWait  time.Duration // how long an incoming stream waits for its group to start; 0 means 2 s
 
 	ConnectTimeout time.Duration // from connecting to the first call; 0 means 5 s
-	AnswerTimeout  time.Duration // for receiving a request, for answering it, and for each chunk to be read by the caller; 0 means 10 s
-	PingIdle       time.Duration // after which an idle connection is checked; 0 means a minute; 1 s at least
+	AnswerTimeout  time.Duration // for receiving a request, for handling it, and for the caller to read each chunk; 0 means 10 s
+	PingIdle       time.Duration // keepalive interval of idle connections, at least 1 s; 0 means 1 minute
 
 	TLS       *tls.Config  // nil means plain TCP
-	TrustUser bool         // unix sockets of this user and of root need no TLS, and those of other users are refused
-	Log       *slog.Logger // nil means none
+	TrustUser bool         // Unix socket clients of the same user or root skip TLS; other users are rejected
+	Log       *slog.Logger // nil disables logging
 }
 
-// Server answers calls of other nodes and passes the streams of links to their groups.
+// Server serves calls from other nodes and passes incoming link streams to their groups.
 type Server struct {
-	cfg     ServerConfig
-	grpc    *grpc.Server
-	groups  registry
-	parts   *dataCalls // calls for data
-	refused *strangers.Log
-	open    context.Context // ended by shut, before gRPC stops
-	shut    context.CancelFunc
-	screen  *strangers.TLSListener // nil without TLS
-	done    chan struct{}          // closed when accepting has ended
-	once    sync.Once
+	cfg      ServerConfig
+	grpc     *grpc.Server
+	groups   registry
+	parts    *dataCalls // calls for data
+	rejected *strangers.Log
+	open     context.Context // ended by shut, before gRPC stops
+	shut     context.CancelFunc
+	screen   *strangers.TLSListener // nil without TLS
+	serving  sync.WaitGroup         // goroutines that accept connections
+	once     sync.Once
 }
 
-// Serve starts to answer calls at cfg.Listener. It panics without a listener.
+// Serve starts serving on cfg.Listener. It panics without a listener.
 func Serve(cfg ServerConfig) *Server {
 	if cfg.Listener == nil {
 		panic("rpc: a server needs a listener")
@@ -72,7 +72,7 @@ func Serve(cfg ServerConfig) *Server {
 	cfg.AnswerTimeout = cmp.Or(cfg.AnswerTimeout, 10*time.Second)
 	cfg.PingIdle = cmp.Or(cfg.PingIdle, time.Minute)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s := &Server{cfg: cfg, done: make(chan struct{}), groups: newRegistry(), parts: newDataCalls(partCalls, partGrace), refused: strangers.NewLog(cfg.Log)}
+	s := &Server{cfg: cfg, groups: newRegistry(), parts: newDataCalls(partCalls, partGrace), rejected: strangers.NewLog(cfg.Log)}
 	s.open, s.shut = context.WithCancel(context.Background())
 	answers := &service{server: s}
 	s.grpc = grpc.NewServer(append(answers.limits(),
@@ -85,32 +85,22 @@ func Serve(cfg ServerConfig) *Server {
 		grpc.WaitForHandlers(true),
 	)...)
 	nodepb.RegisterNodeServer(s.grpc, answers)
-	var local net.Listener
 	if cfg.Local != TCP {
-		local = samehost.Listen(cfg.Listener)
+		if local := samehost.Listen(cfg.Listener); local != nil {
+			s.serving.Go(func() { s.serve(local) })
+		}
 	}
 	callers := cfg.Listener
 	if cfg.TLS != nil {
-		s.screen = strangers.NewTLSListener(cfg.Listener, s.refused, min(cfg.ConnectTimeout, firstByteTimeout))
+		s.screen = strangers.NewTLSListener(cfg.Listener, s.rejected, min(cfg.ConnectTimeout, firstByteTimeout))
 		callers = s.screen
 	}
-	go s.accept(callers, local)
+	s.serving.Go(func() { s.serve(callers) })
 	return s
 }
 
-// firstByteTimeout is how long a caller may take to begin a handshake of TLS.
+// firstByteTimeout is how long a client may take to start the TLS handshake.
 const firstByteTimeout = 2 * time.Second
-
-// accept returns after Close. local is the unix socket, or nil.
-func (s *Server) accept(callers, local net.Listener) {
-	defer close(s.done)
-	var both sync.WaitGroup
-	if local != nil {
-		both.Go(func() { s.serve(local) })
-	}
-	s.serve(callers)
-	both.Wait()
-}
 
 func (s *Server) serve(l net.Listener) {
 	if err := s.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
@@ -122,15 +112,15 @@ func (s *Server) serve(l net.Listener) {
 func (s *Server) Addr() string { return s.cfg.Listener.Addr().String() }
 
 // Close ends all groups, closes the listener and all connections, and returns when every goroutine of the server and its
-// groups has ended. It may be called again, but not by a callback.
+// groups has ended. It is idempotent, and must not be called from a callback.
 func (s *Server) Close() {
 	for _, g := range s.groups.close() {
-		g.Close(allreduce.Broken, "", "the node stops")
+		g.Close(allreduce.Broken, "", "the node is shutting down")
 		g.Wait()
 	}
 	s.shut()
 	s.once.Do(s.grpc.Stop)
-	<-s.done
+	s.serving.Wait()
 	if s.screen != nil {
 		s.screen.Wait()
 	}

@@ -15,13 +15,13 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 )
 
-// service implements the generated interface for a Server. Every refusal has this node's generation with it.
+// service implements the generated interface for a Server. Every rejection carries this node's generation.
 type service struct {
 	nodepb.UnimplementedNodeServer
 	server *Server
 }
 
-var errNoHandler = errors.New("this node does not answer such calls")
+var errNoHandler = errors.New("this node has no handler for this call")
 
 func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Receipt, error) {
 	e := Envelope{From: m.GetFrom(), Payload: m.GetPayload()}
@@ -102,7 +102,7 @@ func caller(ctx context.Context) (fence allreduce.Fence, from string, err error)
 	md, _ := metadata.FromIncomingContext(ctx)
 	f, id := md.Get(fenceKey), md.Get(fromKey)
 	if len(f) != 1 || len(f[0]) != len(fence) || len(id) != 1 {
-		return fence, "", errors.New("the stream names no view or no sender")
+		return fence, "", errors.New("the stream metadata is missing the view or the sender")
 	}
 	return allreduce.Fence([]byte(f[0])), id[0], nil
 }
@@ -117,7 +117,7 @@ func closingMessage(fence allreduce.Fence, note allreduce.ClosingNote) []byte {
 	return allreduce.Frame{Fence: fence, Kind: allreduce.Closing, Payload: note.Append(nil)}.Append(make([]byte, messagePad))
 }
 
-// rejectCall returns the answer to a unary call for a handler's error; nil stays nil.
+// rejectCall converts a handler's error to the status of a unary call; nil stays nil.
 func (s *service) rejectCall(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -128,7 +128,7 @@ func (s *service) rejectCall(ctx context.Context, err error) error {
 	return rejection(err)
 }
 
-// rejectStream returns the end of a stream for an error.
+// rejectStream converts an error to the final status of a stream.
 func (s *service) rejectStream(stream grpc.ServerStream, err error) error {
 	stream.SetTrailer(s.generation())
 	return rejection(err)
@@ -142,7 +142,7 @@ func rejection(err error) error {
 	return status.Error(codes.FailedPrecondition, err.Error())
 }
 
-// generation returns the metadata of a refusal.
+// generation returns the metadata of a rejection.
 func (s *service) generation() metadata.MD {
 	var generation uint64
 	if s.server.cfg.Generation != nil {

@@ -15,14 +15,14 @@ import (
 
 // The time and memory that a slow or silent caller costs a node are bounded, whichever call it makes:
 //
-//	connecting      ConnectTimeout, with the handshakes of TLS and HTTP/2
-//	idle            PingIdle, and a third of it to answer a ping of HTTP/2
+//	connecting      ConnectTimeout, with the TLS and HTTP/2 handshakes
+//	idle            PingIdle, and a third of it to answer an HTTP/2 ping
 //	requesting      AnswerTimeout to send the request, and maxMessage for its size
 //	answering       AnswerTimeout, whatever the caller's deadline is; more for data, see Part
 //	reading         AnswerTimeout for each chunk, or the connection is closed
 //	a group's link  ends with the group, within GroupConfig.Linger after Close
 //
-// Unary calls have one AnswerTimeout in all. maxStreams bounds the calls of a connection whose answers are not read yet.
+// Unary calls have one AnswerTimeout in all. maxStreams bounds the calls of a connection whose responses have not been read yet.
 const maxStreams = 128
 
 // limits returns the server options for these bounds.
@@ -55,7 +55,7 @@ func (s *service) limits() []grpc.ServerOption {
 	}
 }
 
-// isUnary reports whether a method has one request and one answer.
+// isUnary reports whether a method has one request and one response.
 func isUnary(method string) bool {
 	return slices.ContainsFunc(nodepb.Node_ServiceDesc.Methods, func(m grpc.MethodDesc) bool {
 		return method == "/"+nodepb.Node_ServiceDesc.ServiceName+"/"+m.MethodName

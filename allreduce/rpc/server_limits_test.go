@@ -480,7 +480,7 @@ func openAny(t *testing.T, s *Server, method string) grpc.ClientStream {
 	return stream
 }
 
-func TestTooLargeMessagesAreRefused(t *testing.T) {
+func TestTooLargeMessagesAreRejected(t *testing.T) {
 	s := serve(t, listen(t), Handlers{})
 	for _, method := range methods() {
 		if method == "Ring" { // the group reads its messages

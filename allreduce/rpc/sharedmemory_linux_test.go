@@ -98,15 +98,15 @@ func sharer(t *testing.T) *node {
 	return n
 }
 
-func TestAFrameWithABadPlaceEndsTheGroup(t *testing.T) {
+func TestAFrameWithAnInvalidReferenceEndsTheGroup(t *testing.T) {
 	share := allreduce.Frame{Fence: fence, Seq: 1, Kind: allreduce.Reduce, Algorithm: allreduce.Direct, Encoding: allreduce.Shared, Chunk: 1}
 	for want, change := range map[string]func(f *allreduce.Frame){
-		"rpc: a payload at byte 4096 of":                           func(f *allreduce.Frame) { f.Payload[1] = 16 },
-		"rpc: a payload of 524289 bytes":                           func(f *allreduce.Frame) { binary.LittleEndian.PutUint64(f.Payload[8:], samehost.MaxPayload+1) },
-		"rpc: the place of a payload in shared memory has 8 bytes": func(f *allreduce.Frame) { f.Payload = f.Payload[:8] },
-		"allreduce: header frame of":                               func(f *allreduce.Frame) { f.Kind = allreduce.Header },
-		"allreduce: refused frame":                                 func(f *allreduce.Frame) { f.Payload = append(f.Payload, make([]byte, 1<<20)...) }, // a large frame, as if it contained its payload
-		"allreduce: refused frame (view ":                          func(f *allreduce.Frame) { f.Fence[0]++ },
+		"rpc: a payload at byte 4096 of":             func(f *allreduce.Frame) { f.Payload[1] = 16 },
+		"rpc: a payload of 524289 bytes":             func(f *allreduce.Frame) { binary.LittleEndian.PutUint64(f.Payload[8:], samehost.MaxPayload+1) },
+		"rpc: a shared memory reference has 8 bytes": func(f *allreduce.Frame) { f.Payload = f.Payload[:8] },
+		"allreduce: header frame of":                 func(f *allreduce.Frame) { f.Kind = allreduce.Header },
+		"allreduce: refused frame":                   func(f *allreduce.Frame) { f.Payload = append(f.Payload, make([]byte, 1<<20)...) }, // a large frame, as if it contained its payload
+		"allreduce: refused frame (view ":            func(f *allreduce.Frame) { f.Fence[0]++ },
 	} {
 		t.Run(want, func(t *testing.T) {
 			n := sharer(t)

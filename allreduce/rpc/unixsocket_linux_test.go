@@ -78,7 +78,7 @@ func asNobody(t *testing.T, do func()) {
 	}
 }
 
-func TestAnotherUserOfTheMachineIsRefusedWithoutTheSecret(t *testing.T) {
+func TestAnotherUserOfTheMachineIsRejectedWithoutTheSecret(t *testing.T) {
 	var log testlog.Text
 	pings := 0
 	s := Serve(ServerConfig{Listener: listen(t), TLS: withSecret(t, "a"), TrustUser: true, Log: log.Logger(), Handlers: answers(&pings)})
@@ -115,7 +115,7 @@ func TestDialAsAnotherContainer(t *testing.T) {
 	}
 }
 
-func TestAnotherContainerWithTheSameUserAndNetworkIsRefusedWithoutTheSecret(t *testing.T) {
+func TestAnotherContainerWithTheSameUserAndNetworkIsRejectedWithoutTheSecret(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}

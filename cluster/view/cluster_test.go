@@ -62,7 +62,7 @@ type group struct {
 	broken  []Cause // by rank, for a member that has not opened the group yet
 	missing int     // members that have not opened it
 	step    time.Duration
-	begun   time.Duration // of the first step
+	started time.Duration // of the first step
 	asked   bool          // to end after a step
 	orderly bool          // it has ended so
 	state   uint64
@@ -103,7 +103,7 @@ func newCluster(seed uint64, nodes int) *testCluster {
 	return c
 }
 
-// reset begins to count costs anew.
+// reset restarts the cost counters.
 func (c *testCluster) reset() {
 	c.cost, c.full = cost{views: map[Name]bool{}}, 0
 	for _, n := range c.nodes {
@@ -384,7 +384,7 @@ func (g *group) neighbours(rank int) [2]int {
 
 // begin starts the steps of a group that all members have opened.
 func (c *testCluster) begin(g *group) {
-	g.begun = c.now
+	g.started = c.now
 	alive := true
 	for _, n := range g.nodes {
 		alive = alive && n.alive
@@ -405,10 +405,10 @@ func (c *testCluster) begin(g *group) {
 
 // endAfterStep ends a group that was asked to end, on all its members.
 func (c *testCluster) endAfterStep(g *group) {
-	if !g.asked || g.begun == 0 {
+	if !g.asked || g.started == 0 {
 		return
 	}
-	rest := g.step - (c.now-g.begun)%g.step
+	rest := g.step - (c.now-g.started)%g.step
 	c.after(rest, func() {
 		if g.orderly {
 			return
@@ -468,12 +468,12 @@ func (c *testCluster) settled() bool {
 // settle runs the cluster until it is settled and returns how long that took.
 func (c *testCluster) settle(t testing.TB, bound time.Duration) time.Duration {
 	t.Helper()
-	begun := c.now
-	c.run(begun+bound, c.settled)
+	started := c.now
+	c.run(started+bound, c.settled)
 	if !c.settled() {
 		t.Fatalf("no common view after %s (failure %v)\n%s", bound, c.failed, c.why())
 	}
-	return c.now - begun
+	return c.now - started
 }
 
 // why describes what some of the nodes are waiting for.

@@ -11,7 +11,7 @@ import (
 // considerJoins ends the running group once nodes have waited long enough to join, or too few are left.
 func (m *Machine) considerJoins() {
 	switch {
-	case m.lacksNodes():
+	case m.belowMinNodes():
 		m.endGroup("too few nodes are left")
 	case m.count(joining) == 0 || m.final:
 		m.joinsSince = time.Time{}
@@ -25,13 +25,13 @@ func (m *Machine) considerJoins() {
 	}
 }
 
-// moreAreJoining reports whether so many nodes have come, the last one just now, that more are probably on their way. Then
-// it is better to wait a little than to change the view for every few of them.
+// moreAreJoining reports whether so many nodes have just arrived that more probably follow. Waiting briefly is then cheaper
+// than changing the view repeatedly.
 func (m *Machine) moreAreJoining() bool {
 	return m.count(joining) > 8 && m.since(m.lastJoin) < m.cfg.Gather && m.since(m.joinsSince) < 10*m.cfg.Gather
 }
 
-// endGroup asks training to end the running group after the step in hand.
+// endGroup asks training to end the running group after the current step.
 func (m *Machine) endGroup(reason string) {
 	if m.phase == running {
 		m.phase = stopping
@@ -101,7 +101,7 @@ func (m *Machine) callUnreached() {
 	}
 }
 
-// callLearners counts learners as available where too few nodes are there to train without them: then no node trains on
+// callLearners counts learners as available if there are too few nodes to train without them: then no node trains on
 // while they copy.
 func (m *Machine) callLearners() {
 	if m.count(learner) == 0 || m.here() >= m.cfg.MinNodes {
@@ -115,7 +115,7 @@ func (m *Machine) callLearners() {
 	}
 }
 
-// present says how many nodes there are, and which if they are few.
+// present returns the number of nodes, and their names if there are few.
 func (m *Machine) present() string {
 	here := m.here()
 	if here > 16 {
@@ -153,15 +153,15 @@ type proposal struct {
 	broken    bool       // a member was lost or leaves
 	sent      time.Time
 	pause     time.Duration // until it is sent again; longer if there is much to send
-	checked   time.Time     // when silent members were last looked for
+	checked   time.Time     // time of the last check for silent members
 	stop      string        // why the run ends instead of starting the view; "" if it does not
 }
 
-// response is how far a member is with a proposal.
+// response is a member's progress on a proposal.
 type response struct {
 	peer         *peer // nil for this node
 	hasView      bool  // it has accepted the view
-	needsWhole   bool  // it lacks the view that the change starts from
+	needsWhole   bool  // it does not have the view that the change starts from
 	acknowledged bool
 	ack          Ack
 	heard        time.Time // last sign of progress
@@ -200,7 +200,7 @@ func (m *Machine) newProposal(v *View) *proposal {
 	return p
 }
 
-// pursue brings a proposal forward: it repeats it to members that have not acknowledged, drops it when a member is lost,
+// pursue advances a proposal: it resends it to members that have not acknowledged, drops it when a member is lost,
 // and starts the view when all have acknowledged.
 func (m *Machine) pursue() {
 	p := m.proposal
@@ -220,7 +220,7 @@ func (m *Machine) pursue() {
 	}
 }
 
-// findSilent pings members that have been silent for longer than sending takes, and gives up those that make no progress.
+// findSilent pings members that have been silent for longer than sending takes, and evicts those that make no progress.
 func (m *Machine) findSilent(p *proposal) {
 	if m.since(p.checked) < m.cfg.Retry/4 {
 		return
@@ -263,7 +263,7 @@ func (m *Machine) sendProposal(p *proposal) {
 	p.pause = max(m.pace(len(p.responses)), time.Duration(bytes)*time.Second/repeatPerSecond)
 }
 
-// sendTo sends a member as little as it can make the view of, and returns the number of bytes.
+// sendTo sends a member the smallest message from which it can reconstruct the view, and returns the number of bytes.
 func (m *Machine) sendTo(p *proposal, rank int) (bytes int) {
 	r, w := &p.responses[rank], p.view.Members[rank]
 	switch {
@@ -280,14 +280,14 @@ func (m *Machine) sendTo(p *proposal, rank int) (bytes int) {
 
 func (m *Machine) dropProposal() { m.proposal, m.accepted = nil, nil }
 
-// proposeAgain proposes another view at once if that is this node's part.
+// proposeAgain proposes another view at once if this node is the coordinator.
 func (m *Machine) proposeAgain() {
 	if m.phase == idle && m.coordinator() == m.Self() {
 		m.considerProposing()
 	}
 }
 
-// onAsk sends the whole view to a member that could not make it of a change.
+// onAsk sends the whole view to a member that could not reconstruct it from a change.
 func (m *Machine) onAsk(from Node, a Ask) {
 	if p, rank := m.proposed(a.View, from); p != nil {
 		r := &p.responses[rank]
@@ -312,7 +312,7 @@ func (m *Machine) onAck(from Node, a Ack) {
 		start := m.lastStart
 		m.send(from, m.peers[from].fact.Addr, Msg{Start: &start})
 	default:
-		m.refuse(from, a.View, "that view is not proposed any more")
+		m.reject(from, a.View, "that view is not proposed any more")
 	}
 }
 
@@ -336,8 +336,8 @@ func (p *proposal) acknowledged(rank int, a Ack, now time.Time) {
 	r.acknowledged, r.hasView, r.ack, r.heard = true, true, a, now
 }
 
-// startView starts the view that all members have acknowledged, from the greatest version among the states that have the
-// last rollback behind them.
+// startView starts the view that all members have acknowledged, from the greatest version among the states that are still valid
+// after the last rollback.
 func (m *Machine) startView() {
 	p := m.proposal
 	start := Start{View: p.view.Name()}
@@ -364,14 +364,14 @@ func (m *Machine) startView() {
 			m.send(w.Node(), w.Addr, Msg{Start: &start})
 		}
 	}
-	m.refusals, m.lastStart = 0, start
+	m.rejections, m.lastStart = 0, start
 	m.install(p.view, start)
 }
 
 // yield lets another node coordinate, each time for twice as long.
 func (m *Machine) yield() {
-	m.refusals++
-	m.yieldUntil = m.now.Add(m.cfg.Retry << min(m.refusals, 6))
+	m.rejections++
+	m.yieldUntil = m.now.Add(m.cfg.Retry << min(m.rejections, 6))
 	m.wakeAt(m.yieldUntil)
 	m.coordKnown = false
 }

@@ -35,13 +35,13 @@ const tableHead = `| change | nodes | messages, answers to pings among them | pi
 func (c *testCluster) measure(t testing.TB, what string, do func()) result {
 	t.Helper()
 	c.reset()
-	begun, used := c.now, cputime.Used()
+	started, used := c.now, cputime.Used()
 	do()
-	c.run(begun+2*time.Minute, func() bool { return c.full > 0 || c.failed != nil })
+	c.run(started+2*time.Minute, func() bool { return c.full > 0 || c.failed != nil })
 	if c.full == 0 {
 		t.Fatalf("%s: no full view after two minutes (%v)\n%s", what, c.failed, c.why())
 	}
-	r := result{what: what, nodes: c.living, took: c.full - begun}
+	r := result{what: what, nodes: c.living, took: c.full - started}
 	c.run(c.full+6*time.Second, nil)
 	r.cost, r.cpu = c.cost, cputime.Used()-used
 	for _, n := range c.nodes {

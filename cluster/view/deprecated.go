@@ -12,7 +12,7 @@ type Recall = Rollback
 
 // Over ended a joining node whose run was finished elsewhere.
 //
-// Deprecated: no machine has this effect any more. The node copies the final state: see Machine.End.
+// Deprecated: no machine emits this effect any more. The node copies the final state: see Machine.End.
 type Over struct{ Fact Fact }
 
 func (Over) effect() {}

@@ -2,7 +2,7 @@ package view
 
 import "slices"
 
-// learn takes what is known of a living node.
+// learn records the fact of a live node.
 func (m *Machine) learn(f Fact) {
 	if f.Node() == m.Self() || f.ID == "" {
 		return
@@ -60,8 +60,8 @@ func (m *Machine) ping(p *peer) {
 	m.emit(Ping{p.fact.Node(), p.fact.Addr, p.pingTimeout, m.now})
 }
 
-// pingAll pings all members of a view as soon as one of them is slow to answer, and has the others do the same: if a cut
-// network takes many members, all of them time out together and not one after another. In a large cluster that would be
+// pingAll pings all members of a view as soon as one of them is slow to answer, and has the others do the same: if a network
+// partition cuts off many members, all of them time out together and not one after another. In a large cluster that would be
 // too many pings; there the members find the lost ones by their broken links.
 func (m *Machine) pingAll() {
 	v := m.accepted
@@ -91,7 +91,7 @@ func (m *Machine) pingAll() {
 	}
 }
 
-// lose takes a node for dead until it gives a sign of life, and ends the group that it was in.
+// lose treats a node as dead until it gives a sign of life, and ends the group that it was in.
 func (m *Machine) lose(n Node, reason string) {
 	p := m.peers[n]
 	if p == nil || p.gone {

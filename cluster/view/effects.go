@@ -2,7 +2,7 @@ package view
 
 import "time"
 
-// Effect is what a Machine wants done. Effects return nothing; what comes of them are later events.
+// Effect is an action that a Machine asks its driver to perform. Effects have no return value; their outcomes arrive as later events.
 type Effect interface{ effect() }
 
 // The effects.
@@ -13,14 +13,14 @@ type (
 		Addr string
 		Msg  Msg
 	}
-	// Ping asks a node whether it lives. Call Ponged or PingFailed.
+	// Ping checks whether a node is alive. Call Ponged or PingFailed.
 	Ping struct {
 		To      Node
 		Addr    string
 		Timeout time.Duration
 		Sent    time.Time // by the machine's own clock
 	}
-	// Boundary asks training to end the running group after the step in hand.
+	// Boundary asks training to end the running group after the current step.
 	Boundary struct{ Reason string }
 	// Halt ends the running group at once: one of its members is lost.
 	Halt struct{ Cause Cause }
@@ -32,7 +32,7 @@ type (
 	}
 	// Announce replaces this node's fact in gossip.
 	Announce struct{ Fact Fact }
-	// Stranger reports a living node that trains another run, once for each process. If Senior is set, it is this node
+	// Stranger reports a live node that is training a different run, once per process. If Senior is set, it is this node
 	// that is in the wrong cluster.
 	Stranger struct {
 		Fact   Fact
@@ -41,7 +41,7 @@ type (
 	// Expelled ends this process: it was proved to be at fault.
 	Expelled struct {
 		Reason string // the evidence
-		Final  bool   // the node is not let in again
+		Final  bool   // the node may not rejoin
 	}
 	// Fail ends the run with an error on this node.
 	Fail struct{ Err error }
@@ -72,7 +72,7 @@ type Cause struct {
 	Fatal  bool   // the run ends for that reason, on every node
 }
 
-// Pong is a node's answer to a ping. It is sent by a goroutine that training cannot block.
+// Pong is a node's response to a ping. It is sent by a goroutine that training cannot block.
 type Pong struct {
 	Fact        Fact
 	Running     Name // the running view, zero if none

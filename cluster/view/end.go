@@ -7,8 +7,8 @@ import (
 )
 
 // End reports that this node has the final state of the run, and that the state is confirmed: by all members of the last view,
-// by a checkpoint, or by the node that it was copied from. From now on this node is in no view. It is a source: other nodes that
-// lack the final state end their groups and copy it from here.
+// by a checkpoint, or by the node that it was copied from. From now on this node is in no view. It is a source: other nodes
+// without the final state end their groups and copy it from here.
 func (m *Machine) End(now time.Time, s StateVersion) {
 	m.advance(now)
 	m.phase, m.proposal, m.accepted, m.final = idle, nil, nil, true
@@ -24,7 +24,7 @@ func (m *Machine) End(now time.Time, s StateVersion) {
 	}
 }
 
-// Sources returns the living nodes that have the final state, by name.
+// Sources returns the live nodes that have the final state, by name.
 func (m *Machine) Sources() []Fact {
 	if m.count(source) == 0 {
 		return nil
@@ -57,7 +57,7 @@ func (m *Machine) awaitFinalState() {
 	}
 }
 
-// SkipSources reports that the final state could not be copied. This node goes on without the sources for a while.
+// SkipSources reports that the final state could not be copied. This node continues without the sources for a while.
 func (m *Machine) SkipSources(now time.Time) {
 	m.advance(now)
 	for _, p := range m.peers {
@@ -68,7 +68,7 @@ func (m *Machine) SkipSources(now time.Time) {
 	m.react()
 }
 
-// OthersLack reports whether a living node needs the final state, and may not have found it yet. Members of the last view have it.
+// OthersLack reports whether a live node needs the final state, and may not have found it yet. Members of the last view have it.
 func (m *Machine) OthersLack() bool { return m.Joining() || m.count(reserve) > 0 }
 
 // Searching reports whether this node has never been in a view, and gossip may still find other nodes.

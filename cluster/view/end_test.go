@@ -6,8 +6,8 @@ import (
 )
 
 // A member hears that another node has the final state: it ends its group, proposes nothing and copies. If that fails, or the other
-// node leaves, it goes on. Once it has the final state itself, it is in no view any more.
-func TestAFinishedRunGoesOnNowhere(t *testing.T) {
+// node leaves, it continues. Once it has the final state itself, it is in no view any more.
+func TestAFinishedRunContinuesNowhere(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	m := New(DefaultConfig(Fact{ID: "n1", Incarnation: 1, Addr: "one", Trajectory: [32]byte{1}}), StateVersion{}, now)
 	m.Ready(now)
@@ -41,7 +41,7 @@ func TestAFinishedRunGoesOnNowhere(t *testing.T) {
 	}
 	m.SkipSources(now)
 	if play(time.Second); installed != 1 {
-		t.Error("it does not go on, though copying has failed")
+		t.Error("it does not continue, though copying has failed")
 	}
 	if play(m.cfg.Patience); ends != 1 {
 		t.Error("it does not try again to copy the final state")
@@ -49,7 +49,7 @@ func TestAFinishedRunGoesOnNowhere(t *testing.T) {
 	m.Quiet(now, StateVersion{Transition: 2}, Cause{}, nil)
 	m.Down(now, other, true)
 	if play(time.Second); installed != 1 {
-		t.Error("it does not go on, though the other node has left")
+		t.Error("it does not continue, though the other node has left")
 	}
 	m.Up(now, Fact{ID: "n2", Incarnation: 3, Addr: "two", Trajectory: [32]byte{1}})
 	m.End(now, StateVersion{Transition: 9})
@@ -63,5 +63,5 @@ func TestAFinishedRunGoesOnNowhere(t *testing.T) {
 			return
 		}
 	}
-	t.Error("it does not refuse a view after the end")
+	t.Error("it does not reject a view after the end")
 }

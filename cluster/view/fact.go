@@ -7,9 +7,9 @@ import (
 	"math"
 )
 
-// Node names one process: the name that a user gave to the node, and a random number that the process drew at its start. A
-// node that comes back after a crash has the same ID and another Incarnation, so no message to or from the former process is
-// taken for one of the new process.
+// Node identifies one process: the name that the user gave the node, and a random number chosen when the process starts. A node
+// that restarts after a crash has the same ID and a new Incarnation, so messages to or from the old process are never mistaken
+// for those of the new one.
 type Node struct {
 	ID          string
 	Incarnation uint64
@@ -21,7 +21,7 @@ func (n Node) String() string { return fmt.Sprintf("%s#%016x", n.ID, n.Incarnati
 // IsZero reports whether n names no node.
 func (n Node) IsZero() bool { return n == Node{} }
 
-// Fact is what gossip carries about a node. It may be out of date.
+// Fact is the metadata that gossip carries about a node. It may be out of date.
 type Fact struct {
 	ID          string
 	Incarnation uint64
@@ -33,21 +33,21 @@ type Fact struct {
 	Speed       float32  // samples per second, 0 if unknown
 	Zone        string   // nodes of one zone are neighbours in the ring
 	Leaving     bool     // it is about to exit
-	Finished    bool     // it has the final state, and gives it to nodes that lack it
+	Finished    bool     // it has the final state, and serves it to other nodes
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
 	MayStandBy  bool     `json:",omitempty"` // it allows standby, for itself and for the other members of its views
 	Standby     bool     `json:",omitempty"` // it is in no view, since the members are faster without it
 	Reserve     Reserve  `json:",omitzero"`  // zero unless Standby is set
 }
 
-// Reserve is what a node on standby has measured. Times are in seconds.
+// Reserve holds the measurements of a standby node. Times are in seconds.
 type Reserve struct {
-	SampleTime float32 // in which each of its threads computes a sample
+	SampleTime float32 // time per sample on each thread
 	Threads    uint16  // units of work that it computes at the same time
-	LinkTime   float32 // that the exchange of an update would take over its link
-	Lag        float32 // since the members had its state
+	LinkTime   float32 // time that exchanging an update would take over its link
+	Lag        float32 // time since the members were at its state version
 	MaxLag     float32 // the Lag at which it expects to have the next state
-	Ready      bool    // it may be called
+	Ready      bool    // it can be asked to join
 }
 
 // times lists the fields that are times.
@@ -81,7 +81,7 @@ func (f Fact) Append(dst []byte) []byte {
 	return append(binary.LittleEndian.AppendUint16(dst, f.Reserve.Threads), bit(f.Reserve.Ready))
 }
 
-var errShortFact = errors.New("view: the fact about a node is truncated")
+var errShortFact = errors.New("view: node metadata is truncated")
 
 // ParseFact decodes what Append wrote. It keeps no reference to b.
 func ParseFact(b []byte) (Fact, error) {
@@ -89,7 +89,7 @@ func ParseFact(b []byte) (Fact, error) {
 		return Fact{}, errShortFact
 	}
 	if b[0] != factVersion {
-		return Fact{}, fmt.Errorf("view: the fact about a node has version %d, this program reads version %d", b[0], factVersion)
+		return Fact{}, fmt.Errorf("view: node metadata has version %d, expected %d", b[0], factVersion)
 	}
 	r := reader{b: b[2:]}
 	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0}
@@ -117,7 +117,7 @@ func bit(b bool) byte {
 	return 0
 }
 
-// appendString appends s behind its length in one byte: names are limited to 120 bytes where they enter the program.
+// appendString appends s with a one-byte length prefix: names are limited to 120 bytes where they enter the program.
 func appendString(dst []byte, s string) []byte {
 	if len(s) > 255 {
 		panic("view: a name of more than 255 bytes")

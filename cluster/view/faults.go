@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// StateVersion identifies the state of a node. Of several, a view starts from the one with the greatest Transition; after a
-// rollback, from the greatest of those that outlive it.
+// StateVersion identifies the state of a node. A view starts from the state with the highest Transition; after a rollback, from
+// the highest one that is still valid.
 type StateVersion struct {
 	Transition uint64   // counts the changes of the state since the start of the run
 	Digest     [32]byte // of the state
-	Proved     uint64   `json:",omitzero"` // version up to which all gradients in it were found right, or that came from a checkpoint
-	Recall     Rollback `json:",omitzero"` // the last rollback that this state has behind it
+	Proved     uint64   `json:",omitzero"` // version up to which all gradients in it were verified, or that came from a checkpoint
+	Recall     Rollback `json:",omitzero"` // the last rollback that this state has gone through
 }
 
-// Rollback is an event: the members of a generation went back to an older state, since a gradient in theirs was proved wrong.
+// Rollback records that the members of a generation reverted to an older state because a gradient was proved wrong.
 type Rollback struct {
 	Generation uint64 // 0 if there was none
-	At         uint64 // version of the state that they left; no gradient in question is newer
+	At         uint64 // version of the state that they left; no suspect gradient is newer
 }
 
-// outlives reports whether a rollback leaves the state as good as it was: the state was made after it, or all gradients in
-// question have been found right. A node that was cut off and has heard of no rollback may be behind one, however many steps
-// it has made.
+// outlives reports whether the state is still valid after a rollback: it was computed afterwards, or all suspect gradients have
+// been verified. A partitioned node that has not heard of the rollback may have an invalid state, however many steps it has
+// run.
 func (s *StateVersion) outlives(r Rollback) bool { return s.Recall == r || s.Proved >= r.At }
 
 // startsWith reports whether a member has the state that a view starts from.
@@ -61,7 +61,7 @@ func Undecided(ids []string, version uint64) string {
 	return fmt.Sprintf("the states of %s differ at version %d, and no majority shows which node is at fault: start the run again with a third node", strings.Join(ids, " and "), version)
 }
 
-// statesAgree compares the digests of the members that have the version to start from: equal steps give equal bits, so a
+// statesAgree compares the digests of the members that have the version to start from: steps are deterministic, so a
 // difference is a fault of one machine. The node at fault is expelled and another view proposed; without a majority the run
 // ends.
 func (m *Machine) statesAgree(p *proposal, start Start) bool {
@@ -97,7 +97,7 @@ func (m *Machine) statesAgree(p *proposal, start Start) bool {
 
 // --- expulsion of a node at fault ---
 
-// MaxReturns is how often an expelled node is let in again. Its new process has no state of its own and copies that of the
+// MaxReturns is how many times an expelled node may rejoin. Its new process has no state of its own and copies that of the
 // others; if it is at fault once more after that, the machine is broken.
 const MaxReturns = 3
 
@@ -137,7 +137,7 @@ func (m *Machine) sendExpulsion(p *peer) {
 
 // --- the end of the run on all nodes ---
 
-// stopRun ends the run on all members. It waits until all have ended, since a member that did not hear of it might go on
+// stopRun ends the run on all members. It waits until all have ended, since a member that did not hear of it might continue
 // alone, and might be the one at fault.
 func (m *Machine) stopRun(p *proposal, reason string) {
 	p.stop, p.sent = reason, time.Time{}

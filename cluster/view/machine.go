@@ -1,17 +1,16 @@
-// Package view decides which nodes train together.
+// Package view is the low-level membership protocol, which decides which nodes train together; most users don't need it.
 //
-// A [View] is a list of members. Its first use on a node opens an all-reduce group; another view, however little
-// it differs, gets another group. Each node runs a [Machine], which turns events (messages, broken links, news from
-// gossip, time) into effects (send a message, ping a node, start training). A machine is a value: it has no
-// goroutine, clock, socket or lock.
+// A [View] is a list of members. Installing it on a node opens an all-reduce group; any different view gets a new group. Each
+// node runs a [Machine], which turns events (messages, broken links, gossip updates, time) into effects (send a message, ping a
+// node, start training). A machine is a value: it has no goroutine, clock, socket or lock.
 //
-// There is no quorum and no log. Whichever nodes compute a step, the result has the same bits, so a wrong idea of
-// which nodes are alive costs time and never correctness. The newest view wins.
+// There is no quorum and no log. Whichever nodes compute a step, the result is bit-identical, so a wrong belief about which
+// nodes are alive costs time but never correctness. The newest view wins.
 //
 // # How a view changes
 //
 // The coordinator proposes views. It is the most senior living node: the one that has been a member for longest,
-// and of several the first by name. It needs no election, since every member has the same list.
+// with ties broken by name. It needs no election, since every member has the same list.
 //
 //	coordinator                                  each member
 //	     │ ─── Propose ──────────────────────────► │ Refuse, if it knows a newer view
@@ -22,7 +21,7 @@
 //	     │ ─── Start(greatest version) ──────────► │ copies the state if it is behind, then trains
 //
 // A member that has the coordinator's last view gets a Change of it instead of the whole proposal, and may Ask for
-// the whole. Every message is repeated until it is answered, so none has to arrive.
+// the whole. Every message is retransmitted until it is answered, so any of them may be lost.
 //
 // # States of a machine
 //
@@ -31,7 +30,7 @@
 //	 ▲                      │                              │
 //	 └──────── Quiet ───────┴──────────── Quiet ───────────┘
 //
-// While idle, a node has no group and its state is whole: it proposes, acknowledges, or waits for the coordinator.
+// While idle, a node has no group and its state is consistent: it proposes, acknowledges, or waits for the coordinator.
 // A group ends after a step that all members complete (Boundary), because nodes wait to join, a member leaves or has
 // accepted another view. Or it ends at once (Halt), because a member is lost. [Machine.Quiet] reports the end.
 //
@@ -46,14 +45,14 @@
 //  4. The view starts, and training repeats the step that was interrupted.
 //
 // A coordinator that dies between Propose and Start is pinged by the members that have accepted its view
-// (awaitStart); they drop that view and go on with 3. Any other member that dies is lost in the same way, and the
+// (awaitStart); they drop that view and continue with step 3. Any other member that dies is lost in the same way, and the
 // coordinator proposes a view without it.
 //
 // # When the run is finished
 //
-// The members of the last view confirm the final state and end ([Machine.End]). They are in no view any more, and refuse proposals.
+// The members of the last view confirm the final state and end ([Machine.End]). They are no longer in any view, and reject proposals.
 // While such a node lives, it is a source: any other node that hears of it ends its group, proposes nothing, and copies the final
-// state. So a finished run goes on nowhere, except where no source can be reached.
+// state. So no node continues a finished run, unless it cannot reach any source.
 //
 // # Standby
 //
@@ -62,11 +61,11 @@
 // # Timeouts
 //
 //	Retry      200 ms  repeat an unanswered message; more with over 1000 members, so that the coordinator keeps up
-//	PingAfter  1 s     give up a node that does not answer a ping. Up to 2.5 s for a node that was slow to answer:
+//	PingAfter  1 s     evict a node that does not answer a ping. Up to 2.5 s for a node that was slow to answer:
 //	                   a machine that swaps stays a member, and a frozen one is out within five seconds
-//	Patience   10 s    give up a node that answers pings but makes no progress in an exchange; up to 40 s for a node
+//	Patience   10 s    evict a node that answers pings but makes no progress in an exchange; up to 40 s for a node
 //	                   that was lost before
-//	Gather     200 ms  let nodes join together that come within this time, since each change of views costs a pause
+//	Gather     200 ms  batch the nodes that arrive within this time, since each view change pauses training
 //	ExpectFor  10 s    wait for other nodes before the very first view
 package view
 
@@ -78,15 +77,15 @@ type Config struct {
 	MinNodes  int           // with fewer living nodes, those on standby included, training waits; the coordinator's value counts
 	Expect    int           // number of nodes to wait for before the very first view
 	ExpectFor time.Duration // how long to wait for them
-	Await     bool          // wait for others without a time limit: until Ready, and for those that don't answer calls
+	Await     bool          // wait for others without a time limit: until Ready, and for nodes that don't respond to calls
 	Gather    time.Duration // nodes that join within this time enter together
-	Retry     time.Duration // between repetitions of an unanswered message
+	Retry     time.Duration // between retransmissions of an unanswered message
 	PingAfter time.Duration // how long a ping may take before a node counts as lost
 	Patience  time.Duration // how long an exchange may go without progress
 	Follow    bool          // this node starts as a learner, until Caught: see Fact.Following
 }
 
-// DefaultConfig returns timeouts that suit one room and one continent alike.
+// DefaultConfig returns timeouts that suit both local and wide-area networks.
 func DefaultConfig(self Fact) Config {
 	return Config{
 		Self: self, MinNodes: 1, ExpectFor: 10 * time.Second,
@@ -98,14 +97,14 @@ func DefaultConfig(self Fact) Config {
 type phase int
 
 const (
-	idle     phase = iota // no group; the state is whole
+	idle     phase = iota // no group; the state is consistent
 	running               // a group is installed
 	stopping              // a group is installed and was asked to end
 )
 
 func (p phase) String() string { return [...]string{"idle", "running", "stopping"}[p] }
 
-// Machine is one node's part in the protocol. Pass events to its methods; after each, Take returns what is to be done.
+// Machine is one node's protocol state machine. Pass events to its methods; after each, Take returns the effects to perform.
 // It is not safe for concurrent use.
 type Machine struct {
 	cfg     Config
@@ -133,7 +132,7 @@ type Machine struct {
 	// The group of this node.
 	phase     phase
 	final     bool         // no step follows the state of this node; whether all members have confirmed it is another question: see End
-	last      *View        // the newest view that was installed; nil before the first, and when others went on without this node
+	last      *View        // the newest view that was installed; nil before the first, and when others continued without this node
 	lastStart Start        // the message that started last, if this node proposed it
 	state     StateVersion // valid while idle
 	fruitless int          // views in a row in which no step was completed
@@ -143,7 +142,7 @@ type Machine struct {
 	generationName Name   // its view, if accepted
 	accepted       *View  // acknowledged, or held until the group has ended; nil if there is none
 	ackSent        time.Time
-	groupBroken    bool      // accepted lacks a member of the running group that does not leave: the group must have broken
+	groupBroken    bool      // accepted omits a member of the running group that does not leave: the group must have broken
 	waiting        time.Time // since when this node waits for a proposal or a start
 	helloSent      time.Time
 	lost           Node // the member by whose loss the last group ended; zero if none was lost
@@ -158,7 +157,7 @@ type Machine struct {
 	lastJoin      time.Time       // when the last of them came
 	graceUntil    time.Time       // another member ended the group and is about to propose
 	yieldUntil    time.Time       // this node lets another one coordinate; zero if it does not
-	refusals      int             // of this node's proposals, in a row
+	rejections    int             // of this node's proposals, in a row
 	proposeAfter  time.Time       // a pause after fruitless views
 	waitingFor    string          // why no view is proposed; "" if nothing is missing
 	waitingSince  time.Time       // since when there is such a reason
@@ -226,12 +225,12 @@ func (m *Machine) Generation() uint64 { return m.generation }
 
 // --- events ---
 
-// maxStride is the longest time that a machine takes to have passed between two events.
+// maxStride is the maximum time by which the machine's clock advances between two events.
 const maxStride = time.Second
 
-// advance moves the machine's clock, by which all its timeouts are measured. It never goes back and never jumps, so a
-// clock that is set expires no timeout and postpones none; and a node that was suspended for a minute does not take
-// the others for silent.
+// advance moves the machine's clock, by which all its timeouts are measured. It never goes back and never jumps, so setting the
+// system clock neither triggers nor delays a timeout, and a node that was suspended for a minute does not consider the others
+// unresponsive.
 func (m *Machine) advance(callerTime time.Time) {
 	m.now = m.now.Add(min(max(callerTime.Sub(m.callerTime), 0), maxStride))
 	m.callerTime = callerTime
@@ -241,14 +240,14 @@ func (m *Machine) advance(callerTime time.Time) {
 
 func (m *Machine) since(t time.Time) time.Duration { return m.now.Sub(t) }
 
-// Tick lets time pass.
+// Tick advances the clock and handles timeouts.
 func (m *Machine) Tick(now time.Time) {
 	m.advance(now)
 	m.react()
 }
 
-// Up reports that gossip has found a node or has news of it. That does not answer a ping: gossip may reach the node by
-// way of others where this node does not.
+// Up reports that gossip has found a node or has an update about it. This does not count as a ping response: gossip may reach
+// the node indirectly when this node cannot.
 func (m *Machine) Up(now time.Time, f Fact) {
 	m.advance(now)
 	if p := m.peers[f.Node()]; p != nil && p.pinging {
@@ -261,7 +260,7 @@ func (m *Machine) Up(now time.Time, f Fact) {
 	m.react()
 }
 
-// Down reports that, by gossip, a node has left or seems dead; f is the last that is known of it. A node that seems dead
+// Down reports that, according to gossip, a node has left or appears dead; f is its last known fact. A node that seems dead
 // is pinged before it counts as lost, since on a busy machine gossip is late before links break.
 func (m *Machine) Down(now time.Time, f Fact, left bool) {
 	m.advance(now)
@@ -291,7 +290,7 @@ func (m *Machine) Suspect(now time.Time, n Node) {
 // Undelivered reports that a message could not be delivered. The reason may be an old connection, so the node is pinged.
 func (m *Machine) Undelivered(now time.Time, n Node) { m.Suspect(now, n) }
 
-// Ponged takes the answer to a ping.
+// Ponged handles the response to a ping.
 func (m *Machine) Ponged(now time.Time, n Node, a Pong) {
 	m.advance(now)
 	p := m.peers[n]
@@ -301,7 +300,7 @@ func (m *Machine) Ponged(now time.Time, n Node, a Pong) {
 	p.heard = m.now
 	delete(m.unreached, n)
 	if p.pinging {
-		p.lostSilent = p.lostSilent || !p.reporter.IsZero() // the reporter has given it up
+		p.lostSilent = p.lostSilent || !p.reporter.IsZero() // the reporter has declared it lost
 		if p.lostSilent || m.since(p.pinged) > p.pingTimeout/2 {
 			m.allowMoreTime(p)
 		}
@@ -310,7 +309,7 @@ func (m *Machine) Ponged(now time.Time, n Node, a Pong) {
 	m.learn(a.Fact)
 	m.hearGeneration(a.Generation)
 	if a.Coordinator != n && m.coordinator() == n && m.since(m.waiting) > 3*m.cfg.Retry {
-		m.skip(p, 5*m.cfg.Retry) // it does not take itself for the coordinator
+		m.skip(p, 5*m.cfg.Retry) // it does not consider itself the coordinator
 	}
 	m.react()
 }
@@ -344,7 +343,7 @@ func (m *Machine) Ready(now time.Time) {
 	m.react()
 }
 
-// Readdressed reports that other nodes reach this one at another address than it seemed.
+// Readdressed reports that other nodes reach this one at a different address than was guessed.
 func (m *Machine) Readdressed(now time.Time, addr string) {
 	m.advance(now)
 	m.self.Addr, m.coordKnown = addr, false
@@ -359,13 +358,13 @@ func (m *Machine) Progress(version uint64) {
 	m.relaxTimeouts()
 }
 
-// Moved reports another state of a node that is in no view and has accepted none.
+// Moved reports a new state version of a node that is in no view and has accepted none.
 func (m *Machine) Moved(s StateVersion) {
 	m.state = s
 	m.self.Transition = s.Transition
 }
 
-// Caught ends the time as a learner: this node keeps up with the members, or cannot, and then they have to wait for it.
+// Caught ends the learner phase: either this node has caught up with the members, or it cannot and they have to wait for it.
 func (m *Machine) Caught(now time.Time) {
 	m.advance(now)
 	if !m.self.Following {
@@ -379,7 +378,7 @@ func (m *Machine) Caught(now time.Time) {
 	m.react()
 }
 
-// manyNodes is the number of nodes above which a machine saves messages. Gossip carries about 25 changed facts a second
+// manyNodes is the number of nodes above which a machine sends fewer messages. Gossip carries about 25 changed facts a second
 // however many nodes there are; if more than this announced their progress each second, news of joins and deaths would wait.
 const manyNodes = 32
 
@@ -394,7 +393,7 @@ func (m *Machine) Measured(speed float32) {
 	}
 }
 
-// announceProgress announces what no node decides by, unless the cluster is large.
+// announceProgress announces purely informational fields, unless the cluster is large.
 func (m *Machine) announceProgress() {
 	if m.count(available) <= manyNodes {
 		m.emit(Announce{m.self})
@@ -404,7 +403,7 @@ func (m *Machine) announceProgress() {
 // Finished reports whether no step follows the state. Then the members still have to confirm it, however few they are.
 func (m *Machine) Finished(is bool) { m.final = is }
 
-// Leave starts an orderly exit, after the step in hand if a group runs. The caller may exit once the group has ended and
+// Leave starts an orderly exit, after the current step if a group runs. The caller may exit once the group has ended and
 // the node is not Bound.
 func (m *Machine) Leave(now time.Time) {
 	if m.leaving {
@@ -447,7 +446,7 @@ func (m *Machine) Quiet(now time.Time, s StateVersion, cause Cause, leaving []No
 	m.react()
 }
 
-// Receive takes a message of another node.
+// Receive handles a message from another node.
 func (m *Machine) Receive(now time.Time, msg Msg) {
 	if msg.From.Trajectory != m.self.Trajectory || msg.From.Node() == m.Self() {
 		return
@@ -487,8 +486,7 @@ func (m *Machine) Receive(now time.Time, msg Msg) {
 	m.react()
 }
 
-// react does what the machine's state calls for. It runs after every event, so that no event has to care for what others
-// have left to do.
+// react does what the machine's state calls for. It runs after every event, so event handlers need not track each other's pending work.
 func (m *Machine) react() {
 	if m.self.Finished {
 		return

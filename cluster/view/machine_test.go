@@ -69,7 +69,7 @@ func TestBelowMinNodesNothingIsProposed(t *testing.T) {
 	}
 }
 
-func TestOldAndForeignProposalsAreRefused(t *testing.T) {
+func TestOldAndForeignProposalsAreRejected(t *testing.T) {
 	c := newCluster(1, 2)
 	c.settle(t, time.Minute)
 	m, now := c.nodes[1].m, c.clock(c.nodes[1])

@@ -18,7 +18,7 @@ func (m *Machine) awaitProposal() {
 		return
 	}
 	if m.count(available) > 8*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
-		return // a joining node may take one node after another for the coordinator
+		return // a joining node may mistake several nodes in turn for the coordinator
 	}
 	if m.self.Following && p.fact.Entry != 0 {
 		m.waiting = m.now // a learner waits for no view yet
@@ -44,7 +44,7 @@ func (m *Machine) awaitProposal() {
 	}
 }
 
-// onHello takes the report of a member whose group, the same as this node's, has broken: the node that it has lost is
+// onHello handles the report of a member whose group, the same as this node's, has broken: the node that it has lost is
 // pinged, unless that was done since.
 func (m *Machine) onHello(h Hello) {
 	p := m.peers[h.Lost]
@@ -56,17 +56,17 @@ func (m *Machine) onHello(h Hello) {
 	}
 }
 
-// onChange makes the proposed view of a change and a view that this node has, or asks for the whole.
+// onChange applies a change to a view that this node has, or asks for the whole proposed view.
 func (m *Machine) onChange(from Node, c *Change) {
 	switch reason := m.declines(); {
 	case reason != "":
-		m.refuse(from, c.View, reason)
+		m.reject(from, c.View, reason)
 		return
-	case m.accepted != nil && m.accepted.Name() == c.View: // a repetition
+	case m.accepted != nil && m.accepted.Name() == c.View: // a retransmission
 		m.answer(from)
 		return
 	case !newer(c.Generation, c.View, m.generation, m.generationName):
-		m.refuse(from, c.View, m.notNewer(c.Generation))
+		m.reject(from, c.View, m.notNewer(c.Generation))
 		return
 	}
 	for _, base := range [...]*View{m.accepted, m.last} {
@@ -87,10 +87,10 @@ func (m *Machine) onPropose(from Node, v *View) {
 		return
 	}
 	if reason := m.declines(); reason != "" {
-		m.refuse(from, name, reason)
+		m.reject(from, name, reason)
 		return
 	}
-	if m.accepted != nil && m.accepted.Name() == name { // a repetition
+	if m.accepted != nil && m.accepted.Name() == name { // a retransmission
 		m.answer(from)
 		return
 	}
@@ -98,7 +98,7 @@ func (m *Machine) onPropose(from Node, v *View) {
 		return
 	}
 	if reason := m.objection(v, name); reason != "" {
-		m.refuse(from, name, reason)
+		m.reject(from, name, reason)
 		return
 	}
 	for _, w := range v.Members {
@@ -124,7 +124,7 @@ func (m *Machine) declines() string {
 	return ""
 }
 
-// objection returns why a proposed view is refused, or "".
+// objection returns why a proposed view is rejected, or "".
 func (m *Machine) objection(v *View, name Name) string {
 	switch {
 	case !newer(v.Generation, name, m.generation, m.generationName):
@@ -141,13 +141,13 @@ func (m *Machine) notNewer(generation uint64) string {
 	return fmt.Sprintf("generation %d is not newer than %d", generation, m.generation)
 }
 
-func (m *Machine) refuse(to Node, name Name, reason string) {
+func (m *Machine) reject(to Node, name Name, reason string) {
 	if p := m.peers[to]; p != nil {
 		m.send(to, p.fact.Addr, Msg{Refuse: &Refuse{name, m.generation, m.inGroup(to), reason}})
 	}
 }
 
-// onRefuse takes the refusal of a proposal of this node, or of its acknowledgement.
+// onRefuse handles the rejection of this node's proposal or acknowledgement.
 func (m *Machine) onRefuse(from Node, r Refuse) {
 	m.hearGeneration(r.Generation)
 	if m.accepted == nil || m.accepted.Name() != r.View {
@@ -163,18 +163,18 @@ func (m *Machine) onRefuse(from Node, r Refuse) {
 		return
 	}
 	m.dropProposal()
-	m.refusals++
+	m.rejections++
 	if !r.Member && m.peers[from].fact.Generation > m.self.Generation {
-		m.joinAnew(r.Generation)
+		m.rejoin(r.Generation)
 	}
 	m.emit(Note{"refused", from, fmt.Sprintf("%s refused the proposed view: %s", from.ID, r.Reason)})
-	if m.refusals >= 2 {
+	if m.rejections >= 2 {
 		m.yield()
 	}
 }
 
-// joinAnew makes a joining node of a member, since the others have started a view without it.
-func (m *Machine) joinAnew(generation uint64) {
+// rejoin turns a member into a joining node, since the others have started a view without it.
+func (m *Machine) rejoin(generation uint64) {
 	if m.phase == idle && m.last != nil {
 		m.last, m.self.Entry, m.self.Following = nil, 0, m.cfg.Follow
 		m.updateAll()
@@ -194,7 +194,7 @@ func (m *Machine) accept(v *View) {
 	}
 }
 
-// losesMember reports whether v lacks a member of the running group that does not leave.
+// losesMember reports whether v omits a member of the running group that does not leave.
 func (m *Machine) losesMember(v *View) bool {
 	return slices.ContainsFunc(m.last.Members, func(w Member) bool {
 		p := m.peers[w.Node()]
@@ -202,7 +202,7 @@ func (m *Machine) losesMember(v *View) bool {
 	})
 }
 
-// answer reports to the proposer how far this node is with the accepted view.
+// answer reports to the proposer this node's progress on the accepted view.
 func (m *Machine) answer(to Node) {
 	if m.phase == idle {
 		m.acknowledge()

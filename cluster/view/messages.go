@@ -7,13 +7,13 @@ import (
 	"math"
 )
 
-// Msg is a message about views from one node to another. It may be lost, repeated or late: each is sent again until it is
-// answered, and what is out of date is refused or ignored. Exactly one of the pointers is set.
+// Msg is a message about views from one node to another. It may be lost, duplicated or delayed: each is sent again until it is
+// answered, and stale messages are rejected or ignored. Exactly one of the pointers is set.
 type Msg struct {
 	From    Fact    // the sender, with the address to answer to
 	Hello   *Hello  // joining node or member → coordinator
-	Propose *View   `json:"-"` // coordinator → member; packed behind the JSON
-	Change  *Change `json:"-"` // the same for a member that has the view before; packed likewise
+	Propose *View   `json:"-"` // coordinator → member; packed after the JSON
+	Change  *Change `json:"-"` // the same for a member that has the previous view; packed likewise
 	Ask     *Ask    // answers Change: send the whole view
 	Hold    *Hold   // answers a proposal: accepted, a step is running
 	Ack     *Ack    // answers a proposal: ready to start
@@ -35,31 +35,31 @@ type Hello struct {
 // Ask is the answer of a member that does not have the base of a Change.
 type Ask struct{ View Name }
 
-// Hold says that a proposal is accepted, and that the sender acknowledges it after the step in hand.
+// Hold reports that a proposal is accepted, and that the sender acknowledges it after the current step.
 type Hold struct{ View Name }
 
-// Ack says that the sender's old group has ended, and which state it has.
+// Ack reports that the sender's old group has ended, and which state it has.
 type Ack struct {
 	View       Name
 	Generation uint64
 	Stand      // a StateVersion
 }
 
-// Refuse says that the sender knows a newer view, or that a view is not proposed any more.
+// Refuse reports that the sender knows a newer view, or that a view is not proposed any more.
 type Refuse struct {
-	View       Name   // what is refused
+	View       Name   // the rejected view
 	Generation uint64 // the newest that the sender knows of
 	Member     bool   // the recipient is a member of the view that the sender runs
 	Reason     string
 }
 
-// Start says that all members have acknowledged. A member whose state is another one copies it from a donor first.
+// Start announces that all members have acknowledged. A member with a different state copies it from a donor first.
 type Start struct {
 	View       Name
 	Transition uint64 // version to start from
 	Digest     [32]byte
 	Donors     []int  // ranks of the members that have it, ascending
-	Recall     Recall // the last rollback that any member knows of; the state has it behind it
+	Recall     Recall // the last rollback that any member knows of; the state is valid after it
 }
 
 // Stop ends the run on every member of a view: their states differ and no majority shows which are right.
@@ -68,14 +68,14 @@ type Stop struct {
 	Reason string
 }
 
-// Expel says that the recipient was proved to be at fault, and that the others train without it.
+// Expel announces that the recipient was proved to be at fault, and that the others train without it.
 type Expel struct {
 	Incarnation uint64 // of the process that is expelled
 	Reason      string // the evidence
-	Final       bool   // no process of that node is let in again
+	Final       bool   // no process of that node may rejoin
 }
 
-// Rest says that a view ends after the step in hand, since some of its members go on standby.
+// Rest announces that a view ends after the current step, since some of its members go on standby.
 type Rest struct {
 	View   Name
 	You    bool // the recipient is one of them
@@ -120,7 +120,7 @@ func (s *Start) UnmarshalJSON(b []byte) error {
 	next := 0
 	for _, run := range w.Donors {
 		if run[0] < next || run[1] < run[0] || run[1] >= maxMembers {
-			return fmt.Errorf("donors %v are no ascending ranks", w.Donors)
+			return fmt.Errorf("donors %v are not ascending ranks", w.Donors)
 		}
 		for next = run[0]; next <= run[1]; next++ {
 			s.Donors = append(s.Donors, next)
@@ -180,7 +180,7 @@ func DecodeMsg(b []byte) (Msg, error) {
 		}
 	}
 	if set != 1 {
-		return Msg{}, fmt.Errorf("view: decode a message: it has %d of the known parts, want 1", set)
+		return Msg{}, fmt.Errorf("view: decode a message: got %d known parts, expected exactly 1", set)
 	}
 	if err := m.check(); err != nil {
 		return Msg{}, fmt.Errorf("view: a message from %q: %w", m.From.ID, err)
@@ -247,7 +247,7 @@ func (f Fact) check() error {
 
 func checkNames(id, addr, zone string) error {
 	if n := len(id); n < 1 || n > maxNameBytes {
-		return fmt.Errorf("a node's ID has %d bytes, want 1 to %d", n, maxNameBytes)
+		return fmt.Errorf("a node's ID has %d bytes, expected 1 to %d", n, maxNameBytes)
 	}
 	if len(addr) > maxNameBytes || len(zone) > maxNameBytes {
 		return fmt.Errorf("the address of %s has %d bytes and its zone %d, at most %d are allowed", id, len(addr), len(zone), maxNameBytes)
@@ -269,10 +269,10 @@ func (v *View) check() error {
 	}
 	v.sealed()
 	if len(v.cache.ranks) < len(v.Members) {
-		return fmt.Errorf("a view of %d members has some of them twice", len(v.Members))
+		return fmt.Errorf("a view of %d members contains duplicates", len(v.Members))
 	}
 	if v.Rank(v.Proposer) < 0 {
-		return fmt.Errorf("a view's proposer %q is no member", v.Proposer.ID)
+		return fmt.Errorf("a view's proposer %q is not a member", v.Proposer.ID)
 	}
 	return nil
 }

@@ -13,19 +13,19 @@ type peer struct {
 	fact  Fact
 	marks marks
 	gone  bool // left, or found dead; any later sign of life clears it
-	left  bool // gossip told of its announcement to leave only together with its exit
+	left  bool // gossip delivered its announcement to leave only together with its exit
 
 	pinging     bool // suspected: the answer to a ping is awaited
 	reporter    Node // the node that reported a broken link to it, while pinging; zero if none did
 	pinged      time.Time
 	heard       time.Time // when it last gave a sign of life itself
 	pingTimeout time.Duration
-	lostSilent  bool // it was given up for silence, which proves nothing
+	lostSilent  bool // it was declared lost for silence, which proves nothing
 	losses      int  // how often it was lost since it last completed a step with this node
 	diedAt      time.Time
 
 	excludedUntil time.Time // no member until then, since it was lost and might be lost again at once; zero if it may be
-	skippedUntil  time.Time // not taken for the coordinator or a source until then; zero if it may be
+	skippedUntil  time.Time // not chosen as the coordinator or a source until then; zero if it may be
 	expelled      string    // why it is never a member again; "" if it may be
 	called        bool      // available though it is a learner: see callLearners
 	reported      bool      // as a node that trains another run
@@ -201,7 +201,7 @@ func (m *Machine) givesWayTo(f Fact) bool {
 	return f.ID < m.self.ID
 }
 
-// Peers returns what is known of the other living nodes, by name.
+// Peers returns what is known of the other live nodes, by name.
 func (m *Machine) Peers() []Fact {
 	var facts []Fact
 	for _, p := range m.peers {
@@ -256,12 +256,12 @@ func (m *Machine) forgetDead() {
 // maxPingTimeout is the longest timeout of a ping, in units of PingAfter.
 const maxPingTimeout = 2.5
 
-// relaxAfter is how long it takes to forget most of what a node's slowness has taught: longer than the pauses of a machine
+// relaxAfter is how long it takes to forget most of the extra time given to a slow node: longer than the pauses of a machine
 // that swaps now and then.
 const relaxAfter = 30 * time.Second
 
 // allowMoreTime lengthens p's ping timeout: it lives and was slow to show it. A node that was lost for that gets the longest
-// timeout at once, since every further mistake would cost a change of views.
+// timeout at once, since every further mistake would cost a view change.
 func (m *Machine) allowMoreTime(p *peer) {
 	longest := time.Duration(maxPingTimeout * float64(m.cfg.PingAfter))
 	if p.pingTimeout = min(2*p.pingTimeout, longest); p.lostSilent {
@@ -300,7 +300,7 @@ func (m *Machine) relaxTimeouts() {
 	})
 }
 
-// --- states that end by themselves ---
+// --- states that expire ---
 
 // skip excludes p from the choice of the coordinator for a while.
 func (m *Machine) skip(p *peer, d time.Duration) {
@@ -324,7 +324,7 @@ func (m *Machine) wakeAt(t time.Time) {
 	}
 }
 
-// expire clears the times that have come: yieldUntil, and each peer's excludedUntil and skippedUntil.
+// expire clears the deadlines that have passed: yieldUntil, and each peer's excludedUntil and skippedUntil.
 func (m *Machine) expire() {
 	if m.nextExpiry.IsZero() || m.now.Before(m.nextExpiry) {
 		return
@@ -357,13 +357,13 @@ func (m *Machine) clearIfPast(t *time.Time) bool {
 
 // --- bad links ---
 
-// badLink is a link that broke while both its ends lived.
+// badLink is a link that broke while both ends were alive.
 type badLink struct {
 	count int
-	until time.Time // the two nodes are no neighbours until then
+	until time.Time // the two nodes are not neighbours until then
 }
 
-// linkBroke notes that the link between two living nodes broke. Once may be chance; after the second time the two are no
+// linkBroke notes that the link between two living nodes broke. Once may be chance; after the second time the two are not
 // neighbours in the ring for a while, each time for twice as long.
 func (m *Machine) linkBroke(a, b Node) {
 	if b.IsZero() {

@@ -13,10 +13,10 @@ import (
 //	        Rest, and the end of its group                Call, Resume, or no member answers
 //	member ────────────────────────────────► standby ────────────────────────────────────► joining node
 //
-// Only the node itself sets and clears Fact.Standby, and it refuses all views meanwhile. So a message that is lost or late costs a
-// change of views at most, and none is repeated: the coordinator measures again and comes to the same choice.
+// Only the node itself sets and clears Fact.Standby, and it rejects all views meanwhile. So a message that is lost or late
+// costs a view change at most, and none is repeated: the coordinator measures again and comes to the same choice.
 
-// Rest sends members of the running view to standby, after the step in hand. Only the coordinator calls it.
+// Rest sends members of the running view to standby, after the current step. Only the coordinator calls it.
 func (m *Machine) Rest(now time.Time, nodes []Node, reason string) {
 	m.advance(now)
 	if m.phase != running {
@@ -62,7 +62,7 @@ func (m *Machine) ResumeAll(now time.Time, reason string) {
 	m.Resume(now, reason)
 }
 
-// Reserved sets what this node says about its standby. A new measurement is announced at once, the lag with the next
+// Reserved sets the standby measurements that this node announces. A new measurement is announced at once, the lag with the next
 // call of Measured.
 func (m *Machine) Reserved(r Reserve) {
 	if !m.self.Standby {
@@ -77,7 +77,7 @@ func (m *Machine) Reserved(r Reserve) {
 // OnStandby reports whether this node is on standby, and its last group has ended.
 func (m *Machine) OnStandby() bool { return m.self.Standby && m.phase == idle }
 
-// Standbys returns the other living nodes that are on standby, by name.
+// Standbys returns the other live nodes that are on standby, by name.
 func (m *Machine) Standbys() []Fact {
 	if m.count(reserve) == 0 {
 		return nil
@@ -85,7 +85,7 @@ func (m *Machine) Standbys() []Fact {
 	return m.marked(reserve)
 }
 
-// Joining reports whether other nodes are on their way into a view.
+// Joining reports whether other nodes are about to join a view.
 func (m *Machine) Joining() bool { return m.count(joining)+m.count(learner) > 0 }
 
 // StandsBy reports whether another node has announced its standby.
@@ -177,7 +177,7 @@ func (m *Machine) leaveView() {
 	m.emit(Announce{m.self})
 }
 
-// resume makes a joining node of one on standby; with follow, a learner.
+// resume turns a standby node into a joining node or, with follow, into a learner.
 func (m *Machine) resume(reason string, follow bool) {
 	if !m.self.Standby || m.last != nil || m.leaving {
 		return
@@ -194,8 +194,8 @@ func (m *Machine) awaitsStandbys() bool {
 	return m.last == nil && m.count(reserve) > 0 && m.since(m.joinsSince) < 2*m.watchEvery()
 }
 
-// lacksNodes reports whether the running view has relied on nodes on standby for MinNodes, and these are gone.
-func (m *Machine) lacksNodes() bool {
+// belowMinNodes reports whether the running view has relied on nodes on standby for MinNodes, and these are gone.
+func (m *Machine) belowMinNodes() bool {
 	return m.last.World() < m.cfg.MinNodes && !m.final && 1+m.count(available)+m.count(reserve)+m.count(learner) < m.cfg.MinNodes
 }
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// Name is the SHA-256 of a view's whole content. All frames of a group carry it, so that no frame of one group is taken for
+// Name is the SHA-256 of a view's whole content. All frames of a group carry it, so that no frame of one group is mistaken for
 // one of another.
 type Name [32]byte
 
@@ -19,7 +19,7 @@ func (n Name) String() string { return hex.EncodeToString(n[:4]) }
 // Fence is the part of the name that every frame carries.
 func (n Name) Fence() [16]byte { return [16]byte(n[:16]) }
 
-// Member is a node's place in a view.
+// Member is a node's entry in a view.
 type Member struct {
 	ID          string
 	Incarnation uint64
@@ -194,7 +194,7 @@ func reminder(v *View) *Change {
 	return c
 }
 
-// from returns the view that the change makes of base, or an error if that is not the one it names.
+// from returns the result of applying the change to base, or an error if it is not the view that the change names.
 func (c *Change) from(base *View) (*View, error) {
 	if c.made != nil {
 		return c.made, nil
@@ -214,12 +214,12 @@ func (c *Change) from(base *View) (*View, error) {
 		return nil, err
 	}
 	if len(gone) > 0 || v.Name() != c.View {
-		return nil, fmt.Errorf("the change makes view %s, not %s", v.Name(), c.View)
+		return nil, fmt.Errorf("the change produces view %s, expected %s", v.Name(), c.View)
 	}
 	return v, nil
 }
 
-// Equal reports whether two changes say the same.
+// Equal reports whether two changes are identical.
 func (c *Change) Equal(d *Change) bool {
 	if c == nil || d == nil {
 		return c == d

@@ -65,14 +65,14 @@ func appendMembers(b []byte, ms []Member) []byte {
 	return b
 }
 
-// memberTexts are the fields of a member that are texts.
+// memberTexts are the fields of a member that are strings.
 var memberTexts = [...]func(*Member) *string{
 	func(m *Member) *string { return &m.ID },
 	func(m *Member) *string { return &m.Addr },
 	func(m *Member) *string { return &m.Zone },
 }
 
-// deflate returns b behind a byte that is 1 if b is compressed, else 0.
+// deflate returns b with a prefix byte that is 1 if b is compressed, else 0.
 func deflate(b []byte) []byte {
 	if len(b) < deflateFrom {
 		return append([]byte{0}, b...)
@@ -133,7 +133,7 @@ func unpackChange(b []byte) (*Change, error) {
 	return c, r.end()
 }
 
-// reader takes values from the front of b. After the first one that is not there it returns zeros, and end returns an error.
+// reader consumes values from the front of b. After the first missing value it returns zeros, and end returns an error.
 type reader struct {
 	b   []byte
 	bad bool

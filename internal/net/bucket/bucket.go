@@ -1,8 +1,7 @@
 // Package bucket reads and writes objects in a bucket of an S3 service: Amazon S3, Google Cloud Storage, MinIO and others.
 //
-// Errors say in words what is wrong. They wrap fs.ErrNotExist for a missing object, fs.ErrExist for one that is there already,
-// fs.ErrPermission if the service refuses the credentials or a right is missing, and fs.ErrInvalid if the bucket or its address
-// is wrong. All others may pass.
+// Errors wrap fs.ErrNotExist for a missing object, fs.ErrExist for one that already exists, fs.ErrPermission for rejected
+// credentials or a missing permission, and fs.ErrInvalid for an invalid bucket or URL. All other errors may be transient.
 package bucket
 
 import (
@@ -27,36 +26,35 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 )
 
-// Scheme begins the address of a bucket.
+// Scheme is the prefix of a bucket URL.
 const Scheme = "s3://"
 
-// IsAddress reports whether text is meant as the address of a bucket. S3:// begins one, too.
+// IsAddress reports whether text is meant as a bucket URL. The scheme is case-insensitive.
 func IsAddress(text string) bool {
 	return len(text) >= len(Scheme) && strings.EqualFold(text[:len(Scheme)], Scheme)
 }
 
-// foreign matches what is neither the address of a bucket nor meant as a directory, such as gs://bucket and s3:/bucket. The one
-// letter before C:// is a drive of Windows.
+// foreign matches unsupported or malformed URLs, such as gs://bucket and s3:/bucket. A single letter, as in C://, is a Windows drive.
 var foreign = regexp.MustCompile(`(?i)[a-z0-9+.-]{2,}://|^s3:/`)
 
-// CheckPath returns an error if text, which may be a path or the address of a bucket, is another address.
+// CheckPath returns an error if text is a URL of any kind other than a bucket URL. Paths are accepted.
 func CheckPath(text string) error {
 	if IsAddress(text) || !foreign.MatchString(text) {
 		return nil
 	}
-	return fmt.Errorf("%q is neither a directory nor the address of a bucket: write s3://BUCKET/PREFIX, and for Google Cloud Storage "+
+	return fmt.Errorf("%q is neither a directory nor a bucket URL: use s3://BUCKET/PREFIX, and for Google Cloud Storage "+
 		"also set AWS_ENDPOINT_URL=https://storage.googleapis.com: %w", text, fs.ErrInvalid)
 }
 
-// Bucket is a part of a bucket: all objects whose names begin with a prefix. The prefix is not in the names that its methods
-// take and return. It is safe for concurrent use.
+// Bucket accesses the objects under one prefix of a bucket. Object names in its methods are relative to that prefix. It is safe
+// for concurrent use.
 //
 // It implements mirror.Objects.
 type Bucket struct {
 	core    minio.Core
 	service string // for messages
 	name    string
-	prefix  string // "" or with a slash at the end
+	prefix  string // "" or ends with a slash
 }
 
 var _ mirror.Objects = (*Bucket)(nil)
@@ -67,7 +65,7 @@ func split(address string) (name, prefix string, err error) {
 		name, prefix, _ = strings.Cut(address[len(Scheme):], "/")
 	}
 	if s3utils.CheckValidBucketName(name) != nil || strings.ContainsAny(address, "?#\\") {
-		return "", "", fmt.Errorf("%q is not the address of a bucket (want s3://BUCKET/PREFIX): %w", address, fs.ErrInvalid)
+		return "", "", fmt.Errorf("%q is not a bucket URL (expected s3://BUCKET/PREFIX): %w", address, fs.ErrInvalid)
 	}
 	if prefix = strings.Trim(path.Clean("/"+prefix), "/"); prefix != "" {
 		prefix += "/"
@@ -75,14 +73,14 @@ func split(address string) (name, prefix string, err error) {
 	return name, prefix, nil
 }
 
-// Check returns an error if text is not the address of a bucket. It asks no service.
+// Check returns an error if text is not a bucket URL. It sends no request.
 func Check(text string) error {
 	_, _, err := split(text)
 	return err
 }
 
-// Open returns the objects below an address such as s3://bucket/prefix. It asks nothing of the service yet. getenv returns the
-// value of an environment variable; docs/reference/object-storage.md lists which ones count.
+// Open returns the objects below an address such as s3://bucket/prefix. It sends no request. getenv returns the
+// value of an environment variable; docs/reference/object-storage.md lists the supported ones.
 func Open(address string, getenv func(string) string) (*Bucket, error) {
 	name, prefix, err := split(address)
 	if err != nil {
@@ -94,7 +92,7 @@ func Open(address string, getenv func(string) string) (*Bucket, error) {
 	}
 	endpoint, err := url.Parse(s.endpoint)
 	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, fmt.Errorf("%s: the endpoint is %q (want a URL such as https://HOST:PORT): %w", address, s.endpoint, fs.ErrInvalid)
+		return nil, fmt.Errorf("%s: invalid endpoint %q (expected a URL such as https://HOST:PORT): %w", address, s.endpoint, fs.ErrInvalid)
 	}
 	opts := &minio.Options{Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region, Transport: transport(s.roots), MaxRetries: tries}
 	core, err := minio.NewCore(endpoint.Host, opts)
@@ -104,10 +102,10 @@ func Open(address string, getenv func(string) string) (*Bucket, error) {
 	return &Bucket{core: *core, service: s.endpoint, name: name, prefix: prefix}, nil
 }
 
-// tries is how often a request is made if the answer is one that may pass. Callers who need more patience repeat the call.
+// tries is the number of attempts for a request that fails with a transient error. Callers that need more retry the call.
 const tries = 3
 
-// stall is how long a connection may be without any progress.
+// stall is how long a connection may go without progress.
 const stall = time.Minute
 
 func transport(roots *tls.Config) http.RoundTripper {
@@ -119,24 +117,24 @@ func transport(roots *tls.Config) http.RoundTripper {
 			if err != nil {
 				return nil, err
 			}
-			return &movingConn{c}, nil
+			return &idleTimeoutConn{c}, nil
 		},
 		TLSClientConfig: roots, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: stall, IdleConnTimeout: stall / 2,
 		MaxIdleConnsPerHost: 8, DisableCompression: true, // sizes and ranges are those of the stored bytes
 	}
 }
 
-// movingConn ends when nothing is sent or received for too long. The deadline also counts for a read that waits already.
-type movingConn struct{ net.Conn }
+// idleTimeoutConn times out when nothing is sent or received for too long. The deadline also applies to a pending read.
+type idleTimeoutConn struct{ net.Conn }
 
-func (c *movingConn) Read(b []byte) (int, error) {
+func (c *idleTimeoutConn) Read(b []byte) (int, error) {
 	if err := c.SetDeadline(time.Now().Add(stall)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(b)
 }
 
-func (c *movingConn) Write(b []byte) (int, error) {
+func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	if err := c.SetDeadline(time.Now().Add(stall)); err != nil {
 		return 0, err
 	}
@@ -155,14 +153,14 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]mirror.Object, erro
 		if o.Err != nil {
 			return nil, b.explain("list", prefix, o.Err)
 		}
-		if !strings.HasSuffix(o.Key, "/") { // else a folder that someone has made in a browser
+		if !strings.HasSuffix(o.Key, "/") { // otherwise it is a folder marker created by a web console
 			all = append(all, mirror.Object{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size, Modified: o.LastModified})
 		}
 	}
 	return all, b.explain("list", prefix, ctx.Err())
 }
 
-// Get returns the content of an object from off on, and the number of its bytes.
+// Get returns the content of an object starting at off, and its length.
 func (b *Bucket) Get(ctx context.Context, name string, off int64) (io.ReadCloser, int64, error) {
 	var opts minio.GetObjectOptions
 	if off > 0 {
@@ -184,7 +182,7 @@ func (b *Bucket) get(ctx context.Context, name string, opts minio.GetObjectOptio
 // sumKey is the name of an object's SHA-256 in its metadata.
 const sumKey = "Sha256"
 
-// Stat returns the size of an object, and the SHA-256 in hex digits that Put got for it: "" if another program wrote it.
+// Stat returns the size of an object, and the hex SHA-256 that was passed to Put, or "" if another tool wrote the object.
 func (b *Bucket) Stat(ctx context.Context, name string) (size int64, sum string, err error) {
 	info, err := b.core.StatObject(ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
 	if err != nil {
@@ -193,10 +191,10 @@ func (b *Bucket) Stat(ctx context.Context, name string) (size int64, sum string,
 	return info.Size, info.UserMetadata[sumKey], nil
 }
 
-// partBytes is the size of the parts in which larger objects are sent. One part is in memory.
+// partBytes is the part size of multipart uploads. One part is buffered in memory.
 const partBytes = 16 << 20
 
-// Put writes an object, which appears whole or not at all. sum is its SHA-256 in hex digits.
+// Put writes an object atomically. sum is its hex SHA-256.
 func (b *Bucket) Put(ctx context.Context, name string, content io.Reader, size int64, sum string) error {
 	_, err := b.core.Client.PutObject(ctx, b.name, b.prefix+name, onlyReader{content}, size, minio.PutObjectOptions{
 		UserMetadata: map[string]string{sumKey: sum}, PartSize: partBytes, NumThreads: 1, ContentType: "application/octet-stream",
@@ -207,7 +205,7 @@ func (b *Bucket) Put(ctx context.Context, name string, content io.Reader, size i
 // onlyReader hides other methods, by which minio would read in several goroutines or from the start again.
 type onlyReader struct{ io.Reader }
 
-// PutNew writes a small object unless there is one with that name. Some services don't know that condition: then the error
+// PutNew writes a small object unless it already exists. Some services don't support conditional writes: then the error
 // wraps errors.ErrUnsupported, or the object is overwritten.
 func (b *Bucket) PutNew(ctx context.Context, name string, content []byte) error {
 	opts := minio.PutObjectOptions{ContentType: "application/octet-stream"}
@@ -225,8 +223,8 @@ func (b *Bucket) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// DeleteParts removes the parts of matching objects that were begun before a time and never completed. They take room, and no
-// listing has them.
+// DeleteParts aborts the incomplete multipart uploads of matching objects that started before the given time. They use storage
+// but do not appear in listings.
 func (b *Bucket) DeleteParts(ctx context.Context, before time.Time, match func(name string) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

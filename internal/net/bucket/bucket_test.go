@@ -118,15 +118,15 @@ func TestErrorsNameTheCause(t *testing.T) {
 		want    string
 	}{
 		{"s3://other/x", nil, fs.ErrInvalid, `there is no bucket "other" at ` + service},
-		{"s3://models/x", []string{"AWS_ACCESS_KEY_ID=nobody"}, fs.ErrPermission, service + " answers InvalidAccessKeyId"},
+		{"s3://models/x", []string{"AWS_ACCESS_KEY_ID=nobody"}, fs.ErrPermission, service + " returned InvalidAccessKeyId"},
 		{"s3://models/x", []string{"AWS_ENDPOINT_URL=" + strings.Replace(service, "http", "https", 1)}, fs.ErrInvalid, "speaks http, not https"},
-		{"s3://models/x", []string{"AWS_ENDPOINT_URL=localhost:9000"}, fs.ErrInvalid, "want a URL such as https://HOST:PORT"},
-		{"s3://", nil, fs.ErrInvalid, "want s3://BUCKET/PREFIX"},
+		{"s3://models/x", []string{"AWS_ENDPOINT_URL=localhost:9000"}, fs.ErrInvalid, "expected a URL such as https://HOST:PORT"},
+		{"s3://", nil, fs.ErrInvalid, "expected s3://BUCKET/PREFIX"},
 		{"s3://models/x", none, fs.ErrPermission, "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
-		{"s3://models/x", []string{"AWS_SECRET_ACCESS_KEY="}, fs.ErrPermission, "only one is set"},
+		{"s3://models/x", []string{"AWS_SECRET_ACCESS_KEY="}, fs.ErrPermission, "only one of AWS_ACCESS_KEY_ID"},
 		{"s3://models/x", append(none, "AWS_PROFILE=mine", "AWS_CONFIG_FILE="+config), fs.ErrPermission, `no profile "mine"`},
 		{"s3://models/x", append(none, "AWS_PROFILE=role", "AWS_CONFIG_FILE="+config), fs.ErrPermission, "export-credentials"},
-		{"s3://models/x", []string{"AWS_CA_BUNDLE=" + config}, fs.ErrInvalid, "has no certificate"},
+		{"s3://models/x", []string{"AWS_CA_BUNDLE=" + config}, fs.ErrInvalid, "contains no certificate"},
 	}
 	for _, test := range tests {
 		b, err := bucket.Open(test.address, environment(service, test.changes...))
@@ -164,7 +164,7 @@ func TestASourceTriesAgain(t *testing.T) {
 		t.Errorf("%q, %v", dst, err)
 	}
 	asked := 0
-	if _, err := src.Whole(t.Context(), "train/shard", 10, func([]byte) error { asked++; return errors.New("damaged") }); err == nil || asked != 1 {
+	if _, err := src.Whole(t.Context(), "train/shard", 10, func([]byte) error { asked++; return errors.New("corrupt") }); err == nil || asked != 1 {
 		t.Errorf("%v after %d checks, want one", err, asked)
 	}
 	if _, err := src.Whole(t.Context(), "train/none", 10, nil); !errors.Is(err, fs.ErrNotExist) {

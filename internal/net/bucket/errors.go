@@ -13,11 +13,11 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// failure is an error of a request: what was to be done, why it failed, and its kind.
+// failure is the error of a request: the operation, why it failed, and its kind.
 type failure struct {
 	text string
 	err  error // as it came from the library
-	kind error // one of package fs; nil if it may pass
+	kind error // one of package fs; nil if transient
 }
 
 func (f *failure) Error() string { return f.text }
@@ -29,7 +29,7 @@ func (f *failure) Unwrap() []error {
 	return []error{f.err, f.kind}
 }
 
-// explain returns an error for people, nil for nil.
+// explain returns a readable error, or nil if err is nil.
 func (b *Bucket) explain(doing, name string, err error) error {
 	if err == nil {
 		return nil
@@ -46,7 +46,7 @@ func (b *Bucket) reason(err error) (why string, kind error) {
 	case errors.As(err, &answer):
 		return b.answered(answer)
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.UnknownAuthorityError)):
-		return fmt.Sprintf("%s has a certificate that is not trusted here: %v (AWS_CA_BUNDLE names a file with others)", b.service, inner(err)), fs.ErrInvalid
+		return fmt.Sprintf("%s has an untrusted certificate: %v (set AWS_CA_BUNDLE to a file with its CA certificate)", b.service, inner(err)), fs.ErrInvalid
 	case errors.As(err, &sent) && !errors.Is(err, context.Canceled):
 		if text := sent.Err.Error(); text == "http: server gave HTTP response to HTTPS client" {
 			return b.service + " speaks http, not https", fs.ErrInvalid
@@ -64,16 +64,16 @@ func inner(err error) error {
 	return err
 }
 
-// answered returns what an error of the service means.
+// answered interprets an error response from the service.
 func (b *Bucket) answered(a minio.ErrorResponse) (why string, kind error) {
-	why = fmt.Sprintf("%s answers %s: %s", b.service, a.Code, a.Message)
+	why = fmt.Sprintf("%s returned %s: %s", b.service, a.Code, a.Message)
 	switch a.Code {
 	case "NoSuchBucket":
 		return fmt.Sprintf("there is no bucket %q at %s", b.name, b.service), fs.ErrInvalid
 	case "NoSuchKey", "NoSuchUpload":
 		return "there is no such object", fs.ErrNotExist
 	case "PreconditionFailed":
-		return "there is an object with that name", fs.ErrExist
+		return "the object already exists", fs.ErrExist
 	case "NotImplemented":
 		return why, errors.ErrUnsupported
 	case "AuthorizationHeaderMalformed", "InvalidRegion", "PermanentRedirect", "IllegalLocationConstraintException":

@@ -14,17 +14,17 @@ import (
 	"gopkg.in/ini.v1"
 )
 
-// settings say where the service is and as whom to ask it.
+// settings holds the endpoint and the credentials.
 type settings struct {
 	endpoint, region string
 	credentials      *credentials.Credentials
-	roots            *tls.Config // nil trusts what the system does
+	roots            *tls.Config // nil means the system's CAs
 }
 
 const amazon = "https://s3.amazonaws.com"
 
-// readSettings follows the tools of Amazon, but for one thing: the address that gives the role of a virtual machine is asked only
-// if AWS_EC2_METADATA_DISABLED is "false". Elsewhere it belongs to nobody, or to somebody else.
+// readSettings follows the AWS tools, with one exception: the EC2 instance metadata service is queried only if
+// AWS_EC2_METADATA_DISABLED is "false". Outside EC2, its address is unused or belongs to someone else.
 func readSettings(getenv func(string) string) (settings, error) {
 	p, err := readProfile(getenv)
 	if err != nil {
@@ -47,21 +47,22 @@ func readSettings(getenv func(string) string) (settings, error) {
 			roots = x509.NewCertPool()
 		}
 		if !roots.AppendCertsFromPEM(pem) {
-			return settings{}, fmt.Errorf("AWS_CA_BUNDLE: %s has no certificate: %w", path, fs.ErrInvalid)
+			return settings{}, fmt.Errorf("AWS_CA_BUNDLE: %s contains no certificate: %w", path, fs.ErrInvalid)
 		}
 		s.roots = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
 	return s, nil
 }
 
-// findCredentials returns the first credentials of: the environment, a token of Kubernetes, the profile, the container, the machine.
+// findCredentials returns the first credentials found in: the environment, a Kubernetes web identity token, the profile, the
+// container, the EC2 instance.
 func findCredentials(getenv func(string) string, p profile, region string) (*credentials.Credentials, error) {
 	key, secret := getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY")
 	switch {
 	case key != "" && secret != "":
 		return credentials.NewStaticV4(key, secret, getenv("AWS_SESSION_TOKEN")), nil
 	case key != "" || secret != "":
-		return nil, fmt.Errorf("of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY only one is set: %w", fs.ErrPermission)
+		return nil, fmt.Errorf("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set: %w", fs.ErrPermission)
 	case getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
 		role := &credentials.IAM{Region: region, Endpoint: getenv("AWS_ENDPOINT_URL_STS")}
 		role.EKSIdentity.TokenFile, role.EKSIdentity.RoleARN = getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), getenv("AWS_ROLE_ARN")
@@ -70,7 +71,7 @@ func findCredentials(getenv func(string) string, p profile, region string) (*cre
 	case p.has("aws_access_key_id", "sso_role_name", "credential_process"):
 		return credentials.New(&credentials.FileAWSCredentials{Profile: p.name}), nil // reads both files, and again when they expire
 	case p.has("role_arn"):
-		return nil, fmt.Errorf("profile %q takes a role, which dlnode can't (use the output of: aws configure export-credentials --format env): %w", p.name, fs.ErrPermission)
+		return nil, fmt.Errorf("profile %q assumes a role, which is not supported (use the output of: aws configure export-credentials --format env): %w", p.name, fs.ErrPermission)
 	case getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" || getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
 		role := &credentials.IAM{}
 		role.Container.CredentialsRelativeURI = getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
@@ -79,14 +80,14 @@ func findCredentials(getenv func(string) string, p profile, region string) (*cre
 	case getenv("AWS_EC2_METADATA_DISABLED") == "false":
 		return credentials.New(&credentials.IAM{}), nil
 	}
-	return nil, fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; "+
-		"for the role of a virtual machine of Amazon, set AWS_EC2_METADATA_DISABLED=false: %w", fs.ErrPermission)
+	return nil, fmt.Errorf("no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; "+
+		"to use an EC2 instance role, set AWS_EC2_METADATA_DISABLED=false: %w", fs.ErrPermission)
 }
 
-// profile has the fields of a profile in Amazon's files.
+// profile holds a profile from the AWS configuration files.
 type profile struct {
 	name     string
-	sections []*ini.Section // the first one that has a field counts
+	sections []*ini.Section // the first one that has a field takes precedence
 }
 
 func (p profile) get(key string) string {

@@ -11,7 +11,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// Source reads packed data from a bucket. It is a pack.Source, as package dataset/pack has them for web servers and other nodes.
+// Source reads packed data from a bucket. It is a pack.Source, like those in package dataset/pack for web servers and other nodes.
 type Source struct{ *Bucket }
 
 // Whole returns an object of at most limit bytes that passes check.
@@ -23,7 +23,7 @@ func (s Source) Whole(ctx context.Context, name string, limit int64, check func(
 		}
 		defer r.Close() // only read from
 		if size > limit {
-			return final{fmt.Errorf("%d bytes, at most %d are allowed", size, limit)}
+			return final{fmt.Errorf("size %d exceeds the limit of %d bytes", size, limit)}
 		}
 		if text, err = io.ReadAll(io.LimitReader(r, size)); err != nil {
 			return err
@@ -33,7 +33,7 @@ func (s Source) Whole(ctx context.Context, name string, limit int64, check func(
 	return text, err
 }
 
-// Part fills dst with the bytes of an object from off on, and passes their number to check.
+// Part fills dst with the bytes of an object starting at off, and passes their number to check.
 func (s Source) Part(ctx context.Context, name string, off int64, dst []byte, check func(n int) error) (int, error) {
 	var opts minio.GetObjectOptions
 	if err := opts.SetRange(off, off+int64(len(dst))-1); err != nil {
@@ -52,7 +52,7 @@ func (s Source) Part(ctx context.Context, name string, off int64, dst []byte, ch
 	})
 }
 
-// final is an error that another try would give again.
+// final is a permanent error.
 type final struct{ error }
 
 func (e final) Unwrap() error { return e.error }
@@ -64,7 +64,7 @@ func asFinal(err error) error {
 	return final{err}
 }
 
-// again calls f up to four times. Each call makes several tries of its own if the service is busy.
+// again calls f up to four times. Each call retries on its own if the service is busy.
 func (s Source) again(ctx context.Context, f func() error) error {
 	for n, pause := 1, 500*time.Millisecond; ; n, pause = n+1, 2*pause {
 		err := f()
@@ -78,7 +78,7 @@ func (s Source) again(ctx context.Context, f func() error) error {
 	}
 }
 
-// Lasting reports whether another try would give the same error.
+// Lasting reports whether an error is permanent, so that retrying would not help.
 func Lasting(err error) bool {
 	for _, kind := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported} {
 		if errors.Is(err, kind) {

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Files are certificates of an issuer, as PEM: the certificate of this process with those between it and the issuer's, its key,
-// and the certificates of all accepted issuers. They are read again when they change; connections that exist go on.
+// Files holds the paths of PEM files: this process's certificate with its intermediates, its private key, and the certificates
+// of all trusted CAs. The files are reloaded when they change; existing connections stay open.
 type Files struct {
 	Certificate, Key, Authorities string // paths
 
-	Changed func(error) // called after a change was read, or failed to be: then the former certificates stay in use. nil: nothing
+	Changed func(error) // if not nil, called after each reload; after an error the previous certificates stay in use
 
 	mu      sync.Mutex
-	looked  time.Time // when the files were last looked at
-	stamp   string    // of their state then
+	looked  time.Time // when the files were last checked
+	stamp   string    // their modification times and sizes at that check
 	current loaded
 }
 
@@ -29,14 +29,14 @@ type loaded struct {
 	authorities *x509.CertPool
 }
 
-// lookEvery is the least time between two looks at the files.
-const lookEvery = time.Second
+// checkInterval is the minimum interval between checks of the files.
+const checkInterval = time.Second
 
-// Config returns the configuration for both ends of a connection. Each must have a certificate of an accepted issuer that is valid
-// now. Names don't matter, since nodes may move: the issuer must not give certificates to others.
+// Config returns the configuration for both ends of a connection. Each end must present a currently valid certificate from a
+// trusted CA. Host names are not verified, since nodes may move, so the CA must issue certificates to cluster members only.
 func (f *Files) Config() (*tls.Config, error) {
 	if f.Certificate == "" || f.Key == "" || f.Authorities == "" {
-		return nil, errors.New("a certificate, its key and the certificate of its issuer belong together")
+		return nil, errors.New("a certificate, its private key and the CA certificate must be given together")
 	}
 	f.stamp = f.state()
 	var err error
@@ -48,13 +48,13 @@ func (f *Files) Config() (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: serverName, ClientAuth: tls.RequireAnyClientCert,
-		InsecureSkipVerify:     true, // VerifyConnection does it, without names
+		InsecureSkipVerify:     true, // VerifyConnection verifies the chain, ignoring host names
 		SessionTicketsDisabled: true,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return f.now().own, nil },
 		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return f.now().own, nil },
 		VerifyConnection: func(c tls.ConnectionState) error {
 			if len(c.PeerCertificates) == 0 {
-				return errors.New("it has no certificate")
+				return errors.New("the peer sent no certificate")
 			}
 			var between [][]byte
 			for _, p := range c.PeerCertificates[1:] {
@@ -65,7 +65,7 @@ func (f *Files) Config() (*tls.Config, error) {
 	}, nil
 }
 
-// verifyIssued checks that an accepted issuer has issued a certificate, and that it is valid now.
+// verifyIssued checks that a certificate was issued by a trusted CA and is currently valid.
 func verifyIssued(authorities *x509.CertPool, leaf *x509.Certificate, between [][]byte) error {
 	intermediates := x509.NewCertPool()
 	for _, der := range between {
@@ -83,7 +83,7 @@ func verifyIssued(authorities *x509.CertPool, leaf *x509.Certificate, between []
 func (f *Files) now() loaded {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.looked) < lookEvery {
+	if time.Since(f.looked) < checkInterval {
 		return f.current
 	}
 	f.looked = time.Now()
@@ -101,7 +101,7 @@ func (f *Files) now() loaded {
 	return f.current
 }
 
-// state returns a text that changes with the files.
+// state returns a string that changes with the files.
 func (f *Files) state() (s string) {
 	for _, path := range []string{f.Certificate, f.Key, f.Authorities} {
 		if i, err := os.Stat(path); err == nil {
@@ -114,7 +114,7 @@ func (f *Files) state() (s string) {
 func (f *Files) load() (loaded, error) {
 	own, err := tls.LoadX509KeyPair(f.Certificate, f.Key)
 	if err != nil {
-		return loaded{}, fmt.Errorf("the certificate in %s with the key in %s: %w", f.Certificate, f.Key, err)
+		return loaded{}, fmt.Errorf("loading certificate %s and key %s: %w", f.Certificate, f.Key, err)
 	}
 	text, err := os.ReadFile(f.Authorities)
 	if err != nil {
@@ -122,7 +122,7 @@ func (f *Files) load() (loaded, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return loaded{}, fmt.Errorf("%s has no certificate in PEM", f.Authorities)
+		return loaded{}, fmt.Errorf("%s contains no PEM certificate", f.Authorities)
 	}
 	return loaded{&own, pool}, nil
 }

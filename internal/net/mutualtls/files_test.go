@@ -112,7 +112,7 @@ func TestCertificatesOfAnIssuerAreReadAgainWhenTheyChange(t *testing.T) {
 	}
 }
 
-func TestCertificatesThatOthersWouldRefuseAreAnErrorAtTheStart(t *testing.T) {
+func TestCertificatesThatOthersWouldRejectAreAnErrorAtTheStart(t *testing.T) {
 	i := newIssuer(t, "one")
 	if _, err := i.write(t.TempDir(), time.Now().Add(-time.Minute)).Config(); err == nil {
 		t.Error("a certificate that has expired was accepted")

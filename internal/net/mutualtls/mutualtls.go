@@ -1,13 +1,13 @@
-// Package mutualtls lets processes that know a common secret call each other by TLS 1.3, without certificates to manage.
+// Package mutualtls provides mutual TLS 1.3 between processes that share a secret, with no certificates to manage.
 //
 // A certificate authority is derived from the secret: an Ed25519 key that every process computes for itself and never sends.
-// Each process makes a key of its own, which lives as long as the process, and a certificate for it that the authority has
-// signed. Both ends of a connection must show such a certificate. Names, addresses and dates in it mean nothing, so nodes may
+// Each process generates its own key, which lives as long as the process, and a certificate for it that the authority has
+// signed. Both ends of a connection must present such a certificate. Its names, addresses and dates are ignored, so nodes may
 // move, and machines with a wrong clock can take part.
 //
 //	secret ─ HKDF ─► authority ─ signs ─► certificate of this process's own key
 //
-// While a secret is being changed, processes accept the authorities of several secrets, and use that of the first.
+// During secret rotation, processes accept the authorities of several secrets, and use that of the first.
 package mutualtls
 
 import (
@@ -24,17 +24,17 @@ import (
 	"time"
 )
 
-// ErrOtherSecret says that the other end has a certificate, but none of these secrets.
-var ErrOtherSecret = errors.New("it has another secret")
+// ErrOtherSecret means that the peer's certificate was not derived from any of the accepted secrets.
+var ErrOtherSecret = errors.New("the peer has a different secret")
 
-// serverName is what a caller tells in the clear. Without it, gRPC would send the name of the machine that is called.
+// serverName is the SNI, which is sent in plaintext. Without it, gRPC would send the server's host name.
 const serverName = "dlnode"
 
 // Config returns the configuration for both ends of a connection. The first secret is the one that this process uses; the
-// others are accepted too. There must be one at least, and none may be empty.
+// others are accepted too. There must be at least one, and none may be empty.
 func Config(secrets ...[]byte) (*tls.Config, error) {
 	if len(secrets) == 0 || slices.ContainsFunc(secrets, func(s []byte) bool { return len(s) == 0 }) {
-		return nil, errors.New("an empty secret")
+		return nil, errors.New("the secret is empty")
 	}
 	var accepted []ed25519.PublicKey
 	for _, s := range secrets {
@@ -42,12 +42,12 @@ func Config(secrets ...[]byte) (*tls.Config, error) {
 	}
 	own, err := certify(authority(secrets[0]))
 	if err != nil {
-		return nil, fmt.Errorf("making a certificate for this process: %w", err)
+		return nil, fmt.Errorf("creating a certificate for this process: %w", err)
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: serverName, Certificates: []tls.Certificate{own},
 		ClientAuth:             tls.RequireAnyClientCert,
-		InsecureSkipVerify:     true, // VerifyConnection does it, without names and dates
+		InsecureSkipVerify:     true, // VerifyConnection verifies the signature, ignoring names and dates
 		SessionTicketsDisabled: true,
 		VerifyConnection:       func(c tls.ConnectionState) error { return verify(accepted, c.PeerCertificates) },
 	}, nil
@@ -62,7 +62,7 @@ func authority(secret []byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed)
 }
 
-// certify makes a key and a certificate for it.
+// certify generates a key and a certificate for it.
 func certify(authority ed25519.PrivateKey) (tls.Certificate, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -80,7 +80,7 @@ func certify(authority ed25519.PrivateKey) (tls.Certificate, error) {
 // end has the certificate's key.
 func verify(accepted []ed25519.PublicKey, chain []*x509.Certificate) error {
 	if len(chain) == 0 {
-		return errors.New("it has no certificate")
+		return errors.New("the peer sent no certificate")
 	}
 	c := chain[0]
 	if c.SignatureAlgorithm == x509.PureEd25519 && slices.ContainsFunc(accepted, func(a ed25519.PublicKey) bool {

@@ -104,7 +104,7 @@ func TestAWrongClockDoesNotMatter(t *testing.T) {
 }
 
 // A caller that skips its own check must still show a certificate.
-func TestACallerWithoutACertificateIsRefused(t *testing.T) {
+func TestACallerWithoutACertificateIsRejected(t *testing.T) {
 	_, server := shake(t, &tls.Config{InsecureSkipVerify: true}, config(t, "a"))
 	if server == nil || !strings.Contains(server.Error(), "certificate") {
 		t.Errorf("the server says %v", server)

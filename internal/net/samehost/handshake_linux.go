@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The ends of a unix socket exchange greetings before anything else, the caller first. A greeting has a flag for shared
+// The ends of a Unix socket first exchange greetings, starting with the client (the caller). A greeting has a flag for shared
 // memory, and file descriptors with it:
 //
 //	caller   "dlnode", version, 0 or 1; with 1: its region, and one end of a socket pair to wake it
@@ -22,11 +22,11 @@ const (
 
 var (
 	errDisabled = errors.New("not enabled")
-	errDropped  = errors.New("its files did not arrive: this process may have too many open files")
+	errDropped  = errors.New("the peer's file descriptors were not received: this process may have too many open files")
 )
 
-// ClientHandshake exchanges greetings with the node that this one has called. noMemory says why there is no shared memory; after
-// an err the connection is unusable.
+// ClientHandshake sets up shared memory with the server, if share is true. If m is nil, noMemory is the reason. If err is not
+// nil, the connection is unusable.
 func ClientHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err error) {
 	m, theirs, noMemory := newCallerMemory(share)
 	if noMemory != nil {
@@ -79,12 +79,12 @@ func newCallerMemory(share bool) (m *Memory, theirs []int, err error) {
 	if err != nil {
 		closeFiles(theirs)
 		m.unmap()
-		return nil, nil, fmt.Errorf("a pair of sockets: %w", err)
+		return nil, nil, fmt.Errorf("socketpair: %w", err)
 	}
 	return m, theirs, nil
 }
 
-// ServerHandshake exchanges greetings with a caller; see ClientHandshake.
+// ServerHandshake is the server's side of ClientHandshake.
 func ServerHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err error) {
 	yes, fds, err := readGreeting(c, 2)
 	switch {
@@ -154,7 +154,7 @@ func writeGreeting(c *net.UnixConn, yes bool, fds ...int) error {
 func readGreeting(c *net.UnixConn, files int) (yes bool, fds []int, err error) {
 	yes, fds, err = readRawGreeting(c)
 	if err == nil && (len(fds) > files || !yes && len(fds) > 0) {
-		err = fmt.Errorf("rpc: a greeting with %d files, %d expected", len(fds), files)
+		err = fmt.Errorf("rpc: a greeting with %d file descriptors, expected %d", len(fds), files)
 	}
 	if err != nil || len(fds) < files {
 		closeFiles(fds)

@@ -6,30 +6,30 @@ import (
 	"fmt"
 )
 
-// A message of gRPC wakes two goroutines at each end and a sleeping process, which takes longer than an all-reduce of a small
-// network. So small messages, such as headers and the places of payloads, go through a mailbox in the head of each region. The other
-// end looks at it while it waits for them; see lookout.go. If it sleeps, an empty message of the stream wakes it. An end that does not
-// know mailboxes has no ReadMode, and gets all messages over the stream.
+// A gRPC message wakes two goroutines at each end and a sleeping process, which takes longer than the all-reduce of a small
+// model. So small messages, such as headers and payload references, go through a mailbox in the header of each region. The
+// receiver polls the mailbox while it waits; if it is asleep, an empty message on the stream wakes it. An older release without
+// mailboxes never sets a ReadMode, and receives all messages over the stream.
 //
-//	head of A's region:  │ read of B's ring │ wanted of B │ A's ReadMode │ read of B's mailbox │ sent by A │ messages for B ... │
+//	header of A's region:  │ read of B's ring │ wanted of B │ A's ReadMode │ read of B's mailbox │ sent by A │ messages for B ... │
 //
 // Messages of a link must stay in order, though those that are too large for a mailbox go over the stream. So each message in a
 // mailbox says how many were sent over the stream before it.
 const (
-	modeOffset, mailReadOffset, mailSentOffset = 128, 192, 256 // in the region's head
+	modeOffset, mailReadOffset, mailSentOffset = 128, 192, 256 // in the region's header
 
 	mailOffset = 512
 	mailBytes  = regionHead - mailOffset
 	mailHead   = 16 // length of a message and number of messages of the stream before it, 8 bytes each
 )
 
-// ReadMode says how an end reads the other end's mailbox.
+// ReadMode is how one end reads the other end's mailbox.
 type ReadMode uint64
 
 const (
 	unsupported ReadMode = iota
-	OnWake               // when it is woken
-	Polling              // without being woken
+	OnWake               // reads only when it is woken
+	Polling              // reads soon, without being woken
 )
 
 // mailbox is the mailbox of a link, from one end's view. One goroutine at a time may post, and one may read.
@@ -42,9 +42,10 @@ type mailbox struct {
 	message [mailBytes]byte
 }
 
-var errMailbox = errors.New("rpc: the peer's mailbox is damaged")
+var errMailbox = errors.New("rpc: the peer's mailbox is corrupt")
 
-// SetMode says how this end reads the other end's mailbox from now on. After a change to called, it must read once more.
+// SetMode publishes how this end reads the other end's mailbox from now on. After switching to OnWake, the caller must read the
+// mailbox once more.
 func (m *Memory) SetMode(a ReadMode) { word(m.Own, modeOffset).Store(uint64(a)) }
 
 // Post puts a message into the own mailbox if the other end reads it and there is room. before is the number of messages that were
@@ -87,8 +88,8 @@ func (m *Memory) HasMail() bool {
 	return word(m.Other, mailSentOffset).Load() != word(m.Own, mailReadOffset).Load()
 }
 
-// NextMail returns the next message of the other end's mailbox, valid until the next call. It returns nil if there is none, or if
-// it belongs after more than so many messages of the stream.
+// NextMail returns the next message of the other end's mailbox, valid until the next call. It returns nil if there is none, or
+// if more than before stream messages precede it.
 func (m *Memory) NextMail(before uint64) ([]byte, error) {
 	b := &m.mail
 	for {

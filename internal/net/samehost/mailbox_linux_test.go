@@ -57,7 +57,7 @@ func TestMessagesStayInOrderThoughSomeGoOverTheStream(t *testing.T) {
 	}
 }
 
-func TestAnEndIsWokenOnceUnlessItLooks(t *testing.T) {
+func TestAnEndIsWokenOnceUnlessItPolls(t *testing.T) {
 	a, b := ends(t)
 	post := func(wantPosted, wantWake bool) {
 		t.Helper()

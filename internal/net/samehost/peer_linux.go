@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// Peer is the process at the other end of a unix connection.
+// Peer is the process at the other end of a Unix socket.
 type Peer struct {
-	UID int // -1 if the connection doesn't show it
+	UID int // -1 if unknown
 	pid int // 0 if this process can't see the other one
 }
 
-// IsTrusted reports whether the other end of a unix connection belongs to this user or to root. Another user may have taken
+// IsTrusted reports whether the other end of a Unix socket belongs to this user or to root. Another user may have taken
 // the socket's name, even though the port belongs to the node.
 func IsTrusted(c *net.UnixConn) bool {
 	p := PeerOf(c)
@@ -37,8 +37,8 @@ func PeerOf(c *net.UnixConn) Peer {
 	return Peer{int(cred.Uid), int(cred.Pid)}
 }
 
-// SameContainer reports whether the process is in no other container, though it may have the same user number and network: it has one
-// number, and that is the one by which this process sees it.
+// SameContainer reports whether the peer runs in the same container as this process. Sharing a UID and a network namespace does
+// not prove that, so it checks that the peer has a single PID, the one that this process sees.
 func (p Peer) SameContainer() bool {
 	if p.pid == 0 || p.UID == unmappedUser && !allUsersMapped() {
 		return false
@@ -55,7 +55,7 @@ func (p Peer) SameContainer() bool {
 	return false
 }
 
-// unmappedUser is the number of every user that has none in the user namespace of this process.
+// unmappedUser is the UID reported for any user that is not mapped into the user namespace of this process.
 const unmappedUser = 65534
 
 func allUsersMapped() bool {

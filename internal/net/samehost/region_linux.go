@@ -13,7 +13,7 @@ import (
 // allocated in advance, so its owner cannot crash a process that reads it.
 const seals = unix.F_SEAL_SEAL | unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_FUTURE_WRITE
 
-// region is memory that this process writes, with the file for the other process.
+// region is memory that this process writes, with the file descriptor to send to the other process.
 type region struct {
 	b  []byte
 	fd int
@@ -78,7 +78,7 @@ func mapRegion(fd int) ([]byte, error) {
 		return nil, fmt.Errorf("fstat: %w", err)
 	}
 	if got&seals != seals || st.Size != regionBytes || st.Blocks*512 < regionBytes {
-		return nil, fmt.Errorf("shared memory of %d bytes in %d blocks with seals %#x, %d bytes with %#x expected", st.Size, st.Blocks, got, regionBytes, seals)
+		return nil, fmt.Errorf("shared memory has %d bytes in %d blocks with seals %#x, expected %d bytes with %#x", st.Size, st.Blocks, got, regionBytes, seals)
 	}
 	b, err := unix.Mmap(fd, 0, regionBytes, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
@@ -87,8 +87,8 @@ func mapRegion(fd int) ([]byte, error) {
 	return b, nil
 }
 
-// waker is one end of a socket pair between the two processes; a byte wakes the other end. The callee must not rely on its
-// file being a socket, since the caller has sent it.
+// waker is one end of a socket pair between the two processes; a byte wakes the other end. The server must not assume that its
+// file is a socket, since the client sent it.
 type waker struct{ f *os.File }
 
 // newWaker returns a waker that owns the file.
@@ -128,7 +128,7 @@ func (b waker) interrupt() { _ = b.f.SetReadDeadline(time.Unix(1, 0)) }
 // Yield lets another thread run that waits for this CPU.
 func Yield() { _, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
 
-// unmap releases everything that a memory has.
+// unmap releases the regions and the waker.
 func (m *Memory) unmap() {
 	for _, b := range [...][]byte{m.Own, m.Other} {
 		if b != nil {

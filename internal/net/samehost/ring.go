@@ -9,22 +9,22 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 )
 
-// Processes of one machine exchange large payloads through memory that both have mapped. The heads of their frames are small
-// messages, which go through a mailbox or the stream (mailbox.go), so order, errors and progress are the same as for every link.
+// Processes on the same host exchange large payloads through memory that both have mapped. The frame headers are small
+// messages, which go through a mailbox (mailbox.go) or the stream, so ordering, errors and progress work as on any other link.
 //
-// Each end has a region that it writes and the other end can only read. A region contains a ring buffer: payloads are
-// stored in the order of their frames, each in one piece, so both ends know where the next one is. Each end writes how far
-// it has read into the head of its own region. A sender without room writes there up to where the other end must have read,
+// Each end has a region that it writes and the other end can only read. A region contains a ring buffer: payloads are stored in
+// the order of their frames, each in one piece, so both ends know where the next one is. Each end writes how far it has read
+// into the header of its own region. A sender that is out of space publishes there the read position that it is waiting for,
 // and sleeps until the other end wakes it. If that never happens, it waits as it would for a socket.
 //
 //	region of A, written by A:  │ read of B's │ wanted of B │ payloads for B ... │
 //	region of B, written by B:  │ read of A's │ wanted of A │ payloads for A ... │
 //
-// What a peer writes is checked like a frame: a wrong place or count ends the group, with the peer at fault. If the peer
+// What a peer writes is checked like a frame: an invalid reference or count ends the group, with the peer at fault. If the peer
 // changes a payload while it is being added, the result is a wrong number, which it could have sent as well. Packed payloads
 // don't use shared memory, since their reader must find the same bytes twice. Sums are stored as float32 if that loses nothing.
 //
-// Both processes must belong to the same user or to root, so the link must be a trusted unix socket; see unixsocket.go. If
+// Both processes must belong to the same user or to root, so the link must be a trusted Unix socket; see socket.go. If
 // shared memory is not available, payloads use the socket.
 
 // Sizes of a region, in bytes.
@@ -35,15 +35,15 @@ const (
 	regionHead  = 4096
 	regionBytes = regionHead + ringBytes
 
-	MaxPayload = ringBytes / 2 // greatest payload, so that it has room once all before it has been read
+	MaxPayload = ringBytes / 2 // maximum payload size; it always fits once all earlier payloads have been read
 	align      = 64            // payloads begin at multiples of this
 
-	readOffset, wantedOffset = 0, 64 // in the region's head
+	readOffset, wantedOffset = 0, 64 // in the region's header
 )
 
-// Memory is the memory of a link, from one end's view. One goroutine at a time may send, and one may read.
+// Memory is one end's view of the shared memory of a link. One goroutine at a time may send, and one may read.
 type Memory struct {
-	Own, Other []byte // regions; other is read-only
+	Own, Other []byte // the mapped regions, Other read-only; exported for tests that corrupt them
 	waker      waker
 	state      atomic.Int32
 
@@ -88,7 +88,7 @@ func word(region []byte, at int) *atomic.Uint64 {
 	return (*atomic.Uint64)(unsafe.Pointer(&region[at])) // aligned, since regions begin at a page
 }
 
-// locate returns where a payload of n bytes begins in a ring that so many bytes were put into, and the count after it.
+// locate returns the start and end positions of an n-byte payload that is appended at position at.
 func locate(at uint64, n int) (begin, end uint64) {
 	if room := ringBytes - at%ringBytes; uint64(n) > room {
 		at += room
@@ -106,13 +106,13 @@ func (m *Memory) room(end uint64) (bool, error) {
 	}
 	read := word(m.Other, readOffset).Load()
 	if read < m.knownRead || read > m.sent {
-		return false, fmt.Errorf("rpc: the peer has read up to byte %d of shared memory, %d to %d expected", read, m.knownRead, m.sent)
+		return false, fmt.Errorf("rpc: the peer has read up to byte %d of shared memory, expected %d to %d", read, m.knownRead, m.sent)
 	}
 	m.knownRead = read
 	return end-read <= ringBytes, nil
 }
 
-// PutFrame is put for the payload of a frame, in half of its bytes if that loses nothing.
+// PutFrame is Put for the payload of a frame, which it stores as float32 if that is lossless.
 func (m *Memory) PutFrame(f allreduce.Frame) (e allreduce.Encoding, place [RefBytes]byte, ok bool, err error) {
 	if f.Encoding == allreduce.Short {
 		place, ok, err = m.Put(f.Payload)
@@ -130,8 +130,8 @@ func (m *Memory) PutFrame(f allreduce.Frame) (e allreduce.Encoding, place [RefBy
 	return allreduce.Shared, place, ok, err
 }
 
-// Put copies a payload into the ring and returns its place. It waits for room; ok is false if the wait was interrupted, or
-// if the other end has closed the connection.
+// Put copies a payload into the ring and returns a reference to it. It waits for free space; ok is false if the wait was
+// interrupted, or if the other end has closed the connection.
 func (m *Memory) Put(payload []byte) (place [RefBytes]byte, ok bool, err error) {
 	return m.fill(len(payload), func(dst []byte) bool {
 		copy(dst, payload)
@@ -139,7 +139,7 @@ func (m *Memory) Put(payload []byte) (place [RefBytes]byte, ok bool, err error) 
 	})
 }
 
-// fill is put for a payload of n bytes that write stores. If write returns false, the place remains free.
+// fill is Put for a payload of n bytes that write stores. If write returns false, the space remains free.
 func (m *Memory) fill(n int, write func(dst []byte) bool) (place [RefBytes]byte, ok bool, err error) {
 	begin, end := locate(m.sent, n)
 	for wanted := max(end, m.sent+ringBytes/2) - ringBytes; ; {
@@ -165,27 +165,27 @@ func (m *Memory) fill(n int, write func(dst []byte) bool) (place [RefBytes]byte,
 	return place, true, nil
 }
 
-// RefBytes is the length of a Shared frame's payload: the place and length of its own payload.
+// RefBytes is the size of a reference, which a Shared frame carries instead of its payload: a position and a length.
 const RefBytes = 16
 
-// Get returns the payload at a place, valid until done is called.
+// Get returns the payload for a reference, valid until Release is called.
 func (m *Memory) Get(place []byte) ([]byte, error) {
 	if len(place) != RefBytes {
-		return nil, fmt.Errorf("rpc: the place of a payload in shared memory has %d bytes, %d expected", len(place), RefBytes)
+		return nil, fmt.Errorf("rpc: a shared memory reference has %d bytes, expected %d", len(place), RefBytes)
 	}
 	at, n := binary.LittleEndian.Uint64(place), binary.LittleEndian.Uint64(place[8:])
 	if n == 0 || n > MaxPayload {
-		return nil, fmt.Errorf("rpc: a payload of %d bytes in shared memory, 1 to %d allowed", n, MaxPayload)
+		return nil, fmt.Errorf("rpc: a payload of %d bytes in shared memory, expected 1 to %d", n, MaxPayload)
 	}
 	begin, end := locate(m.read, int(n))
 	if at != begin {
-		return nil, fmt.Errorf("rpc: a payload at byte %d of shared memory, %d expected", at, begin)
+		return nil, fmt.Errorf("rpc: a payload at byte %d of shared memory, expected %d", at, begin)
 	}
 	m.nextRead = end
 	return m.Other[regionHead+begin%ringBytes:][:n:n], nil
 }
 
-// Release releases the payload that get returned.
+// Release releases the payload that Get returned.
 func (m *Memory) Release() {
 	m.read = m.nextRead
 	word(m.Own, readOffset).Store(m.read)

@@ -150,7 +150,7 @@ func TestPayloadsPassThroughSharedMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(p, payload(got)) {
-			t.Fatalf("payload %d is damaged", got)
+			t.Fatalf("payload %d is corrupt", got)
 		}
 		b.Release()
 		got++
@@ -194,7 +194,7 @@ func TestSumsTakeHalfOfTheBytesIfThatLosesNothing(t *testing.T) {
 	}
 }
 
-func TestUnexpectedPlacesAreRefused(t *testing.T) {
+func TestInvalidReferencesAreRejected(t *testing.T) {
 	a, b := ends(t)
 	place, _, err := a.Put(make([]byte, 1000))
 	if err != nil {
@@ -238,7 +238,7 @@ func FuzzPlace(f *testing.F) {
 	})
 }
 
-func TestAnImpossibleReadCountIsRefused(t *testing.T) {
+func TestAnImpossibleReadCountIsRejected(t *testing.T) {
 	for _, read := range []uint64{0, MaxPayload - 1, 3*MaxPayload + 1, 1 << 63, 1<<64 - 1} {
 		a, b := ends(t)
 		half := make([]byte, MaxPayload)
@@ -385,7 +385,7 @@ func TestOnlySealedMemoryIsMapped(t *testing.T) {
 	}
 }
 
-func TestFilesOfARefusedGreetingAreClosed(t *testing.T) {
+func TestFilesOfARejectedGreetingAreClosed(t *testing.T) {
 	before := openFiles(t)
 	for name, send := range map[string]func(c *net.UnixConn){
 		"gRPC":           func(c *net.UnixConn) { _, _ = c.Write([]byte("PRI * HTTP/2.0\r\n")) },
@@ -414,7 +414,7 @@ func TestFilesOfARefusedGreetingAreClosed(t *testing.T) {
 // The system drops files if the process has too many open ones. The socket still works then.
 func TestWithoutFilesNoMemoryIsShared(t *testing.T) {
 	before := openFiles(t)
-	lacks := func(g greeted) {
+	noMemory := func(g greeted) {
 		if g.m != nil || g.why == nil || g.err != nil {
 			t.Errorf("%+v", g)
 		}
@@ -425,7 +425,7 @@ func TestWithoutFilesNoMemoryIsShared(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, why, err := ServerHandshake(b, true)
-		lacks(greeted{m, why, err})
+		noMemory(greeted{m, why, err})
 		if yes, _, err := readGreeting(a, 0); yes || err != nil {
 			t.Errorf("the answer to a caller with %d files is %v, %v", files, yes, err)
 		}
@@ -437,7 +437,7 @@ func TestWithoutFilesNoMemoryIsShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, why, err := ClientHandshake(a, true)
-	lacks(greeted{m, why, err})
+	noMemory(greeted{m, why, err})
 	if yes, fds, err := readGreeting(b, 2); !yes || err != nil {
 		t.Errorf("the caller sent %v, %v", yes, err)
 	} else {

@@ -10,17 +10,17 @@ import (
 	"strconv"
 )
 
-// Nodes of one machine use unix sockets, which take a third less CPU time than TCP, and shared memory; see
-// sharedmemory.go. A node that listens on a TCP port also listens on a unix socket with the same name. Before a node
-// connects to an address of this machine, it tries the unix socket of that name.
+// Nodes on the same host use Unix sockets, which take a third less CPU time than TCP, and shared memory; see
+// ring.go. A node that listens on a TCP port also listens on a Unix socket with the same name. Before a node
+// connects to an address of this machine, it tries the Unix socket of that name.
 //
 // The sockets are abstract: they have no file, vanish with their process, and belong to a network namespace, as ports do.
 // So a name never outlives its process, and means the same process as the port, also in containers that share files or
-// addresses. Every user may take a free name, so sockets of other users are not trusted. Systems without abstract sockets
+// addresses. Any user can bind a free name, so sockets of other users are not trusted. Systems without abstract sockets
 // use TCP.
 
-// SocketNames lists the unix sockets of the process that listens at a TCP address: the one for that address, and the one for
-// all addresses. The number in the names changes with the greeting.
+// SocketNames lists the Unix sockets of the process that listens at a TCP address: the one for that address, and the one for
+// all addresses. The number in the names changes with the handshake format.
 func SocketNames(a netip.AddrPort) []string {
 	if runtime.GOOS != "linux" {
 		return nil
@@ -29,7 +29,7 @@ func SocketNames(a netip.AddrPort) []string {
 	return []string{"@dlnode-3/" + a.Addr().Unmap().String() + "/" + port, "@dlnode-3/*/" + port}
 }
 
-// Listen listens on the unix socket for a TCP listener. It returns nil if that is not possible.
+// Listen listens on the Unix socket for a TCP listener. It returns nil if that is not possible.
 func Listen(l net.Listener) net.Listener {
 	tcp, ok := l.Addr().(*net.TCPAddr)
 	if !ok {
@@ -50,7 +50,7 @@ func Listen(l net.Listener) net.Listener {
 	return local
 }
 
-// localBuffer is the buffer size of unix sockets, in bytes: two segments. The usual size is less than one segment, which
+// localBuffer is the buffer size of Unix sockets, in bytes: two segments. The usual size is less than one segment, which
 // makes the sender sleep several times for each; twice this size would leave the cache before it is read.
 const localBuffer = 512 << 10
 
@@ -62,9 +62,10 @@ func GrowBuffers(c net.Conn) {
 	}
 }
 
+// ErrNotLocal means that an address cannot be reached through a Unix socket.
 var ErrNotLocal = errors.New("the address is not on this machine")
 
-// Dial connects to the node at addr by a unix socket, if it is on this machine and belongs to a trusted user.
+// Dial connects to the node at addr by a Unix socket, if it is on this machine and belongs to a trusted user.
 func Dial(ctx context.Context, addr string, trusts func(Peer) bool) (net.Conn, error) {
 	a, err := netip.ParseAddrPort(addr)
 	if err != nil || !IsLocal(a.Addr().Unmap()) {

@@ -30,7 +30,7 @@ func ServerHandshake(*net.UnixConn, bool) (m *Memory, noMemory, err error) {
 	return nil, errNoMemory, nil
 }
 
-// Peer has no fields here, and its functions are never called: there are no abstract sockets.
+// Peer is a stub: this system has no abstract sockets, so the functions below are never called.
 type Peer struct{ UID int }
 
 func IsTrusted(*net.UnixConn) bool { return false }

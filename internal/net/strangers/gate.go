@@ -12,38 +12,37 @@ import (
 
 // Limits of a Gate.
 const (
-	maxPending  = 256      // connections that are counted
+	maxPending  = 256      // unauthenticated connections
 	maxHeld     = 64 << 20 // bytes that they hold
 	maxFailures = 20       // of an address in failuresIn
 	failuresIn  = time.Second
 	maxFailed   = 1024 // addresses whose failures are counted
-	maxMembers  = 4096 // addresses of members that are known
+	maxMembers  = 4096 // member addresses that are remembered
 
-	manyDropped = 100 // connections in failuresIn, after which new ones are taken in bursts
+	manyDropped = 100 // connections in failuresIn, after which new ones are accepted in bursts
 	burstEvery  = 40 * time.Millisecond
-	maxBurst    = 4096                   // as many as most systems let wait
+	maxBurst    = 4096                   // the listen backlog of most systems
 	maxFresh    = 8                      // connections of a burst that had not waited; more than one, as a busy machine looks like that, too
-	fresh       = 100 * time.Microsecond // a server that takes connections that wait needs less for each
+	fresh       = 100 * time.Microsecond // accepting a connection from the backlog takes less than this
 )
 
-// Gate bounds the connections of callers that have not shown yet that they belong to the cluster, and the bytes that they make the
-// server hold. If there are too many, it closes one of the address that has the most. An address that fails often must wait, unless
-// a member has it, too. So a host can't keep out those with other addresses, whatever it opens.
+// Gate limits the number of unauthenticated connections and the bytes that they make the server buffer. Above a limit it closes
+// a connection from the address that uses the most. An address that fails repeatedly is blocked for a while, unless a member
+// uses it too. So no host can lock out hosts with other addresses, however many connections it opens.
 type Gate struct {
 	mu       sync.Mutex
 	closed   bool
-	oldest   *Conn // a list in the order of arrival
-	newest   *Conn
+	conns    []*Conn                  // unauthenticated, oldest first
 	pending  load                     // of all these connections
 	hosts    map[netip.Addr]*load     // by address
 	networks map[netip.Addr]*load     // by network
-	failures map[netip.Addr]int       // in the present interval
-	members  map[netip.Addr]time.Time // when a member came from the address last
+	failures map[netip.Addr]int       // in the current interval
+	members  map[netip.Addr]time.Time // when a member last connected from the address
 	interval time.Time                // when it began
 	dropped  int                      // connections in the interval
 
 	// Only Pace uses these.
-	taken int       // connections of the present burst
+	taken int       // connections of the current burst
 	fresh int       // those that had not waited
 	paced time.Time // when it returned last
 }
@@ -69,16 +68,15 @@ type Conn struct {
 	counted       bool
 	bytes         int   // held
 	host, network *load // this connection is a part of them
-	prev, next    *Conn
 }
 
-// Pass stops counting the connection: the caller belongs to the cluster.
+// Pass stops counting the connection: the peer has authenticated.
 func (c *Conn) Pass() {
 	c.gate.Member(c.addr)
 	c.leave()
 }
 
-// Fail closes the connection: the caller does not belong to the cluster.
+// Fail closes the connection: authentication has failed.
 func (c *Conn) Fail() {
 	g := c.gate
 	g.mu.Lock()
@@ -91,10 +89,10 @@ func (c *Conn) Fail() {
 	drop(c.Conn)
 }
 
-// Reject sends a last answer and calls Fail.
+// Reject sends a final response and calls Fail.
 func (c *Conn) Reject(answer []byte) {
 	if _, err := c.Write(answer); err == nil && c.SetReadDeadline(time.Now().Add(200*time.Millisecond)) == nil {
-		_, _ = io.CopyN(io.Discard, c, 4<<10) // else the system may drop the answer
+		_, _ = io.CopyN(io.Discard, c, 4<<10) // otherwise the kernel may discard the response
 	}
 	c.Fail()
 }
@@ -132,10 +130,10 @@ func (c *Conn) Hold(n int) error {
 	return nil
 }
 
-// ErrClosed says that the gate has closed a connection.
-var ErrClosed = errors.New("strangers: connection closed")
+// ErrClosed means that the gate has closed a connection.
+var ErrClosed = errors.New("unauthenticated connection closed")
 
-// Member says that a member of the cluster has an address. Its connections are accepted, however often others fail from there.
+// Member records the address of a cluster member. Its connections are accepted, however often others fail from there.
 func (g *Gate) Member(addr netip.Addr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -151,7 +149,7 @@ func (g *Gate) Member(addr netip.Addr) {
 	delete(g.members, addr)
 }
 
-// Enter counts a connection, or closes it and returns ErrClosed: its address has failed too often of late, or the gate is closed.
+// Enter counts a connection, or closes it and returns ErrClosed: its address has failed too often recently, or the gate is closed.
 func (g *Gate) Enter(raw net.Conn) (*Conn, error) {
 	c := &Conn{Conn: raw, gate: g, addr: addrOf(raw), counted: true}
 	g.mu.Lock()
@@ -162,12 +160,7 @@ func (g *Gate) Enter(raw net.Conn) (*Conn, error) {
 		drop(raw)
 		return nil, ErrClosed
 	}
-	if c.prev = g.newest; c.prev != nil {
-		c.prev.next = c
-	} else {
-		g.oldest = c
-	}
-	g.newest = c
+	g.conns = append(g.conns, c)
 	g.pending.conns++
 	c.host, c.network = join(g.hosts, c.addr), join(g.networks, networkOf(c.addr))
 	if g.pending.conns > maxPending {
@@ -188,18 +181,18 @@ func join(loads map[netip.Addr]*load, of netip.Addr) *load {
 	return l
 }
 
-// Close closes all connections that are counted, and those that enter later.
+// Close closes all unauthenticated connections, and those that enter later.
 func (g *Gate) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true
-	for c := g.oldest; c != nil; c = g.oldest {
+	for _, c := range slices.Clone(g.conns) {
 		g.remove(c)
 		drop(c.Conn)
 	}
 }
 
-// drop closes a connection by a reset, which costs the system less than a farewell. Errors mean that it is closed.
+// drop closes a connection with a reset, which is cheaper than a graceful shutdown. Errors mean that it is closed.
 func drop(c net.Conn) {
 	if t, ok := c.(interface{ SetLinger(sec int) error }); ok {
 		_ = t.SetLinger(0)
@@ -207,8 +200,8 @@ func drop(c net.Conn) {
 	_ = c.Close()
 }
 
-// Pace is called before a server takes the next connection, by one goroutine. While strangers open many, it sleeps whenever all that
-// waited have been taken: to take several at once needs much less of the processor than to wake up for each.
+// Pace must be called before each Accept, by one goroutine. During a connection flood it sleeps whenever the backlog is empty:
+// accepting connections in batches takes much less CPU time than waking up for each one.
 func (g *Gate) Pace() {
 	now := time.Now()
 	g.taken++
@@ -249,12 +242,10 @@ func networkOf(a netip.Addr) netip.Addr {
 
 // evict closes the connection that weighs the most, the oldest one of several. The caller holds the mutex.
 func (g *Gate) evict(weight func(*Conn) [3]int) {
-	worst, most := g.oldest, weight(g.oldest)
-	for c := worst.next; c != nil; c = c.next {
-		if w := weight(c); slices.Compare(w[:], most[:]) > 0 {
-			worst, most = c, w
-		}
-	}
+	worst := slices.MaxFunc(g.conns, func(a, b *Conn) int {
+		x, y := weight(a), weight(b)
+		return slices.Compare(x[:], y[:])
+	})
 	g.remove(worst)
 	drop(worst.Conn)
 }
@@ -265,17 +256,7 @@ func (g *Gate) remove(c *Conn) {
 		return
 	}
 	c.counted = false
-	if c.prev != nil {
-		c.prev.next = c.next
-	} else {
-		g.oldest = c.next
-	}
-	if c.next != nil {
-		c.next.prev = c.prev
-	} else {
-		g.newest = c.prev
-	}
-	c.prev, c.next = nil, nil
+	g.conns = slices.DeleteFunc(g.conns, func(o *Conn) bool { return o == c })
 	for _, l := range []*load{&g.pending, c.network, c.host} {
 		l.conns--
 		l.bytes -= c.bytes
@@ -288,7 +269,7 @@ func (g *Gate) remove(c *Conn) {
 	}
 }
 
-// failed returns how often an address has failed in the present interval. The caller holds the mutex.
+// failed returns how often an address has failed in the current interval. The caller holds the mutex.
 func (g *Gate) failed(addr netip.Addr, now time.Time) int {
 	g.renew(now)
 	return g.failures[addr]

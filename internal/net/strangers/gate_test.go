@@ -84,9 +84,9 @@ func TestClosingTwiceCountsOnce(t *testing.T) {
 	}
 }
 
-// The stranger and the members share an IPv4 address, behind a router, or an IPv6 network.
+// The unauthenticated peer and the members share an IPv4 address, behind a router, or an IPv6 network.
 func TestFailuresOfOthersDontKeepMembersOut(t *testing.T) {
-	for _, c := range []struct{ stranger, member, unknown string }{
+	for _, c := range []struct{ outsider, member, unknown string }{
 		{"10.0.0.2", "10.0.0.2", "10.0.0.3"},
 		{"fd00::2", "fd00::1", "fd00::3"},
 		{"fd00::2", "fd00::2", "fd00::3"},
@@ -95,7 +95,7 @@ func TestFailuresOfOthersDontKeepMembersOut(t *testing.T) {
 		member, _ := enter(t, g, c.member)
 		member.Pass()
 		for range 2 * maxFailures {
-			if s, err := g.Enter(&caller{host: c.stranger}); err == nil {
+			if s, err := g.Enter(&caller{host: c.outsider}); err == nil {
 				s.Fail()
 			}
 		}
@@ -117,7 +117,7 @@ func TestTheGateForgetsTheMemberThatWasSeenFirst(t *testing.T) {
 	})
 }
 
-func TestWhoMakesTheServerHoldTheMostIsClosed(t *testing.T) {
+func TestTheConnectionThatBuffersTheMostIsClosed(t *testing.T) {
 	g := NewGate()
 	member, raw := enter(t, g, "fd00::1")
 	if err := member.Hold(maxHeld / 8); err != nil {
@@ -150,10 +150,10 @@ func TestConnectionsWaitBrieflyDuringAFlood(t *testing.T) {
 	for _, perSecond := range []int{500, 1500, 4000, 9000} {
 		synctest.Test(t, func(t *testing.T) {
 			g := NewGate()
-			begun, longest, wakeups := time.Now(), time.Duration(0), 0
+			started, longest, wakeups := time.Now(), time.Duration(0), 0
 			for i := range 5 * perSecond {
 				g.Pace()
-				waited := time.Since(begun) - time.Duration(i)*time.Second/time.Duration(perSecond)
+				waited := time.Since(started) - time.Duration(i)*time.Second/time.Duration(perSecond)
 				if waited < 0 {
 					time.Sleep(-waited)
 					wakeups++

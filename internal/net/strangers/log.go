@@ -1,5 +1,4 @@
-// Package strangers bounds what callers cost a node that have not shown that they belong to its cluster: lines in its log,
-// connections, time and memory.
+// Package strangers limits the resources that unauthenticated peers can consume on a node: connections, time, memory and log lines.
 package strangers
 
 import (
@@ -14,34 +13,34 @@ import (
 
 // Limits of a Log.
 const (
-	repeatAfter = time.Minute // between two lines about the same
+	repeatAfter = time.Minute // between two lines with the same subject
 	maxLines    = 20          // in that time
 )
 
-// Log logs that one end of a connection refuses the other, and other warnings that strangers can cause. It writes few lines, however many connections there are. The methods of
-// a nil Log do nothing.
+// Log is a rate-limited log for authentication failures and other warnings that unauthenticated peers can trigger. The methods
+// of a nil Log do nothing.
 type Log struct {
 	to *slog.Logger
 
 	mu      sync.Mutex
-	begun   time.Time       // of the present interval
-	lines   map[string]bool // what the lines in the interval are about
-	omitted int             // warnings without a line since the last line
+	started time.Time       // start of the current interval
+	lines   map[string]bool // subjects already logged in this interval
+	omitted int             // warnings suppressed since the last line
 }
 
-// NewLog returns a Log that writes to another one.
+// NewLog returns a Log that writes to the given logger.
 func NewLog(to *slog.Logger) *Log { return &Log{to: to} }
 
-// Add logs a refusal. addr is the other end, host:port.
+// Add logs a rejected connection. addr is the other end, host:port.
 func (l *Log) Add(text, addr string, reason error) {
 	host, _, _ := net.SplitHostPort(addr)
 	l.write(cmp.Or(host, addr)+" "+withoutNumbers(reason.Error()), text, "addr", addr, "reason", reason)
 }
 
-// Warn logs something else that others can cause.
+// Warn logs any other warning that a peer can trigger.
 func (l *Log) Warn(text string) { l.write(withoutNumbers(text), text) }
 
-// withoutNumbers returns what texts have in common that differ only in ports or sizes.
+// withoutNumbers removes digits, so that messages that differ only in ports or sizes compare equal.
 func withoutNumbers(text string) string {
 	return strings.Map(func(r rune) rune {
 		if '0' <= r && r <= '9' {
@@ -70,8 +69,8 @@ func (l *Log) write(about, text string, args ...any) {
 func (l *Log) due(about string, now time.Time) (omitted int, due bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.lines == nil || now.Sub(l.begun) >= repeatAfter {
-		l.begun, l.lines = now, map[string]bool{}
+	if l.lines == nil || now.Sub(l.started) >= repeatAfter {
+		l.started, l.lines = now, map[string]bool{}
 	}
 	if l.lines[about] || len(l.lines) == maxLines {
 		l.omitted++

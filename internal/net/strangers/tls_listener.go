@@ -10,8 +10,9 @@ import (
 	"github.com/dlnode/dlnode/internal/net/sockopt"
 )
 
-// TLSListener is the listener of a server with TLS. It keeps connections from gRPC until their callers have begun a handshake, so a
-// caller that says nothing, or rubbish, costs a goroutine for a while and no more. See Gate for their number.
+// TLSListener is the listener of a TLS server. It withholds each connection until the client has started a TLS handshake, so a
+// client that sends nothing or garbage costs only a goroutine for a limited time. A Gate limits their number. Accept returns a
+// *TLSConn, on which the server must call Pass or Fail after the handshake.
 type TLSListener struct {
 	net.Listener
 	gate    *Gate
@@ -26,6 +27,7 @@ type TLSListener struct {
 	waiting sync.WaitGroup
 }
 
+// NewTLSListener starts accepting from inner. A client has timeout to send its first bytes.
 func NewTLSListener(inner net.Listener, log *Log, timeout time.Duration) *TLSListener {
 	l := &TLSListener{
 		Listener: inner, gate: NewGate(), log: log, timeout: timeout,
@@ -42,7 +44,7 @@ func (l *TLSListener) acceptLoop() {
 	for {
 		l.gate.Pace()
 		raw, err := l.Listener.Accept()
-		if isTemporary(err) {
+		if t, ok := err.(interface{ Temporary() bool }); ok && t.Temporary() {
 			time.Sleep(10 * time.Millisecond) // too many open files
 			continue
 		}
@@ -56,23 +58,17 @@ func (l *TLSListener) acceptLoop() {
 	}
 }
 
-// isTemporary reports whether Accept may succeed later.
-func isTemporary(err error) bool {
-	t, ok := err.(interface{ Temporary() bool })
-	return ok && t.Temporary()
-}
-
-// screen passes a connection to gRPC when the caller has begun a handshake of TLS.
+// screen passes a connection to Accept once the client has started a TLS handshake.
 func (l *TLSListener) screen(c *Conn) {
 	_ = c.SetReadDeadline(time.Now().Add(l.timeout)) // an error appears in Read
 	first := make([]byte, 64)
 	n, err := c.Read(first)
 	if err != nil {
-		c.Close() // said nothing, as the probe of a load balancer
+		c.Close() // sent nothing, like a load balancer's probe
 		return
 	}
 	if first[0] != 22 { // not a handshake
-		l.log.Add("refused a caller", c.RemoteAddr().String(), errPlaintext)
+		l.log.Add("rejected a connection", c.RemoteAddr().String(), errPlaintext)
 		if bytes.HasPrefix(first[:n], []byte("PRI ")) { // HTTP/2: a dlnode without a secret
 			c.Reject(TLSRequired)
 		} else {
@@ -97,13 +93,13 @@ func (l *TLSListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener. It does not wait for callers that say nothing; Wait does.
+// Close implements net.Listener. It does not wait for idle clients; Wait does.
 func (l *TLSListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return l.Listener.Close()
 }
 
-// Wait closes the connections that gRPC has not got, and returns when their goroutines have ended.
+// Wait closes the connections that have not authenticated, and returns when their goroutines have ended.
 func (l *TLSListener) Wait() {
 	<-l.ended
 	l.gate.Close()
@@ -126,8 +122,8 @@ func (a *TLSConn) Read(b []byte) (int, error) {
 	return a.Conn.Read(b)
 }
 
-// TLSRequired is what a server with TLS answers to a caller without: an alert of TLS (certificate_required). No server without TLS
-// begins like that.
+// TLSRequired is a TLS server's response to a plaintext client: the TLS alert certificate_required. No plaintext server starts
+// its response with these bytes.
 var TLSRequired = []byte{21, 3, 3, 0, 2, 2, 116}
 
-var errPlaintext = errors.New("it does not encrypt: it has no secret, or is not dlnode")
+var errPlaintext = errors.New("the peer does not use TLS: it has no secret, or is not dlnode")

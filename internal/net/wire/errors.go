@@ -5,16 +5,16 @@ import (
 	"fmt"
 )
 
-// Kind is why a call failed.
+// Kind classifies the failure of a call.
 type Kind int
 
-// The kinds of errors, from 1.
+// The kinds of errors, starting at 1.
 const (
 	Unreachable Kind = iota + 1 // connection refused or reset: no node is there now
-	Timeout                     // no answer within the deadline: dead, frozen, busy or cut off
-	Rejected                    // the peer answered and refused
+	Timeout                     // no response before the deadline: dead, frozen, busy or cut off
+	Rejected                    // the peer responded with an error
 	Canceled                    // the caller gave up, or the Client was closed
-	Refused                     // one end does not accept the other's secret or certificate, or has none
+	Refused                     // authentication failed: a secret or certificate is missing or not accepted
 )
 
 // String returns the kind in lower case.
@@ -26,12 +26,12 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", int(k))
 }
 
-// Error is the error of a Client's calls.
+// Error is the error of a call to another node.
 type Error struct {
 	Op         string // "ping", "fetch", ...
 	Addr       string // host:port that was called
 	Kind       Kind
-	Generation uint64 // of a peer that rejected, by its ServerConfig.Generation; otherwise 0
+	Generation uint64 // generation of a peer that rejected the call; otherwise 0
 	Message    string // the cause
 }
 

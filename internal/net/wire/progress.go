@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// GroupProgress says what a group has done, and which peers it is waiting for.
+// GroupProgress reports what a group has done, and which peers it is waiting for.
 type GroupProgress struct {
 	Op        uint64 // of the op last started, 0 before the first
 	Computing bool   // no op is in progress, and Done has been called for the last one: the others wait for this member
@@ -16,10 +16,10 @@ type GroupProgress struct {
 	Peers []LinkProgress // by rank; zero for those without a link
 }
 
-// LinkProgress is the part of one link.
+// LinkProgress is the progress of one link.
 type LinkProgress struct {
 	Linked              bool // the schedules need this link
-	Up                  bool // and it is there
+	Up                  bool // the link is established
 	Transport           Transport
 	FramesIn, FramesOut uint64 // frames of ops
 
@@ -33,11 +33,11 @@ type LinkProgress struct {
 	SendingSince time.Time
 }
 
-// Transport is how the frames of a link travel.
+// Transport is the medium that carries the frames of a link.
 type Transport uint8
 
-// The transports, the fastest first. Unix sockets connect nodes of one machine. Shared memory also needs that both
-// processes belong to the same user or to root, and no TLS.
+// The transports, fastest first. Unix sockets connect nodes on the same host. Shared memory also requires that both processes
+// belong to the same user or to root, and that the link is not encrypted.
 const (
 	SharedMemory Transport = iota // for large payloads; everything else uses a unix socket
 	UnixSocket

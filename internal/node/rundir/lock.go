@@ -18,13 +18,13 @@ import (
 const lockName = ".lock"
 
 // Lock is held by the process that uses a run directory. The system releases it when the process ends,
-// by kill -9 too.
+// even after kill -9.
 type Lock struct{ file io.Closer }
 
 // InUseError is the error of Acquire for a directory that another process uses.
 type InUseError struct {
 	Dir    string
-	Holder string // the process, for people; "" if it has not written that yet
+	Holder string // description of the holding process; "" if not written yet
 }
 
 func (e *InUseError) Error() string {
@@ -35,7 +35,7 @@ func (e *InUseError) Error() string {
 	return fmt.Sprintf("run directory %s is in use by %s: stop it, or choose another directory with --dir", e.Dir, by)
 }
 
-// Acquire makes the directory if it does not exist, and locks it. what says what this process is, such
+// Acquire creates the directory if necessary and locks it. what describes this process, such
 // as "node a". It does not wait: the error is an *InUseError if another process has the lock. On a file
 // system without locks, it locks nothing.
 func Acquire(dir, what string) (*Lock, error) {
@@ -59,11 +59,11 @@ func Acquire(dir, what string) (*Lock, error) {
 	return l, nil
 }
 
-// Release ends the lock. A second call does nothing.
+// Release releases the lock. A second call does nothing.
 func (l *Lock) Release() error { return l.file.Close() }
 
-// Windows locks the first byte of the file against reading, so the holder stands behind it, in a field
-// of fixed length: no process has to shorten the file.
+// Windows locks the first byte of the file against reading, so the holder is stored after it, in a fixed-length field: no
+// process has to truncate the file.
 const (
 	holderAt  = 1
 	holderLen = 255

@@ -5,5 +5,5 @@ package cputime
 
 import "time"
 
-// Used returns 0: this system has no such measure.
+// Used returns 0: CPU time is not available on this system.
 func Used() time.Duration { return 0 }

@@ -1,4 +1,4 @@
-// Package files writes files that are never seen in part, and locks them.
+// Package files provides atomic file writes and file locks.
 package files
 
 import (
@@ -57,7 +57,7 @@ func prefix(path string) string { return "." + filepath.Base(path) + "." }
 
 const suffix = ".part"
 
-// Sweep removes the temporary files of a path that no process writes any more. Without locks, it removes none.
+// Sweep removes the temporary files of a path that no process is writing. Without locks, it removes none.
 func Sweep(path string) error {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
@@ -86,7 +86,7 @@ func removeUnlocked(path string) error {
 	return errors.Join(err, lock.Close())
 }
 
-// ignoreMissing returns err, and nil if a file is missing: another process may have removed it.
+// ignoreMissing returns err, or nil if a file is missing: another process may have removed it.
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -11,14 +11,14 @@ import (
 	"syscall"
 )
 
-// Bytes returns how many bytes the process may use: what the machine has, and its control groups and the limits of the shell allow.
+// Bytes returns how many bytes the process may use: the minimum of physical memory, its cgroup limits and its resource limits (ulimit).
 func Bytes() int64 {
 	limit := uint64(math.MaxInt64)
 	var machine syscall.Sysinfo_t
 	if syscall.Sysinfo(&machine) == nil {
 		limit = uint64(machine.Totalram) * uint64(machine.Unit)
 	}
-	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, the group of a container counts
+	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, the container's root cgroup is used
 	for _, file := range groupLimits(string(groups)) {
 		text, err := os.ReadFile(file) // which groups have the file depends on the system
 		if n, bad := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && bad == nil {
@@ -35,7 +35,7 @@ func Bytes() int64 {
 }
 
 // groupLimits returns the files that may have the memory limits of the control groups in /proc/self/cgroup and of those
-// above them. In a container, the path of its own group may name one that only the system outside sees.
+// above them. In a container, the path of its own group may be visible only on the host.
 func groupLimits(groups string) (files []string) {
 	const root = "/sys/fs/cgroup"
 	files = []string{root + "/memory.max", root + "/memory/memory.limit_in_bytes"}

@@ -13,7 +13,7 @@ func TestLimitsOfAllGroupsAboveCount(t *testing.T) {
 		"0::/\n":            nil,
 		"0::/slurm/job_7\n": {two + "/slurm/job_7/memory.max", two + "/slurm/memory.max"},
 		"5:cpu,cpuacct:/a\n4:hugetlb,memory:/b/c\n0::/\n": {one + "/b/c/memory.limit_in_bytes", one + "/b/memory.limit_in_bytes"},
-		"4:memory:/../x\nrubbish\n":                       {one + "/x/memory.limit_in_bytes"},
+		"4:memory:/../x\ngarbage\n":                       {one + "/x/memory.limit_in_bytes"},
 	} {
 		if got := groupLimits(groups); !slices.Equal(got, append(slices.Clone(always), want...)) {
 			t.Errorf("%q: %q", groups, got)

@@ -1,5 +1,5 @@
-// Package fakes3 is a small S3 service in memory, for tests. It knows what package bucket asks for and checks the access key, but
-// no signature. Package s3test tries a real server.
+// Package fakes3 is a small in-memory S3 service for tests. It supports the requests that package bucket makes and checks the
+// access key, but no signature. Package s3test tests against a real server.
 package fakes3
 
 import (
@@ -139,7 +139,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, key string) {
 	http.ServeContent(w, r, "", o.modified, bytes.NewReader(o.content))
 }
 
-// part handles the requests of an upload in parts.
+// part handles the requests of a multipart upload.
 func (s *Server) part(w http.ResponseWriter, r *http.Request, key string, body []byte) {
 	id := key + r.URL.Query().Get("uploadId")
 	switch r.Method {
@@ -168,7 +168,7 @@ func (s *Server) part(w http.ResponseWriter, r *http.Request, key string, body [
 	}
 }
 
-// pageSize is the number of objects in an answer to list. It is small, so that tests need several.
+// pageSize is the number of objects in one list response. It is small, so that tests need several.
 const pageSize = 10
 
 func (s *Server) list(w http.ResponseWriter, prefix, after string) {

@@ -55,7 +55,7 @@ func faulty(t *testing.T, service string, faults *atomic.Int32) string {
 }
 
 // TestFaultsBetweenLoseNothing copies checkpoints through a bad network, and then reads them through it.
-func TestFaultsBetweenLoseNothing(t *testing.T) {
+func TestNetworkFaultsLoseNothing(t *testing.T) {
 	serve(t)
 	var faults atomic.Int32
 	t.Setenv("AWS_ENDPOINT_URL", faulty(t, os.Getenv("AWS_ENDPOINT_URL"), &faults))

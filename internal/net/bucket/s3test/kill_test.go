@@ -137,14 +137,14 @@ func start(t *testing.T, version uint64) *exec.Cmd {
 
 // TestKilledUploadsLeaveNothingHalf kills processes with SIGKILL at random moments of an upload. After each, every checkpoint that
 // a reader finds is whole, and the one that was there before is still there.
-func TestKilledUploadsLeaveNothingHalf(t *testing.T) {
+func TestKilledUploadsLeaveNoPartialObject(t *testing.T) {
 	serve(t)
 	first := start(t, 1)
-	begun := time.Now()
+	started := time.Now()
 	if err := first.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	whole := time.Since(begun)
+	whole := time.Since(started)
 	random := rand.New(rand.NewPCG(*seed, 0))
 	newest, interrupted := uint64(1), 0
 	for i := range *kills {

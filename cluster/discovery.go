@@ -17,21 +17,21 @@ const (
 	maxRetried = 8                      // lost nodes that are tried in one round
 )
 
-// search joins seeds and lost nodes until Close. It goes on after the first join, since memberlist forgets failed nodes.
+// search joins seeds and lost nodes until Close. It continues after the first join, since memberlist forgets failed nodes.
 // Seeds that are live nodes already cost a look-up of their names and no more.
 type search struct {
-	cfg   Config
-	seeds []seed
-	self  func(netip.AddrPort) bool  // reports whether an address is this node's
-	join  func(netip.AddrPort) error // tries to join the node at an address
-	peers *peers
-	begun time.Time
-	rand  *rand.Rand    // jitter, drawn from the incarnation
-	met   chan struct{} // receives when another node has found this one
+	cfg     Config
+	seeds   []seed
+	self    func(netip.AddrPort) bool  // reports whether an address is this node's
+	join    func(netip.AddrPort) error // tries to join the node at an address
+	peers   *peers
+	started time.Time
+	rand    *rand.Rand    // jitter, drawn from the incarnation
+	met     chan struct{} // receives when another node has found this one
 
 	mu      sync.Mutex
 	joined  bool          // another node was found, or there are no seeds
-	tries   []Try         // the failed tries of the last round
+	tries   []Try         // the failed attempts of the last round
 	changed chan struct{} // closed and replaced when joined or tries changes
 }
 
@@ -43,7 +43,7 @@ type target struct {
 
 func newSearch(cfg Config, seeds []seed, p *peers) *search {
 	return &search{
-		cfg: cfg, seeds: seeds, peers: p, begun: time.Now(),
+		cfg: cfg, seeds: seeds, peers: p, started: time.Now(),
 		rand:    rand.New(rand.NewPCG(cfg.Incarnation, 0)),
 		met:     make(chan struct{}, 1),
 		joined:  len(seeds) == 0,
@@ -72,7 +72,7 @@ func (s *search) run(ctx context.Context) {
 	}
 }
 
-// pause waits for d, and notes whether another node finds this one meanwhile. It reports whether ctx goes on.
+// pause waits for d, and notes whether another node finds this one meanwhile. It reports whether ctx is still active.
 func (s *search) pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -103,19 +103,19 @@ func (s *search) round(ctx context.Context) {
 	targets, tries := s.targets(ctx)
 	tries = append(tries, s.attempt(targets)...)
 	if ctx.Err() != nil {
-		return // the tries failed because of that
+		return // the attempts failed because of that
 	}
 	live, _ := s.peers.count()
 	self := selves(tries)
-	alone := self > 0 && (self == len(tries) || time.Since(s.begun) >= s.cfg.JoinTimeout)
+	alone := self > 0 && (self == len(tries) || time.Since(s.started) >= s.cfg.JoinTimeout)
 	s.record(live > 0 || alone, tries)
 	for _, t := range tries {
 		s.cfg.Log.Debug("join failed", "tried", t.String())
 	}
 }
 
-// selves returns how many tries led to this node. If all did, as for the first pod of a Kubernetes service, it is the first of
-// its cluster. If some did, others will look for it here, so the addresses are right and it need not wait for ever.
+// selves returns how many attempts led to this node. If all did, as for the first pod of a Kubernetes service, it is the first of
+// its cluster. If some did, others will look for it here, so the addresses are right and it need not wait forever.
 func selves(tries []Try) (n int) {
 	for _, t := range tries {
 		if errors.Is(t.Err, errSelf) {
@@ -125,8 +125,8 @@ func selves(tries []Try) (n int) {
 	return n
 }
 
-// targets returns the addresses of seeds and lost nodes that are no live nodes. Seeds that can't be tried are returned as
-// failed tries.
+// targets returns the addresses of seeds and lost nodes that are not live nodes. Seeds that can't be tried are returned as
+// failed attempts.
 func (s *search) targets(ctx context.Context) (targets []target, failed []Try) {
 	seen := map[netip.AddrPort]bool{}
 	for _, seed := range s.seeds {
@@ -161,7 +161,7 @@ func (s *search) resolve(ctx context.Context, seed seed) ([]netip.AddrPort, erro
 	return seed.resolve(ctx, s.cfg.Resolve)
 }
 
-// attempt tries all targets at once and returns the failed tries.
+// attempt tries all targets at once and returns the failed attempts.
 func (s *search) attempt(targets []target) (failed []Try) {
 	var wg sync.WaitGroup
 	errs := make([]error, len(targets))
@@ -197,7 +197,7 @@ func (s *search) state() (joined bool, tries []Try, changed <-chan struct{}) {
 	return s.joined, s.tries, s.changed
 }
 
-// wait returns nil when another node was found, and a *JoinError when ctx ends before that or another try would not help.
+// wait returns nil when another node was found, and a *JoinError when ctx ends before that or retrying would not help.
 func (s *search) wait(ctx context.Context) error {
 	for {
 		joined, tries, changed := s.state()
@@ -217,7 +217,7 @@ func (s *search) wait(ctx context.Context) error {
 	}
 }
 
-// sleep waits for d or the end of ctx. It reports whether ctx goes on.
+// sleep waits for d or the end of ctx. It reports whether ctx is still active.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

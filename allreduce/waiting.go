@@ -4,10 +4,10 @@ import (
 	"slices"
 )
 
-// Debt says what the op in progress is waiting for from a peer.
+// Debt describes what the op in progress is waiting for from a peer.
 type Debt uint8
 
-// The debts, the most severe last.
+// The values of Debt, in increasing order of severity.
 const (
 	Nothing Debt = iota
 	Others       // a result, or another rank's header: the peer may itself be waiting for it

@@ -19,7 +19,7 @@ type mailbox struct {
 	waiters []chan struct{} // closed when all events are handled
 }
 
-// row is the status of one node. The row of a node that has left is kept for ever, so that late gossip does not bring the
+// row is the status of one node. The row of a node that has left is kept forever, so that late gossip does not bring the
 // node back; it takes a few dozen bytes.
 type row struct {
 	now     Kind // Up, Left or Failed

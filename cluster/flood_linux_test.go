@@ -12,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
-// Streams of a stranger fill the memory for those whose senders have not shown the secret yet.
-func TestLargeStreamsOfAStrangerDontKeepMembersOut(t *testing.T) {
+// Streams of an unauthenticated peer fill the memory for those whose senders have not shown the secret yet.
+func TestLargeStreamsOfAnUnauthenticatedPeerDontKeepMembersOut(t *testing.T) {
 	t.Parallel()
 	log := &testlog.Text{}
 	cfg := quick("a")
