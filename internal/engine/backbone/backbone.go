@@ -140,9 +140,9 @@ func (r *Reader) Begin() {
 // ShareWith lets other threads help with the layers, until the next Begin.
 func (r *Reader) ShareWith(t kernel.Team) { r.w.ShareWith(t) }
 
-// Read fills x and y with the features and the label of sample i of a split, and returns its id. x may be filled later, at the
-// latest by Flush.
-func (r *Reader) Read(ctx context.Context, split Split, i int, x, y []float32) (id uint64, err error) {
+// Read fills x and y with the features and the label of sample i of a split, and returns its id. On a cache miss it reads the sample
+// from data, and x may not be filled until Flush.
+func (r *Reader) Read(ctx context.Context, split Split, data dataset.Dataset, i int, x, y []float32) (id uint64, err error) {
 	of := place{split, i}
 	at := &r.kept[of.split][of.index]
 	if f := at.Load(); f != nil && !r.NoCache {
@@ -152,7 +152,7 @@ func (r *Reader) Read(ctx context.Context, split Split, i int, x, y []float32) (
 	}
 	in := r.Model.InputLen()
 	raw := r.raw[len(r.waiting)*in:][:in]
-	if id, err = dataset.ReadContext(ctx, r.data[split], i, raw, y); err != nil {
+	if id, err = dataset.ReadContext(ctx, data, i, raw, y); err != nil {
 		return 0, err
 	}
 	if err := r.check(raw, y); err != nil {

@@ -103,7 +103,7 @@ func (f *Backbone) recompute(ctx context.Context, p place, s *features) error {
 	r := f.NewReader(1)
 	r.NoCache = true
 	x, y := make([]float32, len(s.x)), make([]float32, len(s.y))
-	id, err := r.Read(ctx, p.split, p.index, x, y)
+	id, err := r.Read(ctx, p.split, f.data[p.split], p.index, x, y)
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func (h *StateHead) Check(t *step.Task, s *step.State, parallel step.ParallelFor
 	if got, want := lengths(s.Meta), lengths(t.StartMeta()); got != want {
 		return fmt.Errorf("the copied state has %v exponents and sums, want %v", got, want)
 	}
-	if step.ChecksumsOf(s, parallel) != (step.Checksums{h.Watch, h.Audit}) {
+	if step.ChecksumsOf(s, parallel) != (step.Checksums{Watch: h.Watch, Audit: h.Audit}) {
 		return errWrongCopy
 	}
 	return nil

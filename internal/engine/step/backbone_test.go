@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -182,5 +183,16 @@ func TestTheFrontIsNotWaitedFor(t *testing.T) {
 	}
 	if err := w.load(microbatch{Update, 0, 0}); err != nil || w.current.computing() != 0 {
 		t.Errorf("features that are kept took %v to compute (%v)", w.current.computing(), err)
+	}
+}
+
+// The simulator replaces the datasets of a task to record which samples each node reads.
+func TestTheBackboneReadsTheCurrentDatasetOfTheTask(t *testing.T) {
+	t.Parallel()
+	task := frontTask(t)
+	var clock atomic.Int64
+	task.Train = slow{task.Train, &clock}
+	if err := newSamples(task).load(microbatch{Update, 0, 0}); err != nil || clock.Load() == 0 {
+		t.Errorf("no sample was read from the replaced dataset (%v)", err)
 	}
 }

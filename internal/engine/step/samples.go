@@ -192,7 +192,7 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
 	data := s.data
 	if s.frozen != nil {
-		return s.frozen.Read(s.ctx, mb.split(), i, x, y)
+		return s.frozen.Read(s.ctx, mb.split(), data, i, x, y)
 	}
 	t, augmented := s.task, s.task.Augmenter != nil && mb.kind == Update
 	if !augmented {

@@ -45,7 +45,10 @@ func New(j *job.Job, train, test dataset.Dataset) (_ *Task, err error) {
 	if err := t.splitValidation(); err != nil {
 		return nil, err
 	}
-	return t, t.buildModel()
+	if err := t.buildModel(); err != nil {
+		return nil, err
+	}
+	return t, nil
 }
 
 // splitValidation takes the validation samples from the end of the data, as Keras does. Files that have validation
