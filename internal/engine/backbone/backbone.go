@@ -1,10 +1,10 @@
-// Package backbone caches the features of a frozen backbone: the layers of a model before the first one that learns, such as a
+// Package backbone caches the features of a frozen backbone: the layers of a model before the first trainable one, such as a
 // pretrained network with trainable: false.
 //
 //	data ──► backbone ──► cache ──► trained part ──► loss
 //
-// The features of a sample are the same in every step, so they are computed once and cached while there is room. States hold no
-// parameters of the backbone, and no step sums, sends or checks them.
+// The features of a sample are the same in every step, so they are computed once and cached, up to a memory limit. The training state
+// holds no parameters of the backbone, and no step sums, sends or checks them.
 package backbone
 
 import (
@@ -23,17 +23,17 @@ import (
 
 // Backbone is the frozen first part of a model, with its cache. Methods that say so accept nil.
 type Backbone struct {
-	Model  *nn.Model
-	Params []float32
+	Model  *nn.Model        // the frozen layers
+	Params []float32        // their parameters, in the order of Model.Tensors
 	Now    func() time.Time // time.Now, except in tests
 
-	data  map[Split]dataset.Dataset
+	data  map[Split]dataset.Dataset // from which Import verifies features
 	check func(x, y []float32) error
-	kept  map[Split][]atomic.Pointer[features] // by the index of the sample
-	room  atomic.Int64                         // bytes that may still be cached
+	cache map[Split][]atomic.Pointer[features] // by sample index
+	free  atomic.Int64                         // bytes left for the cache
 
 	mu  sync.Mutex
-	own []place // samples whose features this process has computed and cached, in that order
+	own []sampleRef // cached samples whose features this process computed, in order of computation
 }
 
 // Split is the training or the validation set. Its value is sent between nodes.
@@ -45,38 +45,37 @@ const (
 	Validation Split = 2
 )
 
-// features are a sample as the trained part takes it.
+// features holds the input of the trained part for one sample, with the label.
 type features struct {
 	id   uint64
 	x, y []float32
 }
 
-// maxKept is the greatest number of bytes of features that a process keeps. Those of a sample take keptExtra bytes
-// besides their values.
-const (
-	maxKept   = 1 << 30
-	keptExtra = 96
-)
+// defaultLimit is the size of the cache, in bytes.
+const defaultLimit = 1 << 30
 
-// New returns the backbone for the samples of a task. validation may be nil. check rejects samples that the model can't take.
+// cacheBytes returns the memory that a cached sample of n values uses, including bookkeeping.
+func cacheBytes(n int) int64 { return int64(4*n + 96) }
+
+// New returns a backbone with zero parameters and an empty cache. validation may be nil. check rejects invalid samples.
 func New(model *nn.Model, train, validation dataset.Dataset, check func(x, y []float32) error) *Backbone {
 	f := &Backbone{
 		Model: model, Params: make([]float32, model.NumParams()), Now: time.Now, check: check,
-		data: map[Split]dataset.Dataset{Training: train, Validation: validation}, kept: map[Split][]atomic.Pointer[features]{},
+		data: map[Split]dataset.Dataset{Training: train, Validation: validation}, cache: map[Split][]atomic.Pointer[features]{},
 	}
 	for split, d := range f.data {
 		if d != nil {
-			f.kept[split] = make([]atomic.Pointer[features], d.Len())
+			f.cache[split] = make([]atomic.Pointer[features], d.Len())
 		}
 	}
-	f.room.Store(maxKept)
+	f.free.Store(defaultLimit)
 	return f
 }
 
-// Limit sets how many bytes of features are cached, instead of 1 GiB. It must be called before training. f may be nil.
+// Limit sets the size of the cache, by default 1 GiB. It must be called before training. f may be nil.
 func (f *Backbone) Limit(bytes int64) {
 	if f != nil {
-		f.room.Store(bytes)
+		f.free.Store(bytes)
 	}
 }
 
@@ -88,38 +87,39 @@ func (f *Backbone) Tensors() []checkpoint.Tensor {
 	return tensors.Of(f.Model, "", f.Params)
 }
 
-// Missing returns the samples whose features are not kept, which have to be read.
+// Missing returns those of the indices whose features are not cached. f may be nil.
 func (f *Backbone) Missing(split Split, indices []int) []int {
 	if f == nil {
 		return indices
 	}
-	kept := f.kept[split]
-	return slices.DeleteFunc(slices.Clone(indices), func(i int) bool { return kept[i].Load() != nil })
+	cache := f.cache[split]
+	return slices.DeleteFunc(slices.Clone(indices), func(i int) bool { return cache[i].Load() != nil })
 }
 
-// Reader reads samples through a backbone. It computes several at once, if they are small: see maxReader.
+// Reader reads samples through a backbone, in batches of at most maxReaderBytes. It is not safe for concurrent use.
 type Reader struct {
 	*Backbone
+	NoCache bool          // bypass the cache, as spot checks do
+	Took    time.Duration // spent in the backbone's forward pass since Begin
+
 	w       *nn.Workspace
-	raw     []float32     // the samples at hand, as the data have them
-	waiting []waiting     // samples that are read, and not computed yet
-	NoCache bool          // nothing that is kept is used, as in spot checks
-	Took    time.Duration // for computing the backbone's layers since the last load began
+	raw     []float32 // the inputs of the pending samples
+	pending []pending
 }
 
-// waiting is a sample whose features are still to be computed. x gets them.
-type waiting struct {
+// pending is a sample that has been read. Flush writes its features to x.
+type pending struct {
 	at   *atomic.Pointer[features]
-	of   place
+	of   sampleRef
 	id   uint64
 	x, y []float32
 }
 
-// maxReader is about how many bytes a reader takes for the layers of the backbone.
-const maxReader = 64 << 20
+// maxReaderBytes is the approximate limit of a reader's activation memory.
+const maxReaderBytes = 64 << 20
 
-// NewReader returns a reader of at most so many samples at a time. It returns nil if f is nil.
-func (f *Backbone) NewReader(most int) *Reader {
+// NewReader returns a reader that computes at most maxBatch samples at a time. It returns nil if f is nil.
+func (f *Backbone) NewReader(maxBatch int) *Reader {
 	if f == nil {
 		return nil
 	}
@@ -127,13 +127,13 @@ func (f *Backbone) NewReader(most int) *Reader {
 	for _, row := range f.Model.Summary() {
 		each += row.Memory
 	}
-	n := max(1, min(most, int(maxReader/max(1, each))))
-	return &Reader{Backbone: f, w: f.Model.NewWorkspace(n), raw: make([]float32, n*f.Model.InputLen()), waiting: make([]waiting, 0, n)}
+	n := max(1, min(maxBatch, int(maxReaderBytes/max(1, each))))
+	return &Reader{Backbone: f, w: f.Model.NewWorkspace(n), raw: make([]float32, n*f.Model.InputLen()), pending: make([]pending, 0, n)}
 }
 
-// Begin prepares the reader for the samples of a microbatch. It drops what is left of one that has failed.
+// Begin prepares the reader for a microbatch. It drops samples left pending by a failed one.
 func (r *Reader) Begin() {
-	r.waiting, r.Took = r.waiting[:0], 0
+	r.pending, r.Took = r.pending[:0], 0
 	r.w.ShareWith(nil)
 }
 
@@ -143,46 +143,46 @@ func (r *Reader) ShareWith(t kernel.Team) { r.w.ShareWith(t) }
 // Read fills x and y with the features and the label of sample i of a split, and returns its id. On a cache miss it reads the sample
 // from data, and x may not be filled until Flush.
 func (r *Reader) Read(ctx context.Context, split Split, data dataset.Dataset, i int, x, y []float32) (id uint64, err error) {
-	of := place{split, i}
-	at := &r.kept[of.split][of.index]
+	of := sampleRef{split, i}
+	at := &r.cache[of.split][of.index]
 	if f := at.Load(); f != nil && !r.NoCache {
 		copy(x, f.x)
 		copy(y, f.y)
 		return f.id, nil
 	}
 	in := r.Model.InputLen()
-	raw := r.raw[len(r.waiting)*in:][:in]
+	raw := r.raw[len(r.pending)*in:][:in]
 	if id, err = dataset.ReadContext(ctx, data, i, raw, y); err != nil {
 		return 0, err
 	}
 	if err := r.check(raw, y); err != nil {
 		return 0, err
 	}
-	r.waiting = append(r.waiting, waiting{at, of, id, x, y})
-	if len(r.waiting) == cap(r.waiting) {
+	r.pending = append(r.pending, pending{at, of, id, x, y})
+	if len(r.pending) == cap(r.pending) {
 		err = r.Flush(ctx)
 	}
 	return id, err
 }
 
-// Flush computes the features of all samples that wait for it.
+// Flush computes the features of all pending samples.
 func (r *Reader) Flush(ctx context.Context) error {
-	n := len(r.waiting)
+	n := len(r.pending)
 	if n == 0 {
 		return nil
 	}
-	begun := r.Now()
-	defer func() { r.Took += r.Now().Sub(begun) }()
+	start := r.Now()
+	defer func() { r.Took += r.Now().Sub(start) }()
 	r.w.Cancelled = func() bool { return ctx.Err() != nil }
 	out, width := r.w.Forward(r.Params, &nn.Batch{N: n, X: r.raw[:n*r.Model.InputLen()]}, nn.Key{}, false), r.Model.OutputLen()
-	all := r.waiting
-	r.waiting = r.waiting[:0]
+	all := r.pending
+	r.pending = r.pending[:0]
 	if r.w.Aborted() {
 		return context.Cause(ctx)
 	}
 	for i, s := range all {
 		copy(s.x, out[i*width:(i+1)*width])
-		if !r.NoCache && s.at.Load() == nil && r.keep(s.at, &features{s.id, slices.Clone(s.x), slices.Clone(s.y)}) {
+		if !r.NoCache && s.at.Load() == nil && r.store(s.at, &features{s.id, slices.Clone(s.x), slices.Clone(s.y)}) {
 			r.mu.Lock()
 			r.own = append(r.own, s.of)
 			r.mu.Unlock()
@@ -191,35 +191,34 @@ func (r *Reader) Flush(ctx context.Context) error {
 	return nil
 }
 
-// keep stores the features of a sample, if there is room and no other goroutine has stored them.
-func (f *Backbone) keep(at *atomic.Pointer[features], s *features) bool {
-	size := int64(4*(len(s.x)+len(s.y)) + keptExtra)
-	if f.room.Add(-size) < 0 || !at.CompareAndSwap(nil, s) {
-		f.room.Add(size)
+// store caches the features of a sample. It returns false if the cache is full or already has them.
+func (f *Backbone) store(at *atomic.Pointer[features], s *features) bool {
+	size := cacheBytes(len(s.x) + len(s.y))
+	if f.free.Add(-size) < 0 || !at.CompareAndSwap(nil, s) {
+		f.free.Add(size)
 		return false
 	}
 	return true
 }
 
-// Forget drops all features, since a node has computed wrongly and may have sent some of them. They are computed again. f may
-// be nil.
+// Forget empties the cache. It is called when a node is proved faulty, since that node may have supplied features. f may be nil.
 func (f *Backbone) Forget() {
 	if f == nil {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, kept := range f.kept {
-		for i := range kept {
-			if s := kept[i].Swap(nil); s != nil {
-				f.room.Add(int64(4*(len(s.x)+len(s.y)) + keptExtra))
+	for _, cache := range f.cache {
+		for i := range cache {
+			if s := cache[i].Swap(nil); s != nil {
+				f.free.Add(cacheBytes(len(s.x) + len(s.y)))
 			}
 		}
 	}
 	f.own = nil
 }
 
-// Bytes returns about how much memory r takes. r may be nil.
+// Bytes returns the approximate memory use of r. r may be nil.
 func (r *Reader) Bytes() int64 {
 	if r == nil {
 		return 0
@@ -227,14 +226,14 @@ func (r *Reader) Bytes() int64 {
 	return int64(r.w.Bytes() + 4*len(r.raw))
 }
 
-// Memory returns what a backbone takes beside its readers: parameters and kept features. f may be nil.
+// Memory returns the bytes that the parameters and a full cache use, for labels of the given length. f may be nil.
 func (f *Backbone) Memory(labels int) int64 {
 	if f == nil {
 		return 0
 	}
 	samples := 0
-	for _, kept := range f.kept {
-		samples += len(kept)
+	for _, cache := range f.cache {
+		samples += len(cache)
 	}
-	return 4*int64(f.Model.NumParams()) + min(f.room.Load(), int64(samples)*int64(4*(f.Model.OutputLen()+labels)+keptExtra))
+	return 4*int64(f.Model.NumParams()) + min(f.free.Load(), int64(samples)*cacheBytes(f.Model.OutputLen()+labels))
 }

@@ -1,5 +1,5 @@
-// Package catchup encodes what a joining node receives from the members: a state, and the log entries since. It checks and
-// applies them.
+// Package catchup encodes, verifies and applies what a joining node receives from the members: a copy of the state, and the log entries
+// of the state changes since that copy.
 package catchup
 
 import (
@@ -13,21 +13,20 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
-// Item is what a learner gets from a donor: a state, or the log entry of a later state change.
-// All members that have an item have the same bytes, so a learner may take its pieces from any
-// of them, in any order.
+// Item is what a learner receives from a donor: a state, or the log entry of a later state change. An item has the same bytes on all
+// members, so a learner may request its pieces from any of them, in any order.
 type Item struct {
-	Head []byte // an ItemHead as JSON
-	Body [][]float32
+	Head []byte      // an ItemHead as JSON
+	Body [][]float32 // the vectors of the state, or the mean gradient
 }
 
-// ItemHead has one of the two.
+// ItemHead describes an item. Exactly one field is set.
 type ItemHead struct {
 	State *StateHead `json:"state,omitempty"`
 	Entry *LogEntry  `json:"record,omitempty"`
 }
 
-// StateHead describes a state. The body has its Vectors.
+// StateHead describes a state. The body of its item is step.Vectors of that state.
 type StateHead struct {
 	Meta         step.Meta `json:"meta"`
 	Watch, Audit uint64    // its Checksums
@@ -42,10 +41,10 @@ func NewItem(h ItemHead, body [][]float32) *Item {
 	return &Item{b, body}
 }
 
-// Bytes returns the size of the item.
+// Bytes returns the size of the item in bytes.
 func (it *Item) Bytes() int { return len(it.Head) + 4*Elements(it.Body) }
 
-// Elements returns the number of elements of all vectors.
+// Elements returns the total length of the vectors.
 func Elements(body [][]float32) (n int) {
 	for _, v := range body {
 		n += len(v)
@@ -53,8 +52,7 @@ func Elements(body [][]float32) (n int) {
 	return n
 }
 
-// Window returns elements [lo, hi) of the vectors, as if these followed each other in memory. ok
-// is false if the elements are not all in one vector.
+// Window returns elements [lo, hi) of the concatenated vectors. ok is false unless they all lie in one vector.
 func Window(body [][]float32, lo, hi uint64) (part []float32, ok bool) {
 	for _, v := range body {
 		n := uint64(len(v))
@@ -66,7 +64,7 @@ func Window(body [][]float32, lo, hi uint64) (part []float32, ok bool) {
 	return nil, false
 }
 
-// AppendElements appends v to b as bytes. With pack it packs them, if that makes them fewer.
+// AppendElements appends v to b as bytes. If pack is set it compresses them, unless that saves nothing.
 func AppendElements(b []byte, v []float32, pack bool) (all []byte, packed bool) {
 	if pack {
 		if all = packing.AppendFloats(slices.Grow(b, packing.MaxFloats(len(v))+64), v); len(all) < len(b)+4*len(v) {
@@ -76,32 +74,32 @@ func AppendElements(b []byte, v []float32, pack bool) (all []byte, packed bool) 
 	return append(b, tensors.Bytes(v)...), false
 }
 
-// ReadElements fills v from what AppendElements has appended.
+// ReadElements decodes the output of AppendElements into v.
 func ReadElements(v []float32, b []byte, packed bool) error {
 	if packed {
 		return packing.DecodeFloats(v, b)
 	}
 	if len(b) != 4*len(v) {
-		return fmt.Errorf("%d elements in %d bytes", len(v), len(b))
+		return fmt.Errorf("got %d bytes for %d float32 elements", len(b), len(v))
 	}
 	copy(tensors.Bytes(v), b)
 	return nil
 }
 
-// NewState returns the state that h describes, with memory for its vectors.
+// NewState allocates the state that h describes. Its vectors are zero.
 func (h *StateHead) NewState(t *step.Task) *step.State {
 	return step.StateFor(t, h.Meta.Clone())
 }
 
-var errWrongCopy = errors.New("the copy is not the state that the donor has")
+var errWrongCopy = errors.New("the copied state does not match the donor's checksum")
 
-// Check returns an error if s, which was copied, is not the state that h describes.
+// Check returns an error if the copied state s is not the one that h describes.
 func (h *StateHead) Check(t *step.Task, s *step.State, parallel step.ParallelFor) error {
 	lengths := func(s step.Meta) [4]int {
 		return [...]int{len(s.GradExps), len(s.Running), len(s.TrainExps), len(s.EvalExps)}
 	}
 	if got, want := lengths(s.Meta), lengths(t.StartMeta()); got != want {
-		return fmt.Errorf("the copied state has %v exponents and sums, want %v", got, want)
+		return fmt.Errorf("the copied state has %v exponents and sums, expected %v", got, want)
 	}
 	if step.ChecksumsOf(s, parallel) != (step.Checksums{Watch: h.Watch, Audit: h.Audit}) {
 		return errWrongCopy

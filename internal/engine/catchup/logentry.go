@@ -8,24 +8,22 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
-// LogEntry is the result of the all-reduce of one state change. A learner that has the state
-// before goes on to the next one with it (Replay), by the same code as the members, but without
-// computing any gradient:
+// LogEntry is the result of the all-reduce of one state change. A learner that has the previous state applies it with Replay, which
+// runs the same code as the members but computes no gradient:
 //
 //	S(t+1) = Commit(S(t), entry(t))
 //
 // Nodes send it as JSON. The body of its Item is the mean gradient.
 type LogEntry struct {
-	Attempt  step.Attempt // the successful one
-	ID       uint64       // of the attempt and its view
-	Headers  [][]byte     // of all ranks
-	Total    uint64       // the argument of Judge
-	Elements int          // of the mean gradient; 0 if there is none
+	Attempt  step.Attempt // the successful attempt
+	ID       uint64       // identifies the attempt and its view
+	Headers  [][]byte     // by rank
+	Total    uint64       // as passed to step.Judge
+	Elements int          // length of the mean gradient; 0 if there is none
 	Sum      uint32       // checksum of the mean gradient
 }
 
-// NewLogEntry returns the log entry of an attempt. It copies the mean gradient to dst, because
-// Commit uses up the memory of mean.
+// NewLogEntry returns the log entry of an attempt. It copies the mean gradient to dst, because step.Commit overwrites mean.
 func NewLogEntry(a *step.Attempt, id uint64, vd *step.Verdict, headers [][]byte, total uint64, mean, dst []float32, parallel step.ParallelFor) *Item {
 	e := &LogEntry{Attempt: *a, ID: id, Headers: make([][]byte, len(headers)), Total: total}
 	for i, b := range headers {
@@ -39,13 +37,12 @@ func NewLogEntry(a *step.Attempt, id uint64, vd *step.Verdict, headers [][]byte,
 	return NewItem(ItemHead{Entry: e}, [][]float32{dst})
 }
 
-// Replay applies a log entry to the state. mean is the mean gradient, whose memory it uses up. It
-// returns an error, and leaves s as it is, if the entry doesn't belong to s or was damaged, or if
-// s differs from the state that the members had.
+// Replay applies a log entry to the state. It overwrites mean, the mean gradient. It returns an error and leaves s unchanged if the
+// entry is corrupt or doesn't follow s, or if s differs from the state that the members had.
 func Replay(t *step.Task, s *step.State, e *LogEntry, mean []float32, parallel step.ParallelFor) error {
 	a := &e.Attempt
 	if a.Transition != s.Transition || a.Kind != s.Next || a.Step != s.Step {
-		return fmt.Errorf("the log entry is of state version %d (%s, step %d), the state has version %d (%s, step %d)", a.Transition, a.Kind, a.Step, s.Transition, s.Next, s.Step)
+		return fmt.Errorf("the log entry is for state version %d (%s, step %d), but the state has version %d (%s, step %d)", a.Transition, a.Kind, a.Step, s.Transition, s.Next, s.Step)
 	}
 	if want := step.NextAttempt(t, s); len(a.GradExps) != len(want.GradExps) || len(a.ScalarExps) != len(want.ScalarExps) || len(e.Headers) == 0 {
 		return fmt.Errorf("the log entry of state version %d has %d and %d exponents and %d headers", a.Transition, len(a.GradExps), len(a.ScalarExps), len(e.Headers))
@@ -59,13 +56,13 @@ func Replay(t *step.Task, s *step.State, e *LogEntry, mean []float32, parallel s
 	case vd.Faults != nil:
 		return errors.New(vd.Faults[0].Evidence)
 	case vd.Retry != nil:
-		return fmt.Errorf("the log entry of state version %d is of an attempt that failed", a.Transition)
+		return fmt.Errorf("the log entry of state version %d records a failed attempt", a.Transition)
 	case step.HeaderWatchSum(e.Headers[0]) != step.WatchSum(s, parallel):
-		return fmt.Errorf("the members had another state at version %d: they have rolled back since, or a bit has flipped in the memory of this node", s.Transition)
+		return fmt.Errorf("the members had a different state at version %d: they have rolled back since, or a bit has flipped in the memory of this node", s.Transition)
 	case a.Kind == step.Update && !vd.Skip && e.Elements != step.SumLen(t):
-		return fmt.Errorf("the log entry of state version %d has a gradient of %d elements, want %d", a.Transition, e.Elements, step.SumLen(t))
+		return fmt.Errorf("the log entry of state version %d has a gradient of %d elements, expected %d", a.Transition, e.Elements, step.SumLen(t))
 	case step.Checksum(parallel, [][]float32{mean[:e.Elements]}) != e.Sum:
-		return fmt.Errorf("the gradient of state version %d was damaged on its way here", a.Transition)
+		return fmt.Errorf("the gradient of state version %d was corrupted in transit", a.Transition)
 	}
 	step.Commit(t, s, a, vd, mean, parallel)
 	return nil

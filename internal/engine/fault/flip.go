@@ -13,16 +13,16 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Flip makes a bit flip on purpose, for tests of real processes. Release builds never do.
+// Flip describes a bit flip to inject. Release builds inject none.
 type Flip struct {
 	What  string // one of flipTargets
-	Step  uint64 // after this number of steps, or later if the process then joins with a newer state
-	Lives int    // in how many incarnations of the node: 0 and 1 are the first alone
+	Step  uint64 // completed steps before the flip; later if the process joins with a newer state
+	Lives int    // number of affected incarnations of the node; 0 and 1 both mean the first only
 }
 
 var flipTargets = []string{"parameter", "slot", "exponent", "metric", "gradient", "gradients"}
 
-// ParseFlip reads "slot@20", or "slot@20x4" for four incarnations.
+// ParseFlip parses "slot@20", or "slot@20x4" for four incarnations.
 func ParseFlip(text string) (*Flip, error) {
 	what, rest, _ := strings.Cut(text, "@")
 	step, lives, many := strings.Cut(rest, "x")
@@ -32,12 +32,12 @@ func ParseFlip(text string) (*Flip, error) {
 		f.Lives, err = strconv.Atoi(lives)
 	}
 	if err != nil || !slices.Contains(flipTargets, what) {
-		return nil, fmt.Errorf("a flip %q: want one of %s, like slot@20 or slot@20x4", text, strings.Join(flipTargets, ", "))
+		return nil, fmt.Errorf("invalid flip %q: expected TARGET@STEP or TARGET@STEPxCOUNT, where TARGET is one of %s", text, strings.Join(flipTargets, ", "))
 	}
 	return f, nil
 }
 
-// ActiveIn reports whether the bit flips in an incarnation that follows so many others. f may be nil.
+// ActiveIn reports whether the flip applies after the node has rejoined the given number of times. f may be nil.
 func (f *Flip) ActiveIn(returns int) bool { return f != nil && returns < max(1, f.Lives) }
 
 // InGradients reports whether the bit flips in gradients, not in the state.
@@ -57,8 +57,8 @@ func (f *Flip) Apply(s *step.State) {
 	}
 }
 
-// GradientFault flips the bit in gradients: "gradient" in one that is spot-checked, which sets hit,
-// "gradients" in all from the step on.
+// GradientFault returns the fault that flips the bit in gradients, from f.Step on. The target "gradient" affects one spot-checked
+// gradient and then sets hit; "gradients" affects all.
 func (f *Flip) GradientFault(hit *atomic.Bool) step.GradientFault {
 	return func(a *step.Attempt, microbatch, lo int, grads []float32) {
 		if lo > 0 || a.Step < f.Step || f.What == "gradient" && (!slices.Contains(a.SpotChecks, microbatch) || hit.Swap(true)) {

@@ -10,10 +10,10 @@ import (
 // Attempt is one try at the next state change. All ranks of a generation make the same
 // attempts: each is a function of the state and of the attempts before it.
 //
-// Attempts travel between nodes as JSON (see LogEntry), hence the names in the tags.
+// Attempts are sent between nodes as JSON (see catchup.LogEntry), so the names in the tags must not change.
 type Attempt struct {
 	Transition       uint64 // version of the state that it starts from
-	Retries          int    `json:"Repeat"` // attempts at this state change before it, in the same generation
+	Retries          int    `json:"Repeat"` // earlier attempts at this state change, in the same generation
 	Kind             Kind
 	Step             uint64
 	GradExps         []int16 `json:"Grad"`     // exponent of each tensor's grid
@@ -22,20 +22,19 @@ type Attempt struct {
 	FaultRetries     int     `json:"Doubts"`   // retries because of a suspected hardware fault
 
 	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents are larger than the state's
-	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the attempt before
+	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
-	Alone      bool      `json:"-"`                 // this rank is the only one, so its engine may make the mean gradient itself
+	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 
 	round *roundStart // set if the attempt is a round of local steps; valid as long as the state is unchanged
 }
 
-// Overflow says why an attempt has larger exponents than the state: the attempt before
-// saw values that did not fit. They are a function of state and step, so the retry has to
-// see the same ones; otherwise one of the two attempts was computed wrong.
+// Overflow records why an attempt has larger exponents than the state: the previous attempt saw values that did not fit. They are a
+// function of state and step, so the retry must see the same ones; otherwise one of the two attempts was computed incorrectly.
 type Overflow struct {
 	GradExps   []int16 `json:"Grad"` // of the state
 	ScalarExps []int16 `json:"Scalar"`
-	GradSeen   []int16 // in the attempt before
+	GradSeen   []int16 // in the previous attempt
 	ScalarSeen []int16
 }
 
@@ -44,16 +43,16 @@ func (o *Overflow) sameAs(vd *Verdict) bool {
 	return slices.Equal(o.GradSeen, vd.grad) && slices.Equal(o.ScalarSeen, vd.scalar)
 }
 
-// Dispute is about a microbatch of the attempt before, which one rank may have computed wrong:
-// two ranks reported different digests, or one reported an overflow that no other rank has seen.
+// Dispute identifies a microbatch of the previous attempt that one rank may have computed incorrectly: two ranks reported different
+// digests, or one reported an overflow that no other rank has seen.
 type Dispute struct {
 	Kind       Kind // of the attempt: Update or Evaluate
 	Microbatch int
-	Virtual    bool `json:",omitempty"` // it is about all of a virtual worker, whose number Microbatch is
+	Virtual    bool `json:",omitempty"` // a whole virtual worker is disputed, and Microbatch is its index
 	Claims     []claim
 }
 
-// aboutVirtualWorker reports whether ranks compute a whole virtual worker again. d may be nil.
+// aboutVirtualWorker reports whether the ranks recompute a whole virtual worker. d may be nil.
 func (d *Dispute) aboutVirtualWorker() bool { return d != nil && d.Virtual }
 
 // claim is the digest of a microbatch that a rank has reported.
@@ -88,7 +87,7 @@ func NextAttempt(t *Task, s *State) *Attempt {
 	return a
 }
 
-// again returns the next attempt, with everything as in a.
+// again returns the next attempt, with the same exponents and dispute as a.
 func (a *Attempt) again() *Attempt {
 	next := *a
 	next.Retries++
@@ -142,9 +141,8 @@ func (a *Attempt) extraSpotChecks(t *Task, r shard.Range) (mbs []int) {
 	return mbs
 }
 
-// spotChecked returns the microbatch that number mb of SpotChecks stands for. Attempts other
-// than updates have no gradient, so they check the step before, except in a dispute about an
-// evaluation.
+// spotChecked returns the microbatch that the entry mb of SpotChecks refers to. Attempts other than updates have no gradient, so they
+// check the previous step, except in a dispute about an evaluation.
 func (a *Attempt) spotChecked(mb int) microbatch {
 	if a.Dispute != nil && a.Dispute.Kind == Evaluate {
 		return microbatch{Evaluate, a.Step, mb}
@@ -158,9 +156,8 @@ func (a *Attempt) spotChecked(mb int) microbatch {
 // SpotCheckStep returns the step whose microbatches are checked.
 func (a *Attempt) SpotCheckStep() uint64 { return a.spotChecked(0).step }
 
-// worstOverflow returns a dispute about the unit that exceeds its grids the most, of
-// equals the first: only the rank that computed it has seen that. It returns nil if no rank
-// reports one, or if there is only one rank.
+// worstOverflow returns a dispute about the unit with the largest overflow, which only the rank that computed it has seen. The lowest
+// index wins ties. It returns nil if no rank reports an overflow, or if there is only one rank.
 func (a *Attempt) worstOverflow(t *Task, hs []header) *Dispute {
 	var worst *Dispute
 	most := 0

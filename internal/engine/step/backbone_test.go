@@ -18,8 +18,8 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-// frontTask returns a task whose first layers are frozen, and early stopping that restores the best weights.
-func frontTask(t *testing.T) *Task {
+// backboneTask returns a task whose first layers are frozen, and early stopping that restores the best weights.
+func backboneTask(t *testing.T) *Task {
 	t.Helper()
 	j, train, test, err := testjobs.Stopping()
 	if err != nil {
@@ -36,21 +36,19 @@ func frontTask(t *testing.T) *Task {
 		t.Fatal(err)
 	}
 	if task.Backbone == nil {
-		t.Fatal("the task has no front")
+		t.Fatal("the task has no backbone")
 	}
 	return task
 }
 
-// undividedRun returns the same job as a task that computes all layers in each step.
-func undividedRun(t *testing.T, task *Task) *Task {
+// withoutBackboneRun returns the same job as a task that computes all layers in each step.
+func withoutBackboneRun(t *testing.T, split *Task) *Task {
 	t.Helper()
-	whole := task.undivided().Task
-	whole.Optimizer = optim.OfVersion(numerics.Newest, task.Job.Optimizer.(optim.Spec), optimizerWindows(whole.Model), task.Job.ClipNorm).
-		ForRun(task.TotalSteps(), task.StepsPerEpoch())
+	whole := split.withoutBackbone().Task
+	whole.Optimizer = optim.OfVersion(numerics.Newest, whole.Job.Optimizer.(optim.Spec), task.OptimizerWindows(whole.Model), whole.Job.ClipNorm).
+		ForRun(whole.TotalSteps(), whole.StepsPerEpoch())
 	return must(taskOf(whole, nil))(t)
 }
-
-var optimizerWindows = task.OptimizerWindows
 
 // cached returns how many samples have features in the cache that this process has computed.
 func cached(task *Task) int {
@@ -59,15 +57,15 @@ func cached(task *Task) int {
 
 const entryHead = 13 // bytes of a sample in Backbone.Export, besides label and features
 
-func TestKeptFeaturesChangeNoBit(t *testing.T) {
+func TestCachedFeaturesGiveIdenticalResults(t *testing.T) {
 	t.Parallel()
-	task := frontTask(t)
-	want, err := Fit(t.Context(), undividedRun(t, task), 2, nil)
+	task := backboneTask(t)
+	want, err := Fit(t.Context(), withoutBackboneRun(t, task), 2, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, room := range []int64{1 << 30, 5000, 0} { // the second is full after some samples
-		task := frontTask(t)
+		task := backboneTask(t)
 		task.Backbone.Limit(room)
 		got, err := Fit(t.Context(), task, 3, nil)
 		if err != nil {
@@ -78,14 +76,14 @@ func TestKeptFeaturesChangeNoBit(t *testing.T) {
 		}
 		kept := cached(task)
 		if n := task.Train.Len() + task.Validation.Len(); room == 1<<30 && kept != n || room == 5000 && (kept == 0 || kept == n) || room == 0 && kept != 0 {
-			t.Errorf("with %d bytes, the features of %d of %d samples are kept", room, kept, n)
+			t.Errorf("with %d bytes, the features of %d of %d samples are cached", room, kept, n)
 		}
 	}
 }
 
-func TestACheckpointHasTheFront(t *testing.T) {
+func TestACheckpointHasTheBackbone(t *testing.T) {
 	t.Parallel()
-	task := frontTask(t)
+	task := backboneTask(t)
 	fit, err := Fit(context.Background(), task, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -122,31 +120,31 @@ func TestACheckpointHasTheFront(t *testing.T) {
 	}
 }
 
-func TestFeaturesOfOthersAreCheckedAndKept(t *testing.T) {
+func TestImportedFeaturesAreVerifiedAndCached(t *testing.T) {
 	t.Parallel()
-	one, other := frontTask(t), frontTask(t)
+	one, other := backboneTask(t), backboneTask(t)
 	want, err := Fit(t.Context(), one, 2, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := one.Train.Len() + one.Validation.Len()
 	var n int
-	for lots := 0; ; lots++ { // in lots of about twenty samples
+	for batches := 0; ; batches++ { // in batches of about twenty samples
 		b := one.Backbone.Export(int64(n), 1000)
 		wrong := slices.Clone(b)
 		for i := entryHead; i < len(wrong); i++ {
 			wrong[i] ^= 1
 		}
 		if _, err := other.Backbone.Import(t.Context(), wrong); len(b) > 0 && err == nil {
-			t.Fatal("wrong features are taken")
+			t.Fatal("corrupt features were accepted")
 		}
 		took, err := other.Backbone.Import(t.Context(), b)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if n += took; took == 0 {
-			if n != all || lots < 3 {
-				t.Errorf("features of %d samples in %d lots, want %d", n, lots, all)
+			if n != all || batches < 3 {
+				t.Errorf("features of %d samples in %d batches, want %d", n, batches, all)
 			}
 			break
 		}
@@ -160,15 +158,15 @@ func TestFeaturesOfOthersAreCheckedAndKept(t *testing.T) {
 	}
 	for _, b := range [][]byte{{1}, make([]byte, entryHead+4*(one.Backbone.Model.OutputLen()+1))} {
 		if _, err := other.Backbone.Import(t.Context(), b); err == nil {
-			t.Errorf("%d bytes of nothing are taken", len(b))
+			t.Errorf("a malformed message of %d bytes was accepted", len(b))
 		}
 	}
 }
 
-// The layers that don't learn are computed while samples are loaded. That is no waiting for data.
-func TestTheFrontIsNotWaitedFor(t *testing.T) {
+// The backbone runs while samples are loaded, but that is compute time, not waiting for data.
+func TestBackboneTimeDoesNotCountAsWaiting(t *testing.T) {
 	t.Parallel()
-	task := frontTask(t)
+	task := backboneTask(t)
 	e := NewEngine(task, 1)
 	ticks := 0
 	tick := func() time.Duration { ticks++; return time.Duration(ticks) * time.Second }
@@ -178,18 +176,18 @@ func TestTheFrontIsNotWaitedFor(t *testing.T) {
 	if err := w.load(microbatch{Update, 0, 0}); err != nil {
 		t.Fatal(err)
 	}
-	if all, computed := time.Duration(ticks-1)*time.Second, w.current.computing(); computed <= 0 || time.Duration(w.loadTime.Load()) != all-computed {
-		t.Errorf("loading took %v, of which the front took %v: waited %v", all, computed, time.Duration(w.loadTime.Load()))
+	if all, computed := time.Duration(ticks-1)*time.Second, w.current.backboneTime(); computed <= 0 || time.Duration(w.loadTime.Load()) != all-computed {
+		t.Errorf("loading took %v, of which the backbone took %v: waited %v", all, computed, time.Duration(w.loadTime.Load()))
 	}
-	if err := w.load(microbatch{Update, 0, 0}); err != nil || w.current.computing() != 0 {
-		t.Errorf("features that are kept took %v to compute (%v)", w.current.computing(), err)
+	if err := w.load(microbatch{Update, 0, 0}); err != nil || w.current.backboneTime() != 0 {
+		t.Errorf("cached features took %v to compute (%v)", w.current.backboneTime(), err)
 	}
 }
 
 // The simulator replaces the datasets of a task to record which samples each node reads.
 func TestTheBackboneReadsTheCurrentDatasetOfTheTask(t *testing.T) {
 	t.Parallel()
-	task := frontTask(t)
+	task := backboneTask(t)
 	var clock atomic.Int64
 	task.Train = slow{task.Train, &clock}
 	if err := newSamples(task).load(microbatch{Update, 0, 0}); err != nil || clock.Load() == 0 {

@@ -145,7 +145,7 @@ func restoreKernels(t *testing.T) func() {
 	}
 }
 
-// fitOn trains on so many threads and processors, and returns the digest of the final state.
+// fitOn trains on the given number of threads and processors, and returns the digest of the final state.
 func fitOn(t *testing.T, task *Task, threads int) string {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(threads))

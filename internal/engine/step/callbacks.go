@@ -8,21 +8,20 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// What Keras does in callbacks after each epoch, EarlyStopping and ReduceLROnPlateau, is part of
-// the state here, so all nodes decide the same.
+// Keras' callbacks EarlyStopping and ReduceLROnPlateau are part of the state here, so that all nodes make the same decisions.
 
 // stopping is the state of early stopping.
 type stopping struct {
-	Best      report.Number `json:"best"`          // value of the monitored figure in the best epoch
-	BestEpoch int           `json:"best_epoch"`    // from 1; 0: none yet
-	Wait      int           `json:"wait"`          // epochs since
-	Stopped   int           `json:"stopped_epoch"` // the epoch after which training stopped early, else 0
+	Best      report.Number `json:"best"`          // value of the monitored metric in the best epoch
+	BestEpoch int           `json:"best_epoch"`    // 1-based; 0 if there is none yet
+	Wait      int           `json:"wait"`          // epochs without improvement
+	Stopped   int           `json:"stopped_epoch"` // the epoch after which training stopped early, or 0
 }
 
-// plateau is the state of reducing the learning rate when a figure stops improving.
+// plateau is the state of reduce_on_plateau, which lowers the learning rate when a metric stops improving.
 type plateau struct {
 	Best     report.Number `json:"best"`
-	Epoch    int           `json:"best_epoch"` // from 1; 0: none yet
+	Epoch    int           `json:"best_epoch"` // 1-based; 0 if there is none yet
 	Wait     int           `json:"wait"`       // epochs without improvement
 	Cooldown int           `json:"cooldown"`   // epochs left after a reduction in which Wait doesn't grow
 	Count    int           `json:"reductions"` // so far
@@ -37,11 +36,11 @@ func (t *Task) decideNext(s *State) {
 		s.best = append(s.best[:0], s.params...)
 		s.HasBest = true
 	}
-	t.endOrGoOn(s)
+	t.endOrContinue(s)
 }
 
-// observeLast gives observe the monitored figure of the last epoch of a history. It does so again for each epoch within the same
-// round, so that these count against a patience, until observe has acted on the figure. It reports whether it has.
+// observeLast passes the monitored metric of the last epoch to observe. It repeats that for each earlier epoch of the same round, so that
+// these count against the patience, until observe acts on the value. It reports whether observe acted.
 func (t *Task) observeLast(history []report.Epoch, monitor string, observe func(value report.Number, epoch int) (acted bool)) bool {
 	value := t.Monitored(history[len(history)-1], monitor)
 	for range 1 + len(EpochsWithin(history)) {
@@ -58,8 +57,8 @@ func (t *Task) observeStopping(p *stopping, history []report.Epoch) (best bool) 
 	return t.observeLast(history, es.Monitor, func(value report.Number, epoch int) bool { return p.observe(es, value, epoch) })
 }
 
-// endOrGoOn decides whether the run ends with the last epoch.
-func (t *Task) endOrGoOn(s *State) {
+// endOrContinue decides whether the run ends with the last epoch of the history.
+func (t *Task) endOrContinue(s *State) {
 	last := len(s.History) >= t.Job.Epochs
 	if !last && s.Stopping.exhausted(t.Job.EarlyStopping) {
 		s.Stopping.Stopped = len(s.History)
@@ -75,7 +74,7 @@ func (t *Task) endOrGoOn(s *State) {
 	}
 }
 
-// observe takes an epoch's figure into account, and reports whether the epoch is the best so far.
+// observe records the metric of an epoch, and reports whether the epoch is the best so far.
 func (p *stopping) observe(es *job.EarlyStopping, value report.Number, epoch int) bool {
 	if !improves(value, p.Best, p.BestEpoch == 0, es.MinDelta, es.Maximizes()) {
 		p.Wait++
@@ -90,7 +89,7 @@ func (p *stopping) exhausted(es *job.EarlyStopping) bool {
 	return es != nil && p.Wait >= max(1, es.Patience)
 }
 
-// observe takes an epoch's figure into account, and reports whether the epoch is the best so far or reduces the rate.
+// observe records the metric of an epoch, and reports whether the epoch is the best so far or reduces the learning rate.
 func (p *plateau) observe(r *job.ReduceOnPlateau, value report.Number, epoch int) bool {
 	if p.Cooldown > 0 {
 		p.Cooldown--
@@ -131,11 +130,10 @@ func (t *Task) rate(s *State, step uint64) float64 {
 	return rate
 }
 
-// LearningRate returns the learning rate of the last step; of the first one, if there was none.
+// LearningRate returns the learning rate of the last step or, before training, of the first.
 func LearningRate(t *Task, s *State) float64 { return t.rate(s, max(s.Step, 1)-1) }
 
-// Monitored returns the figure called name ("loss", "val_accuracy", ...) of an epoch, NaN if it
-// has none.
+// Monitored returns the named metric ("loss", "val_accuracy", ...) of an epoch, or NaN if the epoch doesn't have it.
 func (t *Task) Monitored(e report.Epoch, name string) report.Number {
 	values := e.Train
 	if val, ok := strings.CutPrefix(name, "val_"); ok {

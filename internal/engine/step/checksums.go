@@ -10,8 +10,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Checksums are what replicas compare in their headers: together they cover the whole state.
-// They find flipped bits, not malice.
+// Checksums are compared between replicas in their headers. Together they cover the whole state. They detect bit flips, not tampering.
 type Checksums struct {
 	Watch uint64 // WatchSum, in every header
 	Audit uint64 // AuditSum, before a checkpoint is written and in every audit; else 0
@@ -22,16 +21,14 @@ func ChecksumsOf(s *State, parallel ParallelFor) Checksums {
 	return Checksums{WatchSum(s, parallel), AuditSum(s, parallel)}
 }
 
-// watchBlocks is the number of blocks that WatchSum takes slots and best weights in, one with each
-// state change.
+// watchBlocks is the number of blocks into which WatchSum divides the optimizer state and the best weights. It covers one per state change.
 const watchBlocks = 16
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// WatchSum returns a checksum of all parameters, the small parts of the state, and one block of
-// the rest. It has all parameters because gradients are computed from them: a flipped bit is
-// found before such a gradient is applied. A flipped bit in a slot changes only the node's own
-// parameters, with the next update. That is not so for the second moment in rounds, so it has all of that, too.
+// WatchSum returns a checksum of all parameters, the metadata of the state, and one block of the rest. It covers all parameters because
+// gradients are computed from them: a flipped bit is detected before such a gradient is applied. A flipped bit in the optimizer state
+// affects only the node's own parameters, at the next update. The exception is the second moment in rounds, which is also covered fully.
 func WatchSum(s *State, parallel ParallelFor) uint64 {
 	block := int(s.Transition % watchBlocks)
 	vectors := [][]float32{s.params}
@@ -61,13 +58,13 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	return uint64(crc) | uint64(small)<<32
 }
 
-// AuditSum returns a checksum of the slots, the best weights and the history. It is never 0.
+// AuditSum returns a checksum of the optimizer state, the best weights and the history. It is never 0.
 func AuditSum(s *State, parallel ParallelFor) uint64 {
 	crc := Checksum(parallel, append(s.slots[:len(s.slots):len(s.slots)], s.best))
 	return uint64(crc) | uint64(s.historyChecksum(0)|1)<<32
 }
 
-// historyChecksum continues a checksum with the history.
+// historyChecksum updates crc with the history.
 func (s *State) historyChecksum(crc uint32) uint32 {
 	for _, e := range s.History {
 		crc = crc32.Update(crc, castagnoli, tensors.Bytes([]uint64{uint64(e.Epoch), e.Step, e.Samples}))
@@ -101,13 +98,12 @@ func Checksum(parallel ParallelFor, vectors [][]float32) uint32 {
 	return crc32.Checksum(tensors.Bytes(crcs), castagnoli)
 }
 
-// CopyWithChecksum copies src to dst and returns checksum of it, in one pass.
+// CopyWithChecksum copies src to dst and returns its Checksum, in one pass.
 func CopyWithChecksum(parallel ParallelFor, dst, src []float32) uint32 {
 	crcs := make([]uint32, (len(src)+pieceLen-1)/pieceLen)
-	parallel(len(crcs), func(i int) {
-		lo, hi := i*pieceLen, min((i+1)*pieceLen, len(src))
+	inPieces(parallel, 0, len(src), func(lo, hi int) {
 		copy(dst[lo:hi], src[lo:hi])
-		crcs[i] = kernel.CRC32C(0, tensors.Bytes(dst[lo:hi]))
+		crcs[lo/pieceLen] = kernel.CRC32C(0, tensors.Bytes(dst[lo:hi]))
 	})
 	return crc32.Checksum(tensors.Bytes(crcs), castagnoli)
 }

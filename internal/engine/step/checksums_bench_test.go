@@ -35,9 +35,9 @@ func BenchmarkChecksums(b *testing.B) {
 	s, e, copied := t.Start(), NewEngine(t, 1), NewState(t)
 	share := shard.Range{Hi: t.Plan.Microbatches(0) / 3}
 	timed := func(sum *time.Duration, f func()) {
-		begun := time.Now()
+		start := time.Now()
 		f()
-		*sum += time.Since(begun)
+		*sum += time.Since(start)
 	}
 	var step, watch, audit time.Duration
 	for b.Loop() {

@@ -7,8 +7,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Commit applies a successful attempt to the state, on every node alike. It can't fail. grads is
-// the mean gradient, whose memory it uses up.
+// Commit applies a successful attempt to the state, identically on every node. It can't fail. It overwrites grads, the mean gradient.
 func Commit(t *Task, s *State, a *Attempt, vd *Verdict, grads []float32, parallel ParallelFor) {
 	s.Transition++
 	if a.Overflow != nil { // other retries depend on the hardware, so they don't count here
@@ -63,7 +62,7 @@ func (t *Task) endEpochs(s *State) {
 	t.decideNext(s)
 }
 
-// endEvaluation adds the validation figures to the last epoch, and to those within its round.
+// endEvaluation adds the validation metrics to the last epoch, and to the earlier epochs of its round.
 func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 	e := &s.History[len(s.History)-1]
 	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
@@ -80,7 +79,7 @@ func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 		exact.Commit(s.EvalExps, vd.scalar)
 	}
 	t.decideNext(s)
-	for i := range s.History { // a history with all matrices would grow large
+	for i := range s.History { // keeping every confusion matrix would make the history large
 		if epoch := i + 1; epoch != len(s.History) && epoch != s.Stopping.BestEpoch {
 			s.History[i].Confusion = nil
 		}

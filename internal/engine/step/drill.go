@@ -12,13 +12,11 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Drill is one rank's part in the all-reduces of updates, without a model, for benchmarks of the
-// all-reduce. From a ready gradient to its mean, it runs the code of a step: rounding, header,
-// all-reduce, and the checks of headers and total. It doesn't compute gradients, apply the mean or
-// compute checksums of a state.
+// Drill is one rank of an all-reduce benchmark without a model. From a finished gradient to its mean, it runs the code of a training
+// step: fixed-point conversion, header, all-reduce, and the checks of headers and total. It doesn't compute gradients, apply the mean or
+// checksum a state.
 //
-// The mean overwrites the gradient and is the gradient of the next op. So from the second op on
-// all ranks have the same one.
+// The mean overwrites the gradient and becomes the gradient of the next op, so from the second op on all ranks have the same one.
 type Drill struct {
 	task    *Task
 	world   int
@@ -32,8 +30,8 @@ type Drill struct {
 // drillTensor is the number of elements of each tensor in a drill; the last may have fewer.
 const drillTensor = 1 << 18
 
-// NewDrill returns the part of one of world ranks. Each rank has one microbatch of one sample, with
-// a gradient of so many elements, and works with so many threads. The caller closes the Drill.
+// NewDrill returns the Drill of one of world ranks, which uses the given number of threads. Each rank has one microbatch of one sample,
+// with a gradient of the given number of elements. The caller closes the Drill.
 func NewDrill(rank, world, elements, threads int) *Drill {
 	t := &Task{scalarNames: []string{"loss", "accuracy"}}
 	for lo := 0; lo < elements; lo += drillTensor {
@@ -46,12 +44,12 @@ func NewDrill(rank, world, elements, threads int) *Drill {
 		task: t, world: world, team: team.New(team.Config{Threads: threads}), sum: exact.NewSum(t.windows, world), scalars: t.newScalars(Update, world),
 		grad: pages.Float32s(elements), attempt: &Attempt{Kind: Update, GradExps: exact.StartExponents(len(t.windows)), ScalarExps: exact.StartExponents(len(t.metrics))},
 	}
-	d.inventGradient(rank)
+	d.randomGradient(rank)
 	return d
 }
 
-// inventGradient sets a random gradient, and the exponents that fit it after a step.
-func (d *Drill) inventGradient(rank int) {
+// randomGradient sets a random gradient, and the exponents that a step would choose for it.
+func (d *Drill) randomGradient(rank int) {
 	seed := uint64(rank) + 1
 	for i := range d.grad {
 		seed = seed*6364136223846793005 + 1442695040888963407
@@ -62,7 +60,7 @@ func (d *Drill) inventGradient(rank int) {
 	d.scalars.Reset(d.attempt.ScalarExps)
 }
 
-// Round rounds the gradient to its grids, as the only term of the sum.
+// Round converts the gradient to fixed point, as the only term of the sum.
 func (d *Drill) Round() {
 	d.sum.Reset(d.attempt.GradExps)
 	d.roundBlocks(0, d.sum.Blocks())
@@ -75,8 +73,8 @@ func (d *Drill) roundBlocks(from, to int) {
 	})
 }
 
-// Op returns the all-reduce of the gradient. If this has several buckets, the op is Open, and the
-// caller calls Give after its start. Otherwise Op rounds the gradient.
+// Op returns the all-reduce of the gradient. If the gradient has several buckets, the op is Open, and the caller calls Give after starting
+// it. Otherwise Op calls Round.
 func (d *Drill) Op(seq uint64) allreduce.Op {
 	if d.sum.Blocks() > d.bucketLen() {
 		d.sum.ResetShort(d.attempt.GradExps, d.grad)
@@ -86,8 +84,8 @@ func (d *Drill) Op(seq uint64) allreduce.Op {
 	return d.op(allreduce.Op{Seq: seq, Header: d.header()})
 }
 
-// Give rounds the gradient from its end to its beginning, as backward does. It calls ready after
-// each bucket, and head at the end.
+// Give converts the gradient to fixed point from its end to its start, as the backward pass does. It calls ready after each bucket, and
+// head at the end.
 func (d *Drill) Give(ready func(lo, hi int), head func(header []byte)) {
 	for to := d.sum.Blocks(); to > 0; {
 		from := max(to-d.bucketLen(), 0)
@@ -98,7 +96,7 @@ func (d *Drill) Give(ready func(lo, hi int), head func(header []byte)) {
 	head(d.header())
 }
 
-// Bare returns the all-reduce of the rounded gradient without a header, for Ops that aren't judged.
+// Bare returns the all-reduce of the converted gradient without a header, for ops that aren't judged.
 func (d *Drill) Bare(seq uint64) allreduce.Op { return d.op(allreduce.Op{Seq: seq}) }
 
 func (d *Drill) bucketLen() int { return bucketLen(d.sum.Blocks()) }
@@ -114,8 +112,7 @@ func (d *Drill) op(op allreduce.Op) allreduce.Op {
 	return op
 }
 
-// Judge returns an error unless each rank took part, every gradient fitted its grid and all
-// integers arrived.
+// Judge returns an error unless every rank contributed, no gradient overflowed, and the total matches the ranks' checksums.
 func (d *Drill) Judge(headers [][]byte, total uint64) error {
 	var sum, count uint64
 	seen := nothingSeen(len(d.task.windows))
@@ -130,9 +127,9 @@ func (d *Drill) Judge(headers [][]byte, total uint64) error {
 	}
 	switch {
 	case count != uint64(d.world):
-		return fmt.Errorf("%d samples from %d ranks, want one from each", count, d.world)
+		return fmt.Errorf("got %d samples from %d ranks, expected one from each", count, d.world)
 	case exact.Overflow(d.attempt.GradExps, seen):
-		return errors.New("an invented gradient does not fit its grid")
+		return errors.New("a synthetic gradient overflowed its fixed-point range")
 	case sum != total:
 		return errors.New("the sum of the gradients changed during the all-reduce: memory, processor or network card of one node is at fault")
 	}
@@ -142,5 +139,5 @@ func (d *Drill) Judge(headers [][]byte, total uint64) error {
 // Mean returns the result of the last op. It is valid until the next one.
 func (d *Drill) Mean() []float32 { return d.grad }
 
-// Close ends the threads. No op may be running.
+// Close stops the threads. No op may be running.
 func (d *Drill) Close() { d.team.Close() }

@@ -14,37 +14,37 @@ import (
 
 // Contribution is one rank's part of an attempt: exact sums over its microbatches.
 type Contribution struct {
-	Count   uint64 // samples, as loaded
-	IDSum   uint64 // of shard.Mix(id), mod 2^64
-	Grad    *exact.Sum
+	Count   uint64         // samples, as loaded
+	IDSum   uint64         // of shard.Mix(id), mod 2^64
+	Grad    *exact.Sum     // the gradient
 	Scalars *exact.Scalars // loss and metrics
-	Mean    []float32      // memory for the mean gradient
+	Mean    []float32      // buffer for the mean gradient
 	Threads int            // of the rank
 	Input   Input
 
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
-	SpotCheckTime time.Duration // for microbatches that were computed for their digest alone
+	SpotCheckTime time.Duration // spent on microbatches that were computed only for their digest
 
 	overflow overflow
 }
 
-// Input is the time that loading samples took. It is only displayed.
+// Input is the time spent loading samples. It is for display only.
 type Input struct {
 	Waited time.Duration // by a worker, on average
-	Read   time.Duration // in all goroutines, since the contribution before
+	Read   time.Duration // in all goroutines, since the previous contribution
 }
 
-// Engine computes contributions. It allocates all memory in advance. Its workers may run at the
-// same time: each computes whole microbatches, and backward adds each layer's gradient to the
-// one sum of the engine as soon as it is final. Sums are integers, so their order doesn't matter.
+// Engine computes contributions. It allocates all memory in advance. Its workers may run concurrently: each computes whole microbatches,
+// and the backward pass adds each layer's gradient to the engine's shared sum as soon as it is final. Sums are integers, so their order
+// doesn't matter.
 type Engine struct {
 	task         *Task
 	workers      []*worker
 	grad         *exact.Sum
-	mean         []float32        // memory for the mean gradient; nil: the first worker's gradient serves
-	locks        []sync.Mutex     // of the blocks of grad
-	buckets      []bucket         // of neighbouring blocks, from the first to the last
-	microbatches int              // that this rank computes for the attempt
+	mean         []float32        // buffer for the mean gradient; if nil, the first worker's gradient is reused
+	locks        []sync.Mutex     // one per block of grad
+	buckets      []bucket         // in order
+	microbatches int              // number that this rank computes in the attempt
 	ready        func(lo, hi int) // see begin
 	loadTime     time.Duration    // totalLoadTime at the last begin
 	readTime     time.Duration    // totalReadTime at the last collect
@@ -56,16 +56,15 @@ type Engine struct {
 	fault         GradientFault // for tests
 }
 
-// bucket is a range of blocks that the all-reduce gets together.
+// bucket is a range of blocks that is passed to the all-reduce at once.
 type bucket struct {
 	lo, hi  int // elements
 	blocks  int32
-	missing atomic.Int32 // blocks that lack a microbatch
+	missing atomic.Int32 // blocks still missing a microbatch
 }
 
-// A bucket has at least minBucketBlocks blocks, so that frames are not too small, and there are
-// at most maxBuckets, so that large models don't cause too many calls. With fewer ones a bucket of
-// a large model would have left the second-level cache before it is sent.
+// A bucket has at least minBucketBlocks blocks, so that frames are not too small, and there are at most maxBuckets, so that large models
+// don't cause too many calls. With fewer buckets, those of a large model would be evicted from the L2 cache before they are sent.
 const (
 	minBucketBlocks = 4
 	maxBuckets      = 1024
@@ -94,18 +93,17 @@ func NewEngine(t *Task, n int) *Engine {
 
 func (e *Engine) bucketLen() int { return bucketLen(e.grad.Blocks()) }
 
-// bucketLen returns the number of blocks in a bucket, for a gradient of so many blocks. The last
-// bucket may have fewer.
+// bucketLen returns the number of blocks per bucket for a gradient of the given size. The last bucket may have fewer.
 func bucketLen(blocks int) int { return max(minBucketBlocks, (blocks+maxBuckets-1)/maxBuckets) }
 
-// Sums is the memory of an engine that an all-reduce uses while the attempt is still computed.
+// Sums holds the buffers of an engine that an all-reduce uses while the attempt is still being computed.
 type Sums struct {
-	Grad *exact.Sum
-	Mean []float32 // for the mean gradient
+	Grad *exact.Sum // the gradient sum of this rank
+	Mean []float32  // receives the mean gradient
 }
 
-// Sums returns the engine's memory for sums. From the first call on, the mean gradient has
-// memory of its own, so that it can arrive before the workers have finished.
+// Sums returns the engine's buffers. The first call allocates a separate one for the mean gradient, so that it can arrive before the
+// workers have finished.
 func (e *Engine) Sums() Sums {
 	if e.mean == nil {
 		e.mean = pages.Float32s(SumLen(e.task))
@@ -113,7 +111,7 @@ func (e *Engine) Sums() Sums {
 	return Sums{e.grad, e.mean}
 }
 
-// SetClock makes the engine measure its times, which are 0 without a clock.
+// SetClock enables timing. Without a clock, the engine reports durations of 0.
 func (e *Engine) SetClock(now func() time.Duration) {
 	for _, w := range e.workers {
 		w.now = now
@@ -129,7 +127,7 @@ func (e *Engine) WorkDone() (sum uint64) {
 	return sum
 }
 
-// WaitingFor returns what a worker is waiting for, as a sentence, "" if none is waiting.
+// WaitingFor describes what a worker is blocked on, as a sentence. It returns "" if none is blocked.
 func (e *Engine) WaitingFor() string {
 	for _, w := range e.workers {
 		if w.loading.Load() {
@@ -147,8 +145,7 @@ func (e *Engine) totalLoadTime() (sum time.Duration) {
 	return sum
 }
 
-// RoundTime returns the time spent rounding gradients to their grids and adding them, summed
-// over the workers.
+// RoundTime returns the time spent converting gradients to fixed point and adding them, summed over the workers.
 func (e *Engine) RoundTime() (sum time.Duration) {
 	for _, w := range e.workers {
 		sum += time.Duration(w.roundTime.Load())
@@ -166,8 +163,8 @@ func (e *Engine) totalReadTime() (sum time.Duration) {
 	return sum
 }
 
-// begin empties the sums for an attempt, of which this rank computes so many microbatches. If
-// ready is not nil, a worker calls it with each range of the gradient's sum that is complete.
+// begin resets the sums for an attempt in which this rank computes the given number of microbatches. If ready is not nil, a worker calls
+// it with each range of the gradient sum that is complete.
 func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
 	if a.Kind == Update {
 		switch {

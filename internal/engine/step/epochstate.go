@@ -8,21 +8,21 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// EpochState is the run as an epoch has left it. A function gets it when the epoch has ended and, if the job validates, was
-// evaluated. Nothing in it may be changed, and Tensors and Predictor are valid only until that function returns.
+// EpochState is the run at the end of an epoch. A callback receives it once the epoch has ended and, if the job has a validation set, has
+// been evaluated. It must not be modified, and the results of Tensors and Predictor are valid only until the callback returns.
 type EpochState struct {
-	report.Epoch // its results
+	report.Epoch // the results of the epoch
 	Task         *Task
 
 	params   []float32 // of the trained part; nil if this process did not have them at the end of the epoch
 	gradient []float32 // mean gradient of the last step; nil if it is unknown
 
 	last      bool      // the run ends with this epoch
-	best      []float32 // parameters that the run then takes back, as params; nil if it doesn't
+	best      []float32 // parameters that early stopping then restores; nil if it restores none
 	bestEpoch int       // their epoch
 }
 
-// NewEpochState returns what is known after an epoch. s is the state that it has left, gradient is of EpochGradient. Both may be nil.
+// NewEpochState returns the EpochState of epoch e. s is the state after it, and gradient comes from EpochGradient.Of. Both may be nil.
 func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochState {
 	state := EpochState{Epoch: e, Task: t, gradient: gradient}
 	if s != nil {
@@ -37,20 +37,20 @@ func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochS
 // Last reports whether the run ends with this epoch, as far as this process knows.
 func (e EpochState) Last() bool { return e.last }
 
-// Restored returns the model that the run ends with and its epoch, if early stopping takes that back after this epoch. Else m is nil.
+// Restored returns the final model and its epoch if early stopping restores the best weights after this epoch. Otherwise m is nil.
 func (e EpochState) Restored() (m *inference.Predictor, epoch int) {
 	return e.predictor(e.best), e.bestEpoch
 }
 
-// EpochTensor holds some parameters of a layer.
+// EpochTensor is one parameter tensor of a layer.
 type EpochTensor struct {
 	Layer string    // such as "dense_1"
 	Name  string    // such as "kernel", or "forward_lstm/kernel" in a bidirectional layer
 	Shape []int     // Data and Gradient are row-major
 	Data  []float32 // at the end of the epoch
 
-	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil for what does not learn
-	// by gradients, if that step was skipped, in rounds of local steps, and if this process was not there yet.
+	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil for frozen tensors and batch
+	// statistics, if that step was skipped, in rounds of local steps, and if this process joined after that step.
 	Gradient []float32
 }
 
@@ -77,8 +77,7 @@ func epochTensors(m *nn.Model, params, gradient []float32) (all []EpochTensor) {
 	return all
 }
 
-// Predictor returns the model with the parameters of the end of the epoch, which it shares. It is nil if only the results of the
-// epoch are known.
+// Predictor returns the model at the end of the epoch, without copying its parameters. It is nil if only the results of the epoch are known.
 func (e EpochState) Predictor() *inference.Predictor { return e.predictor(e.params) }
 
 func (e EpochState) predictor(params []float32) *inference.Predictor {
@@ -88,7 +87,7 @@ func (e EpochState) predictor(params []float32) *inference.Predictor {
 	return inference.OfTask(&e.Task.Task, e.Task.WholeParams(params))
 }
 
-// EpochMemory is memory for a copy of an EpochState, which outlives the state that it was taken of.
+// EpochMemory holds reusable buffers for a copy of an EpochState that outlives the training state.
 type EpochMemory struct{ params, gradient, best []float32 }
 
 // Copy returns a copy of e. It is valid until the next call.
@@ -99,7 +98,7 @@ func (m *EpochMemory) Copy(e EpochState, parallel ParallelFor) EpochState {
 	return e
 }
 
-// copyInto returns a copy of src in memory, which it allocates if there is none. It is nil if src is.
+// copyInto copies src to *memory, which it allocates if needed, and returns the copy. It returns nil if src is nil.
 func copyInto(memory *[]float32, src []float32, parallel ParallelFor) []float32 {
 	if src == nil {
 		return nil
@@ -111,15 +110,15 @@ func copyInto(memory *[]float32, src []float32, parallel ParallelFor) []float32 
 	return *memory
 }
 
-// EpochGradient keeps the mean gradient of an epoch's last step until the epoch is evaluated. nil keeps nothing.
+// EpochGradient keeps the mean gradient of an epoch's last step until the epoch is evaluated. A nil EpochGradient keeps nothing.
 type EpochGradient struct {
-	Off    bool // it keeps nothing
+	Off    bool // keep nothing
 	memory []float32
 	mean   []float32 // nil if the step was skipped
 	step   uint64    // number of steps done after it; 0 before the first
 }
 
-// Keep copies the mean gradient of a successful attempt if that is the last step of an epoch, before Commit uses up its memory.
+// Keep copies the mean gradient of a successful attempt if it is the last step of an epoch. Call it before Commit, which overwrites mean.
 func (g *EpochGradient) Keep(t *Task, a *Attempt, skipped bool, mean []float32, parallel ParallelFor) {
 	if _, inRounds := t.scheme.(*rounds); g == nil || g.Off || inRounds || a.Kind != Update || (a.Step+1)%t.StepsPerEpoch() != 0 {
 		return
@@ -138,8 +137,8 @@ func (g *EpochGradient) Of(s *State) []float32 {
 	return g.mean
 }
 
-// EpochComplete returns the epoch that the last state change has completed, with its evaluation if the task has any. It is nil if
-// there is none. k is that change's kind, s the state after it.
+// EpochComplete returns the epoch that the last state change completed, including its evaluation if the task has a validation set, or
+// nil. k is the kind of that change, s the state after it.
 func EpochComplete(t *Task, s *State, k Kind) *report.Epoch {
 	if k != Evaluate && t.Validation != nil {
 		return nil

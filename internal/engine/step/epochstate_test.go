@@ -47,7 +47,7 @@ func TestEpochStatesHaveTheGradientOfTheLastStep(t *testing.T) {
 	}
 }
 
-// An epoch of three steps ends within a pass through the data, and the next one goes on from there.
+// An epoch of three steps ends within a pass through the data, and the next one continues from there.
 func TestEpochsOfAnyLengthHaveTheSameSteps(t *testing.T) {
 	t.Parallel()
 	trained := func(epochs, stepsPerEpoch, wantSteps int) []float32 {
@@ -78,7 +78,7 @@ func TestEpochsOfAnyLengthHaveTheSameSteps(t *testing.T) {
 
 func TestAnEpochStatePredictsAsItsCheckpoint(t *testing.T) {
 	t.Parallel()
-	for name, task := range map[string]*Task{"whole": simTask(t), "with frozen first layers": frontTask(t)} {
+	for name, task := range map[string]*Task{"whole": simTask(t), "with frozen first layers": backboneTask(t)} {
 		t.Run(name, func(t *testing.T) {
 			task.Job.EarlyStopping = nil // so that the last epoch has the final weights
 			x, _ := inputs(t, task.Test)

@@ -13,15 +13,14 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// Evaluate returns the loss and the metrics of weights (as LoadModel returns them) on a data set: Test,
-// Validation, Train or another one with samples of the same shape. The result doesn't depend on
-// the number of cores. All of them are used, and the data are read twice, the first time to find
-// the exponents of the sums.
+// Evaluate returns the loss and the metrics of the weights params (see LoadModel) on a dataset: Test, Validation, Train or any other with
+// samples of the same shape. It uses all cores, and the result doesn't depend on their number. It reads the dataset twice, first to find
+// the exponents of the fixed-point sums.
 func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Dataset) (*Evaluation, error) {
 	if err := t.checkShapes(data); err != nil {
 		return nil, err
 	}
-	e := t.undivided()
+	e := t.withoutBackbone()
 	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: data.Len(), Micro: t.Plan.Micro}
 	threads := runtime.GOMAXPROCS(0)
 	p := newPool(NewEngine(e, min(threads, e.EvalPlan.Microbatches())), team.Config{Threads: threads})
@@ -41,16 +40,15 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 	}
 }
 
-// checkShapes returns an error if the model can't take the samples of a data set. Labels are
-// checked when they are read.
+// checkShapes returns an error if a dataset is empty or its shapes don't match the model. Label values are checked when they are read.
 func (t *Task) checkShapes(data dataset.Dataset) error {
 	got, want := data.Info(), t.Train.Info()
 	if !slices.Equal(got.Input, want.Input) || got.Target != want.Target || got.Sequence != want.Sequence {
-		return fmt.Errorf("data set %s has samples of shape %v and labels of %d values; the model takes %v and %d",
+		return fmt.Errorf("dataset %s has input shape %v and label size %d, but the model expects %v and %d",
 			got.Name, got.Input, got.Target, want.Input, want.Target)
 	}
 	if data.Len() == 0 {
-		return fmt.Errorf("data set %s has no samples", got.Name)
+		return fmt.Errorf("dataset %s has no samples", got.Name)
 	}
 	return nil
 }
@@ -67,16 +65,16 @@ func splitNonFinite(all []int16) (seen []int16, bad []bool) {
 	return seen, bad
 }
 
-// undivided returns the task with a trained part that takes samples of the data, and parameters of the whole model.
-func (t *Task) undivided() *Task {
+// withoutBackbone returns a copy of the task whose trained part is the whole model.
+func (t *Task) withoutBackbone() *Task {
 	whole := *t
 	whole.Backbone, whole.Trained = nil, t.Model
 	return &whole
 }
 
-// Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen], as
-// Keras' predict does. params are weights as LoadModel returns them. It uses all cores. The error names a
-// sample that the model can't take. It is an error if params or x have another length.
+// Predict returns the model's outputs [n, Model.OutputLen] for the samples x [n, Model.InputLen], like Keras' predict. params holds the
+// weights (see LoadModel). It uses all cores. It fails if params or x has the wrong length, or if a sample is invalid; the error names
+// that sample.
 func (t *Task) Predict(ctx context.Context, params, x []float32) ([]float32, error) {
 	return inference.OfTask(&t.Task, params).Predict(ctx, x)
 }

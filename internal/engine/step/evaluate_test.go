@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// inputs returns all x and y of a data set.
+// inputs returns all x and y of a dataset.
 func inputs(t testing.TB, d dataset.Dataset) (x, y []float32) {
 	t.Helper()
 	info := d.Info()
@@ -99,14 +99,14 @@ func TestEvaluationOfNonFiniteLosses(t *testing.T) {
 	}
 }
 
-func TestEvaluationRefusesDataOfAnotherShape(t *testing.T) {
+func TestEvaluationRejectsDataOfAnotherShape(t *testing.T) {
 	task := simTask(t)
 	_, other, err := (&dataset.Synthetic{Samples: 9, TestSamples: 9, Features: 5, Classes: 3, Seed: 5}).Generate()
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = task.Evaluate(t.Context(), task.Start().params, other)
-	want := "data set synthetic has samples of shape [5] and labels of 1 values; the model takes [6] and 1"
+	want := "dataset synthetic has input shape [5] and label size 1, but the model expects [6] and 1"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -146,7 +146,7 @@ func TestPredictionDependsOnItsSampleOnly(t *testing.T) {
 	}
 }
 
-func TestPredictorNeedsNoDataSet(t *testing.T) {
+func TestPredictorNeedsNoDataset(t *testing.T) {
 	for _, loss := range []string{"sparse_categorical_crossentropy", "categorical_crossentropy", "binary_crossentropy", "mean_squared_error"} {
 		t.Run(loss, func(t *testing.T) {
 			task := taskWithLoss(t, loss)
@@ -198,16 +198,4 @@ func taskWithLoss(t *testing.T, loss string) *Task {
 		t.Fatal(err)
 	}
 	return task
-}
-
-func TestOpenDataNamesTheLineOfTheJob(t *testing.T) {
-	j, err := job.Parse("job.yaml", []byte("name: x\ndata: {idx: {train_images: no-such, train_labels: file}}\n"+
-		"model: [flatten, {dense: {units: 10, activation: softmax}}]\nloss: sparse_categorical_crossentropy\noptimizer: adam\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, _, err = task.OpenData(t.Context(), j, dataset.Env{})
-	if e := (*job.Error)(nil); !errors.As(err, &e) || e.Line != 2 || e.Field != "data" {
-		t.Errorf("got %v", err)
-	}
 }

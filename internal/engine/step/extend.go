@@ -2,19 +2,15 @@ package step
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
-// A run can go on after its end: with more epochs, or with more patience before early stopping. Both
-// fields decide nothing but when a run ends, so the longer run goes through the states of the shorter
-// one. Only what the shorter one did to end has to be undone.
+// A finished run can be extended with more epochs or more early stopping patience. These fields only decide when a run ends, so the longer
+// run passes through the same states as the shorter one. Only the shorter run's final state changes have to be undone.
 
-// restore exchanges the weights of the last epoch for those of the best. State.best then has the
-// last ones, from which the run can go on. Runs of the released numerics don't keep them.
+// restore swaps the weights of the last epoch with those of the best. State.best then holds the last ones, from which the run can resume.
 func (t *Task) restore(s *State) {
 	if !t.keepsLast() {
 		copy(s.params, s.best)
@@ -25,15 +21,13 @@ func (t *Task) restore(s *State) {
 	}
 }
 
-func (t *Task) keepsLast() bool { return numerics.Of(t.Job.Numerics) != numerics.Released }
-
-// restored reports whether the weights are those of an epoch before the last.
+// restored reports whether the weights of an earlier epoch have been restored.
 func (s *State) restored() bool {
 	return (s.Next == Finish || s.Next == Done) && s.best != nil && s.Stopping.BestEpoch != len(s.History)
 }
 
-// Earlier returns the task of another run that differs from t's at most in when it ends, nil if
-// there is more to it: another job, other data, another start. canonical is the job of that run.
+// Earlier returns the task of the run with the given fingerprint and canonical job, if that run differs from t's only in when it ends. It
+// returns nil if anything else differs in job, data or initial state.
 func (t *Task) Earlier(run [32]byte, canonical []byte) *Task {
 	j := *t.Job
 	j.Maths = j.EndingAs(canonical)
@@ -48,24 +42,21 @@ func (t *Task) Earlier(run [32]byte, canonical []byte) *Task {
 	return &e
 }
 
-// ErrLastLost is the error of GoOn for a finished state that has only the weights of the best epoch.
-var ErrLastLost = errors.New("it has the weights of the best epoch, not those of the last, from which training would go on")
-
-// PastEndError is the error of GoOn for a state that the other run never has, since it ends before.
+// PastEndError is returned by GoOn for a state that lies beyond the end of the new run.
 type PastEndError struct {
-	Done  int  // epochs that the state has behind it
-	End   int  // epoch after which the run ends
-	Early bool // by early stopping
+	Done  int  // epochs that the state has completed
+	End   int  // epoch after which the new run ends
+	Early bool // it ends by early stopping
 }
 
 func (e *PastEndError) Error() string {
 	if e.Early {
-		return fmt.Sprintf("%d epochs are done, but with this patience early stopping ends the run after epoch %d", e.Done, e.End)
+		return fmt.Sprintf("%d epochs are complete, but with this patience early stopping ends the run after epoch %d", e.Done, e.End)
 	}
-	return fmt.Sprintf("%d epochs are done, but the job has only %d", e.Done, e.End)
+	return fmt.Sprintf("%d epochs are complete, but the job has only %d", e.Done, e.End)
 }
 
-// GoOn returns the state in a checkpoint of an earlier run, see Earlier, as a state of this one.
+// GoOn converts a checkpoint of an earlier run (see Earlier) to a state from which this run resumes.
 func (t *Task) GoOn(earlier *Task, snap *checkpoint.Snapshot) (*State, error) {
 	s, err := FromSnapshot(earlier, snap)
 	if err != nil {
@@ -74,11 +65,11 @@ func (t *Task) GoOn(earlier *Task, snap *checkpoint.Snapshot) (*State, error) {
 	if err := earlier.undoEnd(s); err != nil {
 		return nil, err
 	}
-	if err := t.checkBefore(s); err != nil {
+	if err := t.checkReaches(s); err != nil {
 		return nil, err
 	}
 	if s.betweenEpochs() {
-		t.endOrGoOn(s)
+		t.endOrContinue(s)
 	}
 	return s, nil
 }
@@ -89,7 +80,7 @@ func (s *State) betweenEpochs() bool {
 	return n > 0 && s.Next != Evaluate && s.Step == s.History[n-1].Step
 }
 
-// undoEnd takes back what has happened since the decision to end, if the run has ended.
+// undoEnd reverts the state changes that ended the run, if it has ended.
 func (t *Task) undoEnd(s *State) error {
 	if s.restored() {
 		if !t.keepsLast() {
@@ -105,8 +96,8 @@ func (t *Task) undoEnd(s *State) error {
 	return nil
 }
 
-// checkBefore returns an error if the run ends before state s, or passes over it in a round.
-func (t *Task) checkBefore(s *State) error {
+// checkReaches returns an error if the run ends before state s, or skips it within a round.
+func (t *Task) checkReaches(s *State) error {
 	done := len(s.History)
 	decided := s.History
 	if s.Next == Evaluate {

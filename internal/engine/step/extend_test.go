@@ -52,7 +52,7 @@ func statesOf(t *testing.T, task *Task) (all []*checkpoint.Snapshot) {
 }
 
 // Each state of a run is a state of the run with another end, as long as that has not ended.
-func TestARunGoesOnWithAnotherEnd(t *testing.T) {
+func TestARunResumesWithADifferentEnd(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		version   int
@@ -77,7 +77,7 @@ func TestARunGoesOnWithAnotherEnd(t *testing.T) {
 				t.Fatal("the runs count as different")
 			}
 			want := statesOf(t, is)
-			at := -1 // the newest version that goes on
+			at := -1 // the newest version that can be resumed
 			for _, snap := range statesOf(t, was) {
 				s, err := is.GoOn(earlier, snap)
 				var past *PastEndError
@@ -95,9 +95,9 @@ func TestARunGoesOnWithAnotherEnd(t *testing.T) {
 					at = int(s.Transition)
 				}
 			}
-			// All that both runs have is used, and a longer run goes on from the end of the shorter one.
+			// All that both runs have is used, and a longer run resumes from the end of the shorter one.
 			if both := min(len(want), len(statesOf(t, was))) - 3; at < both {
-				t.Errorf("the newest version that goes on is %d, want %d", at, both)
+				t.Errorf("the newest version that can be resumed is %d, want %d", at, both)
 			}
 		})
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // With all samples in each step their order doesn't matter, so a fork with the same job has to move the
-// weights as the run would that goes on.
-func TestAForkGoesOnWithTheOptimizersMemory(t *testing.T) {
+// weights exactly as the continued run would.
+func TestAForkInheritsTheOptimizerState(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{numerics.Newest, numerics.Released} {
 		j, train, test, err := testjobs.Small()
@@ -40,7 +40,7 @@ func TestAForkGoesOnWithTheOptimizersMemory(t *testing.T) {
 			t.Errorf("numerics %d: after ten steps a weight of the fork is %v off, of a movement of %v", version, off, moved)
 		}
 
-		// A fork of a fork counts on, and the starting state alone gives the same run.
+		// A fork of a fork continues the step count, and the initial state alone gives the same run.
 		again, err := Fork(j, train, test, on[10])
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +50,7 @@ func TestAForkGoesOnWithTheOptimizersMemory(t *testing.T) {
 		}
 		resumed, err := Fork(j, train, test, again.ForkStart())
 		if err != nil || resumed.Trajectory != again.Trajectory {
-			t.Errorf("numerics %d: the fork is another run when it starts from its own starting state (%v)", version, err)
+			t.Errorf("numerics %d: the fork is another run when it starts from its own initial state (%v)", version, err)
 		}
 	}
 }

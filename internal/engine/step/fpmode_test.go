@@ -9,11 +9,11 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/fpmode"
 )
 
-func TestTrainingRefusesASpoiledFloatingPointUnit(t *testing.T) {
+func TestTrainingRejectsANonDefaultFloatingPointMode(t *testing.T) {
 	task := simTask(t)
-	for what, spoiled := range map[string]func(func()){"flushed": fpmode.Flushed, "rounded down": fpmode.RoundedDown} {
+	for what, inMode := range map[string]func(func()){"flushed": fpmode.Flushed, "rounded down": fpmode.RoundedDown} {
 		var err error
-		spoiled(func() { _, err = Fit(context.Background(), task, 1, nil) })
+		inMode(func() { _, err = Fit(context.Background(), task, 1, nil) })
 		if err == nil {
 			t.Errorf("%s: Fit returns no error", what)
 		}

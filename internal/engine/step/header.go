@@ -11,8 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// header is what each rank sends to all others with every all-reduce: what they must know before
-// they may believe the total and apply it.
+// header is what each rank sends to all others with every all-reduce. They need it to validate the total before applying it.
 type header struct {
 	Transition    uint64
 	Retries       uint8
@@ -22,28 +21,29 @@ type header struct {
 	IDSum         uint64    // of shard.Mix(id), mod 2^64
 	Watch         uint64    // Checksums of the state before the change
 	Audit         uint64    // likewise; 0 without an audit
-	Nanos         uint64    // time that the rank computed
-	Threads       uint64    // that it used
+	Nanos         uint64    // compute time of the rank
+	Threads       uint64    // threads that it used
 	GradSum       uint64    // of the rank's integers, mod 2^64, before the all-reduce
-	AuditNanos    uint64    // time that the rank's last audit took
-	CheckedAt     [2]uint64 // microbatches whose digests follow, counted from 1; 0 is none
+	AuditNanos    uint64    // duration of the rank's last audit
+	CheckedAt     [2]uint64 // microbatches whose digests follow, 1-based; 0 is none
 	CheckedDigest [2]uint64
 	GradSeen      []int16   // largest exponent in the gradient of each tensor
 	ScalarSeen    []int16   // likewise of the loss and of each metric
 	Scalars       []float64 // sums of loss and metrics, as integers on their grids
 }
 
+// The flags of a header.
 const (
 	FlagStop     = 1 << iota // the group ends after this all-reduce
 	FlagLeave                // and the sender leaves
 	FlagAudit                // all ranks audit the state at the next all-reduce: the sender will write it
-	flagOverflow             // CheckedAt[0] is the microbatch of the attempt that exceeds its grids the most
+	flagOverflow             // CheckedAt[0] is the rank's microbatch with the largest overflow
 )
 
 var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Farewell: 5}
 
-// EncodeHeader returns the header of this rank's contribution to an attempt. nanos is the time
-// that the rank computed, auditNanos that of its last audit.
+// EncodeHeader returns the header of this rank's contribution to an attempt. nanos is the rank's compute time, auditNanos the duration of
+// its last audit.
 func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, nanos, auditNanos uint64) []byte {
 	h := header{
 		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
@@ -79,7 +79,7 @@ func (t *Task) headerLen(k Kind) int {
 	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + 8*t.numSums(k)
 }
 
-// fixed lists the numbers of 64 bits at the beginning of an encoded header.
+// fixed lists the 64-bit fields at the start of an encoded header.
 func (h *header) fixed() [13]*uint64 {
 	return [...]*uint64{
 		&h.Transition, &h.Count, &h.IDSum, &h.Watch, &h.Audit, &h.Nanos, &h.Threads, &h.GradSum, &h.AuditNanos,
@@ -103,7 +103,7 @@ func (h *header) append(b []byte) []byte {
 	return b
 }
 
-// parse reads a header with so many tensors, metrics (the loss included) and sums of metrics.
+// parse decodes a header with the given numbers of tensors, metrics (including the loss) and metric sums.
 func (h *header) parse(b []byte, tensors, metrics, sums int) error {
 	if want := headerFixed + 2*tensors + 2*metrics + 8*sums; len(b) != want {
 		return fmt.Errorf("a header of %d bytes, want %d", len(b), want)
@@ -130,7 +130,7 @@ func parseExps(b []byte, n int) (exps []int16, rest []byte) {
 	return exps, b[2*n:]
 }
 
-// HeaderWatchSum returns header.Watch of a header that parse has accepted.
+// HeaderWatchSum returns the sender's WatchSum from a header that Judge has accepted.
 func HeaderWatchSum(b []byte) uint64 { return binary.LittleEndian.Uint64(b[3+3*8:]) }
 
 // HeaderGradSum returns the sum of a rank's integers from a header that Judge has accepted.
@@ -146,7 +146,7 @@ func (h *header) claims(rank int) (all []claim) {
 	return all
 }
 
-// overflowClaim returns the digest of the microbatch that exceeds its grids the most.
+// overflowClaim returns the digest of the rank's microbatch with the largest overflow.
 func (h *header) overflowClaim(rank int) (c claim, reported bool) {
 	if h.Flags&flagOverflow == 0 || h.CheckedAt[0] == 0 {
 		return claim{}, false
@@ -161,9 +161,9 @@ func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	return c
 }
 
-// PrepareAllReduce sets the vectors of op for an update: it adds up s.Grad over all ranks and
-// leaves the mean in s.Mean, quantized if the job has sync. The divisor follows from the plan, so that a
-// total can be divided before all headers are there: if ranks loaded other samples, Judge ends the run.
+// PrepareAllReduce sets up op for an update: it sums s.Grad over all ranks and writes the mean to s.Mean, quantized if the job has sync.
+// The divisor follows from the plan, so that a total can be divided before all headers have arrived. If the ranks loaded different
+// samples, Judge ends the run.
 func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
 	prepareMean(t, op, a, s, t.scheme.divisor(t, a.Step))
 	if !t.hasVirtualWorkers(a) {
@@ -178,18 +178,17 @@ func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
 	}
 }
 
-// prepareMean makes op add up s.Grad and divide the total. If the engine has made the mean already, which is in s.Mean then, the op
-// has nothing to do.
+// prepareMean makes op sum s.Grad and divide the total. If the engine has already computed the mean into s.Mean, the op does nothing.
 func prepareMean(t *Task, op *allreduce.Op, a *Attempt, s Sums, divisor float64) {
 	op.Eager = true
 	op.Vec, op.Out = s.Grad.Memory(), s.Mean
-	if a.Alone && s.Grad.Direct() { // an Open op starts before the engine has emptied the sum of the last attempt
+	if a.Alone && s.Grad.Direct() { // an Open op starts before the engine has reset the sum of the previous attempt
 		sum := s.Grad.Ints()
 		op.Finish = func(lo, _ int, _ []float64, _ [][]byte, _ []float32) uint64 {
 			if lo > 0 {
 				return 0
 			}
-			return sum // of all elements; no total was in memory that a flipped bit could have changed since
+			return sum // of all elements; no total was stored, so no bit flip can have changed one
 		}
 		return
 	}

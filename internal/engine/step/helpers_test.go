@@ -29,3 +29,13 @@ func (s *State) clone() *State {
 	}
 	return c
 }
+
+func must[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}

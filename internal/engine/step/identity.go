@@ -13,16 +13,15 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Identity holds the inputs of a run fingerprint, so that two nodes whose fingerprints
-// differ can say why. Nodes send it as JSON.
+// Identity holds the inputs of a run fingerprint, so that two nodes with different fingerprints can report why. Nodes send it as JSON.
 type Identity struct {
-	Numerics int
-	Job      []byte // canonical, see job.Job.Canonical
-	Data     [32]byte
-	Outline  dataset.Outline // of the data: number of samples, classes, first samples, ...
-	Meaning  [32]byte        // SHA-256 of the preprocessing and the names of the classes
-	Start    [32]byte        // digest of the starting state
-	Origin   Origin          `json:",omitempty"` // of the starting state; empty from a release that can't adopt a fork
+	Numerics int             // the numerics version
+	Job      []byte          // see job.Job.Canonical
+	Data     [32]byte        // fingerprint of the training and validation sets
+	Outline  dataset.Outline // summary of the data: number of samples, classes, first samples, ...
+	Meaning  [32]byte        // SHA-256 of the preprocessing and the class names
+	Start    [32]byte        // digest of the initial state
+	Origin   Origin          `json:",omitempty"` // of the initial state; empty from a release that can't adopt a fork
 }
 
 // Identity returns the inputs of the task's run fingerprint.
@@ -44,7 +43,7 @@ func (id Identity) Fingerprint() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// Origin says where a starting state comes from.
+// Origin is the source of an initial state: random initialization or a checkpoint.
 type Origin string
 
 const (
@@ -59,13 +58,13 @@ func (t *Task) origin() Origin {
 	return initialized
 }
 
-// MayAdopt reports whether this run, if it has not begun, could be the other one: that is a fork, and this one differs in
-// nothing but that.
+// MayAdopt reports whether this run, if it has not started yet, may adopt the initial state of fork. That must be a forked run, and this
+// one must differ from it only in not being forked.
 func (id Identity) MayAdopt(fork Identity) bool {
 	return fork.Origin == forked && id.Origin == initialized && id.Numerics == fork.Numerics && bytes.Equal(id.Job, fork.Job) && id.Data == fork.Data && id.Meaning == fork.Meaning
 }
 
-// Differences lists what differs between two runs, for people. here and there name the two nodes.
+// Differences describes for the user how two runs differ. here and there are the names of the two nodes.
 func (id Identity) Differences(here, there string, other Identity) []string {
 	var diff []string
 	if id.Numerics != other.Numerics {
@@ -73,7 +72,7 @@ func (id Identity) Differences(here, there string, other Identity) []string {
 		if id.Numerics < other.Numerics {
 			older = here
 		}
-		diff = append(diff, fmt.Sprintf("numerics: version %d on %s, %d on %s (the run of %s was begun by an older release of dlnode)", id.Numerics, here, other.Numerics, there, older))
+		diff = append(diff, fmt.Sprintf("numerics: version %d on %s, %d on %s (the run on %s was started by an older release of dlnode)", id.Numerics, here, other.Numerics, there, older))
 	}
 	for _, d := range job.Diff(id.Job, other.Job) {
 		if !strings.HasPrefix(d, "numerics: ") {
@@ -84,22 +83,22 @@ func (id Identity) Differences(here, there string, other Identity) []string {
 		diff = append(diff, id.Outline.Differences(here, there, other.Outline)...)
 	}
 	if id.Meaning != other.Meaning {
-		diff = append(diff, fmt.Sprintf("data: names of classes, or how raw input becomes numbers: %x on %s, %x on %s", id.Meaning[:4], here, other.Meaning[:4], there))
+		diff = append(diff, fmt.Sprintf("data: class names or input preprocessing: %x on %s, %x on %s", id.Meaning[:4], here, other.Meaning[:4], there))
 	}
 	if len(diff) == 0 && id.Start != other.Start {
 		diff = append(diff, differentStart(id.Job))
 	}
 	if len(diff) == 0 {
-		diff = append(diff, "starting state: the weights differ")
+		diff = append(diff, "initial state: the weights differ")
 	}
 	return diff
 }
 
-// differentStart says why two runs of a job start from other states.
+// differentStart explains why two runs of one job have different initial states.
 func differentStart(canonical []byte) string {
 	var j struct{ Weights *struct{} }
 	if json.Unmarshal(canonical, &j) == nil && j.Weights != nil {
-		return "starting state: the files of weights.from have other weights, or one run was forked from a checkpoint"
+		return "initial state: the weights.from files differ, or one run was forked from a checkpoint"
 	}
-	return "starting state: one run was forked from a checkpoint that the other was not"
+	return "initial state: only one run was forked, or the runs were forked from different checkpoints"
 }

@@ -14,14 +14,13 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// Verdict is what follows from the headers of one all-reduce. Every rank computes it from the
-// same headers, so all ranks act alike without a further message. If Retry, Fatal, Faults or
-// OutOfSync is set, the attempt has failed; otherwise Commit applies it.
+// Verdict is the decision on one attempt. Every rank computes it from the same headers, so all ranks agree without a further message. If
+// Retry, Fatal, Faults or OutOfSync is set, the attempt has failed; otherwise Commit applies it.
 type Verdict struct {
 	Retry     *Attempt // the attempt to make instead
 	Fatal     error    // the run ends on all nodes
-	Faults    []Fault  // the group ends, and the others go on without these ranks
-	Rollback  bool     // with Faults: from the last state that was sound
+	Faults    []Fault  // the group ends, and training continues without these ranks
+	Rollback  bool     // with Faults: training continues from the last verified state
 	OutOfSync error    // the ranks are not at the same attempt: the group ends
 
 	Stop  bool  // the group ends after this state change
@@ -33,9 +32,9 @@ type Verdict struct {
 	Count       uint64       // samples
 	GradSum     uint64       // of the ranks' integers, mod 2^64, before the all-reduce
 	Metrics     []float64    // loss and metrics of the step, as Task.Scalars; set by Commit
-	Skip        bool         // the gradient is not finite, and the job says to skip the update
+	Skip        bool         // the gradient is not finite, and the job has on_nonfinite: skip
 	SpotChecked bool         // ranks have computed the same microbatches, with equal results
-	RetryReason string       // of a retry that Attempt.FaultRetries counts
+	RetryReason string       // set for a retry that Attempt.FaultRetries counts
 
 	grad               []int16   // largest exponent seen of each tensor's gradient
 	scalar             []int16   // likewise of the loss and of each metric
@@ -47,11 +46,11 @@ type Verdict struct {
 // Fault is a rank that was proved faulty.
 type Fault struct {
 	Rank     int
-	Evidence string
+	Evidence string // a sentence for the user
 }
 
-// Judge checks the headers of an attempt. ranges is the share of each rank, total the sum mod
-// 2^64 of the integers that the all-reduce has added up.
+// Judge checks the headers of an attempt. ranges holds the share of each rank, and total is the sum mod 2^64 of the integers that the
+// all-reduce produced.
 func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]byte, total uint64) *Verdict {
 	vd := &Verdict{grad: nothingSeen(len(t.windows)), scalar: nothingSeen(len(t.metricsOf(a.Kind))), scalars: make([]float64, t.numSums(a.Kind))}
 	hs := make([]header, len(headers))
@@ -102,7 +101,7 @@ func (vd *Verdict) add(rank int, h *header) {
 	}
 }
 
-// compareReplicas finds the ranks whose state differs from that of most others (I9).
+// compareReplicas finds the ranks whose state differs from the majority's (I9).
 func (t *Task) compareReplicas(a *Attempt, v *view.View, hs []header, vd *Verdict) {
 	if !slices.ContainsFunc(hs, func(h header) bool { return h.Watch != hs[0].Watch || h.Audit != hs[0].Audit }) {
 		return
@@ -121,7 +120,7 @@ func (t *Task) compareReplicas(a *Attempt, v *view.View, hs []header, vd *Verdic
 	}
 }
 
-// checkSamples returns an error if the ranks loaded other samples than planned (I6).
+// checkSamples returns an error if the ranks did not load the planned samples (I6).
 func (t *Task) checkSamples(a *Attempt, v *view.View, ranges []shard.Range, hs []header) error {
 	if a.Kind != Update && a.Kind != Evaluate {
 		return nil
@@ -168,7 +167,7 @@ func (t *Task) describeWrongSamples(a *Attempt, v *view.View, ranges []shard.Ran
 	return text
 }
 
-// listMicrobatches returns all microbatches of some units of an attempt.
+// listMicrobatches returns all microbatches of the given units of an attempt.
 func (t *Task) listMicrobatches(a *Attempt, units shard.Range) (all []microbatch) {
 	add := func(step uint64, r shard.Range) {
 		for mb := r.Lo; mb < r.Hi; mb++ {
@@ -191,7 +190,7 @@ func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verd
 	for rank := range hs {
 		claims := hs[rank].claims(rank)
 		if _, reported := hs[rank].overflowClaim(rank); reported && (a.Kind != Update || t.hasVirtualWorkers(a)) {
-			claims = claims[1:] // the others are of the step before, or of single microbatches
+			claims = claims[1:] // the others refer to the previous step, or to single microbatches
 		}
 		for _, c := range claims {
 			byMicrobatch[c.Microbatch] = append(byMicrobatch[c.Microbatch], c)
@@ -212,9 +211,8 @@ func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verd
 	}
 }
 
-// resolveDispute finds the ranks that computed the disputed microbatch wrong: those whose digest
-// differs from their own of the attempt before, and those that the majority contradicts. now has
-// the new digests of all ranks.
+// resolveDispute finds the ranks that computed the disputed microbatch incorrectly: those that contradict their own digest of the previous
+// attempt, and those that the majority contradicts. now holds the new digests of all ranks.
 func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict) {
 	what := fmt.Sprintf("the gradient of microbatch %d of step %d", a.Dispute.Microbatch, a.SpotCheckStep())
 	if a.Dispute.Kind == Evaluate {
@@ -261,10 +259,9 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 // checkExponents decides whether the sums are exact, must be retried with larger exponents, or
 // are not finite.
 //
-// What an attempt sees is a function of the state and the step, unless a rank computes wrong. One
-// wrong gradient must not enlarge the exponents, which would make the sums coarser, nor end the
-// run. So the retry has to see the same overflow, and all ranks compute the microbatch that
-// caused it.
+// The values that an attempt sees are a function of the state and the step, unless a rank is faulty. One incorrect gradient must neither
+// raise the exponents, which would cost precision, nor end the run. So the retry must see the same overflow, and all ranks compute the
+// microbatch that caused it.
 func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict) {
 	if a.Kind != Update && a.Kind != Evaluate {
 		return
@@ -278,7 +275,7 @@ func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict
 	case a.Overflow != nil && !a.Overflow.sameAs(vd), vd.nonfiniteConfirmed && !badGrad && !badScalar:
 		t.retryForFault(a.retry(), v, vd, "the gradients of two attempts differ")
 	case (badGrad || badScalar) && !vd.nonfiniteConfirmed && (a.NonfiniteRetries == 0 || a.worstOverflow(t, hs) != nil):
-		vd.Retry = a.retry() // let other ranks compute it before it is believed
+		vd.Retry = a.retry() // confirm it on other ranks
 		vd.Retry.NonfiniteRetries++
 		vd.Retry.Dispute = a.worstOverflow(t, hs)
 	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && t.Job.OnNonfinite == "skip":
@@ -302,7 +299,7 @@ func (t *Task) checkGradSum(a *Attempt, v *view.View, vd *Verdict, total uint64)
 	t.retryForFault(a.again(), v, vd, "the sum of the gradients changed during the all-reduce")
 }
 
-// maxFaultRetries is how often in a row an attempt is retried because of a suspected fault.
+// maxFaultRetries is the maximum number of consecutive retries for a suspected fault.
 const maxFaultRetries = 2
 
 // retryForFault sets the attempt to make next, or ends the run if retries haven't helped.
@@ -316,15 +313,17 @@ func (t *Task) retryForFault(next *Attempt, v *view.View, vd *Verdict, why strin
 	vd.Retry, vd.RetryReason = next, why
 }
 
-// FatalError ends the run on every node, because a step has no finite result or the replicas
-// differ. Another start from the same state would end in the same way.
+// FatalError ends the run on every node, because a step has no finite result or the replicas differ. A restart from the same state would
+// fail in the same way.
 type FatalError struct{ Err error }
 
+// Error returns the message of Err.
 func (e *FatalError) Error() string { return e.Err.Error() }
 
+// Unwrap returns Err.
 func (e *FatalError) Unwrap() error { return e.Err }
 
-// AnonymousView returns a view of n members, for Judge where the names are not known.
+// AnonymousView returns a view of n members named by rank, for calling Judge when the node names are unknown.
 func AnonymousView(n int) *view.View {
 	v := &view.View{Members: make([]view.Member, n)}
 	for i := range v.Members {

@@ -19,8 +19,8 @@ type summedMetric struct {
 	lo, hi int // its sums among those of all metrics
 }
 
-// summedMetrics lists the loss, the metrics that are single numbers, in the job's order, and
-// then the confusion matrices, which only evaluations compute. names has those of the numbers.
+// summedMetrics lists the loss, the scalar metrics in the job's order, and then the confusion matrices, which only evaluations compute.
+// names holds the names of the loss and the scalar metrics.
 func summedMetrics(m *nn.Model) (all []summedMetric, names []string) {
 	add := func(metric nn.Metric, index int) {
 		lo := 0
@@ -54,13 +54,13 @@ func (t *Task) metricsOf(k Kind) []summedMetric {
 	return t.metrics[:len(t.scalarNames)]
 }
 
-// numSums returns the number of sums that these have together.
+// numSums returns the total number of sums of metricsOf(k).
 func (t *Task) numSums(k Kind) int {
 	all := t.metricsOf(k)
 	return all[len(all)-1].hi
 }
 
-// newScalars returns these sums, empty, for so many terms.
+// newScalars returns empty sums for metricsOf(k), sized for the given number of terms.
 func (t *Task) newScalars(k Kind, terms int) *exact.Scalars {
 	var widths []int
 	for _, m := range t.metricsOf(k) {
@@ -69,8 +69,7 @@ func (t *Task) newScalars(k Kind, terms int) *exact.Scalars {
 	return exact.NewScalars(widths, terms)
 }
 
-// startExponents returns the exponents of their grids at the start. How large a loss is shows in
-// the first steps; a count is 1 for most samples.
+// startExponents returns the initial exponents for metricsOf(k). Those of means adapt in the first steps; a count is 1 for most samples.
 func (t *Task) startExponents(k Kind) []int16 {
 	all := t.metricsOf(k)
 	exps := exact.StartExponents(len(all))
@@ -82,8 +81,7 @@ func (t *Task) startExponents(k Kind) []int16 {
 	return exps
 }
 
-// sums returns the metric's sums. totals has those of all metrics as integers on their grids; e
-// is the exponent of this metric's grid.
+// sums returns the metric's sums. totals holds those of all metrics in fixed point; e is the exponent of this metric's grid.
 func (m summedMetric) sums(totals []float64, e int16, bits int) []float64 {
 	sums := make([]float64, m.hi-m.lo)
 	for i := range sums {
@@ -92,8 +90,8 @@ func (m summedMetric) sums(totals []float64, e int16, bits int) []float64 {
 	return sums
 }
 
-// inUnits converts the value of a metric to the unit of the column that the model predicts, if the data set has normalized
-// that. The loss stays what training minimizes.
+// inUnits converts the value of a metric to the original units of the target column, if the dataset normalizes it. The loss is not
+// converted: it stays the quantity that training minimizes.
 func (t *Task) inUnits(m summedMetric, value float64) float64 {
 	scale := t.scales[m.metric.Name]
 	for range scale.units {
@@ -102,10 +100,10 @@ func (t *Task) inUnits(m summedMetric, value float64) float64 {
 	return value
 }
 
-// scale is how a metric gets the unit of a column.
+// scale converts a metric to the units of a target column.
 type scale struct {
-	by    float64 // what the numbers to predict were divided by
-	units int     // how many times the metric has their unit: 2 for a squared error
+	by    float64 // the divisor that normalized the target
+	units int     // the power of the target's unit in the metric: 2 for a squared error
 }
 
 // scalesOf returns the scales of a job's metrics by their names.
@@ -123,8 +121,8 @@ func scalesOf(j *job.Job, info dataset.Info) map[string]scale {
 	return all
 }
 
-// scaleOf returns what the numbers in a column to predict were divided by; "" is the only one. With several columns, whose
-// units may differ, that is 1.
+// scaleOf returns the divisor that normalized a target column. "" selects the only target; with several, whose units may differ, the
+// result is 1.
 func scaleOf(info dataset.Info, column string) float64 {
 	p := info.Preprocess
 	if p == nil || p.Table == nil {
@@ -138,8 +136,8 @@ func scaleOf(info dataset.Info, column string) float64 {
 	return 1
 }
 
-// ClassNames returns the names of the classes in the data, which are those of the rows and columns of a confusion matrix. With
-// several outputs they are those of the output that has one.
+// ClassNames returns the class names of the dataset, which label the rows and columns of the confusion matrix. For a model with several
+// outputs, it returns those of the output that has a confusion matrix.
 func (t *Task) ClassNames() []string {
 	info := t.Train.Info()
 	for i, o := range t.Job.Outputs {
@@ -150,8 +148,8 @@ func (t *Task) ClassNames() []string {
 	return info.ClassNames
 }
 
-// addToEpoch adds the loss and the metrics of a step to the sums of its epoch, and sets
-// vd.Metrics. A mean counts as often as the step has samples, so the loss's includes the penalty.
+// addToEpoch adds the loss and the metrics of a step to the sums of its epoch, and sets vd.Metrics. Means are weighted by the step's
+// number of samples, and the loss includes the regularization penalty.
 func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 	bits := exact.Bits(t.maxUpdateSamples())
 	for i, m := range t.metricsOf(Update) {
@@ -183,17 +181,16 @@ func EpochMeans(t *Task, s *State) (values []report.Number) {
 	return values
 }
 
-// Evaluation holds the loss and the metrics of a model on a data set.
+// Evaluation holds the loss and the metrics of a model on a dataset.
 type Evaluation struct {
-	Scalars []float64 // as Task.Scalars; NaN if that of a sample is not finite
+	Scalars []float64 // in the order of Task.Scalars; NaN if the value of any sample is not finite
 	// Confusion is the confusion matrix, if the job has the metric confusion_matrix: row i and
 	// column j count the samples of class i that the model predicted as class j.
 	Confusion [][]uint64
 }
 
-// evaluationOf returns the loss and the metrics of a successful attempt. totals has their sums on
-// their grids, count the number of samples; penalty is added to the loss. bad marks the metrics
-// that are not finite.
+// evaluationOf returns the loss and the metrics of a successful attempt. totals holds their fixed-point sums, count is the number of
+// samples, and penalty is added to the loss. bad marks the metrics that are not finite.
 func (t *Task) evaluationOf(a *Attempt, totals []float64, bits int, count uint64, penalty float64, bad []bool) *Evaluation {
 	e := &Evaluation{}
 	for i, m := range t.metricsOf(Evaluate) {

@@ -3,11 +3,9 @@ package step
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,7 +15,6 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -91,7 +88,7 @@ func (c fitCase) task(t *testing.T) *Task {
 	return task
 }
 
-// The figures of each epoch and the final weights are those of Keras, with sample weights, class
+// The metrics of each epoch and the final weights are those of Keras, with sample weights, class
 // weights and regularizers.
 func TestHistoryMatchesKeras(t *testing.T) {
 	for _, c := range readFits(t) {
@@ -260,7 +257,7 @@ func TestCountsFitTheirFirstGrid(t *testing.T) {
 	}
 }
 
-func TestCountsOfAnEpochAreWholeNumbers(t *testing.T) {
+func TestCountsOfAnEpochAreIntegers(t *testing.T) {
 	task := countsTask(t)
 	f := newSolo(task, task.Start(), 1)
 	defer f.pool.Close()
@@ -377,84 +374,6 @@ func TestMetricsOfNaNOutputs(t *testing.T) {
 	}
 }
 
-func TestNewTaskNamesTheLineOfTheJob(t *testing.T) {
-	for text, want := range map[string]string{
-		"metrics: [accuracy, f1_score]": "j.yaml:8: metrics[1]: metric f1_score: got 3 units, want 1: for several, choose how to average: f1_score_macro, f1_score_micro or f1_score_weighted",
-		"class_weight: [1, 2, 3]":       "j.yaml:8: class_weight: the samples of data set synthetic have weights of their own (want one or the other, as in Keras)",
-	} {
-		j, err := job.Parse("j.yaml", []byte(fmt.Sprintf(`
-data: {synthetic: {samples: 40, features: 4, classes: 3}}
-model:
-  - dense: {units: 3, activation: softmax}
-optimizer: adam
-batch: {global: 8, microbatch: 4}
-loss: sparse_categorical_crossentropy
-%s
-`, text)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		train, _, err := j.Data.(*dataset.Synthetic).Generate()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if train, err = train.Weigh(make([]float32, train.Len())); err != nil {
-			t.Fatal(err)
-		}
-		if _, err = NewTask(j, train, nil); err == nil || err.Error() != want {
-			t.Errorf("got %v,\nwant %s", err, want)
-		}
-	}
-}
-
-// An embedding would leave out a token that it takes for padding.
-func TestPaddingOfAnEmbeddingIsThatOfTheTexts(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"texts/a/1.txt": "one two", "texts/b/1.txt": "two three", "corpus.txt": strings.Repeat("one, two\n", 9),
-		"vocab.txt": "[UNK]\n[CLS]\n[SEP]\n[PAD]\n[MASK]\none\ntwo\nthree\n",
-	} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	const texts, corpus = "text_folder: {path: texts, maxlen: 4, tokenizer: vocab.txt}", "corpus: {path: corpus.txt, sequence_length: 4}"
-	for _, c := range []struct{ data, mask, want string }{
-		{texts, "mask_zero: true, padding_id: 3", ""},
-		{texts, "mask_zero: true", "id 0 is padding, but short texts are filled with id 3 (want padding_id: 3)"},
-		{"text_folder: {path: texts, maxlen: 4}", "mask_zero: true", ""},
-		{"text_folder: {path: texts, maxlen: 4}", "mask_zero: true, padding_id: 1", "(want padding_id: 0)"},
-		{corpus, "mask_zero: false", ""},
-		{corpus, "mask_zero: true", `the token "\n" is left out as padding`},
-		{"corpus: {path: corpus.txt, sequence_length: 4, tokenizer: vocab.txt}", "mask_zero: true, padding_id: 3", ""},
-	} {
-		end := "[global_average_pooling1d: {}, dense: {units: 2, activation: softmax}]"
-		if strings.HasPrefix(c.data, "corpus") {
-			end = "[dense: {units: 20, activation: softmax}]"
-		}
-		j, err := job.Parse("j.yaml", []byte(fmt.Sprintf(`
-data: {%s}
-model: [embedding: {input_dim: 20, output_dim: 2, %s}, %s
-loss: sparse_categorical_crossentropy
-`, c.data, c.mask, end[1:])))
-		if err != nil {
-			t.Fatal(err)
-		}
-		train, test, err := task.OpenData(t.Context(), j, dataset.Env{Dir: dir, CacheDir: t.TempDir()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = NewTask(j, train, test)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s with %s: got %v, want %q", c.data, c.mask, err, c.want)
-		}
-		if err := dataset.Close(train, test); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
 func TestPredictNamesTheInvalidSample(t *testing.T) {
 	for _, f := range testjobs.Whole() {
 		if f.Name != "gru" {
@@ -470,4 +389,21 @@ func TestPredictNamesTheInvalidSample(t *testing.T) {
 		return
 	}
 	t.Fatal("no test job is called gru")
+}
+
+func TestBalancedClassesTrainAsTheirWeightsDo(t *testing.T) {
+	classes := []float32{0, 1, 1, 1, 2, 2, 0, 1} // the last two are for validation
+	data := must(dataset.NewMemory(dataset.Info{Name: "letters", Input: []int{1}, Target: 1, Classes: 3}, nil, make([]float32, len(classes)), classes))(t)
+	train := func(change func(*job.Job)) string {
+		j := job.Default()
+		j.Loss, j.Batch, j.Validation = "sparse_categorical_crossentropy", job.Batch{Global: 2, Microbatch: 2}, &job.Validation{Split: 0.25}
+		j.Model = []job.Section{nn.NewDense(3, "softmax")}
+		change(j)
+		return fmt.Sprint(must(Fit(t.Context(), must(NewTask(j, data, nil))(t), 1, nil))(t).Params)
+	}
+	plain := train(func(*job.Job) {})
+	balanced := train(func(j *job.Job) { j.BalanceClasses = true })
+	if same := train(func(j *job.Job) { j.ClassWeight = []float64{2, 2. / 3, 1} }); balanced != same || balanced == plain {
+		t.Errorf("balanced %s\nweighted %s\nplain    %s", balanced, same, plain)
+	}
 }

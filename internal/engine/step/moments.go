@@ -6,7 +6,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// moments says how Adam's second moments travel in rounds. That of a matrix is replaced by the sums of its rows and columns, as in
+// moments describes how Adam's second moments are sent in rounds. That of a matrix is factored into its row and column sums, as in
 // Adafactor (Shazeer and Stern 2018, section 3):
 //
 //	v[i,j] ≈ rows[i] · columns[j] / Σ rows
@@ -14,11 +14,11 @@ import (
 // These factors follow the parameters in the summed vector.
 type moments []moment
 
-// moment is the second moment of a tensor that learns. Its last axis has the columns.
+// moment is the second moment of a trainable tensor, viewed as a matrix whose columns are the last axis.
 type moment struct {
 	nn.Tensor
-	rows, columns int // rows is 0 for a vector, which travels whole
-	at            int // of the factors in the summed vector: those of the columns, then those of the rows
+	rows, columns int // rows is 0 for a vector, which is not factored
+	at            int // offset of the factors in the summed vector: column sums, then row sums
 }
 
 func momentsOf(m *nn.Model) (all moments) {
@@ -37,7 +37,7 @@ func momentsOf(m *nn.Model) (all moments) {
 	return all
 }
 
-// windows returns the place of each tensor's factors in the summed vector.
+// windows returns the range of each tensor's factors in the summed vector.
 func (all moments) windows() (windows []exact.Window) {
 	for _, m := range all {
 		windows = append(windows, exact.Window{Lo: m.at, Hi: m.at + m.columns + m.rows})
@@ -45,7 +45,7 @@ func (all moments) windows() (windows []exact.Window) {
 	return windows
 }
 
-// of returns the tensor's second moment in a vector of all, and its factors in a summed vector.
+// of returns the tensor's part of second, and its factors in summed.
 func (m *moment) of(second, summed []float32) (v, columns, rows []float32) {
 	return second[m.Off:][:m.Len], summed[m.at:][:m.columns], summed[m.at+m.columns:][:m.rows]
 }

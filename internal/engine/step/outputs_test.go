@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// severalOutputs predicts a number and a class of each row of a table.
+// severalOutputs predicts a numeric and a categorical column of a table.
 const severalOutputs = `
 data: {csv: {path: %s, targets: [price, kind]}}
 model:
@@ -67,14 +67,14 @@ func openOutputs(t *testing.T, text string, args ...any) (*Task, error) {
 	return NewTask(j, train, test)
 }
 
-func TestALossForClassesRefusesNumbersBeforeTheStart(t *testing.T) {
+func TestAClassificationLossRejectsANumericTarget(t *testing.T) {
 	for _, loss := range []string{"sparse_categorical_crossentropy", "binary_crossentropy"} {
 		_, err := openOutputs(t, `
 data: {csv: {path: %s, target: price}}
 model: [{dense: {units: 8, name: trunk}}, {dense: {units: 1, name: amount}}, {dense: {units: 3, activation: softmax, name: sort, inputs: trunk}}]
 outputs: [{layer: amount, loss: mse}, {layer: sort, loss: %s}]
 `, loss)
-		if want := "job.yaml:4: outputs[1].loss: " + loss + " is for classes, but price has numbers"; err == nil || !strings.Contains(err.Error(), want) {
+		if want := "job.yaml:4: outputs[1].loss: " + loss + " is a classification loss, but price is numeric"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

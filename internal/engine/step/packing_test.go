@@ -120,7 +120,7 @@ func whileTraining(t *testing.T, task *Task, steps []uint64, show func(a *Attemp
 	}
 }
 
-// packRing sends an attempt's sums around a ring of so many ranks, in packed segments.
+// packRing sends an attempt's sums around a ring of the given size, in packed segments.
 func packRing(t *testing.T, task *Task, a *Attempt, params []float32, world int) packed {
 	t.Helper()
 	const segment = 32 << 10

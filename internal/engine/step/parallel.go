@@ -1,20 +1,27 @@
 package step
 
-// ParallelFor calls do(0) to do(n-1), each once, and returns when all have returned. It may
-// call them in any order and several at the same time: each writes elements of its own, so
-// the result doesn't depend on that.
+// ParallelFor calls do(0) to do(n-1), each once, and returns when all have returned. The calls may run concurrently and in any order.
+// Each writes its own elements, so the result is deterministic.
 type ParallelFor func(n int, do func(i int))
 
-// Sequential is a ParallelFor that makes one call after the other.
+// Sequential is a ParallelFor that makes the calls in order, in the caller's goroutine.
 func Sequential(n int, do func(i int)) {
 	for i := range n {
 		do(i)
 	}
 }
 
-// pieceLen is the largest number of vector elements that one call of a ParallelFor works on.
-// That takes some ten microseconds.
+// pieceLen is the maximum number of vector elements per call of a ParallelFor: tens of microseconds of work.
 const pieceLen = 1 << 15
+
+// inPieces splits [lo, hi) at the multiples of pieceLen, which are multiples of kernel.QuantizeBlock, and calls do for each part.
+func inPieces(parallel ParallelFor, lo, hi int, do func(lo, hi int)) {
+	if lo >= hi {
+		return
+	}
+	first := lo / pieceLen
+	parallel((hi-1)/pieceLen+1-first, func(i int) { do(max(lo, (first+i)*pieceLen), min(hi, (first+i+1)*pieceLen)) })
+}
 
 // copyVectors copies src to dst, which has vectors of the same lengths.
 func copyVectors(parallel ParallelFor, dst, src [][]float32) {

@@ -10,13 +10,11 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// Pool runs the workers of an Engine on a team of as many threads. A worker that is free takes the
-// next unit of work: which worker computes which one doesn't change the sums. Threads without a unit
-// help the workers that have one, and between computations they run parallel loops (ParallelFor).
+// Pool runs the workers of an Engine, one thread each. An idle worker takes the next unit of work; the assignment doesn't affect the sums.
+// Threads without a unit help the workers that have one, and between computations they run parallel loops (ParallelFor).
 //
-// Each worker has a goroutine that loads the samples of its next microbatch, if that
-// takes long enough: of this attempt or, after the last one, of the next step. For samples in memory
-// it does so only if there is a CPU for it.
+// If loading is slow, a goroutine per worker prefetches its next microbatch: of this attempt or, after the last one, of the next step.
+// Samples in memory are prefetched only if a CPU is spare.
 type Pool struct {
 	engine   *Engine
 	team     *team.Team
@@ -35,9 +33,9 @@ type computation struct {
 	params      []float32
 	lo, hi      int64        // the microbatches of this rank
 	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
-	checks      []int        // spot checks beside them
-	checksBegun atomic.Int32
-	mu          sync.Mutex // of err
+	checks      []int        // spot checks outside these microbatches
+	checksTaken atomic.Int32
+	mu          sync.Mutex // guards err
 	err         error
 	failed      atomic.Bool // err is set
 }
@@ -45,7 +43,7 @@ type computation struct {
 // NewPool starts the threads of an engine. The caller closes the pool.
 func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: len(e.workers)}) }
 
-// newPool is NewPool with a team that has at least a thread for each worker.
+// newPool is like NewPool with a configured team, which must have at least one thread per worker.
 func newPool(e *Engine, c team.Config) *Pool {
 	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, len(e.workers))}
 	for i, w := range e.workers {
@@ -65,21 +63,21 @@ func newPool(e *Engine, c team.Config) *Pool {
 // ParallelFor is a [ParallelFor] on the caller's thread and those of the pool that are free.
 func (p *Pool) ParallelFor(n int, do func(i int)) { p.team.ParallelFor(n, do) }
 
-// Compute starts to compute the microbatches in r. It calls ready as Engine.begin says, and
-// done once, from another goroutine. Only then may the next computation start.
+// Compute starts computing the microbatches in r. It calls ready as described at Engine.begin, and done once, from another goroutine. The
+// next computation must not start before that.
 func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) {
 	p.team.Linger(false) // the goroutine that waits for done needs a CPU, too
 	c, workers := p.begin(ctx, a, r, params, ready)
 	p.started <- func() { done(p.run(c, workers)) }
 }
 
-// computeAndWait is Compute, but returns the contribution. The caller's goroutine is the first thread.
+// computeAndWait is the blocking form of Compute. The caller's goroutine is the first thread.
 func (p *Pool) computeAndWait(ctx context.Context, a *Attempt, r shard.Range, params []float32) (Contribution, error) {
 	p.team.Linger(true)
 	return p.run(p.begin(ctx, a, r, params, nil))
 }
 
-// run has so many workers compute a contribution.
+// run computes a contribution with the given number of workers.
 func (p *Pool) run(c *computation, workers int) (Contribution, error) {
 	p.team.Tasks(workers, func(i int) { p.work(p.engine.workers[i], c) })
 	if c.err != nil {
@@ -116,16 +114,15 @@ func (p *Pool) work(w *worker, c *computation) {
 			break
 		}
 	}
-	for i := int(c.checksBegun.Add(1)) - 1; i < len(c.checks) && !c.failed.Load(); i = int(c.checksBegun.Add(1)) - 1 {
+	for i := int(c.checksTaken.Add(1)) - 1; i < len(c.checks) && !c.failed.Load(); i = int(c.checksTaken.Add(1)) - 1 {
 		if err := w.spotCheck(c.ctx, c.attempt, c.checks[i], c.params); err != nil {
 			c.fail(err)
 		}
 	}
 }
 
-// yieldToSenders lets other goroutines run before this one occupies its processor for some
-// ten milliseconds: above all those that send the end of the last all-reduce, for which the
-// other nodes wait. One may wake another, hence several times.
+// yieldToSenders lets other goroutines run before this one occupies its processor for tens of milliseconds, above all those that send the
+// last frames of the previous all-reduce, which other nodes wait for. It yields several times because one may wake another.
 func yieldToSenders() {
 	for range 4 {
 		runtime.Gosched()
@@ -157,8 +154,8 @@ func (c *computation) takeFree() int64 {
 	return none
 }
 
-// reserveNext reserves a microbatch for worker i, and returns the one to load now: that one,
-// or, if none is left, the one that the worker probably begins the next step with.
+// reserveNext reserves a microbatch for worker i and returns it for prefetching. If none is left, it returns the one that the worker will
+// probably compute first in the next step.
 func (p *Pool) reserveNext(i int, c *computation) microbatch {
 	a, t := c.attempt, p.engine.task
 	if mb := c.takeFree(); mb != none {
@@ -180,7 +177,7 @@ func (c *computation) fail(err error) {
 	c.failed.Store(true)
 }
 
-// Close ends the workers. No computation may be running.
+// Close stops the workers. No computation may be running.
 func (p *Pool) Close() {
 	close(p.started)
 	for _, w := range p.engine.workers {

@@ -9,8 +9,8 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
-// The job has no section data, as one made in Go for data in memory.
-func TestModelsOfDataInMemoryPredictAndRefuseOtherLengths(t *testing.T) {
+// The job has no data section, like one built in Go for an in-memory dataset.
+func TestModelsOfDataInMemoryPredictAndRejectOtherLengths(t *testing.T) {
 	t.Parallel()
 	j, train, _, err := testjobs.Small()
 	if err != nil {
@@ -37,11 +37,11 @@ func TestModelsOfDataInMemoryPredictAndRefuseOtherLengths(t *testing.T) {
 		}
 	}
 	if _, err := task.Predict(t.Context(), params[1:], nil); err == nil {
-		t.Error("parameters of another length are taken")
+		t.Error("parameters of the wrong length were accepted")
 	}
 }
 
-// Memory is used again from batch to batch, and from call to call.
+// Memory is reused from batch to batch, and from call to call.
 func TestSamplesArePredictedTogetherAsAlone(t *testing.T) {
 	t.Parallel()
 	j, train, _, err := testjobs.Small()

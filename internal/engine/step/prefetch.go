@@ -8,25 +8,23 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/team"
 )
 
-// prefetcher loads the next microbatch of a worker in a goroutine of its own (run). The worker
-// calls all other methods. A wrong guess or a failed load costs time and nothing else: the
-// worker then loads what it needs itself.
+// prefetcher loads a worker's next microbatch in its own goroutine (run). The worker calls all other methods. A misprediction or a failed
+// load only costs time: the worker then loads the microbatch itself.
 type prefetcher struct {
 	buffer    *samples
-	loading   microbatch // what was requested and not awaited yet; zero if nothing is
+	loading   microbatch // the pending request; zero if there is none
 	requests  chan microbatch
-	done      chan struct{}   // gets a value after each request
+	done      chan struct{}   // receives a value after each request
 	ctx       context.Context // cancels the current request
 	cancel    context.CancelFunc
-	lastCost  time.Duration // time that the last microbatch took to load, in either goroutine
-	totalCost atomic.Int64  // of all, as a time.Duration
-	minCost   time.Duration // minPrefetchCost, but for tests
-	hasCPU    bool          // no worker needs the CPU that it runs on, so it pays for samples in memory, too
+	lastCost  time.Duration // load time of the last microbatch, in either goroutine
+	totalCost atomic.Int64  // total load time, as a time.Duration
+	minCost   time.Duration // minPrefetchCost, except in tests
+	hasCPU    bool          // a CPU is spare, so prefetching also helps for samples in memory
 }
 
-// minPrefetchCost is the loading time from which on another goroutine should do it. To wake it
-// up, and to have the samples in the cache of another core, costs some tens of microseconds:
-// more than loading a few images that are in memory.
+// minPrefetchCost is the load time above which prefetching helps. Waking a goroutine and having the samples in another core's cache costs
+// tens of microseconds, more than loading a few images from memory.
 const minPrefetchCost = 200 * time.Microsecond
 
 func newPrefetcher(t *Task) *prefetcher {
@@ -46,17 +44,17 @@ func (p *prefetcher) run() {
 
 // load loads a microbatch into s, and measures how long that takes.
 func (p *prefetcher) load(s *samples, mb microbatch) error {
-	begun := time.Now()
+	start := time.Now()
 	err := s.load(mb)
-	p.lastCost = time.Since(begun)
+	p.lastCost = time.Since(start)
 	p.totalCost.Add(int64(p.lastCost))
 	return err
 }
 
-// pays reports whether the next microbatch should be requested. No request may be running.
-func (p *prefetcher) pays() bool { return p.lastCost >= p.minCost }
+// worthwhile reports whether the next microbatch should be prefetched. No request may be running.
+func (p *prefetcher) worthwhile() bool { return p.lastCost >= p.minCost }
 
-// request has a microbatch loaded, unless it is in the buffer already or is none.
+// request starts loading mb, unless it is zero or already in the buffer.
 func (p *prefetcher) request(mb microbatch) {
 	if mb == (microbatch{}) || p.await(nil, mb) {
 		return
@@ -88,8 +86,8 @@ func (p *prefetcher) await(cancelled <-chan struct{}, mb microbatch) bool {
 	return p.buffer.loaded == mb
 }
 
-// hurry is await for a worker with a seat, at which the request gets the help of free threads meanwhile.
-func (p *prefetcher) hurry(seat *team.Seat, cancelled <-chan struct{}, mb microbatch) bool {
+// awaitWithHelp is like await, but lets idle threads help with the request through the worker's seat.
+func (p *prefetcher) awaitWithHelp(seat *team.Seat, cancelled <-chan struct{}, mb microbatch) bool {
 	p.buffer.helpers.Store(seat)
 	defer p.buffer.helpers.Store(nil)
 	return p.await(cancelled, mb)

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// namedClasses is a data set whose classes have names.
+// namedClasses is a dataset whose classes have names.
 type namedClasses struct {
 	dataset.Dataset
 	names []string
@@ -45,7 +45,7 @@ func TestClassNamesArePartOfTheRunFingerprint(t *testing.T) {
 		t.Error("the same names give two run fingerprints")
 	}
 	diff := abc.Identity().Differences("here", "there", xyz.Identity())
-	if len(diff) != 1 || !strings.HasPrefix(diff[0], "data: names of classes, or how raw input becomes numbers: ") {
+	if len(diff) != 1 || !strings.HasPrefix(diff[0], "data: class names or input preprocessing: ") {
 		t.Errorf("the differences are %q", diff)
 	}
 	// The model is the same.
@@ -62,7 +62,7 @@ func TestClassNamesArePartOfTheRunFingerprint(t *testing.T) {
 	}
 }
 
-// A fork has the preprocessing of its own data set, not that of the checkpoint.
+// A fork has the preprocessing of its own dataset, not that of the checkpoint.
 func TestCopiedAndForkedStatesHavePreprocessing(t *testing.T) {
 	task := namedTask(t, nil, "a", "b", "c")
 	sent, err := checkpoint.Unmarshal(checkpoint.Marshal(Snapshot(task, task.start)))
@@ -81,7 +81,7 @@ func TestCopiedAndForkedStatesHavePreprocessing(t *testing.T) {
 		t.Errorf("the fork has %s", got)
 	}
 	if fork.startDigest == task.startDigest {
-		t.Error("a fork with other class names has the same starting state")
+		t.Error("a fork with other class names has the same initial state")
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 //  2. takes the round's steps on its share of each batch, with the job's Adam or AdamW but without a first moment,
 //  3. contributes its change of the parameters, and its second moment as sums of rows and columns.
 //
-// The outer step applies the mean change with Nesterov's momentum, as in DiLoCo (Douillard et al. 2023, arXiv 2311.08105), and
-// rebuilds the second moment. Unlike there, a virtual worker keeps nothing from one round to the next, so any node can compute it.
+// The outer step applies the mean change with Nesterov momentum, as in DiLoCo (Douillard et al. 2023, arXiv 2311.08105), and rebuilds the
+// second moment. Unlike in DiLoCo, a virtual worker keeps no state between rounds, so any node can compute it.
 type rounds struct {
 	virtualWorkers
 	inner   optim.Optimizer
@@ -29,7 +29,7 @@ type rounds struct {
 const (
 	outerMomentum = 0.8
 
-	// Weights change fastest at the beginning. So a round has at most one step for every rampSteps before it, but shortestRound.
+	// Weights change fastest early in training, so a round has at most one step per rampSteps earlier steps, but at least shortestRound.
 	rampSteps     = 16
 	shortestRound = 4
 )
@@ -44,7 +44,8 @@ func (*rounds) slots(*Task) []string {
 	return []string{secondMoment: "v", outerVelocity: "outer_momentum"}
 }
 
-func newRounds(t *Task, o optim.Spec) (*rounds, error) {
+func newRounds(t *Task) (*rounds, error) {
+	o := t.Job.Optimizer.(optim.Spec)
 	switch adam := o.(type) {
 	case *optim.Adam:
 		inner := *adam
@@ -53,14 +54,14 @@ func newRounds(t *Task, o optim.Spec) (*rounds, error) {
 		inner := *adam
 		inner.Beta1, o = 0, &inner
 	default:
-		return nil, fmt.Errorf("more than 1 is not allowed with the optimizer %s (want adam or adamw)", o.Kind())
+		return nil, fmt.Errorf("values above 1 require the optimizer adam or adamw, got %s", o.Kind())
 	}
 	inner := optim.OfVersion(numerics.Of(t.Job.Numerics), o, task.OptimizerWindows(t.Trained), t.Job.ClipNorm)
 	return &rounds{inner: inner, moments: momentsOf(t.Trained)}, nil
 }
 
-// uncutSteps returns the number of steps of the round that begins with a step, if the run is long enough. A round is either a part
-// of an epoch, about as long as the other parts, or some whole epochs.
+// uncutSteps returns the length of the round that starts at step first, ignoring the end of the run. A round is either one of several
+// nearly equal parts of an epoch, or one or more whole epochs.
 func (*rounds) uncutSteps(t *Task, first uint64) uint64 {
 	most, epoch := min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps)), t.StepsPerEpoch()
 	left := epoch - first%epoch
@@ -75,11 +76,11 @@ func (r *rounds) steps(t *Task, first uint64) int {
 	return int(min(r.uncutSteps(t, first), t.TotalSteps()-min(first, t.TotalSteps())))
 }
 
-// ErrWithinRound is the error of GoOn for the final state of a run whose end cut a round short. The longer run has the states before
-// that round.
+// ErrWithinRound is returned by GoOn for the final state of a run whose last round was cut short. The longer run can resume from any
+// state before that round.
 var ErrWithinRound = errors.New("with this number of epochs, that step lies within a round of local steps")
 
-// checkBetweenUpdates returns an error unless the run has a state after so many steps.
+// checkBetweenUpdates returns an error if the given step count lies within a round.
 func (t *Task) checkBetweenUpdates(steps uint64) error {
 	if _, inRounds := t.scheme.(*rounds); !inRounds {
 		return nil
@@ -89,16 +90,16 @@ func (t *Task) checkBetweenUpdates(steps uint64) error {
 		at += UpdateSteps(t, at)
 	}
 	if at > steps {
-		return fmt.Errorf("its state is that of step %d: %w", steps, ErrWithinRound)
+		return fmt.Errorf("its state is from step %d: %w", steps, ErrWithinRound)
 	}
 	return nil
 }
 
-// roundStart is what virtual workers need of the state beside its parameters.
+// roundStart is what virtual workers need from the state besides its parameters.
 type roundStart struct {
-	second []float32 // the state's own memory
+	second []float32 // the state's second moment, not a copy
 	rates  []float64 // learning rate of each step
-	age    uint64    // number of steps that the second moment remembers
+	age    uint64    // steps accumulated in the second moment, for bias correction
 }
 
 func (r *rounds) start(t *Task, s *State) *roundStart {
@@ -136,7 +137,7 @@ func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch)
 	return nil
 }
 
-// localStep updates a virtual worker's parameters by the gradient of so many samples, whose memory it uses up.
+// localStep updates a virtual worker's parameters. gradient is a sum over the given number of samples, and is overwritten.
 func (r *rounds) localStep(parallel ParallelFor, rate float64, params, gradient, second []float32, samples int, age uint64) {
 	mean := func(lo, hi int) { kernel.Scale(gradient[lo:hi], gradient[lo:hi], 1/float32(samples)) }
 	byPieces := r.inner.ByPieces()

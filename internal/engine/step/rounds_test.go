@@ -171,7 +171,7 @@ func TestARoundIsAPartOfAnEpochOrWholeEpochs(t *testing.T) {
 // spanning has rounds of four epochs.
 const spanning = "batch: {global: 16, microbatch: 4}\nsync: {virtual_workers: 2, local_steps: 4}\nvalidation: {split: 0.3}\n"
 
-func TestEpochsWithinARoundShareItsFiguresAndCountAgainstPatience(t *testing.T) {
+func TestEpochsWithinARoundShareItsMetricsAndCountAgainstPatience(t *testing.T) {
 	t.Parallel()
 	task := linearTask(t, spanning+"epochs: 100\nearly_stopping: {patience: 6, min_delta: 100, restore_best: true}")
 	var called []int
@@ -263,7 +263,7 @@ func TestEachVirtualWorkerNeedsSamples(t *testing.T) {
 	small := linearTask(t, "")
 	j := *small.Job
 	j.Batch, j.Sync = job.Batch{Global: 64, Microbatch: 8}, &job.Sync{VirtualWorkers: 8, LocalSteps: 1}
-	if _, err := NewTask(&j, small.Train, nil); err == nil || !strings.Contains(err.Error(), "the 22 training samples make steps of 3 microbatches") {
+	if _, err := NewTask(&j, small.Train, nil); err == nil || !strings.Contains(err.Error(), "with 22 training samples a step has only 3 microbatches") {
 		t.Errorf("got %v, want an error that says why", err)
 	}
 }

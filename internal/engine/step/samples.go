@@ -16,15 +16,14 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// microbatch names a microbatch of a step (Update) or of the validation data (Evaluate). The
-// zero value is none.
+// microbatch identifies a microbatch of a step (Update) or of the validation set (Evaluate). The zero value means none.
 type microbatch struct {
 	kind  Kind
 	step  uint64
 	index int
 }
 
-// split returns the data that the samples of mb are taken from.
+// split returns the split that the samples of mb belong to.
 func (mb microbatch) split() backbone.Split {
 	if mb.kind == Update {
 		return backbone.Training
@@ -32,29 +31,28 @@ func (mb microbatch) split() backbone.Split {
 	return backbone.Validation
 }
 
-// samples holds one microbatch in memory, augmented and checked. What it holds is a function
-// of the job, the data and the microbatch's name.
+// samples holds one microbatch in memory, augmented and validated. Its content is a function of the job, the data and the microbatch.
 type samples struct {
 	task    *Task
-	loaded  microbatch      // what it holds
-	batch   nn.Batch        // parts of x, y, weights and ids
+	loaded  microbatch      // the microbatch in batch
+	batch   nn.Batch        // slices of x, y, weights and ids
 	idSum   uint64          // of shard.Mix(id), mod 2^64
-	planned microbatch      // whose samples indices has
-	data    dataset.Dataset // that they are taken from
-	indices []int           // in it
-	places  [][]byte        // of the samples in memory; empty if they aren't there
-	x, y    []float32       // of Plan.Micro samples
-	weights []float32       // likewise; used if the data set has weights
+	planned microbatch      // the microbatch that data, indices and places describe
+	data    dataset.Dataset // the source of its samples
+	indices []int           // their indices in data
+	places  [][]byte        // their memory; empty unless the dataset is in memory
+	x, y    []float32       // buffers for Plan.Micro samples
+	weights []float32       // likewise; used if the dataset has sample weights
 	ids     []uint64
-	raw     []float32        // a sample before augmentation; nil without
-	frozen  *backbone.Reader // nil without a front
+	raw     []float32        // a sample before augmentation; nil without augmentation
+	frozen  *backbone.Reader // nil without a frozen backbone
 	work    *atomic.Uint64   // incremented with each sample; may be nil
 	ctx     context.Context  // cancels loading
 
-	// helpers is the seat of the worker while that loads the samples or waits for them, and so posts no loops itself; else nil.
+	// helpers is the worker's seat while the worker loads or waits for these samples, and so runs no parallel loops itself; otherwise nil.
 	helpers    atomic.Pointer[team.Seat]
 	scratch    kernel.Scratch // for loops at that seat
-	shareAfter time.Duration  // the constant, but for tests
+	shareAfter time.Duration  // the constant shareAfter, except in tests
 }
 
 func newSamples(t *Task) *samples {
@@ -71,13 +69,13 @@ func newSamples(t *Task) *samples {
 	return s
 }
 
-// bytes returns about how much memory s takes.
+// bytes returns the approximate memory use of s.
 func (s *samples) bytes() int64 {
 	return int64(4*(len(s.x)+len(s.y)+len(s.raw))) + s.frozen.Bytes()
 }
 
-// computing returns how much of the last load was the time of the front's layers.
-func (s *samples) computing() time.Duration {
+// backboneTime returns how much of the last load was spent in the backbone's forward pass.
+func (s *samples) backboneTime() time.Duration {
 	if s.frozen == nil {
 		return 0
 	}
@@ -91,12 +89,12 @@ func (s *samples) plan(mb microbatch) {
 	}
 	s.planned = mb
 	s.data, s.indices = s.task.samplesOf(mb, s.indices)
-	if s.frozen == nil { // which reads few of them
+	if s.frozen == nil { // with a backbone, most samples come from its cache
 		s.places = dataset.Places(s.places[:0], s.data, s.indices)
 	}
 }
 
-// load reads the samples of a microbatch from the data set.
+// load reads the samples of a microbatch from the dataset.
 func (s *samples) load(mb microbatch) error {
 	s.loaded = microbatch{}
 	if s.frozen != nil {
@@ -122,22 +120,21 @@ func (s *samples) load(mb microbatch) error {
 	return nil
 }
 
-// shareAfter is for how long a thread loads samples before others help it: those in memory are there sooner, in its own cache.
+// shareAfter is how long a thread loads samples before others help. It loads samples in memory faster alone, into its own cache.
 const shareAfter = 100 * time.Microsecond
 
-// loadAll fills the batch, one sample after the other until threads can help. They then share the other samples, or the layers of
-// the front.
+// loadAll fills the batch sequentially until idle threads can help. They then share the remaining samples, or the backbone's forward pass.
 func (s *samples) loadAll(mb microbatch) error {
-	var begun time.Time
+	var start time.Time
 	for j := range s.batch.N {
 		switch seat := s.helpers.Load(); {
 		case seat == nil:
 		case s.frozen != nil:
 			s.frozen.ShareWith(seat)
 		case seat.Free() == 1:
-		case begun.IsZero():
-			begun = time.Now()
-		case time.Since(begun) >= s.shareAfter:
+		case start.IsZero():
+			start = time.Now()
+		case time.Since(start) >= s.shareAfter:
 			return s.loadShared(seat, mb, j)
 		}
 		if err := s.loadOne(mb, j, s.raw); err != nil {
@@ -150,10 +147,10 @@ func (s *samples) loadAll(mb microbatch) error {
 	return nil
 }
 
-// loadShared loads the samples from one on with the help of free threads. Of several errors it returns that of the first sample.
+// loadShared loads the samples from index first on, with the help of idle threads. If several fail, it returns the error of the first.
 func (s *samples) loadShared(seat *team.Seat, mb microbatch, first int) error {
 	errs := make([]error, s.batch.N-first)
-	var end atomic.Int64 // no sample after one that has failed is needed
+	var end atomic.Int64 // samples after a failed one are skipped
 	end.Store(int64(len(errs)))
 	seat.Run(&s.scratch, min(len(errs), seat.Free()), len(errs), func(thread *kernel.Scratch, j int) {
 		if int64(j) > end.Load() {
@@ -166,7 +163,7 @@ func (s *samples) loadShared(seat *team.Seat, mb microbatch, first int) error {
 	return cmp.Or(errs...)
 }
 
-// loadOne loads sample j of the batch. raw is memory for it before augmentation.
+// loadOne loads sample j of the batch. raw is a buffer for the sample before augmentation.
 func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 	if s.ctx.Err() != nil {
 		return context.Cause(s.ctx)
@@ -180,7 +177,7 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 	}
 	nx, ny := len(b.X)/b.N, len(b.Y)/b.N
 	if b.IDs[j], err = s.loadSample(i, mb, raw, b.X[j*nx:(j+1)*nx], b.Y[j*ny:(j+1)*ny]); err != nil {
-		return fmt.Errorf("data set %s: sample %d: %w", s.data.Info().Name, i, err)
+		return fmt.Errorf("dataset %s: sample %d: %w", s.data.Info().Name, i, err)
 	}
 	if s.work != nil {
 		s.work.Add(1)
@@ -215,7 +212,7 @@ func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint
 	return id, nil
 }
 
-// loadUncached is load without features that are kept.
+// loadUncached is like load, but bypasses the cached features of the backbone.
 func (s *samples) loadUncached(mb microbatch) error {
 	if s.frozen != nil {
 		s.frozen.NoCache = true
@@ -224,8 +221,7 @@ func (s *samples) loadUncached(mb microbatch) error {
 	return s.load(mb)
 }
 
-// samplesOf returns the data set that a microbatch is taken from, and the indices of its
-// samples. It reuses the memory of list.
+// samplesOf returns the dataset of a microbatch and the indices of its samples. It reuses the memory of list.
 func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
 	if mb.kind == Update {
 		return t.Train, t.Plan.Samples(mb.step, mb.index, list)

@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-const pictures = `name: pictures
+const imageJob = `name: images
 data: {synthetic: {samples: 60, test_samples: 10, features: 60, classes: 3, shape: [5, 4, 3]}}
 model: [flatten, dense: {units: 3, activation: softmax}]
 loss: sparse_categorical_crossentropy
@@ -26,7 +26,7 @@ epochs: 3
 validation: {split: 0.2}
 `
 
-// watched is a data set that counts reads, and lets them fail or wait.
+// watched is a dataset that counts reads, and lets them fail or wait.
 type watched struct {
 	dataset.Dataset
 	mu         sync.Mutex
@@ -55,9 +55,9 @@ func (w *watched) Prefetch(i int) {
 	w.prefetched = append(w.prefetched, i)
 }
 
-// A data set gets the list of a microbatch's samples before the first one is read.
+// A dataset gets the list of a microbatch's samples before the first one is read.
 func TestSamplesArePrefetchedBeforeTheyAreRead(t *testing.T) {
-	task, data := picturesTask(t, "")
+	task, data := imageTask(t, "")
 	at := microbatch{Update, 1, 2}
 	data.broken.Store(true) // the first read is the last
 	if err := newSamples(task).load(at); err == nil {
@@ -68,10 +68,10 @@ func TestSamplesArePrefetchedBeforeTheyAreRead(t *testing.T) {
 	}
 }
 
-// picturesTask returns the task of a job on images, and its training data.
-func picturesTask(t *testing.T, more string) (*Task, *watched) {
+// imageTask returns the task of a job on images, and its training data.
+func imageTask(t *testing.T, more string) (*Task, *watched) {
 	t.Helper()
-	j, err := job.Parse("pictures.yaml", []byte(pictures+more))
+	j, err := job.Parse("images.yaml", []byte(imageJob+more))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func started(t *testing.T, task *Task) *prefetcher {
 }
 
 func TestPrefetchedSamplesAreReadOnce(t *testing.T) {
-	task, data := picturesTask(t, "")
+	task, data := imageTask(t, "")
 	w := NewEngine(task, 1).workers[0]
 	w.prefetch = started(t, task)
 	one, two := microbatch{Update, 1, 2}, microbatch{Update, 1, 3}
@@ -131,7 +131,7 @@ func TestPrefetchedSamplesAreReadOnce(t *testing.T) {
 
 // An error of the prefetcher is reported only if the worker gets it as well.
 func TestFailedPrefetchIsRepeatedByTheWorker(t *testing.T) {
-	task, data := picturesTask(t, "")
+	task, data := imageTask(t, "")
 	w := NewEngine(task, 1).workers[0]
 	w.prefetch = started(t, task)
 	at := microbatch{Update, 0, 0}
@@ -150,7 +150,7 @@ func TestFailedPrefetchIsRepeatedByTheWorker(t *testing.T) {
 
 // A microbatch that isn't needed is abandoned at the next sample.
 func TestPrefetchCanBeCancelled(t *testing.T) {
-	task, data := picturesTask(t, "")
+	task, data := imageTask(t, "")
 	data.gate, data.open = make(chan struct{}), make(chan struct{})
 	r := started(t, task)
 	r.request(microbatch{Update, 0, 0})
@@ -173,7 +173,7 @@ func TestEngineReportsThatItWaitsForSamples(t *testing.T) {
 		"unit of work": func(w *worker, a *Attempt, params []float32) error { return w.computeUnit(a, 0, params, microbatch{}) },
 		"spot check":   func(w *worker, a *Attempt, params []float32) error { return w.spotCheck(t.Context(), a, 0, params) },
 	} {
-		task, data := picturesTask(t, "")
+		task, data := imageTask(t, "")
 		data.gate, data.open = make(chan struct{}), make(chan struct{})
 		data.broken.Store(true) // the first read is the last
 		e, s, done := NewEngine(task, 1), task.Start(), make(chan error)
@@ -194,7 +194,7 @@ func TestEngineReportsThatItWaitsForSamples(t *testing.T) {
 
 // Workers claim each microbatch once, including those reserved for others.
 func TestEveryMicrobatchIsClaimedOnce(t *testing.T) {
-	task, _ := picturesTask(t, "")
+	task, _ := imageTask(t, "")
 	p := NewPool(NewEngine(task, 3))
 	defer p.Close()
 	a := NextAttempt(task, task.Start())
@@ -221,7 +221,7 @@ func TestEveryMicrobatchIsClaimedOnce(t *testing.T) {
 }
 
 func TestPrefetchingDoesNotChangeABit(t *testing.T) {
-	task, data := picturesTask(t, "augment: {rotation_range: 90}\n")
+	task, data := imageTask(t, "augment: {rotation_range: 90}\n")
 	var states [][32]byte
 	for _, threads := range []int{1, 2, 3} {
 		for _, least := range []time.Duration{0, time.Hour} {
@@ -245,7 +245,7 @@ func TestPrefetchingDoesNotChangeABit(t *testing.T) {
 	}
 }
 
-// slow is a data set whose reads advance a clock by a millisecond each.
+// slow is a dataset whose reads advance a clock by a millisecond each.
 type slow struct {
 	dataset.Dataset
 	clock *atomic.Int64
@@ -259,7 +259,7 @@ func (s slow) Read(i int, x, y []float32) (uint64, error) {
 // Input.Waited is the time that workers wait for the samples of this step: not of an evaluation, and
 // not the time of a prefetcher.
 func TestInputTimes(t *testing.T) {
-	task, _ := picturesTask(t, "")
+	task, _ := imageTask(t, "")
 	var clock atomic.Int64
 	task.Train, task.Validation = slow{task.Train, &clock}, slow{task.Validation, &clock}
 	f := newSolo(task, task.Start(), 1)
@@ -301,8 +301,8 @@ func TestInputTimes(t *testing.T) {
 
 // Training samples differ from epoch to epoch, validation samples don't.
 func TestOnlyTrainingSamplesAreAugmented(t *testing.T) {
-	plain, _ := picturesTask(t, "")
-	task, _ := picturesTask(t, "augment: {rotation_range: 90, width_shift_range: 0.3}\n")
+	plain, _ := imageTask(t, "")
+	task, _ := imageTask(t, "augment: {rotation_range: 90, width_shift_range: 0.3}\n")
 	if plain.Trajectory == task.Trajectory {
 		t.Error("the run fingerprint does not depend on the augmentation")
 	}
@@ -339,8 +339,8 @@ func TestOnlyTrainingSamplesAreAugmented(t *testing.T) {
 }
 
 func TestAugmentationNeedsImages(t *testing.T) {
-	text := strings.Replace(pictures, ", shape: [5, 4, 3]", "", 1) + "augment: {horizontal_flip: true}\n"
-	j, err := job.Parse("pictures.yaml", []byte(text))
+	text := strings.Replace(imageJob, ", shape: [5, 4, 3]", "", 1) + "augment: {horizontal_flip: true}\n"
+	j, err := job.Parse("images.yaml", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +348,7 @@ func TestAugmentationNeedsImages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err = NewTask(j, data, nil); err == nil || !strings.HasPrefix(err.Error(), "pictures.yaml:8: augment: ") {
+	if _, err = NewTask(j, data, nil); err == nil || !strings.HasPrefix(err.Error(), "images.yaml:8: augment: ") {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -4,24 +4,23 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/shard"
 )
 
-// scheme is how an update is divided into units of work, what a unit contributes to the sum, and what the mean does to the state.
-// All else is the same for all schemes: the exact sum, the all-reduce, judging, log entries and checkpoints.
+// scheme defines how an update is divided into units of work, what a unit contributes to the sum, and how the mean changes the state. All
+// schemes share the rest: the exact sum, the all-reduce, Judge, log entries and checkpoints.
 //
 //	                 unit of work     it contributes                          steps of an update
 //	exactSteps       microbatch       its gradient                            1
 //	quantizedSteps   virtual worker   its gradient, quantized                 1
 //	rounds           virtual worker   its change of the weights, quantized    up to local_steps
 //
-// A unit's contribution is a function of the state and the unit's number, so any node can compute it, at any time. A scheme has no
-// state. Its methods take the task, since copies of a task share it.
+// A unit's contribution is a function of the state and the unit's index, so any node can compute it, at any time. A scheme is stateless.
+// Its methods take the task as an argument because copies of a task share the scheme.
 type scheme interface {
-	// steps returns the number of steps of the update that begins with a step.
+	// steps returns the number of steps of the update that starts at step first.
 	steps(t *Task, first uint64) int
-	// units returns the number of units of that update. None has more than the first.
+	// units returns the number of units of that update. No update has more than the first of the run.
 	units(t *Task, first uint64) int
 	// share returns the microbatches of a step that belong to a unit.
 	share(t *Task, step uint64, unit int) shard.Range
@@ -30,15 +29,14 @@ type scheme interface {
 	compute(w *worker, unit int, params []float32, then microbatch) error
 	// divisor returns the number that turns the sum of all units into their mean.
 	divisor(t *Task, first uint64) float64
-	// apply changes the parameters and the optimizer state by the mean, whose memory it uses up.
+	// apply updates the parameters and the optimizer state. It overwrites mean.
 	apply(t *Task, s *State, mean []float32, parallel ParallelFor)
 	// slots returns the names of the vectors of the optimizer state.
 	slots(t *Task) []string
 }
 
 // setScheme sets the scheme, and the windows of the vector that its units sum.
-func (t *Task) setScheme(o optim.Spec) error {
-	t.windows = nil
+func (t *Task) setScheme() error {
 	for _, w := range t.Trained.Tensors() {
 		t.windows = append(t.windows, exact.Window{Lo: w.Off, Hi: w.Off + w.Len})
 	}
@@ -46,12 +44,12 @@ func (t *Task) setScheme(o optim.Spec) error {
 	case s == nil:
 		t.scheme = exactSteps{}
 	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
-		return t.Job.Blame("sync.virtual_workers", fmt.Errorf("%d is not allowed, since the %d training samples make steps of %d microbatches (want 1 to %[3]d, or a smaller batch.microbatch)",
+		return t.Job.Blame("sync.virtual_workers", fmt.Errorf("got %d, but with %d training samples a step has only %d microbatches (use 1 to %[3]d, or reduce batch.microbatch)",
 			s.VirtualWorkers, t.Plan.N, t.Plan.MaxMicrobatches()))
 	case s.LocalSteps <= 1:
 		t.scheme = quantizedSteps{}
 	default:
-		r, err := newRounds(t, o)
+		r, err := newRounds(t)
 		if err != nil {
 			return t.Job.Blame("sync.local_steps", err)
 		}
@@ -60,10 +58,10 @@ func (t *Task) setScheme(o optim.Spec) error {
 	return nil
 }
 
-// UpdateSteps returns the number of steps of the update that begins with a step: 1, or those of a round.
+// UpdateSteps returns the number of steps of the update that starts at step first: 1, or the length of a round.
 func UpdateSteps(t *Task, first uint64) uint64 { return uint64(t.scheme.steps(t, first)) }
 
-// UpdateUnits returns the number of units of work of the update that begins with a step.
+// UpdateUnits returns the number of units of work of the update that starts at step first.
 func UpdateUnits(t *Task, first uint64) int { return t.scheme.units(t, first) }
 
 // SumLen returns the number of elements that an update sums over its units: one for each parameter, and in rounds a few more.
@@ -82,7 +80,7 @@ func (t *Task) maxUpdateSamples() int {
 	return t.Plan.Global
 }
 
-// plannedCount returns the number of samples of so many steps.
+// plannedCount returns the number of samples in steps [first, first+steps).
 func (t *Task) plannedCount(first, steps uint64) (n uint64) {
 	for step := first; step < first+steps; step++ {
 		n += uint64(t.Plan.Count(step))
@@ -90,7 +88,7 @@ func (t *Task) plannedCount(first, steps uint64) (n uint64) {
 	return n
 }
 
-// firstMicrobatch returns the microbatch that a unit of an attempt begins with, or none if it has none in that step.
+// firstMicrobatch returns the first microbatch of a unit in a step, or the zero value if it has none.
 func (t *Task) firstMicrobatch(k Kind, step uint64, unit int) microbatch {
 	if k != Update {
 		return microbatch{k, step, unit}
@@ -103,7 +101,7 @@ func (t *Task) firstMicrobatch(k Kind, step uint64, unit int) microbatch {
 	return microbatch{}
 }
 
-// microbatchesOf returns the microbatches of a step that belong to some units.
+// microbatchesOf returns the microbatches of a step that belong to the given units.
 func (t *Task) microbatchesOf(step uint64, units shard.Range) shard.Range {
 	if units.Len() == 0 {
 		return shard.Range{}
@@ -114,7 +112,7 @@ func (t *Task) microbatchesOf(step uint64, units shard.Range) shard.Range {
 // hasVirtualWorkers reports whether the units of an attempt are virtual workers, not microbatches.
 func (t *Task) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && t.Job.Sync != nil }
 
-// describeWindow says what a window of the sum holds.
+// describeWindow names the content of a window of the sum, for error messages.
 func (t *Task) describeWindow(i int) string {
 	tensors := t.Trained.Tensors()
 	r, inRounds := t.scheme.(*rounds)
@@ -138,11 +136,11 @@ func (exactSteps) share(_ *Task, _ uint64, unit int) shard.Range {
 
 func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
 	a := w.attempt
-	// Only other ranks ask for a digest, which needs the whole gradient.
+	// Only other ranks need a digest, which requires the whole gradient.
 	return w.pass(microbatch{Update, a.Step, unit}, then, params, a.Alone && len(a.SpotChecks) == 0, w.gradReady)
 }
 
-// everyStep has the methods of the schemes that give the mean gradient of each step to the job's optimizer.
+// everyStep provides the methods of the schemes that pass each step's mean gradient to the job's optimizer.
 type everyStep struct{}
 
 func (everyStep) steps(*Task, uint64) int { return 1 }

@@ -42,7 +42,7 @@ func (t *Task) stateTensors(s *State) []checkpoint.Tensor {
 // FromSnapshot returns the state in a checkpoint of this run.
 func FromSnapshot(t *Task, snap *checkpoint.Snapshot) (*State, error) {
 	if snap.Trajectory != t.Trajectory {
-		return nil, fmt.Errorf("the checkpoint is of run %x, this is run %x", snap.Trajectory[:4], t.Trajectory[:4])
+		return nil, fmt.Errorf("the checkpoint belongs to run %x, but this is run %x", snap.Trajectory[:4], t.Trajectory[:4])
 	}
 	var m Meta
 	if err := json.Unmarshal(snap.Meta, &m); err != nil {
@@ -55,11 +55,11 @@ func FromSnapshot(t *Task, snap *checkpoint.Snapshot) (*State, error) {
 	return s, tensors.Copy(t.stateTensors(s), snap.State)
 }
 
-// LoadModel returns the weights in a checkpoint: all tensors as nn.Model.Tensors lists them.
+// LoadModel returns the weights in a checkpoint as one vector, in the order of nn.Model.Tensors.
 func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
 	p := make([]float32, t.Model.NumParams())
 	return p, tensors.Copy(tensors.Of(t.Model, "", p), snap.Model)
 }
 
-// Digest returns SHA-256 of the whole state, as in the manifest of its checkpoint.
+// Digest returns the SHA-256 of the whole state, as in the manifest of its checkpoint.
 func Digest(t *Task, s *State) [32]byte { return checkpoint.Digest(Snapshot(t, s)) }

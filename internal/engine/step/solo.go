@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,9 +14,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Solo runs a task's steps one after the other, alone in this process. [Fit] trains with it, and
-// all other ways to train have to give the same bits. With a journal beside it, Solo checks a
-// run: if its result of a step differs from the journal's, one of them was computed wrong.
+// Solo runs a task's steps in a single process. [Fit] trains with it, and every other way to train must be bit-identical to it. Solo also
+// verifies a run against its journal: if the results of a step differ, one of them was computed incorrectly.
 //
 //	for !r.Done() {
 //		got, err := r.Compute(ctx)       // the next step, to compare with the journal
@@ -31,7 +31,7 @@ type Solo struct {
 	view     *view.View     // of the one rank, for Judge
 	seq      uint64         // of the last all-reduce
 	gradient *EpochGradient // for FitStates; otherwise nil
-	parts    bool           // Part may compute microbatches again before Commit
+	parts    bool           // Part may recompute microbatches before Commit
 
 	// The last attempt.
 	attempt *Attempt
@@ -41,22 +41,21 @@ type Solo struct {
 
 // Fitted is the result of Fit.
 type Fitted struct {
-	Params  []float32 // all tensors, as nn.Model.Tensors lists them
-	History []report.Epoch
-	Steps   uint64
-	Model   [32]byte // SHA-256 of the model.safetensors in the checkpoint of the last state
-	State   [32]byte // SHA-256 of the whole state
+	Params  []float32      // all tensors, in the order of nn.Model.Tensors
+	History []report.Epoch // the results of each epoch
+	Steps   uint64         // optimizer steps done
+	Model   [32]byte       // SHA-256 of the model.safetensors in the checkpoint of the last state
+	State   [32]byte       // SHA-256 of the whole state
 
 	snapshot *checkpoint.Snapshot
 }
 
-// Snapshot returns the whole last state, which package checkpoint writes and [NewPredictor] reads. It shares its vectors with
-// all that Snapshot returns, so it must not be changed.
+// Snapshot returns the final state, which package checkpoint writes and inference.NewPredictor reads. It is not a copy and must not be
+// modified.
 func (f *Fitted) Snapshot() *checkpoint.Snapshot { return f.snapshot }
 
-// Fit trains a task alone in this process, without network or files. It computes on so many
-// threads; 0 is GOMAXPROCS. It calls epoch, if that is not nil, after each
-// epoch.
+// Fit trains a task in this process, without network or files, on the given number of threads (0 means GOMAXPROCS). If epoch is not nil,
+// it is called after each epoch.
 func Fit(ctx context.Context, t *Task, threads int, epoch func(report.Epoch)) (*Fitted, error) {
 	if epoch == nil {
 		return fitAlone(ctx, t, threads, nil, nil)
@@ -64,19 +63,16 @@ func Fit(ctx context.Context, t *Task, threads int, epoch func(report.Epoch)) (*
 	return fitAlone(ctx, t, threads, nil, func(e EpochState) { epoch(e.Epoch) })
 }
 
-// FitStates is Fit for a function that also looks at the parameters and the gradient after each epoch.
+// FitStates is like Fit, but the callback also receives the parameters and the gradient.
 func FitStates(ctx context.Context, t *Task, threads int, epoch func(EpochState)) (*Fitted, error) {
 	return fitAlone(ctx, t, threads, &EpochGradient{}, epoch)
 }
 
 func fitAlone(ctx context.Context, t *Task, threads int, gradient *EpochGradient, epoch func(EpochState)) (*Fitted, error) {
-	if err := CheckArithmetic(); err != nil {
+	r, err := openSolo(t, nil, threads)
+	if err != nil {
 		return nil, err
 	}
-	if t.LacksWeights() {
-		return nil, ErrNoWeights
-	}
-	r := newSolo(t, t.Start(), threads)
 	defer r.Close()
 	r.gradient = gradient
 	return r.fit(ctx, epoch)
@@ -102,34 +98,38 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 	return &Fitted{r.task.WholeParams(s.params), s.History, s.Step, m.ModelDigest(), m.Digest(), last}, nil
 }
 
-// NewRecomputer returns a Solo that starts from a checkpoint of the task's run; nil is the
-// starting state. It computes on so many threads; 0 is GOMAXPROCS. The caller
-// closes it.
+// NewRecomputer returns a Solo that starts from a checkpoint of the task's run, or from the initial state if from is nil. It uses the given
+// number of threads (0 means GOMAXPROCS). The caller closes it.
 func NewRecomputer(t *Task, from *checkpoint.Snapshot, threads int) (*Solo, error) {
-	if err := CheckArithmetic(); err != nil {
+	r, err := openSolo(t, from, threads)
+	if err != nil {
 		return nil, err
 	}
-	if from == nil && t.LacksWeights() {
-		return nil, ErrNoWeights
-	}
-	s := t.Start()
-	if from != nil {
-		var err error
-		if s, err = FromSnapshot(t, from); err != nil {
-			return nil, err
-		}
-	}
-	r := newSolo(t, s, threads)
 	r.parts = true
 	r.pool.engine.Sums() // so that Part doesn't overwrite the mean gradient
 	return r, nil
 }
 
-func newSolo(t *Task, s *State, threads int) *Solo {
-	if threads == 0 {
-		threads = runtime.GOMAXPROCS(0)
+// openSolo checks that the task can be trained here, and returns a Solo at a checkpoint or, if from is nil, at the initial state.
+func openSolo(t *Task, from *checkpoint.Snapshot, threads int) (*Solo, error) {
+	if err := CheckArithmetic(); err != nil {
+		return nil, err
 	}
-	return soloOn(NewPool(NewEngine(t, threads)), s)
+	if from == nil {
+		if t.LacksWeights() {
+			return nil, ErrNoWeights
+		}
+		return newSolo(t, t.Start(), threads), nil
+	}
+	s, err := FromSnapshot(t, from)
+	if err != nil {
+		return nil, err
+	}
+	return newSolo(t, s, threads), nil
+}
+
+func newSolo(t *Task, s *State, threads int) *Solo {
+	return soloOn(NewPool(NewEngine(t, cmp.Or(threads, runtime.GOMAXPROCS(0)))), s)
 }
 
 func soloOn(p *Pool, s *State) *Solo {
@@ -137,7 +137,7 @@ func soloOn(p *Pool, s *State) *Solo {
 	return &Solo{task: t, state: s, pool: p, parallel: p.ParallelFor, sum: allreduce.New(WithSizes(t, allreduce.Config{World: 1})), view: AnonymousView(1)}
 }
 
-// Close ends the goroutines.
+// Close stops the goroutines.
 func (r *Solo) Close() { r.pool.Close() }
 
 // Done reports whether the run has ended.
@@ -149,29 +149,29 @@ func (r *Solo) Transition() uint64 { return r.state.Transition }
 // Step returns the number of optimizer steps done.
 func (r *Solo) Step() uint64 { return r.state.Step }
 
-// Watch returns the checksum of the state that journals have in the line of the next step.
+// Watch returns the checksum of the state, as journals record it with the next step.
 func (r *Solo) Watch() string { return fmt.Sprintf("%016x", WatchSum(r.state, r.parallel)) }
 
-// Digest returns SHA-256 of the whole state, as in the manifest of its checkpoint.
+// Digest returns the SHA-256 of the whole state, as in the manifest of its checkpoint.
 func (r *Solo) Digest() [32]byte { return Digest(r.task, r.state) }
 
-// Recomputed is a state change, with the same figures as in a journal.
+// Recomputed describes a state change with the same values as a journal.
 type Recomputed struct {
-	Transition   uint64 // after it
+	Transition   uint64 // state version after the change
 	Kind         Kind
-	Step         uint64 // after it
-	Microbatches int    // of all ranks; with sync, an update has so many virtual workers
-	Virtual      bool   // it is such an update
-	Steps        uint64 // of an update: 1, or those of a round; else 0
+	Step         uint64 // steps done after the change
+	Microbatches int    // over all ranks; the number of virtual workers if Virtual is set
+	Virtual      bool   // the change is an update of a job with sync
+	Steps        uint64 // 1 for an update, or the length of a round; otherwise 0
 	Samples      uint64
-	Watch        string // checksum of the state before
-	Gradient     string // sum of the gradient's integers; "" if there was no update
+	Watch        string // checksum of the state before the change
+	Gradient     string // sum of the fixed-point gradient; "" if there was no update
 }
 
 // Compute computes the next state change, without applying it.
 func (r *Solo) Compute(ctx context.Context) (Recomputed, error) {
 	if r.Done() {
-		return Recomputed{}, errors.New("the run has ended: there is no further step")
+		return Recomputed{}, errors.New("the run has ended: there is no step to compute")
 	}
 	if err := r.next(ctx); err != nil {
 		return Recomputed{}, err
@@ -201,7 +201,7 @@ func (r *Solo) next(ctx context.Context) error {
 	return nil
 }
 
-// try makes an attempt: all that a node does in a step, with an all-reduce of one rank.
+// try makes one attempt: everything that a node does in a step, with an all-reduce of one rank.
 func (r *Solo) try(ctx context.Context, a *Attempt) error {
 	a.Alone = !r.parts
 	all := shard.Range{Hi: Microbatches(r.task, a)}
@@ -233,12 +233,12 @@ func (r *Solo) try(ctx context.Context, a *Attempt) error {
 	return r.verdict.OutOfSync
 }
 
-// Part computes microbatches [lo, hi) of the update that Compute has computed once more, and
-// returns the sum of their integers, as journals have it of each node.
+// Part recomputes microbatches [lo, hi) of the update from the last Compute, and returns the sum of their fixed-point gradients, as
+// journals record it for each node.
 func (r *Solo) Part(ctx context.Context, lo, hi int) (string, error) {
 	a := r.attempt
 	if n := Microbatches(r.task, a); a.Kind != Update || lo < 0 || hi < lo || hi > n {
-		return "", fmt.Errorf("microbatches [%d, %d) of %s %d, which has %d", lo, hi, a.Kind, a.Step+1, n)
+		return "", fmt.Errorf("invalid microbatch range [%d, %d) for %s %d, which has %d microbatches", lo, hi, a.Kind, a.Step+1, n)
 	}
 	c, err := r.pool.computeAndWait(ctx, a, shard.Range{Lo: lo, Hi: hi}, r.state.params)
 	if err != nil {

@@ -12,9 +12,8 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// Spot checks find ranks that compute wrong gradients. Digests of the state can't: the
-// all-reduce gives the wrong gradient to all ranks alike. So now and then each rank reports the
-// digest of one of its microbatches, and the next rank computes that microbatch as well:
+// Spot checks detect ranks that compute incorrect gradients. State checksums can't, because the all-reduce gives every rank the same
+// incorrect gradient. So each rank periodically reports the digest of one of its microbatches, and a neighboring rank computes it too:
 //
 //	rank 0   ▣ □ □   and ▣ of rank 1          ▣ its digest is reported
 //	rank 1   □ ▣ □   and ▣ of rank 2
@@ -24,14 +23,13 @@ import (
 // digest of it (Attempt.Dispute). A rank is at fault if the majority contradicts it, or if its
 // two digests differ.
 //
-// An overflow or a result that is not finite is checked in the same way: the rank reports the
-// microbatch that exceeds its grids the most, and in the retry all ranks compute that one. So
-// one faulty rank can't enlarge exponents, have an update skipped or end the run.
+// Overflows and non-finite results are checked in the same way: the rank reports its microbatch with the largest overflow, and all ranks
+// compute that one in the retry. So one faulty rank can't raise exponents, cause an update to be skipped, or end the run.
 //
 // With sync, spot checks are still single microbatches: those of an attempt's first step, whose parameters every rank has. Only
 // an overflow or a result that is not finite makes all ranks compute a whole virtual worker.
 
-// spotCheck computes number mb of the attempt's spot checks for its digest alone.
+// spotCheck computes the entry mb of the attempt's spot checks, only for its digest.
 func (w *worker) spotCheck(ctx context.Context, a *Attempt, mb int, params []float32) (err error) {
 	w.ctx, w.attempt, w.checking = ctx, a, true
 	defer func() { w.checking = false }()
@@ -45,7 +43,7 @@ func (w *worker) spotCheck(ctx context.Context, a *Attempt, mb int, params []flo
 	return err
 }
 
-// noteSpotCheck keeps the digest of the current microbatch if the attempt asks for it.
+// noteSpotCheck records the digest of the current microbatch if the attempt spot-checks it.
 func (w *worker) noteSpotCheck(a *Attempt) {
 	for i, mb := range a.SpotChecks {
 		if w.current.loaded == a.spotChecked(mb) && !a.Dispute.aboutVirtualWorker() {
@@ -116,8 +114,8 @@ func (h *sampleHash) add(values []float64) {
 	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
 }
 
-// DrawMicrobatch returns one of the microbatches that some units have in the step that an attempt checks, or one of all if they
-// have none. All ranks draw the same one for a rank and an attempt.
+// DrawMicrobatch picks a pseudorandom microbatch of the given units in the step that an attempt checks, or of the whole step if they have
+// none. For a given rank and attempt, all ranks pick the same one.
 func DrawMicrobatch(t *Task, a *Attempt, rank int, units shard.Range) int {
 	r := t.microbatchesOf(a.SpotCheckStep(), units)
 	if r.Len() == 0 {
@@ -133,13 +131,12 @@ func DrawMicrobatch(t *Task, a *Attempt, rank int, units shard.Range) int {
 // An audit compares the whole state of all ranks and makes spot checks. Any rank can request
 // one in its header (FlagAudit).
 const (
-	auditShare    = 0.008 // largest share of the training time that audits take
+	auditShare    = 0.008 // maximum fraction of the training time spent on audits
 	minAuditSteps = 8
 	maxAuditSteps = 256
 )
 
-// AuditInterval returns the number of updates from one audit to the next. step is the time that an
-// update takes, audit that of an audit on the slowest rank.
+// AuditInterval returns the number of updates between audits. step is the duration of an update, audit that of an audit on the slowest rank.
 func AuditInterval(step, audit time.Duration) uint64 {
 	if step <= 0 {
 		return minAuditSteps
@@ -152,7 +149,7 @@ func AuditInterval(step, audit time.Duration) uint64 {
 // are rounded, as a faulty processor would. Workers call it.
 type GradientFault func(a *Attempt, microbatch, lo int, grads []float32)
 
-// InjectFault makes the engine compute wrong gradients, for tests.
+// InjectFault makes the engine compute incorrect gradients, for tests.
 func (e *Engine) InjectFault(f GradientFault) { e.fault = f }
 
 func (w *worker) injectFault(lo int, g []float32) {

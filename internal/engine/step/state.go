@@ -7,46 +7,45 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Kind says what a state change does.
+// Kind is the kind of a state change.
 type Kind string
 
-// Farewell changes no state. It is the closing all-reduce of a group, without a gradient: a
-// node closes its links only when all members have received everything.
+// The kinds. Farewell changes no state: it is the closing all-reduce of a group, without a gradient, so that a node closes its links only
+// when all members have received everything.
 const (
 	Update   Kind = "update"   // one optimizer step
 	Evaluate Kind = "evaluate" // loss and metrics of the validation samples
-	Restore  Kind = "restore"  // take back the weights of the best epoch
+	Restore  Kind = "restore"  // restore the weights of the best epoch
 	Finish   Kind = "finish"   // the last state change of a run
 	Done     Kind = "done"     // the run has ended: no state change follows
 	Farewell Kind = "farewell"
 )
 
-// State is all that training changes and all that a checkpoint holds. Every node has one. At
-// the same version (Transition) they are equal bit for bit.
+// State is everything that training changes and a checkpoint holds. Every node has one, and states of the same version (Transition) are
+// bit-identical.
 type State struct {
 	Meta
-	params []float32   // all tensors that training can change, one after the other as nn.Model.Tensors lists them
-	slots  [][]float32 // the optimizer's, each as long as params
+	params []float32   // the tensors of Task.Trained, concatenated in the order of nn.Model.Tensors
+	slots  [][]float32 // the optimizer state; each vector is as long as params
 	best   []float32   // params of the best epoch, see Task.restore; nil if there is none yet, or the job needs none
 
-	inRounds bool // units of work are computed from the second moment, too
+	inRounds bool // units of work also depend on the second moment
 }
 
 // Params returns the parameters, not a copy: all tensors that training can change.
 func (s *State) Params() []float32 { return s.params }
 
-// Slots returns the optimizer's vectors, not copies. Each is as long as Params.
+// Slots returns the vectors of the optimizer state, not copies. Each is as long as Params.
 func (s *State) Slots() [][]float32 { return s.slots }
 
-// Meta is the small part of a state, as in a checkpoint's meta.json.
+// Meta is a state without its vectors, as stored in a checkpoint's meta.json.
 type Meta struct {
-	Transition uint64          `json:"transition"`               // the state version: every state change adds 1, and nodes copy from the greatest
+	Transition uint64          `json:"transition"`               // the state version: every state change adds 1, and nodes copy from the highest
 	Step       uint64          `json:"step"`                     // optimizer steps done, skipped ones included
 	Next       Kind            `json:"next"`                     // the next state change
 	GradExps   []int16         `json:"grad_exponents"`           // of the grid of each tensor's gradient
@@ -54,41 +53,41 @@ type Meta struct {
 	EvalExps   []int16         `json:"evaluation_exponents"`     // likewise in evaluations
 	Repeats    uint64          `json:"repeated_attempts"`        // state changes retried with larger exponents
 	Skipped    uint64          `json:"skipped_updates"`          // steps without an update, because the gradient was not finite
-	Inherited  uint64          `json:"inherited_steps,omitzero"` // steps of the runs before that the slots of a fork remember
+	Inherited  uint64          `json:"inherited_steps,omitzero"` // in a fork, steps of earlier runs accumulated in the optimizer state
 	Running    []report.Number `json:"epoch_sums"`               // sums of loss and metrics, this epoch so far
 	Samples    uint64          `json:"epoch_samples"`            // number of samples in them
 	History    []report.Epoch  `json:"history"`
 	Stopping   stopping        `json:"early_stopping"`
-	HasBest    bool            `json:"has_best"`                   // State.best is there
-	Plateau    plateau         `json:"reduce_on_plateau,omitzero"` // absent where the job has none
+	HasBest    bool            `json:"has_best"`                   // State.best is set
+	Plateau    plateau         `json:"reduce_on_plateau,omitzero"` // omitted if the job doesn't use it
 }
 
-// initStart sets the starting state: initial weights, or those of a fork.
-func (t *Task) initStart(from *checkpoint.Snapshot) error {
+// initStart sets the initial state: random weights, or those of a fork. Pretrained weights stay zero until LoadWeights.
+func (t *Task) initStart() error {
 	s := NewState(t)
-	if from == nil && t.Job.Weights == nil {
-		t.InitParams(s.params)
-	}
-	if from != nil {
-		if err := tensors.Copy(t.ModelTensors(s.params), from.Model); err != nil {
-			return fmt.Errorf("fork: %w (to take only what fits, use weights: {from: RUN, skip_mismatch: true} in the job, without --fork)", err)
-		}
-		if err := tensors.Copy(t.slotTensors(s), from.State); err != nil { // of another optimizer
-			for _, v := range s.slots {
-				clear(v)
-			}
-		} else if len(s.slots) > 0 && numerics.Of(t.Job.Numerics) != numerics.Released {
-			if s.Inherited, err = optimizerSteps(from); err != nil {
-				return fmt.Errorf("fork: %w", err)
-			}
-		}
-	}
 	t.start = s
+	if t.from == nil {
+		if t.Job.Weights == nil {
+			t.InitParams(s.params)
+		}
+		return nil
+	}
+	if err := tensors.Copy(t.ModelTensors(s.params), t.from.Model); err != nil {
+		return fmt.Errorf("fork: %w (to load only the matching layers, use weights: {from: RUN, skip_mismatch: true} in the job instead of --fork)", err)
+	}
+	if err := tensors.Copy(t.slotTensors(s), t.from.State); err != nil { // a different optimizer starts from zero
+		for _, v := range s.slots {
+			clear(v)
+		}
+	} else if len(s.slots) > 0 && t.inheritsSteps() {
+		if s.Inherited, err = optimizerSteps(t.from); err != nil {
+			return fmt.Errorf("fork: %w", err)
+		}
+	}
 	return nil
 }
 
-// optimizerSteps returns the number of steps that the optimizer's slots in a checkpoint remember. Adam
-// corrects its moments by it.
+// optimizerSteps returns the number of steps accumulated in a checkpoint's optimizer state. Adam needs it for bias correction.
 func optimizerSteps(snap *checkpoint.Snapshot) (uint64, error) {
 	var m Meta
 	if err := json.Unmarshal(snap.Meta, &m); err != nil {
@@ -97,8 +96,8 @@ func optimizerSteps(snap *checkpoint.Snapshot) (uint64, error) {
 	return m.Inherited + snap.Step, nil
 }
 
-// ForkStart returns the starting state of a forked run, nil if the run was not forked. In the run's
-// directory of checkpoints, it lets the run go on without the checkpoint that it was forked from.
+// ForkStart returns the initial state of a forked run, or nil if the run was not forked. It is stored with the run's checkpoints, so that
+// the run can resume without the checkpoint that it was forked from.
 func (t *Task) ForkStart() *checkpoint.Snapshot {
 	if t.from == nil {
 		return nil
@@ -123,7 +122,7 @@ func NewState(t *Task) *State {
 	return s
 }
 
-// StateFor returns a state with the given small part and memory for the vectors that belong to it.
+// StateFor returns a state with the given metadata and zero vectors.
 func StateFor(t *Task, m Meta) *State {
 	s := NewState(t)
 	if s.Meta = m; s.HasBest {
@@ -132,12 +131,12 @@ func StateFor(t *Task, m Meta) *State {
 	return s
 }
 
-// Start returns a copy of the starting state.
+// Start returns a copy of the initial state.
 func (t *Task) Start() *State {
 	s := StateFor(t, t.start.Meta.Clone())
 	copy(s.params, t.start.params)
 	copy(s.best, t.start.best)
-	if t.from != nil { // otherwise the slots are 0, and take no memory until the first step
+	if t.from != nil { // otherwise the optimizer state is zero, and uses no memory until the first step
 		for i, v := range t.start.slots {
 			copy(s.slots[i], v)
 		}
@@ -145,7 +144,7 @@ func (t *Task) Start() *State {
 	return s
 }
 
-// StartMeta returns the small part of the initial state, not a copy.
+// StartMeta returns the metadata of the initial state, not a copy.
 func (t *Task) StartMeta() Meta { return t.start.Meta }
 
 // Clone returns a copy that shares no memory with m.
@@ -177,7 +176,7 @@ func EpochEnded(s *State, k Kind) *report.Epoch {
 	return nil
 }
 
-// EpochsWithin returns the epochs that ended within the same round as the last one of a history, before it.
+// EpochsWithin returns the earlier epochs that ended within the same round as the last epoch of a history.
 func EpochsWithin(history []report.Epoch) []report.Epoch {
 	last := max(len(history)-1, 0)
 	first := last
@@ -187,8 +186,7 @@ func EpochsWithin(history []report.Epoch) []report.Epoch {
 	return history[first:last]
 }
 
-// Progress returns the current epoch, from 1, and the number of steps of the whole job, which
-// is smaller than planned if the job has stopped early.
+// Progress returns the current epoch (1-based) and the total number of steps, which is smaller than planned after early stopping.
 func Progress(t *Task, s *State) (epoch int, steps uint64) {
 	switch s.Next {
 	case Update:
@@ -199,7 +197,7 @@ func Progress(t *Task, s *State) (epoch int, steps uint64) {
 	return len(s.History), s.Step
 }
 
-// Vectors lists the vectors of a state, not copies: parameters, slots, best weights if there are any.
+// Vectors lists the vectors of a state, not copies: parameters, optimizer state, and the best weights if there are any.
 func Vectors(s *State) [][]float32 {
 	all := append([][]float32{s.params}, s.slots...)
 	if s.best != nil {

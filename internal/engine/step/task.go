@@ -9,26 +9,25 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/optim"
 )
 
-// Task holds what the final model is a function of: job, data and initial state. It never changes, and goroutines share it.
+// Task determines the final model: job, data and initial state. It is immutable and safe for concurrent use.
 type Task struct {
 	task.Task
-	Trajectory [32]byte // the run fingerprint: nodes with another one are rejected
+	Trajectory [32]byte // the run fingerprint; nodes with a different one are rejected
 
-	canonical       []byte               // the fields of the job that change the result
+	canonical       []byte               // the job fields that affect the result
 	dataFingerprint [32]byte             // of Train and Validation
-	preprocessing   []byte               // how raw input becomes samples, and the class names, as checkpoints hold them; may be nil
-	from            *checkpoint.Snapshot // that the run was forked from; nil if it was not
-	start           *State               // at version 0
-	startNotes      []dataset.Note       // which pretrained weights it has, see LoadWeights
+	preprocessing   []byte               // input preprocessing and class names, encoded as in checkpoints; may be nil
+	from            *checkpoint.Snapshot // the checkpoint that the run was forked from, or nil
+	start           *State               // the initial state, version 0
+	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
-	scheme          scheme               // of updates
-	windows         []exact.Window       // of the vector that they sum, first the model's tensors; each has a grid of its own
+	scheme          scheme               // how updates are computed
+	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
 	metrics         []summedMetric       // loss, scalar metrics, confusion matrices
-	scales          map[string]scale     // by which metrics get the unit of a column, by their names
-	scalarNames     []string             // of the first of them: those that are single numbers
+	scales          map[string]scale     // by metric name; convert metrics to the units of the target
+	scalarNames     []string             // names of the loss and the scalar metrics
 }
 
 // NewTask builds the model of a job and checks that it fits the data. test may be nil.
@@ -36,8 +35,8 @@ func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 	return newTask(j, train, test, nil)
 }
 
-// Fork is NewTask for a run that starts from the weights of a checkpoint of another run, and
-// from its optimizer slots if both use the same optimizer. The shapes must be the same.
+// Fork is like NewTask, but the run starts from the weights in a checkpoint of another run, and from its optimizer state if both use the
+// same optimizer. The tensor shapes must match.
 func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
 	return newTask(j, train, test, from)
 }
@@ -54,33 +53,33 @@ func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot)
 func taskOf(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
 	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from, scales: scalesOf(built.Job, built.Train.Info())}
 	t.metrics, t.scalarNames = summedMetrics(t.Trained)
-	if err := t.setScheme(t.Job.Optimizer.(optim.Spec)); err != nil {
+	if err := t.setScheme(); err != nil {
 		return nil, err
 	}
 	t.dataFingerprint = t.fingerprintData()
 	t.preprocessing = dataset.PreprocessingOf(t.Train.Info()).Encode()
-	if err := t.initStart(from); err != nil {
+	if err := t.initStart(); err != nil {
 		return nil, err
 	}
 	t.identify()
 	return t, nil
 }
 
-// identify sets the run fingerprint, once all that it depends on is known.
+// identify sets the run fingerprint. It covers the preprocessing through the initial state.
 func (t *Task) identify() {
 	t.Trajectory = [32]byte{}
 	t.startDigest = checkpoint.Digest(Snapshot(t, t.start))
-	t.Trajectory = t.runFingerprint()
+	t.Trajectory = Identity{Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Start: t.startDigest}.Fingerprint()
 }
 
-// WithNumerics returns the same task under another numerics version. The data stay as they were read.
+// WithNumerics returns the same task under a different numerics version. It does not read the dataset again.
 func (t *Task) WithNumerics(version int) (*Task, error) {
 	j := *t.Job
 	j.Resume(version)
 	return newTask(&j, t.AllData, t.Test, t.from)
 }
 
-// WithStart returns the task of the run that was forked from the same state as another task's. start is that task's ForkStart.
+// WithStart returns the same task with the initial state of a forked run. start is the ForkStart of that run's task.
 func (t *Task) WithStart(start *checkpoint.Snapshot) (*Task, error) {
 	return newTask(t.Job, t.AllData, t.Test, start)
 }
@@ -97,14 +96,8 @@ func (t *Task) fingerprintData() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// runFingerprint returns Task.Trajectory. The preprocessing is part of the starting state.
-func (t *Task) runFingerprint() [32]byte {
-	return Identity{Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Start: t.startDigest}.Fingerprint()
-}
-
-// Scalars lists the names of the numbers that each epoch has: "loss", then the job's metrics
-// except confusion_matrix.
+// Scalars returns the names of the scalar results of an epoch: "loss", then the job's metrics except confusion_matrix.
 func (t *Task) Scalars() []string { return t.scalarNames }
 
-// Notes reports how the data and the pretrained weights were understood, and warns of likely mistakes.
+// Notes summarizes the dataset and the pretrained weights, and warns of likely mistakes.
 func (t *Task) Notes() ([]dataset.Note, error) { return t.Describe(t.startNotes, t.from != nil) }

@@ -128,7 +128,7 @@ func TestThreadsThatShareLoadingReportTheFirstBrokenSample(t *testing.T) {
 	}
 }
 
-// brokenSamples is a data set some of whose samples can't be read.
+// brokenSamples is a dataset some of whose samples can't be read.
 type brokenSamples struct {
 	dataset.Dataset
 	broken []int

@@ -10,18 +10,17 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// A job with sync divides each step among a fixed number of virtual workers. One worker computes a virtual worker from beginning
-// to end, so it adds the gradients of its microbatches in float32, in their order. What the virtual worker contributes is
-// quantized, and so is the mean of all:
+// A job with sync divides each step among a fixed number of virtual workers. A single worker computes a whole virtual worker, so it can
+// accumulate the gradients of its microbatches in float32, in order. Each virtual worker's contribution is quantized, and so is the mean:
 //
 //	virtual worker 0 ──► quantize ──┐
 //	virtual worker 1 ──► quantize ──┼─► exact sum ──► mean ──► quantize ──► all nodes
 //	virtual worker 2 ──► quantize ──┘
 //
-// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing sends quantized vectors
-// in five bits an element.
+// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing encodes quantized vectors in five
+// bits per element.
 
-// virtualWorkers has the methods that the schemes with virtual workers share.
+// virtualWorkers provides the methods that the schemes with virtual workers share.
 type virtualWorkers struct{}
 
 func (virtualWorkers) units(t *Task, _ uint64) int { return t.Job.Sync.VirtualWorkers }
@@ -32,7 +31,7 @@ func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
 	return shard.Range{Lo: int(int64(unit) * n / all), Hi: int(int64(unit+1) * n / all)}
 }
 
-// virtualMemory is what a worker needs to compute virtual workers.
+// virtualMemory holds a worker's buffers for computing virtual workers.
 type virtualMemory struct {
 	result   []float32 // the contribution; during a round, the virtual worker's parameters
 	gradient []float32 // of a local step with several microbatches
@@ -63,8 +62,8 @@ func (t *Task) virtualLengths() (result, gradient, second int) {
 	}
 }
 
-// shareGradient sets sum to the gradient of some microbatches of a step, and returns the number of their samples. If there is only
-// one, sum may be w.grads. complete, if not nil, gets each range of sum that is final: whole tensors, from the last to the first.
+// shareGradient sets sum to the gradient of the microbatches in share, and returns their number of samples. For a single microbatch, sum
+// may be w.grads. If complete is not nil, it is called with each range of sum that is final: whole tensors, from the last to the first.
 func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, params, sum []float32, complete func(lo, hi int)) (samples int, err error) {
 	for mb := share.Lo; mb < share.Hi; mb++ {
 		next, last := microbatch{Update, step, mb + 1}, mb+1 == share.Hi
@@ -100,16 +99,7 @@ func accumulate(parallel ParallelFor, sum, g []float32, first bool) {
 	})
 }
 
-// inPieces calls do for all parts of [lo, hi) between multiples of pieceLen, which are multiples of kernel.QuantizeBlock.
-func inPieces(parallel ParallelFor, lo, hi int, do func(lo, hi int)) {
-	if lo >= hi {
-		return
-	}
-	first := lo / pieceLen
-	parallel((hi-1)/pieceLen+1-first, func(i int) { do(max(lo, (first+i)*pieceLen), min(hi, (first+i+1)*pieceLen)) })
-}
-
-// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All after them are there already.
+// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All later elements must have been added.
 func (w *worker) contribute(unit, lo, hi int) {
 	t, result := w.task, w.virtual.result
 	w.timed(&w.roundTime, func() {
@@ -124,14 +114,14 @@ func (w *worker) contribute(unit, lo, hi int) {
 // ofMean stands for the mean of all virtual workers, in Task.noise.
 const ofMean = -1
 
-// noise returns the random numbers that quantize a virtual worker's contribution to the update that begins with a step.
+// noise returns the random stream that quantizes a virtual worker's contribution to the update that starts at step.
 func (t *Task) noise(step uint64, unit int) rng.Stream {
 	return rng.New(t.Job.Seed, rng.Quantize, step, uint64(unit+1), 0)
 }
 
-// quantize quantizes those elements of a summed vector that belong to weights. x has the elements from lo on, and may cut a block
-// of kernel.Quantize only where a tensor ends. Batch statistics and second moments stay as they are: they are few, and must not
-// change their sign.
+// quantize quantizes the elements of a summed vector that belong to weights. x holds the elements from lo on, and may split a block of
+// kernel.Quantize only at the end of a tensor. Batch statistics and second moments are not quantized: they are few, and must not change
+// sign.
 func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
 	tensors, hi := t.Trained.Tensors(), lo+len(x)
 	first := sort.Search(len(tensors), func(i int) bool { return tensors[i].Off+tensors[i].Len > lo })

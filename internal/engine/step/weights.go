@@ -6,17 +6,17 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
-// A run whose job has weights is like a fork: it has a starting state of its own, by whose digest it is known, and which
-// lies in its directory of checkpoints. So it goes on without the file, and nodes without the file get the state from others.
+// A run with pretrained weights is like a fork: its initial state is part of the run fingerprint and is stored with its checkpoints. So
+// the run resumes without the weights file, and nodes without the file receive the state from their peers.
 
-// ErrNoWeights is the error of training a task that lacks its starting state.
-var ErrNoWeights = errors.New("the job starts from weights, which the task does not have yet (want that of LoadWeights)")
+// ErrNoWeights is returned when training a task whose pretrained weights have not been loaded.
+var ErrNoWeights = errors.New("the job starts from pretrained weights, which have not been loaded (train the task that LoadWeights returns)")
 
-// LacksWeights reports whether the task has to get its starting state from the file that the job names, or from another node.
+// LacksWeights reports whether the task still needs its initial state, from the job's weights file or from another node.
 func (t *Task) LacksWeights() bool { return t.Job.Weights != nil && t.from == nil }
 
-// LoadWeights returns the task of the run that starts from the weights in a file, read by the rules of the job. Layers that take
-// nothing have their initial values. [Task.Notes] says what was taken.
+// LoadWeights returns a task that starts from the weights in a file, loaded as the job's weights section specifies. Layers without
+// weights in the file are randomly initialized. [Task.Notes] reports what was loaded.
 func (t *Task) LoadWeights(path string) (*Task, error) {
 	params, notes, err := t.ReadWeights(path)
 	if err != nil {
@@ -28,8 +28,8 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	loaded.start.slots = NewState(loaded).slots // zeros that were never written take no memory
-	loaded.from = loaded.ForkStart()            // which shares the vectors of the start, unlike the one above
+	loaded.start.slots = NewState(loaded).slots // untouched zero pages use no memory
+	loaded.from = loaded.ForkStart()            // unlike start, this shares the vectors of the initial state
 	loaded.startNotes = notes
 	return loaded, nil
 }

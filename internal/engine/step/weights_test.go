@@ -69,19 +69,19 @@ func TestARunStartsFromWeightsAndNeedsThemOnce(t *testing.T) {
 	}
 	again, err := task.WithStart(loaded.ForkStart())
 	if err != nil || again.Trajectory != loaded.Trajectory || again.Trajectory == task.Trajectory {
-		t.Errorf("the starting state alone is of run %x, the file of %x (%v)", again.Trajectory, loaded.Trajectory, err)
+		t.Errorf("the initial state alone is of run %x, the file of %x (%v)", again.Trajectory, loaded.Trajectory, err)
 	}
 	if diff := task.Identity().Differences("a", "b", loaded.Identity()); len(diff) != 1 || !strings.Contains(diff[0], "weights.from") {
 		t.Errorf("two nodes with different weights differ in %q", diff)
 	}
 	notes, err := loaded.Notes()
-	if err != nil || len(notes) < 2 || notes[1].Text != "weights: 1 of 2 layers take 48 of 163 parameters from the file" {
+	if err != nil || len(notes) < 2 || notes[1].Text != "weights: 1 of 2 layers load 48 of 163 parameters from the file" {
 		t.Errorf("the notes are %v (%v)", notes, err)
 	}
 }
 
 // Frozen layers are not in the state, but in the task.
-func TestFrozenLayersTakeWeights(t *testing.T) {
+func TestFrozenLayersLoadWeights(t *testing.T) {
 	t.Parallel()
 	data := &dataset.Synthetic{Samples: 60, TestSamples: 1, Features: 300, Classes: 3, Seed: 5}
 	train, _, err := data.Generate()
@@ -99,7 +99,7 @@ func TestFrozenLayersTakeWeights(t *testing.T) {
 		t.Fatal(err)
 	}
 	if task.Backbone == nil {
-		t.Fatal("the model is not divided")
+		t.Fatal("the task has no backbone")
 	}
 	loaded, err := task.LoadWeights(saveWeights(t, "dense/kernel", 300, 4))
 	if err != nil {
@@ -111,7 +111,7 @@ func TestFrozenLayersTakeWeights(t *testing.T) {
 	}
 }
 
-func TestWeightsThatAreNotThoseOfTheJobAreRefused(t *testing.T) {
+func TestMismatchedWeightsAreRejected(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		w    job.Weights
@@ -119,7 +119,7 @@ func TestWeightsThatAreNotThoseOfTheJobAreRefused(t *testing.T) {
 	}{
 		{job.Weights{SHA256: strings.Repeat("0", 64)}, "weights.sha256"},
 		{job.Weights{Rename: job.Renames{{From: "fc", To: "dense"}}}, "weights.rename: fc"},
-		{job.Weights{Layers: []string{"dense"}}, "the model takes nothing"},
+		{job.Weights{Layers: []string{"dense"}}, "no weights can be loaded from the file"},
 	} {
 		task, path := pretrainedTask(t, c.w)
 		if _, err := task.LoadWeights(path); err == nil || !strings.Contains(err.Error(), c.want) {

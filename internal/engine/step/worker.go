@@ -19,11 +19,11 @@ type worker struct {
 	engine   *Engine
 	index    int // in Engine.workers
 	ws       *nn.Workspace
-	current  *samples       // the microbatch that is computed
+	current  *samples       // the microbatch being computed
 	prefetch *prefetcher    // of the next one; nil without a Pool
-	seat     *team.Seat     // where free threads help it; nil without a Pool
+	seat     *team.Seat     // through which idle threads help; nil without a Pool
 	scratch  kernel.Scratch // for its loops outside the model
-	grads    []float32      // gradient of the current microbatch, but for parts that come in bands
+	grads    []float32      // gradient of the current microbatch, except for parts delivered in bands
 	unsummed int            // blocks of grads below this one are not in the engine's sum yet
 	excess   int            // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
 	hash     sampleHash
@@ -32,16 +32,16 @@ type worker struct {
 	scalars  map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
 	ctx      context.Context         // of the computation; the model checks it between layers
 	attempt  *Attempt
-	checking bool           // it computes for a digest alone, and adds nothing to the sums
+	checking bool           // computing only for a digest: nothing is added to the sums
 	virtual  *virtualMemory // nil without sync
-	parallel ParallelFor    // on the threads that are free to help it
+	parallel ParallelFor    // runs on the idle threads
 
-	gradReady func(lo int, g []float32) // backward calls it with each part of the gradient that is final
+	gradReady func(lo int, g []float32) // the backward pass calls it with each part of the gradient that is final
 	now       func() time.Duration      // nil: nothing is timed
-	loadTime  atomic.Int64              // waiting for samples, without the layers of a front
+	loadTime  atomic.Int64              // spent waiting for samples, excluding the backbone's forward pass
 	roundTime atomic.Int64
-	work      atomic.Uint64 // operations computed and samples loaded, ever
-	loading   atomic.Bool   // it waits for samples
+	work      atomic.Uint64 // total operations computed and samples loaded
+	loading   atomic.Bool   // waiting for samples
 }
 
 func newWorker(e *Engine, index int) *worker {
@@ -64,7 +64,7 @@ func newWorker(e *Engine, index int) *worker {
 	return w
 }
 
-// takeSeat has the free threads of a team help the worker.
+// takeSeat lets the idle threads of a team help the worker.
 func (w *worker) takeSeat(s *team.Seat) {
 	w.seat, w.parallel = s, s.ParallelFor
 	w.ws.ShareWith(s)
@@ -82,27 +82,27 @@ func (w *worker) begin(a *Attempt) {
 // load gets the samples of a microbatch, from the prefetcher if it has them.
 func (w *worker) load(mb microbatch) (err error) {
 	w.current.ctx = w.ctx
-	var begun time.Duration
+	var start time.Duration
 	if w.now != nil {
-		begun = w.now()
+		start = w.now()
 	}
 	switch {
 	case w.prefetch == nil:
 		err = w.current.load(mb)
-	case w.prefetch.hurry(w.seat, w.ctx.Done(), mb):
+	case w.prefetch.awaitWithHelp(w.seat, w.ctx.Done(), mb):
 		w.current, w.prefetch.buffer = w.prefetch.buffer, w.current
 		w.current.helpers.Store(w.prefetch.buffer.helpers.Swap(nil))
 	default:
 		err = w.prefetch.load(w.current, mb)
 	}
-	if w.now != nil { // the layers of the front are computed, not waited for
-		w.loadTime.Add(int64(max(0, w.now()-begun-w.current.computing())))
+	if w.now != nil { // the backbone's forward pass counts as compute time
+		w.loadTime.Add(int64(max(0, w.now()-start-w.current.backboneTime())))
 	}
 	return err
 }
 
-// prefetchSamples has the products of the current microbatch bring the samples of mb into the caches. It reports whether
-// these are in memory; if not, it prefetches nothing.
+// prefetchSamples makes the matrix products of the current microbatch prefetch the samples of mb into the CPU caches. It reports whether
+// they are in memory; if not, it prefetches nothing.
 func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 	if mb == (microbatch{}) {
 		w.ws.Prefetch(nil)
@@ -113,7 +113,7 @@ func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
 	return len(w.current.places) > 0
 }
 
-// fetch loads microbatch mb, and has the one after it loaded meanwhile if that pays.
+// fetch loads microbatch mb, and starts prefetching then if that is worthwhile.
 func (w *worker) fetch(mb, then microbatch) error {
 	w.loading.Store(true)
 	defer w.loading.Store(false)
@@ -124,7 +124,7 @@ func (w *worker) fetch(mb, then microbatch) error {
 	if err := w.load(mb); err != nil || w.prefetch == nil {
 		return err
 	}
-	if inMemory := w.prefetchSamples(then); w.prefetch.pays() && (w.prefetch.hasCPU || !inMemory) {
+	if inMemory := w.prefetchSamples(then); w.prefetch.worthwhile() && (w.prefetch.hasCPU || !inMemory) {
 		w.prefetch.request(then)
 	}
 	return nil
@@ -151,7 +151,7 @@ func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microb
 	return nil
 }
 
-// pass computes a microbatch and adds its losses and metrics to the sums. If it is of an update, ready gets its gradient as in
+// pass computes a microbatch and adds its losses and metrics to the sums. In an update, ready receives the gradient as in
 // nn.Workspace.BackwardInParts.
 func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready func(lo int, g []float32)) error {
 	if err := w.fetch(mb, then); err != nil {
@@ -175,9 +175,8 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	return nil
 }
 
-// round rounds g, the gradient from element lo on, to its grids and adds it to the engine's sum,
-// while it is in the cache. Workers get to the same layers at the same time, so each begins
-// with another block.
+// round converts g, the gradient from element lo on, to fixed point and adds it to the engine's sum while it is in the cache. Workers reach
+// the same layers at the same time, so each starts at a different block to avoid lock contention.
 func (w *worker) round(lo int, g []float32) {
 	e, end := w.engine, w.unsummed
 	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= lo {
@@ -186,14 +185,14 @@ func (w *worker) round(lo int, g []float32) {
 	kernel.Share(&w.scratch, w.scratch.Finely(2*kernel.PassCost(len(g))), end-w.unsummed, rounding{w, lo, g}, rounding.blocks)
 }
 
-// rounding has the arguments of worker.round.
+// rounding holds the arguments of worker.round.
 type rounding struct {
 	*worker
 	lo int
 	g  []float32
 }
 
-// blocks rounds some of the blocks, which count from worker.unsummed.
+// blocks rounds blocks [first, end), relative to worker.unsummed.
 func (r rounding) blocks(s *kernel.Scratch, first, end int) {
 	e, n, excess := r.engine, end-first, 0
 	for i := range n {
@@ -220,8 +219,7 @@ func (w *worker) addScalars(a *Attempt) {
 	}
 }
 
-// noteOverflow keeps the digest of the unit just computed if it exceeds its grids the most, for
-// other ranks to compare.
+// noteOverflow records the digest of the unit just computed if it has the largest overflow so far, for other ranks to compare.
 func (w *worker) noteOverflow(unit int) {
 	if w.excess == 0 || w.attempt.Alone {
 		return
@@ -234,7 +232,7 @@ func (w *worker) noteOverflow(unit int) {
 	}
 }
 
-// overflow names the unit of a rank that exceeds its grids the most; of equals the first.
+// overflow identifies a rank's unit with the largest overflow. The lowest index wins ties.
 type overflow struct {
 	unit   int
 	excess int    // see exact.Beyond; 0 if all units fit
@@ -247,7 +245,7 @@ func (w *worker) timed(sum *atomic.Int64, f func()) {
 		f()
 		return
 	}
-	begun := w.now()
+	start := w.now()
 	f()
-	sum.Add(int64(w.now() - begun))
+	sum.Add(int64(w.now() - start))
 }

@@ -23,7 +23,7 @@ func TestCvalStaysInTheRangeOfPixels(t *testing.T) {
 		want     float64
 		warning  string
 	}{
-		{"for bytes", 128, "constant", 0, pixels, numerics.Newest, 1, "for 128 of 255 write 0.502"},
+		{"for bytes", 128, "constant", 0, pixels, numerics.Newest, 1, "for 128 on a scale of 0 to 255, write 0.502"},
 		{"a hole", -1, "nearest", 4, pixels, numerics.Newest, 0, "-1 is outside"},
 		{"inside", 0.5, "constant", 0, pixels, numerics.Newest, 0.5, ""},
 		{"not used", 128, "nearest", 0, pixels, numerics.Newest, 128, ""},
@@ -40,11 +40,11 @@ func TestCvalStaysInTheRangeOfPixels(t *testing.T) {
 	}
 }
 
-func TestOnlyThePicturesOfARowAreAugmented(t *testing.T) {
+func TestOnlyTheImagesOfARowAreAugmented(t *testing.T) {
 	spec := augment.Default()
 	spec.HorizontalFlip, spec.BrightnessRange = true, augment.Range{0.5, 0.5}
-	pictures := []dataset.PictureColumn{{Name: "front"}, {Name: "back"}}
-	info := dataset.Info{Input: []int{5}, Inputs: []dataset.Part{{Name: "front", Shape: []int{1, 2, 1}}, {Name: "back", Shape: []int{1, 2, 1}}, {Name: "table", Shape: []int{1}}}, Preprocess: &dataset.Preprocess{Table: &dataset.Columns{Pictures: pictures}}}
+	images := []dataset.PictureColumn{{Name: "front"}, {Name: "back"}}
+	info := dataset.Info{Input: []int{5}, Inputs: []dataset.Part{{Name: "front", Shape: []int{1, 2, 1}}, {Name: "back", Shape: []int{1, 2, 1}}, {Name: "table", Shape: []int{1}}}, Preprocess: &dataset.Preprocess{Table: &dataset.Columns{Pictures: images}}}
 	a, err := newAugmenter(&job.Job{Maths: job.Maths{Augment: &spec}}, info)
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestOnlyThePicturesOfARowAreAugmented(t *testing.T) {
 		flipped := x[0] > x[1]
 		flips[flipped]++
 		if x[0]+x[1] != 0.5 || x[0] != x[2] || x[1] != x[3] || x[4] != 7 {
-			t.Errorf("a row became %v, want both pictures half as bright and 7", x)
+			t.Errorf("a row became %v, want both images half as bright and 7", x)
 		}
 	}
 	if flips[true] == 0 || flips[false] == 0 {

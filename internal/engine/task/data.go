@@ -10,14 +10,13 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// OpenData opens the data set of a job, and fetches it if necessary. For the loss
-// categorical_crossentropy it turns class ids into one-hot vectors. test is nil if there is none.
-// The error is a *job.Error at the job's data section.
+// OpenData opens the dataset of a job, downloading it if necessary. For the loss categorical_crossentropy it converts class ids to
+// one-hot vectors. test is nil if there is no test set. The error is a *job.Error.
 func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
 	j = j.Named()
 	spec, ok := j.Data.(dataset.Spec)
 	if !ok {
-		return nil, nil, j.Blame("data", fmt.Errorf("%T is not a data set of package dataset", j.Data))
+		return nil, nil, j.Blame("data", fmt.Errorf("%T does not implement dataset.Spec", j.Data))
 	}
 	if train, test, err = dataset.Open(ctx, spec, DataEnv(j, env)); err != nil {
 		return nil, nil, j.Blame("data", err)
@@ -29,14 +28,14 @@ func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dat
 	return a, b, nil
 }
 
-// DataEnv returns an environment in which the data of a job are read as the job needs them.
+// DataEnv returns env with the settings that depend on the job: the numerics version and the kind of each target.
 func DataEnv(j *job.Job, env dataset.Env) dataset.Env {
 	env.Numerics, env.Target = j.Numerics, targetOf(j.Loss)
 	if len(j.Outputs) == 0 {
 		return env
 	}
 	env.Target = targetOf(j.Outputs[0].Loss)
-	if c, ok := j.Data.(*dataset.CSV); ok && len(c.ToPredict()) > 1 { // else all outputs predict the only column
+	if c, ok := j.Data.(*dataset.CSV); ok && len(c.ToPredict()) > 1 { // otherwise all outputs share one target column
 		env.Targets = map[string]string{}
 		for _, o := range j.Outputs {
 			env.Targets[o.Column()] = targetOf(o.Loss)
@@ -45,7 +44,7 @@ func DataEnv(j *job.Job, env dataset.Env) dataset.Env {
 	return env
 }
 
-// targetOf returns what a loss is for, as [dataset.Env] has it.
+// targetOf returns the [dataset.Env] target for a regression or classification loss.
 func targetOf(loss string) string {
 	if nn.Regression(loss) {
 		return "number"
@@ -53,10 +52,10 @@ func targetOf(loss string) string {
 	return "class"
 }
 
-// oneHotLoss is the loss that takes a value for each class instead of a class id.
+// oneHotLoss is the loss that expects one-hot labels instead of class ids.
 const oneHotLoss = "categorical_crossentropy"
 
-// labelled returns d with labels as the job's losses need them. The error is a *job.Error.
+// labelled returns d with its labels in the form that the job's losses expect. The error is a *job.Error.
 func labelled(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 	if len(j.Outputs) > 0 {
 		return labelledOutputs(j, d)
@@ -66,7 +65,7 @@ func labelled(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 		return dataset.OneHot(d), nil
 	}
 	if len(info.Labels) > 0 {
-		return nil, j.Blame("loss", fmt.Errorf("the data have %d labels, some of classes and some of numbers (want outputs, with a loss for each)", len(info.Labels)))
+		return nil, j.Blame("loss", fmt.Errorf("the dataset has %d targets, both categorical and numeric (use outputs, with one loss per target)", len(info.Labels)))
 	}
 	return d, nil
 }
@@ -85,16 +84,16 @@ func labelledOutputs(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 	for i, l := range d.Info().Labels {
 		loss, at := j.Outputs[i].Loss, fmt.Sprintf("outputs[%d].loss", i)
 		if nn.Regression(loss) && l.Classes > 2 {
-			return nil, j.Blame(at, fmt.Errorf("%s is for numbers, but %s has %d classes (want sparse_categorical_crossentropy)", loss, l.Name, l.Classes))
+			return nil, j.Blame(at, fmt.Errorf("%s is a regression loss, but %s has %d classes (use sparse_categorical_crossentropy)", loss, l.Name, l.Classes))
 		}
 		if !nn.Regression(loss) && table != nil && table.Table != nil && table.Table.PredictsAmount(l.Name) {
-			return nil, j.Blame(at, fmt.Errorf("%s is for classes, but %s has numbers (want mean_squared_error, or target: with a column of classes)", loss, l.Name))
+			return nil, j.Blame(at, fmt.Errorf("%s is a classification loss, but %s is numeric (use mean_squared_error, or set target to a categorical column)", loss, l.Name))
 		}
 	}
 	return d, nil
 }
 
-// labelledParts is labelled for both parts of a data set. test may be nil.
+// labelledParts applies labelled to the training and the test set. test may be nil.
 func labelledParts(j *job.Job, train, test dataset.Dataset) (a, b dataset.Dataset, err error) {
 	if a, err = labelled(j, train); err != nil || test == nil {
 		return a, nil, err
@@ -103,12 +102,11 @@ func labelledParts(j *job.Job, train, test dataset.Dataset) (a, b dataset.Datase
 	return a, b, err
 }
 
-// Share returns the task's data in the form in which a node serves them to others. If they are
-// not packed, it reads every sample.
+// Share returns the task's data in the form that a node serves to its peers. Unless the dataset is packed, it reads every sample.
 func (t *Task) Share(ctx context.Context) (*dataset.Share, error) {
 	spec, ok := t.Job.Data.(dataset.Spec)
 	if !ok {
-		return nil, fmt.Errorf("%T is not a data set of package dataset, and can't be shared", t.Job.Data)
+		return nil, fmt.Errorf("the dataset cannot be shared: %T does not implement dataset.Spec", t.Job.Data)
 	}
 	return dataset.NewShare(ctx, spec, t.AllData, t.Test)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// Describe reports how the data were understood, and warns of likely mistakes. It may read the labels of the validation samples.
+// Describe summarizes the dataset and warns of likely mistakes. It may read the labels of the validation samples.
 // start describes the initial weights, which come from a checkpoint if forked is set.
 func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, error) {
 	notes := append([]dataset.Note{{Text: t.partSizes()}}, start...)
@@ -21,10 +21,10 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 		notes = append(notes, dataset.Note{Text: classList(t.Train.Info(), counts)})
 	}
 	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 {
-		notes = append(notes, dataset.Note{Text: "the data have validation samples of their own: validation.split is not used"})
+		notes = append(notes, dataset.Note{Text: "validation.split is ignored because the dataset has its own validation set"})
 	}
 	for _, n := range dataset.Notes(t.AllData) {
-		if n.Skipped == 0 { // else SkippedText has it
+		if n.Skipped == 0 { // SkippedText covers the others
 			notes = append(notes, n)
 		}
 	}
@@ -35,18 +35,18 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 }
 
 func (t *Task) partSizes() string {
-	s := fmt.Sprintf("data: %s, %d samples to train on", t.Train.Info().Name, t.Train.Len())
+	s := fmt.Sprintf("data: %s, %d training samples", t.Train.Info().Name, t.Train.Len())
 	if t.Validation != nil {
-		s += fmt.Sprintf(", %d for validation", t.Validation.Len())
+		s += fmt.Sprintf(", %d validation samples", t.Validation.Len())
 	}
 	if t.Test != nil {
-		s += fmt.Sprintf(", %d to test", t.Test.Len())
+		s += fmt.Sprintf(", %d test samples", t.Test.Len())
 	}
 	return s
 }
 
-// countClasses returns how many training and validation samples each class has; nil without classes, or where
-// the samples would have to be fetched.
+// countClasses returns the number of training and validation samples of each class. Both are nil if the dataset has no classes or is
+// remote.
 func (t *Task) countClasses() (train, held []int, err error) {
 	if t.Train.Info().Classes == 0 || dataset.Remote(t.AllData) {
 		return nil, nil, nil
@@ -57,10 +57,10 @@ func (t *Task) countClasses() (train, held []int, err error) {
 	return train, held, err
 }
 
-// maxListedClasses is how many classes a note lists.
+// maxListedClasses is the maximum number of classes that a note lists.
 const maxListedClasses = 12
 
-// classList lists the classes with their training samples.
+// classList lists the classes with their numbers of training samples.
 func classList(info dataset.Info, counts []int) string {
 	var list []string
 	for c, n := range counts[:min(len(counts), maxListedClasses)] {
@@ -73,15 +73,15 @@ func classList(info dataset.Info, counts []int) string {
 }
 
 const (
-	// imbalance is how many times more samples the largest class may have than the smallest without a warning.
+	// imbalance is the size ratio of the largest class to the smallest that triggers a warning.
 	imbalance = 20
-	// fewOfAClass is the mean number of samples of a class below which some class may well have none.
-	fewOfAClass = 5
-	// fewSteps is the number of steps of an epoch below which there is a warning.
+	// fewPerClass is the mean number of samples per class below which a class may be empty by chance.
+	fewPerClass = 5
+	// fewSteps is the number of steps per epoch below which there is a warning.
 	fewSteps = 10
 )
 
-// warnings returns what is probably a mistake, given the samples of each class.
+// warnings lists likely mistakes. train and held are the results of countClasses.
 func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 	warn := func(format string, args ...any) {
 		all = append(all, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
@@ -91,36 +91,36 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		name   string
 		counts []int
 	}{{"training", train}, {"validation", held}} {
-		lacks, samples := absent(info, part.counts), 0
+		missing, samples := emptyClasses(info, part.counts), 0
 		for _, n := range part.counts {
 			samples += n
 		}
 		switch {
-		case len(lacks) == 0:
-		case samples < fewOfAClass*len(part.counts):
-			warn("no %s sample is of class %s: there are only %d %[1]s samples", part.name, strings.Join(lacks, ", "), samples)
+		case len(missing) == 0:
+		case samples < fewPerClass*len(part.counts):
+			warn("the %s set has no samples of class %s: it has only %d samples", part.name, strings.Join(missing, ", "), samples)
 		default:
-			warn("no %s sample is of class %s (are the samples sorted by class, and kept in their order?)", part.name, strings.Join(lacks, ", "))
+			warn("the %s set has no samples of class %s (is the dataset sorted by class and not shuffled?)", part.name, strings.Join(missing, ", "))
 		}
 	}
 	if len(train) > 1 && len(t.Job.ClassWeight) == 0 && !t.Job.BalanceClasses {
 		least, most := slices.Index(train, slices.Min(train)), slices.Index(train, slices.Max(train))
 		if train[least] > 0 && train[most] >= imbalance*train[least] {
-			warn("class %s has %d times as many samples as %s (class_weight: balanced gives all classes the same weight)",
+			warn("class %s has %d times as many samples as %s (class_weight: balanced compensates for the imbalance)",
 				info.ClassName(most), train[most]/train[least], info.ClassName(least))
 		}
 	}
 	if table := info.Preprocess; table != nil && table.Table != nil && table.Table.PredictsAmounts() && slices.Contains(t.Job.Metrics, "accuracy") {
-		warn("accuracy is the share of classes that are right, and the target is a number (metrics: [mean_absolute_error])")
+		warn("accuracy is a classification metric, but the target is numeric (use metrics: [mean_absolute_error])")
 	}
 	if n := t.Model.OutputLen(); !info.Sequence && t.Job.Loss == "sparse_categorical_crossentropy" && n > info.Classes && info.Classes > 0 {
-		warn("the model has an output for %d classes, and the data have %d (units of the last layer)", n, info.Classes)
+		warn("the model predicts %d classes, but the dataset has %d (check units of the last layer)", n, info.Classes)
 	}
 	if t.Job.Lora != nil && t.Job.Weights == nil && !forked {
-		warn("most layers keep random values: lora is for models that are trained already (weights: FILE)")
+		warn("lora requires pretrained weights: without them, the frozen layers keep their random initialization (set weights: FILE)")
 	}
-	for _, name := range t.idleInputs() {
-		warn("no layer takes the input %s of the data (inputs: %s in the layer that is for it)", name, name)
+	for _, name := range t.unusedInputs() {
+		warn("input %s of the dataset is not used by any layer (set inputs: %[1]s in the layer that should read it)", name)
 	}
 	if t.Job.Augment != nil {
 		if _, warning := Augmentation(t.Job, info); warning != "" {
@@ -128,46 +128,46 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		}
 	}
 	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > 1 && t.Job.StepsPerEpoch == 0 {
-		warn("few steps in an epoch: %d, of %d samples each (batch.global: a smaller batch gives more)", n, t.Plan.Global)
+		warn("few steps per epoch: %d, with a batch size of %d (reduce batch.global for more)", n, t.Plan.Global)
 	}
-	if text := t.idleEpochs(); text != "" {
+	if text := t.zeroRateWarning(); text != "" {
 		warn("%s", text)
 	}
 	return all
 }
 
-// idleInputs returns the names of the inputs that the data have and no layer takes. Data with one input have none.
-func (t *Task) idleInputs() (names []string) {
-	taken := map[string]bool{}
+// unusedInputs returns the named inputs of the dataset that no layer reads. A dataset with a single input has no named ones.
+func (t *Task) unusedInputs() (names []string) {
+	used := map[string]bool{}
 	for _, row := range t.Model.Summary() {
 		for _, name := range row.Inputs {
-			taken[name] = true
+			used[name] = true
 		}
 	}
 	for _, input := range t.Train.Info().Inputs {
-		if !taken[input.Name] {
+		if !used[input.Name] {
 			names = append(names, input.Name)
 		}
 	}
 	return names
 }
 
-// idleEpochs says which epochs can't learn anything since their learning rate is 0, "" if there are none. They come
-// about when a run gets more epochs than its schedule has.
-func (t *Task) idleEpochs() string {
+// zeroRateWarning warns of epochs with a learning rate of 0, which a run has if it is longer than its schedule. It returns "" if there
+// are none.
+func (t *Task) zeroRateWarning() string {
 	learning := sort.Search(t.Job.Epochs, func(epoch int) bool { // a schedule that has reached 0 stays there
 		return t.Optimizer.LR(uint64(epoch)*t.StepsPerEpoch(), t.StepsPerEpoch()) == 0
 	})
 	if learning == t.Job.Epochs {
 		return ""
 	}
-	return fmt.Sprintf("the learning rate is 0 after epoch %d of %d, where its schedule ends: later epochs learn nothing "+
-		"(a new run: a schedule as long as the run; a run that has begun: --fork RUN with another --dir, and a schedule for the epochs to come)",
+	return fmt.Sprintf("the learning rate is 0 after epoch %d of %d, where its schedule ends, so later epochs learn nothing "+
+		"(for a new run, make the schedule as long as the run; for an existing run, use --fork RUN with a different --dir and a schedule for the remaining epochs)",
 		learning, t.Job.Epochs)
 }
 
-// absent returns the names of up to five classes without samples.
-func absent(info dataset.Info, counts []int) (names []string) {
+// emptyClasses returns the names of up to five classes without samples.
+func emptyClasses(info dataset.Info, counts []int) (names []string) {
 	for c, n := range counts {
 		if n == 0 && len(names) < 5 {
 			names = append(names, info.ClassName(c))

@@ -5,7 +5,6 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
@@ -13,18 +12,18 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Of a model in which little learns, states hold only what does. So sums, messages and the optimizer's slots are small, too.
+// The training state holds only the trained part of a model. If most layers are frozen, sums, messages and the optimizer state are small.
 //
-//	Task.Model       all tensors, in one vector: what is loaded, exported and applied
-//	  Task.Backbone     the layers before anything learns
-//	  Task.Trained   the others. Its vector, that of a state, has all their tensors; with adapters only those that learn,
-//	                 and the model holds the rest: see nn.Spec.HoldFrozen
+//	Task.Model        all tensors, in one vector: used to load, export and predict
+//	  Task.Backbone   the layers before the first trainable one
+//	  Task.Trained    the remaining layers. The state's parameter vector has all their tensors or, with LoRA adapters, only the
+//	                  trainable ones; the model then holds the others itself (see nn.Spec.HoldFrozen)
 
-// divide sets the trained part of the model. That is all of it in runs of the first release, whose states have the parameters of
-// all layers. There is no front if the first layers learn, or if samples are others in each epoch.
-func (t *Task) divide(spec nn.Spec) error {
+// splitModel sets Trained and Backbone. There is no backbone if the first layer is trainable, or if the samples change from epoch to
+// epoch, as with augmentation.
+func (t *Task) splitModel(spec nn.Spec) error {
 	t.Trained = t.Model
-	if numerics.Of(t.Job.Numerics) == numerics.Released {
+	if !omitsFrozenLayers(t.Job) {
 		return nil
 	}
 	info := t.Train.Info()
@@ -50,7 +49,7 @@ func (t *Task) divide(spec nn.Spec) error {
 	return err
 }
 
-// InitParams initializes the parameters of the whole model randomly. params are those of the trained part.
+// InitParams initializes the whole model randomly. params receives the parameters of the trained part.
 func (t *Task) InitParams(params []float32) {
 	if t.Trained == t.Model {
 		drawParams(t.Model.InitParts(t.Job.Seed, params, nil))
@@ -61,9 +60,9 @@ func (t *Task) InitParams(params []float32) {
 	mustCopy(t.ModelTensors(params), tensors.Of(t.Model, "", whole))
 }
 
-// drawParams calls the functions of [nn.Model.InitParts] on all cores.
+// drawParams runs the initializers of [nn.Model.InitParts] on all cores.
 func drawParams(parts []func()) {
-	const few = 8 // for which it doesn't pay to start threads
+	const few = 8 // not worth starting threads for
 	if len(parts) <= few {
 		for _, draw := range parts {
 			draw()
@@ -75,8 +74,8 @@ func drawParams(parts []func()) {
 	t.ParallelFor(len(parts), func(i int) { parts[i]() })
 }
 
-// WholeParams returns the parameters of all layers, as Model.Tensors lists them, of those of the trained part. It makes no copy if
-// that is the whole model.
+// WholeParams expands the parameters of the trained part to those of the whole model, in the order of Model.Tensors. It returns params
+// itself if the trained part is the whole model.
 func (t *Task) WholeParams(params []float32) []float32 {
 	if t.Trained == t.Model {
 		return params
@@ -86,7 +85,7 @@ func (t *Task) WholeParams(params []float32) []float32 {
 	return whole
 }
 
-// ModelTensors lists all tensors of the model, in its order. params are those of the trained part.
+// ModelTensors lists all tensors of the model in order, without copying. params holds the parameters of the trained part.
 func (t *Task) ModelTensors(params []float32) []checkpoint.Tensor {
 	all := append(t.Backbone.Tensors(), tensors.Of(t.Trained, "", params)...)
 	held, values := t.Trained.Held()
@@ -114,7 +113,7 @@ func mustCopy(dst, src []checkpoint.Tensor) {
 	}
 }
 
-// HeldBytes is the size of the tensors that the trained part holds itself.
+// HeldBytes returns the size of the frozen tensors that the trained part holds outside the state.
 func (t *Task) HeldBytes() (n int64) {
 	held, _ := t.Trained.Held()
 	for _, x := range held {

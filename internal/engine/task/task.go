@@ -1,5 +1,5 @@
-// Package task builds what a job trains from the job and its data: the validation split, the model, the optimizer and the order of
-// the samples. It checks that they fit each other, and explains how the data were understood. Package step adds the state.
+// Package task builds everything that training needs from a job and its dataset: the validation split, the model, the optimizer and the
+// sample order. It checks that they are compatible and warns of likely mistakes. Package step adds the training state.
 package task
 
 import (
@@ -19,21 +19,21 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// Task is a job with its data, model and optimizer. It never changes, and goroutines share it.
+// Task is a job with its data, model and optimizer. It is immutable and safe for concurrent use.
 type Task struct {
-	Job        *job.Job
-	AllData    dataset.Dataset // Train and Validation
-	Train      dataset.Dataset // without the validation samples
+	Job        *job.Job        // with the full names of losses and metrics
+	AllData    dataset.Dataset // Train followed by Validation
+	Train      dataset.Dataset // the training set, without the validation samples
 	Validation dataset.Dataset // nil if none
-	Test       dataset.Dataset // nil if none; it has no influence on the run
+	Test       dataset.Dataset // nil if none; it does not affect the run
 	Augmenter  *Augmenter      // nil if the job has no augmentation
 	Plan       shard.Plan      // which samples each step trains on
-	EvalPlan   shard.EvalPlan  // of Validation
+	EvalPlan   shard.EvalPlan  // the microbatches of Validation
 
-	Model     *nn.Model
+	Model     *nn.Model          // the whole model
 	Backbone  *backbone.Backbone // the frozen first layers of Model; nil if there are none, or their features can't be cached
-	Trained   *nn.Model          // the part of Model that training changes and states hold
-	Optimizer optim.Optimizer    // of Trained
+	Trained   *nn.Model          // the part of Model whose parameters are in the training state
+	Optimizer optim.Optimizer    // updates Trained
 }
 
 // New builds the model of a job and checks that it fits the data. test may be nil.
@@ -51,32 +51,31 @@ func New(j *job.Job, train, test dataset.Dataset) (_ *Task, err error) {
 	return t, nil
 }
 
-// splitValidation takes the validation samples from the end of the data, as Keras does. Files that have validation
-// samples of their own have them there.
+// splitValidation holds out the last samples for validation, as Keras does. A dataset with its own validation set also has it at the end.
 func (t *Task) splitValidation() error {
 	all := t.Train
 	t.AllData = all
 	n := all.Len()
 	if n == 0 {
-		return fmt.Errorf("data set %s has no samples", all.Info().Name)
+		return fmt.Errorf("dataset %s has no samples", all.Info().Name)
 	}
 	if held := dataset.HeldOut(all); held > 0 {
 		if held == n {
-			return fmt.Errorf("data set %s has validation samples, but none to train on", all.Info().Name)
+			return fmt.Errorf("dataset %s has validation samples but no training samples", all.Info().Name)
 		}
 		t.Train, t.Validation = dataset.Slice(all, 0, n-held), dataset.Slice(all, n-held, n)
 	} else if v := t.Job.Validation; v != nil {
 		cut := n - int(float64(float64(n)*v.Split))
 		if cut == 0 || cut == n {
-			return t.Job.Blame("validation.split", fmt.Errorf("%v leaves %d of %d samples to train on", v.Split, cut, n))
+			return t.Job.Blame("validation.split", fmt.Errorf("%v leaves %d of %d samples for training; neither split may be empty", v.Split, cut, n))
 		}
 		t.Train, t.Validation = dataset.Slice(all, 0, cut), dataset.Slice(all, cut, n)
 	}
 	return t.checkMonitors()
 }
 
-// checkMonitors returns an error if a figure of validation samples is monitored, and there are none. Package job knows that
-// only for data whose files can't name any.
+// checkMonitors returns an error if the job monitors a validation metric without a validation set. Package job can't check this for
+// datasets that may bring their own.
 func (t *Task) checkMonitors() error {
 	if t.Validation != nil {
 		return nil
@@ -85,7 +84,7 @@ func (t *Task) checkMonitors() error {
 		if !strings.HasPrefix(monitor, "val_") {
 			return nil
 		}
-		return t.Job.Blame(section+".monitor", fmt.Errorf("%s needs validation samples, and the data have none of their own (want validation: {split: 0.1}, or monitor: %s)",
+		return t.Job.Blame(section+".monitor", fmt.Errorf("%s requires a validation set, and the dataset has none (add validation: {split: 0.1}, or use monitor: %s)",
 			monitor, strings.TrimPrefix(monitor, "val_")))
 	}
 	if es := t.Job.EarlyStopping; es != nil {
@@ -134,7 +133,7 @@ func (t *Task) buildModel() error {
 	}
 	weighted := len(spec.ClassWeights) > 0 || slices.ContainsFunc(spec.Outputs, func(o nn.Output) bool { return len(o.ClassWeights) > 0 })
 	if weighted && dataset.Weights(t.Train) != nil {
-		return j.Blame("class_weight", fmt.Errorf("the samples of data set %s have weights of their own (want one or the other, as in Keras)", info.Name))
+		return j.Blame("class_weight", fmt.Errorf("cannot be combined with the sample weights of dataset %s (use one or the other, as in Keras)", info.Name))
 	}
 	if j.Augment != nil {
 		if t.Augmenter, err = newAugmenter(j, info); err != nil {
@@ -143,7 +142,7 @@ func (t *Task) buildModel() error {
 	}
 	o, ok := j.Optimizer.(optim.Spec)
 	if !ok {
-		return errors.New("optimizer: the job has none")
+		return errors.New("optimizer: missing")
 	}
 	if err := optim.CheckExcluded(o, OptimizerWindows(model)); err != nil {
 		return j.Blame("optimizer."+o.Kind()+".exclude_from_weight_decay", err)
@@ -154,7 +153,7 @@ func (t *Task) buildModel() error {
 	if t.Validation != nil {
 		t.EvalPlan = shard.EvalPlan{N: t.Validation.Len(), Micro: t.Plan.Micro}
 	}
-	if err := t.divide(spec); err != nil {
+	if err := t.splitModel(spec); err != nil {
 		return fmt.Errorf("model: %w", err)
 	}
 	if err := t.Plan.Validate(); err != nil {
@@ -164,44 +163,44 @@ func (t *Task) buildModel() error {
 	return nil
 }
 
-// checkVocabulary returns an error if the texts have words that the model can't read. Training would end at the first of them,
-// which may be rare. Where all of them were cut off, a run of the first release could go on, and still can.
+// checkVocabulary returns an error if the vocabulary has token ids beyond the embedding. Training would otherwise fail at the first such
+// token, which may be rare.
 func (t *Task) checkVocabulary(model *nn.Model) error {
 	p := t.Train.Info().Preprocess
-	if p == nil || p.Text == nil || numerics.Of(t.Job.Numerics) == numerics.Released {
+	if p == nil || p.Text == nil || !checksVocabulary(t.Job) {
 		return nil
 	}
 	words := p.Text.Vocabulary()
 	if row := slices.Repeat([]float32{float32(words - 1)}, model.InputLen()); model.CheckInput(row) != nil {
-		return fmt.Errorf("the embedding has too few rows for the texts, whose word ids go up to %d (want input_dim: %d, or data with num_words no greater than input_dim)", words-1, words)
+		return fmt.Errorf("the embedding is too small for the vocabulary: token ids go up to %d (set input_dim: %d, or limit num_words of the dataset to input_dim)", words-1, words)
 	}
 	return nil
 }
 
-// checkPadding returns an error if the model takes a token of the texts for padding, which it would then leave out.
+// checkPadding returns an error if an embedding would mask a real token as padding.
 func checkPadding(model *nn.Model, p *dataset.Preprocess) error {
 	if p == nil {
 		return nil
 	}
 	for _, id := range model.Paddings() {
 		if p.Text != nil && id != p.Text.PaddingID() {
-			return fmt.Errorf("with mask_zero, id %d is padding, but short texts are filled with id %d (want padding_id: %d)", id, p.Text.PaddingID(), p.Text.PaddingID())
+			return fmt.Errorf("mask_zero masks id %d as padding, but texts are padded with id %d (set padding_id: %[2]d)", id, p.Text.PaddingID())
 		}
 		if p.Windows != nil && p.Windows.MayHave(int32(id)) {
-			return fmt.Errorf("with mask_zero, the token %q is left out as padding, which windows of a text don't have (want mask_zero: false)", p.Windows.Text([]float32{float32(id)}))
+			return fmt.Errorf("mask_zero would mask the token %q as padding, but corpus sequences are not padded (set mask_zero: false)", p.Windows.Text([]float32{float32(id)}))
 		}
 	}
 	return nil
 }
 
-// balancedWeights returns a weight for each class with which all count the same in the loss, and a sample 1 on average.
+// balancedWeights returns class weights that are inversely proportional to class frequency, with a mean of 1 over the samples.
 func balancedWeights(d dataset.Dataset) ([]float64, error) {
 	counts, err := dataset.ClassCounts(d)
 	if err == nil && d.Info().Sequence {
-		err = errors.New("the data have a class for each step (want none, or one weight for each sample)")
+		err = errors.New("class weights are not supported with one label per time step (remove them, or use sample weights)")
 	}
 	if err == nil && counts == nil {
-		err = errors.New("the data have no classes, whose weights class_weight: balanced could set")
+		err = errors.New("class_weight: balanced requires a dataset with class labels")
 	}
 	if err != nil {
 		return nil, err
@@ -216,8 +215,8 @@ func balancedWeights(d dataset.Dataset) ([]float64, error) {
 	return weights, nil
 }
 
-// OptimizerWindows lists how each tensor of a model is updated. A batch statistic takes the
-// place of a gradient: it is summed, averaged and applied in the same way.
+// OptimizerWindows describes how the optimizer updates each tensor of a model. Batch statistics are treated like gradients: they are
+// summed, averaged and applied in the same way.
 func OptimizerWindows(m *nn.Model) []optim.Window {
 	uses := map[nn.Use]optim.Use{nn.Weight: optim.Learned, nn.Frozen: optim.Kept, nn.Statistic: optim.Averaged}
 	var all []optim.Window
@@ -227,8 +226,8 @@ func OptimizerWindows(m *nn.Model) []optim.Window {
 	return all
 }
 
-// StepsPerEpoch returns the number of optimizer steps in an epoch: that of the job, or else as many as use each sample once,
-// which is what an epoch of the Plan always is.
+// StepsPerEpoch returns the number of optimizer steps in an epoch: the job's steps_per_epoch, or by default one pass over the training
+// set. An epoch of the Plan is always one pass.
 func (t *Task) StepsPerEpoch() uint64 {
 	return uint64(cmp.Or(t.Job.StepsPerEpoch, t.Plan.StepsPerEpoch()))
 }
@@ -236,7 +235,7 @@ func (t *Task) StepsPerEpoch() uint64 {
 // TotalSteps returns the number of optimizer steps of the job, if it doesn't stop early.
 func (t *Task) TotalSteps() uint64 { return t.StepsPerEpoch() * uint64(t.Job.Epochs) }
 
-// CheckSample returns an error if the model can't take a sample or its label.
+// CheckSample returns an error if a sample or its label is invalid for the model.
 func (t *Task) CheckSample(x, y []float32) error {
 	if err := t.Model.CheckInput(x); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -16,8 +17,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// PlanWeights opens a file with weights and finds out which layers take which tensors, by the rules of the job. The
-// caller closes the file, if there is one: that and the plan are returned also with the error that the weights don't fit.
+// PlanWeights opens a weights file and matches its tensors to the model's layers, as the job's weights section specifies. If the weights
+// don't fit the model, it returns the file and the plan along with the error. The caller closes the file unless it is nil.
 func (t *Task) PlanWeights(path string) (*weights.File, *fit.Plan, error) {
 	f, err := weights.Open(path)
 	if err != nil {
@@ -38,16 +39,11 @@ func (t *Task) PlanWeights(path string) (*weights.File, *fit.Plan, error) {
 	return f, plan, err
 }
 
-// weightRules returns the job's section weights, and the default if it has none.
-func (t *Task) weightRules() job.Weights {
-	if t.Job.Weights == nil {
-		return job.Weights{}
-	}
-	return *t.Job.Weights
-}
+// weightRules returns the job's weights section, or the defaults.
+func (t *Task) weightRules() *job.Weights { return cmp.Or(t.Job.Weights, &job.Weights{}) }
 
-// ReadWeights returns the parameters of the whole model from a weights file, read by the rules of the job, and notes on what was
-// loaded. Layers without weights in the file are initialized randomly.
+// ReadWeights loads the parameters of the whole model from a weights file, as the job's weights section specifies. Layers without weights
+// in the file are randomly initialized. The notes report what was loaded.
 func (t *Task) ReadWeights(path string) (params []float32, notes []dataset.Note, err error) {
 	if err := checkDigest(path, t.weightRules().SHA256); err != nil {
 		return nil, nil, t.Job.Blame("weights.sha256", err)
@@ -71,7 +67,7 @@ func (t *Task) ReadWeights(path string) (params []float32, notes []dataset.Note,
 	return params, notes, nil
 }
 
-// checkDigest compares the SHA-256 of a file with the one that it should have, if that is given.
+// checkDigest returns an error unless want is empty or the SHA-256 of the file.
 func checkDigest(path, want string) error {
 	if want == "" {
 		return nil
@@ -80,13 +76,13 @@ func checkDigest(path, want string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only
 	h := sha256.New()
 	if _, err := io.Copy(h, f); err != nil {
 		return err
 	}
 	if got := fmt.Sprintf("%x", h.Sum(nil)); !strings.EqualFold(got, want) {
-		return fmt.Errorf("%s has the SHA-256 %s: it is another file, or damaged", path, got)
+		return fmt.Errorf("checksum mismatch: %s has SHA-256 %s; it is corrupt or a different file", path, got)
 	}
 	return nil
 }

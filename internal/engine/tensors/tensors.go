@@ -1,4 +1,4 @@
-// Package tensors gives other views of a flat vector of parameters: as the named tensors of a checkpoint, and as bytes.
+// Package tensors views a flat parameter vector as the named tensors of a checkpoint, or as bytes.
 package tensors
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Of lists the tensors of a model, which share the memory of flat. prefix is put before each name.
+// Of lists the tensors of a model as slices of flat. prefix is prepended to each name.
 func Of(m *nn.Model, prefix string, flat []float32) (all []checkpoint.Tensor) {
 	for _, w := range m.Tensors() {
 		all = append(all, checkpoint.Tensor{Name: prefix + w.Name, Shape: w.Shape, Data: flat[w.Off : w.Off+w.Len : w.Off+w.Len]})
@@ -18,7 +18,7 @@ func Of(m *nn.Model, prefix string, flat []float32) (all []checkpoint.Tensor) {
 	return all
 }
 
-// Copy fills dst from the tensors of the same names in src.
+// Copy fills dst from the tensors of the same names in src. It fails if one is missing or has a different shape.
 func Copy(dst, src []checkpoint.Tensor) error {
 	byName := make(map[string]checkpoint.Tensor, len(src))
 	for _, s := range src {
@@ -37,8 +37,7 @@ func Copy(dst, src []checkpoint.Tensor) error {
 	return nil
 }
 
-// Bytes returns the memory of a slice of numbers, in the byte order of the machine:
-// step.CheckArithmetic has made sure that it is little-endian.
+// Bytes returns the memory of v, not a copy. The byte order is the machine's, which step.CheckArithmetic requires to be little-endian.
 func Bytes[T int16 | uint32 | uint64 | float32 | ~float64](v []T) []byte {
 	if len(v) == 0 {
 		return nil

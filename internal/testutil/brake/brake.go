@@ -1,11 +1,10 @@
-// Package brake delays the end of a training run by up to 15 s, until a test has done to the run what it wants to.
+// Package brake delays the end of a training run by up to 15 s, so that a test can finish acting on the run.
 //
-// A test that kills a node and waits for its return races with the run: on a fast or a busy machine, the last step comes first.
-// So the test applies a brake before it starts the nodes, and releases it when it has seen what it waits for. From a given step
-// on, braked nodes go slowly. They do not stand still, since a node can only join between two steps. A test that is in time
-// never notices the brake.
+// A test that kills a node and waits for it to rejoin races with the run: on a fast or a busy machine, the last step comes first. So the
+// test applies a brake before it starts the nodes, and releases it once it has seen the expected event. From a given step on, braked
+// nodes slow down. They do not stop, since a node can only join between two steps. A test that finishes in time never notices the brake.
 //
-// Only programs that are built for tests have a brake.
+// Only test builds have a brake.
 package brake
 
 import (
@@ -24,7 +23,7 @@ const Variable = "DLNODE_BRAKE"
 
 const (
 	grace    = 15 * time.Second // see Apply
-	maxDelay = time.Second      // of one step; far less than other nodes wait for progress
+	maxDelay = time.Second      // per step; far below the other nodes' progress timeout
 	poll     = 5 * time.Millisecond
 )
 
@@ -55,7 +54,7 @@ func (f File) Apply(dir string, from, to uint64) error {
 	return os.WriteFile(string(f), text, 0o644)
 }
 
-// Release lets all nodes go at full speed. The brake need not be applied.
+// Release returns all nodes to full speed. The brake need not be applied.
 func (f File) Release() error {
 	if err := os.Remove(string(f)); !errors.Is(err, fs.ErrNotExist) {
 		return err

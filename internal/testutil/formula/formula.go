@@ -1,10 +1,9 @@
-// Package formula has functions of one number as textbooks write them, in float64. Tests
-// compare kernels and layers with them.
+// Package formula holds textbook float64 implementations of elementwise functions. Tests use them as the reference for kernels and layers.
 package formula
 
 import "math"
 
-// Functions are the functions by the names that kernels and activations have.
+// Functions maps the names of kernels and activations to their reference implementations.
 var Functions = map[string]func(x float64) float64{
 	"elu": func(x float64) float64 { return max(x, 0) + math.Expm1(min(x, 0)) },
 	"exp": math.Exp,
@@ -28,7 +27,7 @@ var Functions = map[string]func(x float64) float64{
 // hardSigmoid is a line from 0 at -3 to 1 at 3.
 func hardSigmoid(x float64) float64 { return min(max(x+3, 0), 6) / 6 }
 
-// limited is y, or max(x, 0) at -Inf and +Inf, where y is infinity times 0.
+// limited returns y, or max(x, 0) if x is infinite, where y would be infinity times 0.
 func limited(x, y float64) float64 {
 	if math.IsInf(x, 0) {
 		return max(x, 0)

@@ -1,7 +1,7 @@
 //go:build amd64 || arm64
 
-// Package fpmode runs tests in other modes of the floating-point unit. A library in another language may leave a thread in such
-// a mode, which changes results.
+// Package fpmode runs tests in non-default modes of the floating-point unit. A foreign library may leave a thread in such a mode, which
+// changes results.
 package fpmode
 
 import "runtime"

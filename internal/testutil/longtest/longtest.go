@@ -1,5 +1,4 @@
-// Package longtest separates the tests of every go test from longer ones. The longer ones run if DLNODE_LONG_TESTS is set, as
-// in .ci/run and make test-long.
+// Package longtest marks long tests, which run only if DLNODE_LONG_TESTS is set, as in .ci/run and make test-long.
 package longtest
 
 import (
@@ -10,7 +9,7 @@ import (
 // Enabled reports whether long tests run.
 func Enabled() bool { return os.Getenv("DLNODE_LONG_TESTS") != "" }
 
-// Or returns long if long tests run, else short: the size of a test.
+// Or returns long if long tests run, and short otherwise. Tests use it to choose their size.
 func Or[T any](short, long T) T {
 	if Enabled() {
 		return long

@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-// Small returns a job with its data: a network of two layers with dropout on 200 samples.
+// Small returns a job with its data: a two-layer network with dropout, on 200 samples.
 // The caller sets the batch and the number of epochs.
 func Small() (j *job.Job, train, test dataset.Dataset, err error) {
 	spec := &dataset.Synthetic{Samples: 200, TestSamples: 20, Features: 6, Classes: 3, Seed: 5}
@@ -16,15 +16,14 @@ func Small() (j *job.Job, train, test dataset.Dataset, err error) {
 		return nil, nil, nil, err
 	}
 	j = job.Default()
-	j.Numerics = numerics.Released // that of the recorded final states
+	j.Numerics = numerics.Released // the version of the recorded final states
 	j.Seed, j.Loss, j.Metrics, j.Data = 7, "sparse_categorical_crossentropy", []string{"accuracy"}, spec
 	j.Model = []job.Section{nn.NewDense(16, "relu"), nn.NewDropout(0.2), nn.NewDense(3, "softmax")}
 	j.Optimizer, _ = optim.NewSpec("adam")
 	return j, train, test, nil
 }
 
-// Stopping returns Small with everything that decides about a run: validation, early
-// stopping and the best weights.
+// Stopping returns Small with validation, and early stopping that restores the best weights.
 func Stopping() (j *job.Job, train, test dataset.Dataset, err error) {
 	j, train, test, err = Small()
 	if err != nil {

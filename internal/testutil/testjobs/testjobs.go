@@ -1,12 +1,10 @@
-// Package testjobs holds job files that tests train: the promise of the same bits is tested
-// on them. They are small, so that a training takes milliseconds. Together they have every
-// layer, activation, loss, optimizer and schedule in them; a test in package step checks
-// that.
+// Package testjobs holds the job files on which tests check that training is bit-identical. They are small enough to train in
+// milliseconds. Together they use every layer, activation, loss, optimizer and schedule; a test in package step checks that.
 //
 //	layers.txt   one model for each kind and option of a layer
-//	jobs/        whole jobs, with all that belongs to a training
+//	jobs/        complete jobs that combine training options
 //
-// The bits of their final states are recorded in train/testdata/bits.txt.
+// The digests of their final states are recorded in train/testdata/bits.txt.
 package testjobs
 
 import (
@@ -30,9 +28,8 @@ var layers string
 //go:embed jobs
 var jobs embed.FS
 
-// frame has the fields that all jobs of layers share. Forty-seven samples in steps of
-// twenty and microbatches of six end an epoch with a step of seven, and that with
-// a microbatch of one sample.
+// frame holds the fields that all layer jobs share. With 47 samples, a batch size of 20 and microbatches of 6, an epoch ends with a step
+// of 7 samples, whose last microbatch has a single sample.
 const frame = `seed: 7
 optimizer: {adam: {learning_rate: 0.01}}
 batch: {global: 20, microbatch: 6}
@@ -40,7 +37,7 @@ epochs: 2
 checkpoint: {every_steps: 3}
 `
 
-// data has the data sets that titles in layers.txt name.
+// data holds the datasets that the titles in layers.txt refer to.
 var data = map[string]string{
 	"classes": `data: {synthetic: {samples: 47, test_samples: 4, features: 60, classes: 3}}
 `,
@@ -57,7 +54,7 @@ loss: sparse_categorical_crossentropy
 // Layers returns a job for each activation, and for each kind and option of a layer.
 func Layers() (all []File) {
 	for _, function := range nn.Activations() {
-		if function != "linear" { // which is no operation
+		if function != "linear" { // a no-op
 			all = append(all, layer(function, "classes", "  - dense: {units: 21, activation: "+function+"}"))
 		}
 	}
@@ -74,7 +71,7 @@ func layer(name, set, model string) File {
 	return File{name, []byte("name: " + name + "\n" + frame + data[set] + "model:\n" + model + "\n" + head)}
 }
 
-// Whole returns the whole jobs.
+// Whole returns the complete jobs in jobs/.
 func Whole() (all []File) {
 	entries, err := jobs.ReadDir("jobs")
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package testlog keeps a log in memory, for tests that look at it while others still write.
+// Package testlog keeps a log in memory, for tests that read it while other goroutines write to it.
 package testlog
 
 import (

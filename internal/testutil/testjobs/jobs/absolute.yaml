@@ -1,4 +1,4 @@
-# Errors by their size.
+# Mean absolute error.
 name: absolute
 seed: 17
 data: {synthetic: {samples: 70, test_samples: 20, features: 9, classes: 0}}

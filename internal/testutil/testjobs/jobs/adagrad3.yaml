@@ -1,4 +1,4 @@
-# Adagrad with epsilon under the root, which numerics version 3 brought. Gradients are of the size of its root.
+# Adagrad with epsilon inside the square root, as in numerics version 3. Gradients are about sqrt(epsilon).
 name: adagrad3
 numerics: 3
 seed: 19

@@ -1,4 +1,4 @@
-# Images that look another way each epoch; those it is validated on do not.
+# Training images are augmented differently in each epoch; validation images are not augmented.
 name: augment
 seed: 21
 data: {synthetic: {samples: 90, test_samples: 10, features: 60, classes: 3, shape: [5, 4, 3]}}

@@ -1,4 +1,4 @@
-# Two classes as one number.
+# Binary classification with one output.
 name: binary
 seed: 18
 data: {synthetic: {samples: 90, test_samples: 20, features: 11, classes: 2}}

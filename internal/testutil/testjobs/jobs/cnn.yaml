@@ -1,5 +1,5 @@
-# Images: convolutions, statistics of microbatches, channels that are dropped,
-# all poolings, branches.
+# Images: convolutions, batch normalization per microbatch, spatial dropout,
+# all kinds of pooling, branches.
 name: cnn
 seed: 12
 data: {synthetic: {samples: 110, test_samples: 20, features: 108, classes: 3}}

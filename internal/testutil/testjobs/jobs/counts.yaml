@@ -1,4 +1,4 @@
-# Metrics that count by class and by threshold; one of them ends training.
+# Metrics that count by class and by threshold; early stopping monitors one of them.
 name: counts
 seed: 20
 data: {synthetic: {samples: 130, test_samples: 20, features: 8, classes: 4}}

@@ -1,4 +1,4 @@
-# The other recurrent layer, with normalization between two of them.
+# Two GRU layers with normalization between them.
 name: gru
 seed: 14
 data: {synthetic: {samples: 90, test_samples: 20, features: 9, classes: 4, vocabulary: 16}}

@@ -1,4 +1,4 @@
-# Adapters of attention's queries and values learn, and the last layer.
+# Trains LoRA adapters of the attention queries and values, and the last layer.
 name: lora
 seed: 3
 data: {synthetic: {samples: 100, test_samples: 10, features: 24, classes: 3}}

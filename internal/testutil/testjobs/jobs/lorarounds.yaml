@@ -1,4 +1,4 @@
-# Adapters behind frozen layers, whose features are cached, learn in rounds of local steps.
+# LoRA adapters after a frozen backbone with cached features, trained in rounds of local steps.
 name: lorarounds
 numerics: 4
 seed: 23

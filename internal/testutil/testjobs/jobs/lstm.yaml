@@ -1,4 +1,4 @@
-# Sequences of words of any length, read both ways.
+# A bidirectional LSTM on token sequences of variable length.
 name: lstm
 seed: 13
 data: {synthetic: {samples: 90, test_samples: 20, features: 10, classes: 3, vocabulary: 20}}

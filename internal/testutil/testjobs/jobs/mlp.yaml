@@ -1,5 +1,5 @@
-# Dense layers with all that decides around them: schedule with warm-up, decay,
-# clipping, smoothing, validation, early stopping with the best weights.
+# Dense layers with many training options: schedule with warm-up, weight decay, gradient
+# clipping, label smoothing, validation, early stopping that restores the best weights.
 name: mlp
 seed: 11
 data: {synthetic: {samples: 230, test_samples: 20, features: 22, classes: 4}}

@@ -1,4 +1,4 @@
-# Labels of several numbers.
+# One-hot labels.
 name: onehot
 seed: 19
 data: {synthetic: {samples: 80, test_samples: 20, features: 10, classes: 6}}

@@ -1,4 +1,4 @@
-# A metric that is computed from two sums, of which one has no whole numbers.
+# A metric that is computed from two sums, one of which is not an integer.
 name: perplexity
 seed: 23
 data: {synthetic: {samples: 90, test_samples: 20, features: 8, classes: 5}}

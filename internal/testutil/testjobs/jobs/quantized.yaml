@@ -1,4 +1,4 @@
-# Quantized gradients of virtual workers with two microbatches each, beside batch statistics, which are not quantized.
+# Quantized gradients of virtual workers with two microbatches each, and batch statistics, which are not quantized.
 name: quantized
 numerics: 4
 seed: 21

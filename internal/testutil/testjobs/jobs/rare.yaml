@@ -1,4 +1,4 @@
-# One number that is to find the rarer class, and a rate that falls when it does not.
+# Binary classification that targets the rarer class, with a learning rate that is reduced on a plateau.
 name: rare
 seed: 21
 data: {synthetic: {samples: 100, test_samples: 20, features: 9, classes: 2}}

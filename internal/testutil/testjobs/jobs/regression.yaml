@@ -1,4 +1,4 @@
-# One number, whose errors have a scale of their own; the rate falls on a plateau.
+# Regression, where errors have their own scale; the learning rate is reduced on a plateau.
 name: regression
 seed: 15
 data: {synthetic: {samples: 120, test_samples: 20, features: 13, classes: 0}}

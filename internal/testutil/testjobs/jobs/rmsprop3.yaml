@@ -1,4 +1,4 @@
-# RMSprop with epsilon under the root, which numerics version 3 brought. Gradients are of the size of its root.
+# RMSprop with epsilon inside the square root, as in numerics version 3. Gradients are about sqrt(epsilon).
 name: rmsprop3
 numerics: 3
 seed: 18

@@ -1,4 +1,4 @@
-# A loss that forgives outliers, plain gradient descent.
+# A loss that is robust to outliers, with plain SGD.
 name: robust
 seed: 16
 data: {synthetic: {samples: 70, test_samples: 20, features: 9, classes: 0}}

@@ -1,4 +1,4 @@
-# What fine-tuning is done with: a rate that follows the length of the run, decay of matrices alone, clipping.
+# Typical fine-tuning: a schedule as long as the run, weight decay of matrices only, gradient clipping.
 name: tuned
 seed: 5
 data: {synthetic: {samples: 100, test_samples: 10, features: 8, classes: 3}}

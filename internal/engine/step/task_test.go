@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-func TestAProgramMayNameALossAsAJobFileDoes(t *testing.T) {
+func TestShortLossAndMetricNamesGiveTheSameRun(t *testing.T) {
 	data := &dataset.Synthetic{Samples: 20, TestSamples: 1, Features: 3, Classes: 2, Seed: 1}
 	samples, _, err := data.Generate()
 	if err != nil {

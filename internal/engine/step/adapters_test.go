@@ -32,26 +32,26 @@ func adaptedTask(t *testing.T, layers ...string) *Task {
 	return task
 }
 
-// States have nothing but what learns, and the model is that of a run whose states have all tensors.
+// States hold only the trainable tensors, and the model is that of a run whose states have all tensors.
 func TestStatesHaveOnlyAdapters(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		layers []string
-		front  bool
-		learn  int
+		layers   []string
+		backbone bool
+		learn    int
 	}{
 		{nil, true, 2*(4*2+2*6) + 12*3 + 3},
 		{[]string{"dense", "value"}, false, 2*200 + 2*inputOf(t) + 4*2 + 2*6 + 12*3 + 3},
 	} {
 		task := adaptedTask(t, c.layers...)
-		if n := task.Trained.NumParams(); n != c.learn || (task.Backbone != nil) != c.front {
-			t.Errorf("adapters of %v: a state has %d parameters, want %d; there is a front: %v", c.layers, n, c.learn, task.Backbone != nil)
+		if n := task.Trained.NumParams(); n != c.learn || (task.Backbone != nil) != c.backbone {
+			t.Errorf("adapters of %v: a state has %d parameters, want %d; there is a backbone: %v", c.layers, n, c.learn, task.Backbone != nil)
 		}
 		got, err := Fit(t.Context(), task, 2, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := Fit(t.Context(), undividedRun(t, task), 2, nil)
+		want, err := Fit(t.Context(), withoutBackboneRun(t, task), 2, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
