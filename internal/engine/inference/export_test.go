@@ -2,5 +2,5 @@ package inference
 
 import "github.com/dlnode/dlnode/dataset"
 
-// Windows returns how the model reads texts.
+// Windows returns the model's tokenization.
 func (p *Predictor) Windows() *dataset.Windows { return p.text }

@@ -11,20 +11,19 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Generate continues a text by a model that was trained on windows of texts. It yields what it writes, piece by piece, until
-// there are enough tokens, the model ends the text, ctx ends or the caller has enough. The same arguments give the same text on
-// every processor.
+// Generate continues a prompt with a language model. It yields the text piece by piece until it reaches MaxTokens or the
+// end-of-text token, ctx is done, or the caller stops. The same arguments give the same text on every processor.
 //
-// The model reads at most as many tokens as its samples had. When there are more, the oldest quarter is forgotten.
-func (p *Predictor) Generate(ctx context.Context, prompt string, how Sampling) iter.Seq2[string, error] {
+// The context window is the sequence length of the training samples. When it is full, its oldest quarter is dropped.
+func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampling) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		w, err := p.newWriter(prompt, how)
+		g, err := p.newGenerator(prompt, sampling)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		for n := 0; how.MaxTokens == 0 || n < how.MaxTokens; n++ {
-			id, err := w.next(ctx)
+		for n := 0; sampling.MaxTokens == 0 || n < sampling.MaxTokens; n++ {
+			id, err := g.next(ctx)
 			if err != nil {
 				yield("", err)
 				return
@@ -32,93 +31,93 @@ func (p *Predictor) Generate(ctx context.Context, prompt string, how Sampling) i
 			if end, ok := p.text.End(); ok && id == end {
 				break
 			}
-			if piece := w.write(id); piece != "" && !yield(piece, nil) {
+			if piece := g.write(id); piece != "" && !yield(piece, nil) {
 				return
 			}
 		}
-		if rest := w.rest(); rest != "" {
+		if rest := g.rest(); rest != "" {
 			yield(rest, nil)
 		}
 	}
 }
 
-// writer writes a text.
-type writer struct {
+// generator holds the state of one call of Generate.
+type generator struct {
 	*Predictor
-	how     Sampling
-	decoder *nn.Decoder
-	ids     []int32 // of the text with the prompt
-	begin   int     // first of them that the decoder has read
-	drawn   uint64  // tokens so far
-	input   []float32
-	room    []candidate
+	sampling Sampling
+	decoder  *nn.Decoder
+	ids      []int32 // the prompt and the generated tokens
+	begin    int     // index in ids of the start of the context window
+	drawn    uint64  // number of tokens generated
+	input    []float32
+	scratch  []candidate
 
-	// What was yielded ends with token yielded. The text of a token may depend on the one before it and on the one after it, so
-	// texts are compared from the token before on.
+	// ids[:yielded] have been yielded. The text of a token may depend on its neighbors, so new text is found by decoding from
+	// ids[before], with and without the new tokens.
 	before, yielded int
 }
 
-func (p *Predictor) newWriter(prompt string, how Sampling) (*writer, error) {
+func (p *Predictor) newGenerator(prompt string, sampling Sampling) (*generator, error) {
 	if p.text == nil {
-		return nil, errors.New("generate: the model was not trained to continue texts (want one that was trained on data of the kind corpus)")
+		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus")
 	}
-	if err := how.Validate(); err != nil {
-		return nil, fmt.Errorf("generate: %w", err)
+	if err := sampling.Validate(); err != nil {
+		return nil, fmt.Errorf("generate: %g", err)
 	}
 	decoder, err := nn.NewDecoder(p.spec, []int{p.text.Length}, 1)
 	if err != nil {
-		return nil, fmt.Errorf("generate: %w", err)
+		return nil, fmt.Errorf("generate: %g", err)
 	}
 	ids := p.text.Begin(prompt)
 	if len(ids) == 0 {
-		return nil, fmt.Errorf("generate: the prompt %q has no token that the model knows", prompt)
+		return nil, fmt.Errorf("generate: all tokens of the prompt %q are out of vocabulary", prompt)
 	}
-	return &writer{Predictor: p, how: how, decoder: decoder, ids: ids, before: len(ids) - 1, yielded: len(ids)}, nil
+	return &generator{Predictor: p, sampling: sampling, decoder: decoder, ids: ids, before: len(ids) - 1, yielded: len(ids)}, nil
 }
 
 // next chooses the next token.
-func (w *writer) next(ctx context.Context) (int32, error) {
-	if room := w.decoder.Cap(); len(w.ids)-w.begin > room { // always at the same tokens, whether written or given
-		quarter := max(1, room/4)
-		w.begin += (len(w.ids) - w.begin - room + quarter - 1) / quarter * quarter
-		w.decoder.Truncate(0)
+func (g *generator) next(ctx context.Context) (int32, error) {
+	if window := g.decoder.Cap(); len(g.ids)-g.begin > window { // at the same positions for prompt tokens and generated ones
+		quarter := max(1, window/4)
+		g.begin += (len(g.ids) - g.begin - window + quarter - 1) / quarter * quarter
+		g.decoder.Truncate(0)
 	}
 	var out []float32
-	for ids := range slices.Chunk(w.ids[w.begin+w.decoder.Len():], nn.DecoderSteps) {
+	for ids := range slices.Chunk(g.ids[g.begin+g.decoder.Len():], nn.DecoderSteps) {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
-		w.input = w.input[:0]
+		g.input = g.input[:0]
 		for _, id := range ids {
-			w.input = append(w.input, float32(id))
+			g.input = append(g.input, float32(id))
 		}
-		out = w.decoder.Read(w.params, w.input, len(ids))
+		out = g.decoder.Read(g.params, g.input, len(ids))
 		out = out[len(out)-len(out)/len(ids):]
 	}
 	for id, v := range out {
 		if !(v >= 0 && v <= 1) {
-			return 0, fmt.Errorf("generate: the model returns %v for token %d, want a probability", v, id)
+			return 0, fmt.Errorf("generate: the model returned %v for token %d, which is not a probability", v, id)
 		}
 	}
 	var id int32
-	id, w.room = w.how.choose(out, w.drawn, w.room)
-	w.drawn++
+	id, g.scratch = g.sampling.choose(out, g.drawn, g.scratch)
+	g.drawn++
 	return id, nil
 }
 
-// write appends a token to the text and returns what is new in it, "" if a character is incomplete.
-func (w *writer) write(id int32) string {
-	w.ids = append(w.ids, id)
-	piece := w.rest()
+// write appends a token and returns the new text, or "" if it ends in an incomplete character.
+func (g *generator) write(id int32) string {
+	g.ids = append(g.ids, id)
+	piece := g.rest()
 	if strings.HasSuffix(piece, "\ufffd") {
 		return ""
 	}
-	w.before, w.yielded = w.yielded, len(w.ids)
+	g.before, g.yielded = g.yielded, len(g.ids)
 	return piece
 }
 
-// rest returns the text that was not yielded yet.
-func (w *writer) rest() string {
-	decode := w.text.Tokenizer.Decode
-	return strings.TrimPrefix(decode(w.ids[w.before:]), decode(w.ids[w.before:w.yielded]))
+// rest returns the text that has not been yielded yet.
+func (g *generator) rest() string {
+	decode := g.text.Tokenizer.Decode
+	return strings.TrimPrefix(decode(g.ids[g.before:]), decode(g.ids[g.before:g.yielded]))
 }

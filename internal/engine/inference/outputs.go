@@ -6,22 +6,22 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// PredictedOutput is an output of a model that has several.
+// PredictedOutput is one output of a multi-output model.
 type PredictedOutput struct {
 	Name  string        // of the layer
-	Label dataset.Label // what it predicts; Label.Classes is 0 for numbers
+	Label dataset.Label // what it predicts; Label.Classes is 0 for regression
 
 	lo, hi int
 	loss   string
 }
 
-// Outputs lists the outputs of a model that has several, in the order of the job. It is nil for a model with one.
+// Outputs lists the outputs of a multi-output model, in the order of the job. It is nil for a model with a single output.
 func (p *Predictor) Outputs() []PredictedOutput { return p.outputs }
 
 // Of returns the values of this output. out is the model's output for one sample.
 func (o *PredictedOutput) Of(out []float32) []float32 { return out[o.lo:o.hi:o.hi] }
 
-// Choices is that of Predictor for this output. out is the model's output for one sample.
+// Choices is like [Predictor.Choices] for this output. out is the model's output for one sample.
 func (o *PredictedOutput) Choices(out []float32, k int) []Choice {
 	if o.Label.Sequence {
 		return nil
@@ -33,7 +33,7 @@ func outputsOf(m *nn.Model, outputs []job.Output, labels []dataset.Label) (all [
 	for i, o := range outputs {
 		lo, hi, ok := m.OutputOf(o.Layer)
 		if !ok {
-			panic("inference: the model lacks the output " + o.Layer)
+			panic("inference: the model has no output " + o.Layer)
 		}
 		all = append(all, PredictedOutput{o.Layer, labels[i], lo, hi, o.Loss})
 	}
@@ -43,17 +43,17 @@ func outputsOf(m *nn.Model, outputs []job.Output, labels []dataset.Label) (all [
 // Target describes the labels that the model was trained with.
 func (p *Predictor) Target() nn.Target { return p.target }
 
-// Steps returns the most probable class of each step, if the model has one for each step of a sample, and else nil. out is the
+// Steps returns the most probable class of each time step, or nil unless the model labels sequences. out is the
 // model's output for the sample.
-func (p *Predictor) Steps(out []float32) []Choice { return likeliest(p.target, out) }
+func (p *Predictor) Steps(out []float32) []Choice { return argmaxPerStep(p.target, out) }
 
-// Steps is that of Predictor for this output. out is the model's output for one sample.
+// Steps is like [Predictor.Steps] for this output. out is the model's output for one sample.
 func (o *PredictedOutput) Steps(out []float32) []Choice {
-	return likeliest(nn.Target{Len: o.Label.Len, Sequence: o.Label.Sequence}, o.Of(out))
+	return argmaxPerStep(nn.Target{Len: o.Label.Len, Sequence: o.Label.Sequence}, o.Of(out))
 }
 
-// likeliest returns the most probable class of each step, the first of equal ones.
-func likeliest(t nn.Target, out []float32) (all []Choice) {
+// argmaxPerStep returns the most probable class of each time step. Ties go to the lower id.
+func argmaxPerStep(t nn.Target, out []float32) (all []Choice) {
 	if !t.Sequence {
 		return nil
 	}

@@ -1,5 +1,5 @@
-// Package inference runs a trained model on samples: predictions, the most probable classes, and generated text. It works on
-// numbers; package infer adds the preprocessing of raw input.
+// Package inference runs a trained model on preprocessed samples: it computes outputs, ranks classes, and generates text.
+// Package infer adds the preprocessing of raw input.
 package inference
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Predictor is a trained model, without the data set that it was trained on.
+// Predictor is a trained model, without its training data. It is safe for concurrent use.
 type Predictor struct {
 	Model *nn.Model
 
@@ -29,9 +29,9 @@ type Predictor struct {
 	loss    string
 	target  nn.Target
 	outputs []PredictedOutput
-	spaces  sync.Pool // of workspaces for micro samples, between calls
+	spaces  sync.Pool // workspaces for a full microbatch, reused between calls
 	spec    nn.Spec
-	text    *dataset.Windows // nil for a model that doesn't continue texts
+	text    *dataset.Windows // nil unless the model is a language model
 }
 
 // NewPredictor builds the model of a checkpoint for samples of the given shape.
@@ -40,19 +40,19 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the job in the checkpoint: %w", err)
 	}
-	about, err := dataset.DecodePreprocessing(snap.Data)
+	pre, err := dataset.DecodePreprocessing(snap.Data)
 	if err != nil {
 		return nil, fmt.Errorf("the preprocessing in the checkpoint: %w", err)
 	}
 	info := dataset.Info{Input: input}
-	if about != nil {
-		info.Inputs, info.Labels = about.Inputs, about.Labels
+	if pre != nil {
+		info.Inputs, info.Labels = pre.Inputs, pre.Labels
 	}
 	spec, err := m.NetworkFor(info)
 	if err != nil {
 		return nil, err
 	}
-	labels, err := labelsOf(spec, input, about != nil && about.Sequence)
+	labels, err := labelsOf(spec, input, pre != nil && pre.Sequence)
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
@@ -60,10 +60,10 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
-	p := &Predictor{Model: model, micro: samplesTogether(model, m.Batch.Microbatch), loss: m.Loss, target: labels, params: make([]float32, model.NumParams())}
+	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), loss: m.Loss, target: labels, params: make([]float32, model.NumParams())}
 	p.outputs = outputsOf(model, m.Outputs, info.Labels)
-	if p.spec = spec; about != nil && about.Preprocess != nil {
-		p.text = about.Preprocess.Windows
+	if p.spec = spec; pre != nil && pre.Preprocess != nil {
+		p.text = pre.Preprocess.Windows
 	}
 	if err := tensors.Copy(tensors.Of(model, "", p.params), snap.Model); err != nil {
 		return nil, fmt.Errorf("samples of shape %v do not fit the model in the checkpoint: %w", input, err)
@@ -103,10 +103,10 @@ func labelsOf(spec nn.Spec, input []int, sequence bool) (nn.Target, error) {
 	return nn.Target{Len: width}, err
 }
 
-// Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen]. The
-// error names a sample that the model can't take, or says that x has another length.
+// Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen]. It fails if
+// a sample is invalid for the model, or if the length of x is not a multiple of the input length.
 //
-// Microbatches are distributed over one goroutine per core. Each output is a function of its sample alone.
+// Microbatches are distributed over one goroutine per core. Each output depends only on its own sample.
 func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error) {
 	m, params, micro := p.Model, p.params, p.micro
 	if err := checkPredict(m, params, x); err != nil {
@@ -154,8 +154,8 @@ type Choice struct {
 }
 
 // Choices returns the k most probable classes of a sample, the most probable first. out is the
-// model's output for the sample. The result is nil if the model isn't a classifier, has several outputs (see Outputs), or has a class
-// for each step (see Steps).
+// model's output for the sample. The result is nil if the model isn't a classifier, has several outputs (see Outputs), or labels
+// sequences (see Steps).
 func (p *Predictor) Choices(out []float32, k int) []Choice {
 	if p.target.Sequence {
 		return nil
@@ -170,7 +170,7 @@ func choices(loss string, out []float32, k int) []Choice {
 	return all[:min(k, len(all))]
 }
 
-// probabilities returns all classes in order. out is what a model with a loss has returned.
+// probabilities returns all classes, ordered by id. out is the output of a model that was trained with loss.
 func probabilities(loss string, out []float32) (all []Choice) {
 	switch loss {
 	case "sparse_categorical_crossentropy", "categorical_crossentropy":
@@ -185,14 +185,14 @@ func probabilities(loss string, out []float32) (all []Choice) {
 	return all
 }
 
-// checkPredict returns an error if a model can't be applied to x with these parameters.
+// checkPredict returns an error if params or x are invalid for a model.
 func checkPredict(m *nn.Model, params, x []float32) error {
 	if len(params) != m.NumParams() {
-		return fmt.Errorf("predict: there are %d parameters, want the model's %d", len(params), m.NumParams())
+		return fmt.Errorf("predict: got %d parameters, but the model has %d", len(params), m.NumParams())
 	}
 	in := m.InputLen()
 	if len(x)%in != 0 {
-		return fmt.Errorf("predict: there are %d numbers, want a multiple of the %d that a sample has", len(x), in)
+		return fmt.Errorf("predict: got %d values, which is not a multiple of the input length, %d", len(x), in)
 	}
 	for i := range len(x) / in {
 		if err := m.CheckInput(x[i*in : (i+1)*in]); err != nil {
@@ -202,9 +202,20 @@ func checkPredict(m *nn.Model, params, x []float32) error {
 	return nil
 }
 
-// samplesTogether returns how many samples to predict together: at most a microbatch, and fewer if training would take more than
-// 128 MB for them. Outputs that don't stay in the cache, and new memory, cost more than a network gains from many large images at once.
-func samplesTogether(m *nn.Model, micro int) int {
+// Limits of BatchSize.
+const (
+	MaxBatchSamples = 1024
+	maxBatchValues  = 16 << 20 // input values, 4 bytes each
+)
+
+// BatchSize returns the number of samples to pass to Predict at a time, so that memory use is bounded however many there are.
+func (p *Predictor) BatchSize() int {
+	return max(1, min(MaxBatchSamples, maxBatchValues/p.Model.InputLen()))
+}
+
+// microbatchSize returns the number of samples in one forward pass: at most the job's microbatch, and fewer if training on them
+// would need more than 128 MB. For large images, cache misses and allocation cost more than batching saves.
+func microbatchSize(m *nn.Model, micro int) int {
 	sample := int64(1)
 	for _, r := range m.Summary() {
 		sample += r.Memory

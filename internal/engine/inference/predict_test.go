@@ -33,14 +33,14 @@ func TestChoices(t *testing.T) {
 	}
 }
 
-func TestLargeSamplesArePredictedFewAtATime(t *testing.T) {
+func TestLargeSamplesReduceTheMicrobatch(t *testing.T) {
 	for size, want := range map[int]int{8: 32, 1024: 4, 4000: 1} {
 		spec := nn.Spec{Loss: "mean_squared_error", Layers: []nn.LayerSpec{nn.NewConv2D(8, nn.Pair{3, 3}, "linear"), &nn.GlobalAveragePooling2D{}, nn.NewDense(1, "linear")}}
 		m, err := nn.Build(spec, []int{size, size, 1}, nn.Target{Len: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := samplesTogether(m, 32); got != want {
+		if got := microbatchSize(m, 32); got != want {
 			t.Errorf("images of %d pixels a side: %d at a time, want %d", size, got, want)
 		}
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Sampling says how [Predictor.Generate] chooses tokens. Names and meanings are those of Hugging Face's generate. The zero value
-// always takes the most probable token, without an end.
+// Sampling configures [Predictor.Generate]. The fields have the same meaning as in Hugging Face's generate. The zero value is greedy
+// decoding without a length limit.
 type Sampling struct {
-	Temperature float64 // what the logits are divided by: below 1 likely tokens become more likely; 0 takes the most probable one
-	TopK        int     // how many of the most probable tokens are considered; 0 is all
-	TopP        float64 // only the most probable tokens that have this probability together are considered; 0 and 1 are all
-	Seed        uint64  // that the choices are drawn from
-	MaxTokens   int     // how many to generate at most; 0 is no limit
+	Temperature float64 // divides the logits; 0 always picks the most probable token
+	TopK        int     // sample from the TopK most probable tokens; 0 is all
+	TopP        float64 // sample from the most probable tokens whose cumulative probability reaches TopP; 0 and 1 are all
+	Seed        uint64  // random seed
+	MaxTokens   int     // maximum number of tokens to generate; 0 is no limit
 }
 
-// Validate returns what is wrong with the fields, several errors joined.
+// Validate returns an error for each invalid field, joined.
 func (s Sampling) Validate() error {
 	return errors.Join(
 		field.Check(s.Temperature >= 0 && !math.IsInf(s.Temperature, 0), "temperature", s.Temperature, "a number above 0, or 0 for the most probable token"),
@@ -33,11 +33,11 @@ func (s Sampling) Validate() error {
 // candidate is a token that may be chosen.
 type candidate struct {
 	id     int32
-	weight float64 // its probability, times any number
+	weight float64 // unnormalized probability
 }
 
-// choose returns token number n of a text, given the probabilities of all tokens. They must be finite. It uses the memory of room.
-func (s Sampling) choose(p []float32, n uint64, room []candidate) (int32, []candidate) {
+// choose samples the nth token of a text from the probabilities p, which must be finite. It reuses and returns scratch.
+func (s Sampling) choose(p []float32, n uint64, scratch []candidate) (int32, []candidate) {
 	best := 0
 	for id, v := range p {
 		if v > p[best] {
@@ -45,9 +45,9 @@ func (s Sampling) choose(p []float32, n uint64, room []candidate) (int32, []cand
 		}
 	}
 	if s.Temperature == 0 || s.TopK == 1 {
-		return int32(best), room
+		return int32(best), scratch
 	}
-	all := room[:0]
+	all := scratch[:0]
 	for id, v := range p {
 		if v > 0 {
 			all = append(all, candidate{int32(id), float64(v)})
@@ -68,7 +68,7 @@ func (s Sampling) choose(p []float32, n uint64, room []candidate) (int32, []cand
 	}
 	if s.TopP > 0 && s.TopP < 1 {
 		total = 0
-		all, total = most(all, s.TopP)
+		all, total = nucleus(all, s.TopP)
 	}
 	place := float64(total * rng.Unit64(rng.New(s.Seed, rng.Generate, n, 0, 0).Uint64(0)))
 	for _, c := range all {
@@ -76,11 +76,11 @@ func (s Sampling) choose(p []float32, n uint64, room []candidate) (int32, []cand
 			return c.id, all
 		}
 	}
-	return all[len(all)-1].id, all // the sum was rounded
+	return all[len(all)-1].id, all // rounding error in the sum
 }
 
-// most returns the first of the sorted candidates that have a share of all weights, and the sum of theirs.
-func most(all []candidate, share float64) (first []candidate, sum float64) {
+// nucleus returns the shortest prefix of the sorted candidates that holds a share of the total weight, and its weight.
+func nucleus(all []candidate, share float64) (first []candidate, sum float64) {
 	total := 0.
 	for _, c := range all {
 		total += c.weight
