@@ -7,28 +7,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/transformers"
+	"github.com/dlnode/dlnode/infer"
 )
 
 func (m *Main) newEmbedCommand() *cobra.Command {
 	var encoding encodingFlag
 	c := &cobra.Command{
 		Use:   "embed MODEL FILE...",
-		Short: "Turn texts into vectors by a text encoder",
-		Long: "Print a vector for each line of text files, as one array of numbers a line. Texts of similar meaning have\n" +
-			"similar vectors, so they serve to search, to group, or as columns of a table.\n\n" +
-			"MODEL is the directory of an encoder from Hugging Face, such as all-MiniLM-L6-v2: BERT, DistilBERT, or one\n" +
-			"built like them. The vectors are those of the library sentence-transformers. FILE may be - for standard\n" +
-			"input. Blank lines have no vector.",
+		Short: "Compute text embeddings",
+		Long: "Print an embedding for each line of the text files, as one JSON array per line. Texts of similar meaning\n" +
+			"have similar embeddings, which makes them useful for search, for clustering, and as features of a table.\n\n" +
+			"MODEL is the directory of a Hugging Face encoder such as all-MiniLM-L6-v2: BERT, DistilBERT, or a model\n" +
+			"of the same architecture. The embeddings match those of sentence-transformers. FILE may be - for standard\n" +
+			"input. Blank lines are skipped.",
 		Args: takes("MODEL", "FILE..."),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := interruptible(c.Context())
@@ -40,28 +37,34 @@ func (m *Main) newEmbedCommand() *cobra.Command {
 	return c
 }
 
-// embeddedTogether is the number of texts whose vectors are computed before they are printed.
-const embeddedTogether = 4096
+// embedBatch is the number of texts that are embedded before the results are printed.
+const embedBatch = 4096
 
 func (m *Main) embed(ctx context.Context, folder string, files []string, encoding string) error {
-	if err := wantEncoder(folder); err != nil { // before it is read, which takes seconds
+	if err := wantModel(folder); err != nil {
 		return err
 	}
-	if err := wantTexts(files); err != nil {
+	if err := checkTextFiles(files); err != nil { // before the encoder is loaded, which takes seconds
 		return err
 	}
-	encoder, err := transformers.Open(folder)
+	encoder, err := infer.LoadEncoder(folder)
+	if errors.Is(err, infer.ErrIncompatible) {
+		err = fmt.Errorf(`%w
+To run inference with its model: dlnode predict %s FILE...
+If it fine-tuned a Hugging Face encoder, export the weights into a copy of that encoder's directory, and pass the copy:
+  dlnode export %[2]s COPY/model.safetensors`, err, folder)
+	}
 	if err != nil {
 		return exit(codeData, err)
 	}
 	out := bufio.NewWriter(m.Stdout)
-	texts := make([]string, 0, embeddedTogether)
+	texts := make([]string, 0, embedBatch)
 	flush := func() error {
-		vectors, err := encoder.Embed(ctx, texts, runtime.GOMAXPROCS(0))
+		embeddings, err := encoder.Embed(ctx, texts...)
 		if err != nil {
 			return err
 		}
-		for _, v := range vectors {
+		for _, v := range embeddings {
 			line, err := json.Marshal(v)
 			if err != nil {
 				return err
@@ -87,41 +90,24 @@ func (m *Main) embed(ctx context.Context, folder string, files []string, encodin
 	return flush()
 }
 
-// wantEncoder returns an error if a path is not the directory of a model from Hugging Face. Of a run it says what to do with it.
-func wantEncoder(path string) error {
-	if err := wantModel(path); err != nil {
-		return err
-	}
-	if _, err := os.Stat(filepath.Join(path, transformers.ConfigFile)); err == nil || errors.Is(err, fs.ErrPermission) {
-		return nil // whoever reads it reports other errors
-	}
-	if _, err := findCheckpoints(path); err != nil {
-		return exit(codeData, fmt.Errorf("%s: want the directory of a model from Hugging Face, with its %s", path, transformers.ConfigFile))
-	}
-	return exit(codeData, fmt.Errorf(`%s: this is a run of dlnode (want the directory of a model from Hugging Face)
-To apply its model: dlnode predict %[1]s FILE...
-If it has trained an encoder from Hugging Face further, put the new weights into a copy of that one's directory, and name the copy:
-  dlnode export %[1]s COPY/model.safetensors`, path))
-}
-
-// wantTexts returns an error if one of the files to read is missing or a directory.
-func wantTexts(files []string) error {
+// checkTextFiles returns an error if one of the files is missing or is a directory.
+func checkTextFiles(files []string) error {
 	for _, file := range files {
 		if file == "-" {
 			continue
 		}
-		info, err := statInput(file, "embed")
+		info, err := os.Stat(file)
 		if err == nil && info.IsDir() {
-			err = fmt.Errorf("%s: this is a directory (want text files)", file)
+			err = fmt.Errorf("%s is a directory; expected a text file", file)
 		}
 		if err != nil {
-			return exit(codeData, err)
+			return exit(codeData, suggestStdin(err, "embed", files))
 		}
 	}
 	return nil
 }
 
-// eachLine uses each line of a text file that is not blank. The file is read whole, since all of it says in which encoding it is.
+// eachLine calls use for each non-blank line of a text file. It reads the whole file first, to detect its encoding.
 func (m *Main) eachLine(path, encoding string, use func(text string) error) (err error) {
 	var r io.Reader = m.Stdin
 	if path != "-" {

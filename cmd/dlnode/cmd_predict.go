@@ -2,24 +2,23 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"math"
+	"io/fs"
 	"slices"
-	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/engine/samples"
 )
 
 // predictFlags are the flags of dlnode predict.
 type predictFlags struct {
-	format, as, column, decimal, directory string
-	top                                    int
+	format string
+	infer.FileOptions
 }
 
 func (m *Main) newPredictCommand() *cobra.Command {
@@ -27,17 +26,17 @@ func (m *Main) newPredictCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:        "predict CHECKPOINT FILE...",
 		SuggestFor: []string{"infer", "classify"},
-		Short:      "Apply a model to images, texts, tables or arrays of numbers",
-		Long: "Apply the model of a checkpoint to samples. The checkpoint holds the preprocessing and the names\n" +
-			"of the classes. FILE is a file, a directory, or - for standard input. Kinds of files:\n\n" +
-			"  image  a picture, turned and resized as in training\n" +
+		Short:      "Run inference on images, texts, tables or numeric arrays",
+		Long: "Run inference with the model in a checkpoint, which also stores the preprocessing and the class\n" +
+			"names. FILE is a file, a directory, or - for standard input. Kinds of files:\n\n" +
+			"  image  one image, EXIF-rotated and resized as in training\n" +
 			"  text   one text\n" +
 			"  lines  one text per line\n" +
-			"  csv    a table with the columns of the training table, or of texts; also .xlsx and .parquet\n" +
-			"  tsv    the same, separated by tabs\n" +
-			"  idx    images of bytes, scaled to 0 to 1; may be compressed (.gz)\n" +
-			"  npy    an array of NumPy (.npy, .npz) for a model of arrays; its first axis counts the samples\n" +
-			"  json   one array of numbers per sample, nested like the sample's shape\n\n" +
+			"  csv    a table with the columns of the training table, or with a text column; also .xlsx and .parquet\n" +
+			"  tsv    the same, tab-separated\n" +
+			"  idx    8-bit images in IDX format, scaled to [0, 1]; may be compressed (.gz)\n" +
+			"  npy    a NumPy array (.npy, .npz) for a model trained on arrays; the first axis indexes the samples\n" +
+			"  json   one array of numbers per sample, nested to match the input shape\n\n" +
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE..."),
@@ -47,85 +46,36 @@ func (m *Main) newPredictCommand() *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.StringVar(&f.format, "format", "table", "output `format`: table, or json for one object per line")
-	fl.IntVar(&f.top, "top", 1, "`number` of most likely classes to print")
-	fl.StringVar(&f.as, "as", "", "`kind` of all files (default by file name, else by the first bytes, else as in training)")
-	fl.StringVar(&f.column, "column", "", "`name` of the column with the texts of a table (default that of the job, else text)")
-	fl.StringVar(&f.directory, "directory", "", "`directory` of the pictures that a table names (default that of the table, or the one in the job)")
-	fl.StringVar(&f.decimal, "decimal", "auto", "`sign` before the decimals in tables: point, comma, or auto for what a table shows")
+	fl.IntVar(&f.TopK, "top", 1, "`number` of most probable classes to print")
+	fl.StringVar(&f.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
+	fl.StringVar(&f.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
+	fl.StringVar(&f.ImageDir, "directory", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
+	fl.StringVar(&f.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
 	return c
 }
 
 func (f predictFlags) validate() error {
-	if f.top < 1 {
-		return usage("--top: %d is not allowed (want at least 1)", f.top)
+	if f.TopK < 1 {
+		return usage("--top: %d is not allowed (want at least 1)", f.TopK)
 	}
-	if !slices.Contains([]string{"auto", "point", "comma"}, f.decimal) {
-		return usage("--decimal: %q is not allowed (want auto, point or comma)", f.decimal)
+	if !slices.Contains([]string{"auto", "point", "comma"}, f.Decimal) {
+		return usage("--decimal: %q is not allowed (want auto, point or comma)", f.Decimal)
 	}
-	if f.as != "" && !slices.Contains(kinds, f.as) {
-		return usage("--as: %q is not allowed (want %s)", f.as, strings.Join(kinds, ", "))
+	if f.Kind != "" && !slices.Contains(samples.Kinds, f.Kind) {
+		return usage("--as: %q is not allowed (want %s)", f.Kind, strings.Join(samples.Kinds, ", "))
 	}
 	return nil
 }
 
-// prediction is the output for one sample.
-type prediction struct {
-	File   string `json:"file"`
-	Sample int    `json:"sample"` // index in the file, from 0
-	answer
-	Outputs map[string]answer `json:"outputs,omitempty"` // by layer, if the model has several; Output then has all of them
-	order   []string          // of Outputs
-}
+// maxReported is the number of skipped samples, and of samples with warnings, that are reported individually.
+const maxReported = 20
 
-// answer is what an output of the model says about a sample.
-type answer struct {
-	Class       *int     `json:"class,omitempty"` // the most likely; absent if the model has no classes
-	Name        string   `json:"name,omitempty"`  // of the class
-	Probability *real    `json:"probability,omitempty"`
-	Top         []choice `json:"top,omitempty"`   // the most likely classes, with --top above 1
-	Steps       []choice `json:"steps,omitempty"` // the most likely class of each step, if the model has one for each
-	Output      []real   `json:"output"`          // of the model
-}
-
-// choice is a class with its probability for a sample.
-type choice struct {
-	Class       int    `json:"class"`
-	Name        string `json:"name,omitempty"`
-	Probability real   `json:"probability"`
-}
-
-// String returns the name of the class, or its id if it has none.
-func (c choice) String() string {
-	if c.Name != "" {
-		return c.Name
-	}
-	return strconv.Itoa(c.Class)
-}
-
-func choiceOf(class int, probability float32, names []string) choice {
-	c := choice{Class: class, Probability: real(probability)}
-	if class < len(names) {
-		c.Name = names[class]
-	}
-	return c
-}
-
-// real is a float32 that can be NaN or infinite in JSON.
-type real float32
-
-// MarshalJSON writes a number in its shortest form, or "NaN", "+Inf", "-Inf".
-func (r real) MarshalJSON() ([]byte, error) {
-	if f := float64(r); math.IsNaN(f) || math.IsInf(f, 0) {
-		return strconv.AppendQuote(nil, r.String()), nil
-	}
-	return json.Marshal(float32(r))
-}
-
-// String writes a number in its shortest form.
-func (r real) String() string { return strconv.FormatFloat(float64(r), 'g', -1, 32) }
+// commandTerms translates the names in the messages of package infer to commands and flags.
+var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOptions.Decimal", "--decimal",
+	"Model.Generate", "dlnode generate", "Model.Evaluate on", "dlnode eval --on")
 
 func (m *Main) predict(ctx context.Context, path string, files []string, f predictFlags) error {
-	write, ok := map[string]func(io.Writer) predictionWriter{"table": newTableWriter, "json": newJSONWriter}[f.format]
+	newWriter, ok := map[string]func(io.Writer) predictionWriter{"table": newTableWriter, "json": newJSONWriter}[f.format]
 	if !ok {
 		return usage("--format: %q is not allowed (want table or json)", f.format)
 	}
@@ -134,159 +84,85 @@ func (m *Main) predict(ctx context.Context, path string, files []string, f predi
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	snap, at, err := m.loadCheckpoint(path)
+	model, err := m.loadModel(path)
 	if err != nil {
 		return err
 	}
-	r, err := m.newSampleReader(snap, at, f)
-	if err != nil {
-		return err
-	}
-	p := &batcher{snap: snap, names: r.classNames(), top: f.top, out: write(m.Stdout), skip: r.skip, warn: r.warn, meaning: r.meaning}
-	for _, file := range files {
-		if err := r.each(file, func(s sample) error { return p.add(ctx, s) }); err != nil {
+	f.Stdin = m.Stdin
+	f.Note = func(file, text string) { fmt.Fprintf(m.Stderr, "dlnode: %s: %s\n", file, text) }
+	p := &predictionPrinter{out: newWriter(m.Stdout), stderr: m.Stderr, args: files}
+	for batch, err := range model.PredictFiles(ctx, files, f.FileOptions) {
+		if errors.Is(err, infer.ErrIncompatible) {
+			return exit(codeForeign, errors.New(commandTerms.Replace(err.Error())))
+		}
+		if err == nil {
+			err = p.print(batch)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	if err := p.flush(ctx); err != nil {
-		return err
+	return p.finish()
+}
+
+// predictionPrinter prints predictions to standard output, and their errors and warnings to standard error.
+type predictionPrinter struct {
+	out             predictionWriter
+	stderr          io.Writer
+	args            []string // the files on the command line
+	skipped, warned int
+}
+
+func (p *predictionPrinter) print(batch []infer.Prediction) error {
+	for _, one := range batch {
+		p.report(one)
 	}
-	if n := r.odd - mostOdd; n > 0 {
-		fmt.Fprintf(m.Stderr, "dlnode: warning: %d more samples have names or words that the training data lack\n", n)
+	for _, one := range batch {
+		if one.Err != nil {
+			continue
+		}
+		if err := p.out.write(predictionOf(one)); err != nil {
+			return err
+		}
 	}
-	if r.skipped > mostSkipped {
-		return exit(codeData, fmt.Errorf("files or samples skipped: %d, the first %d are above", r.skipped, mostSkipped))
+	return p.out.flush()
+}
+
+func (p *predictionPrinter) report(one infer.Prediction) {
+	if one.Err != nil {
+		if p.skipped++; p.skipped <= maxReported {
+			fmt.Fprintf(p.stderr, "dlnode: %s\n", commandTerms.Replace(suggestStdin(one.Err, "predict", p.args).Error()))
+		}
 	}
-	if r.skipped > 0 {
-		return exit(codeData, fmt.Errorf("files or samples skipped, see above: %d", r.skipped))
+	if len(one.Warnings) > 0 {
+		if p.warned++; p.warned <= maxReported {
+			for _, text := range one.Warnings {
+				fmt.Fprintf(p.stderr, "dlnode: warning: %s\n", text)
+			}
+		}
+	}
+}
+
+// finish summarizes what was not reported individually. It returns an error if anything was skipped.
+func (p *predictionPrinter) finish() error {
+	if n := p.warned - maxReported; n > 0 {
+		fmt.Fprintf(p.stderr, "dlnode: warning: %d more samples contain unseen categories or out-of-vocabulary words\n", n)
+	}
+	switch {
+	case p.skipped > maxReported:
+		return exit(codeData, fmt.Errorf("files or samples skipped: %d, the first %d are above", p.skipped, maxReported))
+	case p.skipped > 0:
+		return exit(codeData, fmt.Errorf("files or samples skipped, see above: %d", p.skipped))
 	}
 	return nil
 }
 
-// predictionOf returns the prediction for a sample from the output of the model.
-func predictionOf(p *train.Predictor, s sample, out []float32, top int, names []string) prediction {
-	line := prediction{File: s.file, Sample: s.index, answer: answerOf(p.Choices(out, top), p.Steps(out), out, names)}
-	for _, o := range p.Outputs() {
-		if line.Outputs == nil {
-			line.Outputs = map[string]answer{}
-		}
-		line.order = append(line.order, o.Name)
-		line.Outputs[o.Name] = answerOf(o.Choices(out, top), o.Steps(out), o.Of(out), o.Label.ClassNames)
+// suggestStdin adds a hint to the error of a file argument that looks like a literal text. The error need not be fs.ErrNotExist:
+// a long text exceeds the limit for file names.
+func suggestStdin(err error, command string, args []string) error {
+	var e *fs.PathError
+	if errors.As(err, &e) && !errors.Is(err, fs.ErrPermission) && strings.Contains(e.Path, " ") && slices.Contains(args, e.Path) {
+		return fmt.Errorf("%w (to pass a text, pipe it into dlnode %s and use - as the file)", err, command)
 	}
-	return line
-}
-
-// answerOf returns an answer from the values of an output, its most likely classes, and those of its steps.
-func answerOf(choices, steps []train.Choice, out []float32, names []string) answer {
-	a := answer{Output: make([]real, len(out))}
-	for i, v := range out {
-		a.Output[i] = real(v)
-	}
-	for _, c := range steps {
-		a.Steps = append(a.Steps, choiceOf(c.Class, c.Probability, names))
-	}
-	for _, c := range choices {
-		a.Top = append(a.Top, choiceOf(c.Class, c.Probability, names))
-	}
-	if len(a.Top) > 0 {
-		first := a.Top[0]
-		a.Class, a.Name, a.Probability = &first.Class, first.Name, &first.Probability
-	}
-	if len(a.Top) == 1 {
-		a.Top = nil // the same as Class, Name and Probability
-	}
-	return a
-}
-
-// String writes the classes with their probabilities, or the numbers.
-func (a answer) String() string {
-	if a.Steps != nil {
-		return classes(a.Steps)
-	}
-	if a.Class == nil {
-		return reals(a.Output)
-	}
-	top := a.Top
-	if top == nil {
-		top = []choice{{*a.Class, a.Name, *a.Probability}}
-	}
-	return choices(top)
-}
-
-func choices(all []choice) string {
-	var list []string
-	for _, c := range all {
-		list = append(list, fmt.Sprintf("%v %.4f", c, c.Probability))
-	}
-	return strings.Join(list, ", ")
-}
-
-// classes writes the classes of steps, one after the other.
-func classes(steps []choice) string {
-	words := make([]string, len(steps))
-	for i, c := range steps {
-		words[i] = c.String()
-	}
-	return strings.Join(words, " ")
-}
-
-// predictionWriter writes predictions in one format.
-type predictionWriter interface {
-	write(prediction) error
-	flush() error
-}
-
-type jsonWriter struct{ enc *json.Encoder }
-
-func newJSONWriter(w io.Writer) predictionWriter { return jsonWriter{json.NewEncoder(w)} }
-
-func (w jsonWriter) write(p prediction) error { return w.enc.Encode(p) }
-func (w jsonWriter) flush() error             { return nil }
-
-// tableWriter writes the header with the first prediction, since its columns depend on the model.
-type tableWriter struct {
-	w       *tabwriter.Writer
-	started bool
-}
-
-func newTableWriter(w io.Writer) predictionWriter {
-	return &tableWriter{w: tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)}
-}
-
-func (w *tableWriter) write(p prediction) error {
-	head, line := "FILE\tSAMPLE\tOUTPUT", fmt.Sprintf("%s\t%d\t%s", p.File, p.Sample, reals(p.Output))
-	if p.Steps != nil {
-		head, line = "FILE\tSAMPLE\tCLASSES", fmt.Sprintf("%s\t%d\t%s", p.File, p.Sample, classes(p.Steps))
-	}
-	if p.Class != nil {
-		head = "FILE\tSAMPLE\tCLASS\tPROBABILITY"
-		line = fmt.Sprintf("%s\t%d\t%v\t%.4f", p.File, p.Sample, choice{Class: *p.Class, Name: p.Name}, *p.Probability)
-	}
-	if len(p.Top) > 1 {
-		head += "\tNEXT"
-		line += "\t" + choices(p.Top[1:])
-	}
-	if len(p.order) > 0 {
-		head, line = "FILE\tSAMPLE", fmt.Sprintf("%s\t%d", p.File, p.Sample)
-		for _, name := range p.order {
-			head += "\t" + strings.ToUpper(name)
-			line += "\t" + p.Outputs[name].String()
-		}
-	}
-	if !w.started {
-		w.started = true
-		line = head + "\n" + line
-	}
-	_, err := fmt.Fprintln(w.w, line)
 	return err
-}
-
-func (w *tableWriter) flush() error { return w.w.Flush() }
-
-func reals(all []real) string {
-	words := make([]string, len(all))
-	for i, r := range all {
-		words[i] = r.String()
-	}
-	return strings.Join(words, " ")
 }

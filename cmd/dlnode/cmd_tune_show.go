@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -231,19 +230,6 @@ func loadBest(dir string) (*tune.Search, tune.Result, error) {
 		return nil, tune.Result{}, exit(codeData, fmt.Errorf("tune: no trial in %s has a score yet", dir))
 	}
 	return s, ranking[0], nil
-}
-
-// findBest finds the checkpoints of the best trial of a search.
-func findBest(dir string) (*checkpoints, error) {
-	_, best, err := loadBest(dir)
-	if err != nil {
-		return nil, err
-	}
-	trial := tuner.Dir(dir).Trial(best.Trial)
-	if _, err := os.Stat(trial.Checkpoints()); errors.Is(err, fs.ErrNotExist) {
-		return nil, exit(codeData, fmt.Errorf("no checkpoints in %s, the best trial of the search: another machine has trained it and has them", trial))
-	}
-	return findCheckpoints(string(trial))
 }
 
 // drawSearch draws the charts of a search into its directory.

@@ -13,18 +13,18 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
-// worstDrawn is how many mistakes --pictures draws without --worst.
-const worstDrawn = 24
+// defaultWorst is the number of mistakes that --pictures plots if --worst is not given.
+const defaultWorst = 24
 
-// mistake is a wrong prediction.
+// mistake is a misclassified sample.
 type mistake struct {
-	Sample    int    `json:"sample"` // index in the part of the data
+	Sample    int    `json:"sample"` // index in the split
 	ID        uint64 `json:"id"`
-	Class     choice `json:"class"`     // the true one
-	Predicted choice `json:"taken_for"` // the most likely one
+	Class     choice `json:"class"`     // the true class
+	Predicted choice `json:"taken_for"` // the most probable class
 	Text      string `json:"text,omitempty"`
 	Source    string `json:"source,omitempty"` // the file, or the line of a table
 }
@@ -32,20 +32,20 @@ type mistake struct {
 // findMistakes predicts all samples of data for --worst and --pictures.
 func (m *Main) findMistakes(ctx context.Context, snap *checkpoint.Snapshot, d *evalData, f evalFlags, r *evalResult) error {
 	data := d.data
-	p, err := train.NewPredictor(snap, data.Info().Input)
+	p, err := inference.NewPredictor(snap, data.Info().Input)
 	if err != nil {
 		return exit(codeForeign, err)
 	}
 	if len(p.Outputs()) > 0 {
-		return usage("--worst and --pictures need a model with one output, but this one has %d", len(p.Outputs()))
+		return usage("--worst and --pictures require a model with a single output, but this one has %d", len(p.Outputs()))
 	}
 	if data.Info().Sequence {
-		return usage("--worst and --pictures need a model with one class a sample, but this one has a class for each step")
+		return usage("--worst and --pictures require one class per sample, but this model predicts a class per time step")
 	}
 	if data.Info().Classes == 0 || len(p.Choices(make([]float32, p.Model.OutputLen()), 1)) == 0 {
-		return usage("--worst and --pictures need a model with classes, but this one predicts numbers")
+		return usage("--worst and --pictures require a classifier, but this is a regression model")
 	}
-	s := &mistakeFinder{p: p, data: data, keep: cmp.Or(f.worst, worstDrawn)}
+	s := &mistakeFinder{p: p, data: data, keep: cmp.Or(f.worst, defaultWorst)}
 	if err := s.run(ctx); err != nil {
 		return dataError(ctx, err)
 	}
@@ -53,19 +53,19 @@ func (m *Main) findMistakes(ctx context.Context, snap *checkpoint.Snapshot, d *e
 		if r.Worst, err = s.mistakes(); err != nil {
 			return dataError(ctx, err)
 		}
-		if err := m.nameSources(ctx, d, r.Worst); err != nil {
+		if err := m.addSources(ctx, d, r.Worst); err != nil {
 			return err
 		}
 	}
-	if f.pictures == "" {
+	if f.plotDir == "" {
 		return nil
 	}
-	r.Pictures, err = s.draw(f.pictures, d.task.Job.Name, f.part)
+	r.Pictures, err = s.draw(f.plotDir, d.task.Job.Name, f.part)
 	return err
 }
 
-// nameSources adds the files or lines that the samples came from, if they are there.
-func (m *Main) nameSources(ctx context.Context, d *evalData, all []mistake) error {
+// addSources adds the file or line that each sample came from, if the sources are available.
+func (m *Main) addSources(ctx context.Context, d *evalData, all []mistake) error {
 	if d.spec == nil || len(all) == 0 {
 		return nil
 	}
@@ -73,8 +73,8 @@ func (m *Main) nameSources(ctx context.Context, d *evalData, all []mistake) erro
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil: // the samples may have come from elsewhere
-		fmt.Fprintf(m.Stderr, "dlnode: the files of the samples can't be named: %v\n", err)
+	case err != nil: // the samples may have come from a cache or a peer
+		fmt.Fprintf(m.Stderr, "dlnode: can't determine the source files of the samples: %v\n", err)
 	}
 	for i := range all {
 		all[i].Source = names[all[i].ID]
@@ -82,9 +82,9 @@ func (m *Main) nameSources(ctx context.Context, d *evalData, all []mistake) erro
 	return nil
 }
 
-// mistakeFinder compares the predictions for a data set with the true classes.
+// mistakeFinder compares the predictions for a dataset with the true classes.
 type mistakeFinder struct {
-	p    *train.Predictor
+	p    *inference.Predictor
 	data dataset.Dataset
 	keep int // number of mistakes to keep
 
@@ -100,7 +100,7 @@ func (s *mistakeFinder) run(ctx context.Context) error {
 		s.counts[i] = make([]uint64, info.Classes)
 	}
 	in, width := info.InputLen(), s.p.Model.OutputLen()
-	batch := max(1, min(maxBatchSamples, maxBatchValues/in, s.data.Len()))
+	batch := max(1, min(s.p.BatchSize(), s.data.Len()))
 	x, y := make([]float32, batch*in), make([]float32, info.Target)
 	labels := make([]int, batch)
 	for lo := 0; lo < s.data.Len(); lo += batch {
@@ -140,7 +140,7 @@ func (s *mistakeFinder) add(lo int, labels []int, out []float32, width int) {
 	s.worst = chart.WorstOf(append(s.worst, found...), s.keep)
 }
 
-// mistakes returns the worst mistakes with names and texts.
+// mistakes returns the worst mistakes with their class names and texts.
 func (s *mistakeFinder) mistakes() (all []mistake, err error) {
 	info := s.data.Info()
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
@@ -159,7 +159,7 @@ func (s *mistakeFinder) mistakes() (all []mistake, err error) {
 	return all, nil
 }
 
-// draw draws the confusion matrix and, for images, the worst mistakes. It returns the paths of the
+// draw plots the confusion matrix and, for images, the worst mistakes. It returns the paths of the
 // files.
 func (s *mistakeFinder) draw(dir, job, part string) (paths []string, err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -184,17 +184,17 @@ func (s *mistakeFinder) draw(dir, job, part string) (paths []string, err error) 
 	if info.Preprocess == nil || info.Preprocess.Image == nil || len(s.worst) == 0 {
 		return paths, nil
 	}
-	photos, err := s.photos()
+	images, err := s.images()
 	if err != nil {
 		return nil, err
 	}
-	p, err = chart.Sheet(title+", worst mistakes", info.Input, photos)
+	p, err = chart.Sheet(title+", worst mistakes", info.Input, images)
 	err = save("worst", p, err)
 	return paths, err
 }
 
-// photos returns the images of the worst mistakes with captions.
-func (s *mistakeFinder) photos() (all []chart.Photo, err error) {
+// images returns the images of the worst mistakes with captions.
+func (s *mistakeFinder) images() (all []chart.Photo, err error) {
 	info := s.data.Info()
 	y := make([]float32, info.Target)
 	for _, w := range s.worst {
@@ -210,7 +210,7 @@ func (s *mistakeFinder) photos() (all []chart.Photo, err error) {
 	return all, nil
 }
 
-// maxShown is the most letters of a text in the table. The JSON output has the whole text.
+// maxShown is the maximum number of characters of a text in the table. The JSON output has the whole text.
 const maxShown = 100
 
 // writeMistakes writes the worst mistakes as a table.
@@ -225,7 +225,7 @@ func writeMistakes(out io.Writer, all []mistake) error {
 		head += "\tSOURCE"
 	}
 	if all[0].Text != "" {
-		head += "\tTEXT AS THE MODEL READS IT"
+		head += "\tTEXT AFTER TOKENIZATION"
 	}
 	fmt.Fprintln(w, head)
 	for _, m := range all {

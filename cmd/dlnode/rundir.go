@@ -7,9 +7,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 
-	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -55,31 +54,12 @@ func lockLaunch(dir string) (*rundir.Lock, error) {
 	return lock, err
 }
 
-// jobFileName is the file of a run directory that says where the job file is with which the run was started.
-const jobFileName = "job-file"
-
 func rememberJobFile(dir, path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, jobFileName), []byte(path+"\n"), 0o644)
-}
-
-// jobFileOf returns the job file of the run that a checkpoint belongs to, and "" if it is not known.
-func jobFileOf(checkpoint string) string {
-	dir := checkpoint
-	for range 4 { // of RUN/checkpoints/FINGERPRINT/VERSION
-		if path, err := os.ReadFile(filepath.Join(dir, jobFileName)); err == nil {
-			return strings.TrimSuffix(string(path), "\n")
-		}
-		path := filepath.Join(dir, tuner.JobName)
-		if _, err := os.Stat(path); err == nil { // dir is that of a trial
-			return path
-		}
-		dir = filepath.Join(dir, "..")
-	}
-	return ""
+	return os.WriteFile(filepath.Join(dir, locate.JobPointerName), []byte(path+"\n"), 0o644)
 }
 
 // namesRun adds the newest run to the error that there is none at a path.

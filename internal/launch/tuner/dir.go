@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe/tensorboard"
@@ -29,10 +29,7 @@ import (
 // Each file appears whole or not at all, so the directory can be read while the search runs, and after a crash.
 type Dir string
 
-const searchName, originName, resultName = "search.yaml", "origin.json", "result.json"
-
-// JobName is the name of the job file in the directory of a trial.
-const JobName = "job.yaml"
+const originName = "origin.json"
 
 // Origin is what a search depends on beside its file.
 type Origin struct {
@@ -62,75 +59,26 @@ func (d Dir) SaveOrigin(o Origin) error {
 }
 
 // Search returns the path of the search file.
-func (d Dir) Search() string { return filepath.Join(string(d), searchName) }
-
-func (d Dir) trials() string { return filepath.Join(string(d), "trials") }
+func (d Dir) Search() string { return locate.SearchFile(string(d)) }
 
 // Trial returns the run directory of a trial.
-func (d Dir) Trial(trial int) fleet.Layout {
-	return fleet.Layout(filepath.Join(d.trials(), fmt.Sprintf("%03d", trial)))
-}
+func (d Dir) Trial(trial int) fleet.Layout { return fleet.Layout(locate.TrialDir(string(d), trial)) }
 
 // Job returns the path of a trial's job file.
-func (d Dir) Job(trial int) string { return filepath.Join(string(d.Trial(trial)), JobName) }
+func (d Dir) Job(trial int) string { return filepath.Join(string(d.Trial(trial)), locate.TrialJobName) }
 
 // Load reads the search file and the results of a directory. The error is fs.ErrNotExist if it has no search. It lists the results
 // that can't be read.
-func Load(d Dir) (*tune.Search, []tune.Result, error) {
-	text, err := os.ReadFile(d.Search())
-	if err != nil {
-		return nil, nil, err
-	}
-	s, err := tune.Parse(d.Search(), text)
-	if err != nil {
-		return nil, nil, err
-	}
-	results, damaged, err := d.results()
-	return s, results, errors.Join(append(damaged, err)...)
-}
+func Load(d Dir) (*tune.Search, []tune.Result, error) { return locate.LoadSearch(string(d)) }
 
-// results reads all results, by trial. Those that can't be read, which only a damaged disk leaves behind, are listed as damaged:
-// the trials are computed again.
-func (d Dir) results() (all []tune.Result, damaged []error, err error) {
-	entries, err := os.ReadDir(d.trials())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, err
-	}
-	for _, e := range entries {
-		trial, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		path := filepath.Join(d.trials(), e.Name(), resultName)
-		r, err := readResult(path)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-		case err == nil && r.Trial != trial:
-			damaged = append(damaged, fmt.Errorf("%s is of trial %d", path, r.Trial))
-		case err != nil:
-			damaged = append(damaged, fmt.Errorf("%s: %w", path, err))
-		default:
-			all = append(all, r)
-		}
-	}
-	slices.SortFunc(all, func(a, b tune.Result) int { return a.Trial - b.Trial })
-	return all, damaged, nil
-}
-
-func readResult(path string) (r tune.Result, err error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return r, err
-	}
-	if err := json.Unmarshal(b, &r); err != nil {
-		return r, err
-	}
-	return r, r.Check()
+// results reads all results, sorted by trial. The trials of corrupt ones are trained again.
+func (d Dir) results() (all []tune.Result, corrupt []error, err error) {
+	return locate.TrialResults(string(d))
 }
 
 // save writes a result.
 func (d Dir) save(r tune.Result) error {
-	return write(filepath.Join(string(d.Trial(r.Trial)), resultName), append(r.Canonical(), '\n'))
+	return write(filepath.Join(string(d.Trial(r.Trial)), locate.TrialResultName), append(r.Canonical(), '\n'))
 }
 
 // saveJob writes the job file of a trial. What the directory has of another job is removed.

@@ -159,6 +159,7 @@ func importProblems(s source) (bad []string) {
 // withoutLibraries lists packages with the libraries that they must not link, by however many imports.
 var withoutLibraries = map[string][]string{
 	"cluster/view":         networkLibraries,
+	"infer":                networkLibraries,
 	"internal/engine/step": networkLibraries,
 }
 

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
 // session runs commands in this process, in a temporary directory.
@@ -28,7 +30,7 @@ func newSession(t *testing.T) *session {
 	return &session{t, []string{"DLNODE_DATA=" + t.TempDir()}}
 }
 
-// run runs a command that has to succeed, and returns its output.
+// run runs a command that must succeed, and returns its output.
 func (s *session) run(args ...string) string {
 	s.t.Helper()
 	var out, errs bytes.Buffer
@@ -53,7 +55,7 @@ func (s *session) predictions(args ...string) (all []prediction) {
 	return all
 }
 
-// outputs returns the outputs of a run's model for the samples of its data set, by sample id.
+// outputs returns the outputs of a run's model for the samples of its dataset, by sample id.
 func (s *session) outputs(run, jobFile string) (all []prediction) {
 	s.t.Helper()
 	m := &Main{Stderr: &bytes.Buffer{}, Env: s.env}
@@ -131,15 +133,15 @@ func (s *session) write(dir, name string, b []byte) {
 	}
 }
 
-// same checks that the outputs for files and samples are equal to the bit.
+// same checks that the outputs for files and samples are bit-identical.
 func (s *session) same(got, want []prediction) {
 	s.t.Helper()
 	if len(got) != len(want) || len(want) == 0 {
 		s.t.Fatalf("%d predictions of %d samples", len(got), len(want))
 	}
 	for i := range want {
-		if !slices.Equal(got[i].Output, want[i].Output) { // float32 in JSON comes back as it was
-			s.t.Errorf("%s: sample %d has %v, in the data set %v", got[i].File, got[i].Sample, got[i].Output, want[i].Output)
+		if !slices.Equal(got[i].Output, want[i].Output) { // float32 in JSON round-trips exactly
+			s.t.Errorf("%s: sample %d has %v, in the dataset %v", got[i].File, got[i].Sample, got[i].Output, want[i].Output)
 		}
 	}
 }
@@ -158,7 +160,7 @@ func stripes(w, h, seed int) []byte {
 	return b.Bytes()
 }
 
-func TestRawImagesHaveTheOutputsOfTheirSamples(t *testing.T) {
+func TestImageFilesArePreprocessedAsInTraining(t *testing.T) {
 	t.Parallel()
 	s := newSession(t)
 	photos := t.TempDir()
@@ -184,7 +186,7 @@ validation: {split: 0.25}
 	s.same(s.predictions(append([]string{run}, files...)...), want)
 }
 
-func TestRawTextsHaveTheOutputsOfTheirSamples(t *testing.T) {
+func TestTextFilesArePreprocessedAsInTraining(t *testing.T) {
 	t.Parallel()
 	s := newSession(t)
 	reviews, words := t.TempDir(), strings.Fields("A good, bad BAD film; the best of films. Ünheard\r\nof!")
@@ -203,11 +205,11 @@ loss: binary_crossentropy
 optimizer: {adam: {learning_rate: 0.1}}
 batch: {global: 8, microbatch: 2}
 `)
-	// Of the data set, the training texts have the first ids.
+	// In the dataset, the training texts have the first ids.
 	s.same(s.predictions(run, filepath.Join(reviews, "train"), filepath.Join(reviews, "test")), s.outputs(run, jobFile))
 }
 
-func TestRowsOfATableHaveTheOutputsOfTheirSamples(t *testing.T) {
+func TestTableRowsArePreprocessedAsInTraining(t *testing.T) {
 	t.Parallel()
 	s := newSession(t)
 	dir := t.TempDir()
@@ -245,7 +247,7 @@ optimizer: adam
 batch: {global: 8, microbatch: 2}
 `)
 	var rows strings.Builder
-	const n = 2*maxBatchSamples + 3
+	const n = 2*inference.MaxBatchSamples + 3
 	for i := range n {
 		fmt.Fprintf(&rows, "[%d, %d]\n", i%7, i%11)
 	}
@@ -257,6 +259,44 @@ batch: {global: 8, microbatch: 2}
 	for i, p := range got {
 		if p.Sample != i || !slices.Equal(p.Output, got[i%77].Output) {
 			t.Fatalf("line %d is of sample %d: %v, want %v", i, p.Sample, p.Output, got[i%77].Output)
+		}
+	}
+}
+
+func TestPackageInferGivesTheNumbersOfTheCommand(t *testing.T) {
+	t.Parallel()
+	s := newSession(t)
+	dir := t.TempDir()
+	rows := "rooms,town,price\n"
+	for i := range 40 {
+		rows += fmt.Sprintf("%d.5,%s,%d\n", i%6, []string{"Ulm", "Bonn"}[i%2], 150000+40000*(i%6)+137*i)
+	}
+	s.write(dir, "houses.csv", []byte(rows))
+	s.write(dir, "one.csv", []byte("town,rooms\nBonn,3.5\n"))
+	run, _ := s.job(`name: houses
+data: {csv: {path: ` + filepath.Join(dir, "houses.csv") + `, target: price}}
+model: [{dense: {units: 1}}]
+loss: mean_squared_error
+optimizer: {adam: {learning_rate: 0.1}}
+batch: {global: 8, microbatch: 2}
+epochs: 10
+`)
+	want := s.predictions(run, filepath.Join(dir, "one.csv"))[0].Output[0]
+	if want < 250000 || want > 300000 {
+		t.Fatalf("the command predicts %v, want a price near 273000", want)
+	}
+	model, err := infer.Load(run)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, at, err := (&Main{}).loadCheckpoint(run); err != nil || model.Checkpoint != at {
+		t.Errorf("infer loads %s, the command %s (%v)", model.Checkpoint, at, err)
+	}
+	for _, input := range []infer.Input{
+		infer.Row{"rooms": 3.5, "town": "Bonn"}, infer.Row{"rooms": "3.5", "town": "Bonn", "price": nil}, infer.File(filepath.Join(dir, "one.csv")),
+	} {
+		if p, err := model.Predict(t.Context(), input); err != nil || real(p.Values[0]) != want {
+			t.Errorf("%v: got %v, %v, want %v", input, p.Values, err, want)
 		}
 	}
 }

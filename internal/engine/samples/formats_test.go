@@ -1,4 +1,4 @@
-package main
+package samples
 
 import (
 	"bufio"
@@ -8,7 +8,7 @@ import (
 	"testing/iotest"
 )
 
-func TestLinesEndAsOnAnySystem(t *testing.T) {
+func TestAllLineEndingsAreAccepted(t *testing.T) {
 	for _, end := range []string{"\n", "\r\n", "\r"} {
 		for _, last := range []string{"", end} {
 			text := strings.Join([]string{"one", "", "two"}, end) + last

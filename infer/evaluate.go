@@ -1,0 +1,68 @@
+package infer
+
+import (
+	"context"
+	"os"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/evaluation"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// An Evaluation holds the loss and the metrics of a model on labeled data.
+type Evaluation struct {
+	// Samples is the number of samples that were evaluated.
+	Samples int
+	// Metrics maps "loss" and the name of each metric of the job, such as "accuracy", to its value.
+	Metrics map[string]float64
+	// Confusion is the confusion matrix, indexed [true class][predicted class]. It is nil unless the job has that metric.
+	Confusion [][]uint64
+	// Warnings describes problems in the data, such as skipped samples and unknown classes.
+	Warnings []string
+}
+
+// Evaluate computes the loss and the metrics of the model's job on labeled data, as dlnode eval --on does. path is a directory or
+// an archive with one folder per class, a table with the columns of the training table, or a text file for a language model. The
+// data are preprocessed as in training, and classes are matched by name. Of data with several splits, the test split is used.
+//
+// The preprocessed data are cached in [dataset.DefaultCacheDir].
+func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) {
+	if _, err := os.Stat(path); err != nil {
+		return nil, err
+	}
+	external, err := evaluation.New(m.snap, m.Checkpoint, "test", "")
+	if err != nil {
+		return nil, err
+	}
+	if err := external.SetPath(path); err != nil {
+		return nil, err
+	}
+	data, notes, err := external.Open(ctx, dataset.Env{})
+	if err != nil {
+		return nil, err
+	}
+	defer dataset.Close(data) // only read
+	t, err := step.NewTask(external.Job, data, nil)
+	if err != nil {
+		return nil, inference.Incompatible(err)
+	}
+	params, err := t.LoadModel(m.snap)
+	if err != nil {
+		return nil, inference.Incompatible(err)
+	}
+	scores, err := t.Evaluate(ctx, params, t.Train)
+	if err != nil {
+		return nil, err
+	}
+	e := &Evaluation{Samples: t.Train.Len(), Metrics: map[string]float64{}, Confusion: scores.Confusion}
+	for i, name := range t.Scalars() {
+		e.Metrics[name] = scores.Scalars[i]
+	}
+	for _, n := range notes {
+		if n.Warning {
+			e.Warnings = append(e.Warnings, n.Text)
+		}
+	}
+	return e, nil
+}

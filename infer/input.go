@@ -1,0 +1,163 @@
+package infer
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"image"
+	"image/png"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/samples"
+)
+
+// An Input is one raw sample: a [Row], or the result of [Text], [Image], [ImageBytes], [File] or [Values]. The model preprocesses
+// it exactly as it preprocessed its training data.
+type Input interface {
+	sample(ctx context.Context, m *Model) (samples.Sample, error)
+}
+
+type inputFunc func(context.Context, *Model) (samples.Sample, error)
+
+func (f inputFunc) sample(ctx context.Context, m *Model) (samples.Sample, error) { return f(ctx, m) }
+
+// raw returns a sample that decode preprocesses, or an error about the type of input if the model doesn't accept it.
+func (m *Model) raw(accepted bool, input string, decode func(x []float32) ([]string, error)) (samples.Sample, error) {
+	if !accepted {
+		err := fmt.Errorf("the input is %s, but %s was trained on %s", input, m.name(), samples.TrainingData(m.pre))
+		return samples.Sample{}, inference.Incompatible(err)
+	}
+	return samples.Sample{Shape: m.pre.Input, Decode: decode}, nil
+}
+
+// Text returns an input for a model that was trained on texts. The text is tokenized, then padded or truncated.
+func Text(text string) Input {
+	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
+		return m.raw(m.preprocess().Text != nil, "a text", func(x []float32) ([]string, error) {
+			m.pre.Text(text, x)
+			return nil, nil
+		})
+	})
+}
+
+// Image returns an input for a model that was trained on images. The image is resized and converted to the model's color mode.
+// For an image that is still encoded, prefer [ImageBytes]: the decoders of the standard library ignore the EXIF orientation, and
+// their JPEG pixels may differ slightly from those in training.
+func Image(img image.Image) Input {
+	return imageInput(func() ([]byte, error) {
+		var file bytes.Buffer // PNG is lossless, so the pixels are those of img
+		err := (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&file, img)
+		return file.Bytes(), err
+	})
+}
+
+// ImageBytes is like [Image] for the contents of an image file, such as a JPEG or PNG upload.
+func ImageBytes(file []byte) Input { return imageInput(func() ([]byte, error) { return file, nil }) }
+
+func imageInput(encoded func() ([]byte, error)) Input {
+	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
+		return m.raw(m.pre.TakesImages(), "an image", func(x []float32) ([]string, error) {
+			file, err := encoded()
+			if err != nil {
+				return nil, err
+			}
+			return nil, m.pre.Image(file, x)
+		})
+	})
+}
+
+// File returns an input that is read from a file with exactly one sample, such as an image or a text. For tables and other files
+// with several samples, use [Model.PredictFiles].
+func File(path string) Input {
+	return inputFunc(func(ctx context.Context, m *Model) (s samples.Sample, err error) {
+		r := m.reader(FileOptions{})
+		r.Skip = func(_ string, cause error) { err = cause }
+		r.Use = func(next samples.Sample) error {
+			if s.Decode != nil {
+				return fmt.Errorf("%s has more than one sample; use Model.PredictFiles", path)
+			}
+			s = next
+			return nil
+		}
+		if stop := r.Read(ctx, path); stop != nil {
+			return s, stop
+		}
+		if err == nil && s.Decode == nil {
+			err = fmt.Errorf("%s has no samples", path)
+		}
+		return s, err
+	})
+}
+
+// Values returns an input that is passed to the network as it is, without preprocessing. x is in row-major order. The shape
+// excludes the batch dimension; by default it is that of the training samples, or [len(x)] if that is unknown or of another size.
+func Values(x []float32, shape ...int) Input {
+	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
+		s := samples.Sample{Shape: shape, Decode: samples.Values(x)}
+		if len(shape) == 0 {
+			if s.Shape = []int{len(x)}; m.pre != nil && m.pre.InputLen() == len(x) {
+				s.Shape = m.pre.Input
+			}
+		}
+		if n := (dataset.Info{Input: s.Shape}).InputLen(); n != len(x) {
+			return s, fmt.Errorf("the input has %d values, but shape %v requires %d", len(x), s.Shape, n)
+		}
+		return s, nil
+	})
+}
+
+// A Row is an input for a model that was trained on a table, including a model with several inputs. It maps column names to
+// values. Every feature column of the training table must be present; other columns, such as the target, are ignored.
+//
+// A value is a number, a bool, nil for a missing value, or a string, which is parsed like a field of the training table (with the
+// same decimal separator and date format). An unseen category is encoded as all zeros and reported in [Prediction.Warnings].
+//
+// The value of an image column is the path of an image file, which Predict opens. A server must not let its clients choose it.
+type Row map[string]any
+
+func (r Row) sample(_ context.Context, m *Model) (samples.Sample, error) {
+	table := m.preprocess().Table
+	return m.raw(table != nil, "a table row", func(x []float32) ([]string, error) {
+		header := slices.Sorted(maps.Keys(r))
+		encode, err := m.pre.RowsOf(header)
+		if err != nil {
+			return nil, err
+		}
+		decimalComma := map[int]bool{} // by index in header
+		for _, c := range table.Columns {
+			if c.Read != nil && c.Read.Comma {
+				decimalComma[dataset.ColumnNamed(header, c.Name)] = true
+			}
+		}
+		fields := make([]string, len(header))
+		for i, name := range header {
+			fields[i] = formatField(r[name], decimalComma[i])
+		}
+		return encode(fields, x)
+	})
+}
+
+// formatField formats a value as the training table would have.
+func formatField(value any, decimalComma bool) string {
+	v := reflect.Indirect(reflect.ValueOf(value))
+	if !v.IsValid() {
+		return ""
+	}
+	if n, ok := value.(interface{ Float64() (float64, error) }); ok && decimalComma { // a json.Number
+		return strings.Replace(fmt.Sprint(n), ".", ",", 1)
+	}
+	if !v.CanFloat() {
+		return fmt.Sprint(v.Interface())
+	}
+	text := strconv.FormatFloat(v.Float(), 'f', -1, v.Type().Bits())
+	if decimalComma {
+		return strings.Replace(text, ".", ",", 1)
+	}
+	return text
+}

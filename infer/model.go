@@ -1,0 +1,145 @@
+// Package infer runs inference with a trained model. It accepts raw input, such as an image, a text or a table row, and returns
+// class names and values in the units of the target column. The results are bit-identical to those of the dlnode command.
+//
+//	model, err := infer.Load("runs/houses")
+//	...
+//	p, err := model.Predict(ctx, infer.Row{"rooms": 3, "town": "Ulm"})
+//	...
+//	fmt.Println(p.Values[0]) // the price; a classifier's answer is p.Classes[0]
+//
+// A checkpoint stores the architecture, the weights, the preprocessing and the class names, so neither the job file nor the
+// training data are needed. [Model.Predict], [Model.PredictBatch] and [Model.PredictFiles] serve classifiers and regression
+// models, [Model.Generate] and [Model.Stream] language models, and [Model.Evaluate] computes metrics on labeled data.
+// [LoadEncoder] loads a Hugging Face text encoder, whose [Encoder.Embed] computes embeddings.
+//
+// Models and encoders are safe for concurrent use. The package prints nothing, since warnings are returned with the results,
+// and it links none of the networking code of distributed training. To use a checkpoint in object storage, copy it to a
+// directory (dlnode checkpoint pull), or read it yourself and call [FromSnapshot].
+package infer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/job"
+)
+
+// ErrIncompatible is matched, with [errors.Is], by errors about input of a type or shape that the model doesn't accept, such as a
+// text for an image classifier.
+var ErrIncompatible = inference.ErrIncompatible
+
+// A Model is a trained network with its preprocessing. Its fields are informational and must not be modified.
+type Model struct {
+	// Checkpoint is the path of the checkpoint that was loaded.
+	Checkpoint string
+	// Step is the number of optimizer steps that the model was trained for.
+	Step uint64
+	// ClassNames holds the name of each class, indexed by [Class.ID]. It is nil for a regression model, for a model with several
+	// outputs, and if the training data didn't name their classes.
+	ClassNames []string
+	// Warnings describes each newer checkpoint that [Load] skipped because it is corrupt.
+	Warnings []string
+
+	snap *checkpoint.Snapshot // without optimizer state
+	job  *job.Maths
+	pre  *dataset.Preprocessing // nil if the checkpoint has none
+
+	mu       sync.Mutex
+	networks []network // the most recently built ones
+}
+
+// network is the model, built for one input shape.
+type network struct {
+	shape []int
+	*inference.Predictor
+}
+
+// maxNetworks limits the number of input shapes that are cached, since each network has its own copy of the weights.
+const maxNetworks = 2
+
+// Load loads a trained model from a local path, which is one of:
+//
+//   - a run directory or a directory of checkpoints, whose newest intact checkpoint is used
+//   - a single checkpoint
+//   - the directory of a hyperparameter search, whose best trial is used
+//
+// It fails if there is no intact checkpoint, or if the path holds checkpoints of several unrelated runs.
+func Load(path string) (*Model, error) {
+	found, err := locate.Find(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := found.SelectRun(); err != nil {
+		return nil, err
+	}
+	var warnings []string
+	var causes []error
+	snap, at, err := found.LoadNewest(func(path string, err error) {
+		warnings, causes = append(warnings, "skipped a corrupt checkpoint: "+locate.Corruption(path, err)), append(causes, err)
+	})
+	if err != nil {
+		return nil, errors.Join(append([]error{err}, causes...)...)
+	}
+	m, err := FromSnapshot(snap, at)
+	if err != nil {
+		return nil, err
+	}
+	m.Warnings = warnings
+	return m, nil
+}
+
+// FromSnapshot returns the model of a checkpoint in memory, such as the result of training in the same process. The model shares
+// the weights with snap, so they must not be modified afterwards. path says where the checkpoint came from, and may be empty.
+func FromSnapshot(snap *checkpoint.Snapshot, path string) (*Model, error) {
+	var err error
+	m := &Model{Checkpoint: path, Step: snap.Step, snap: &checkpoint.Snapshot{Job: snap.Job, Data: snap.Data, Model: snap.Model}}
+	if m.pre, err = dataset.DecodePreprocessing(snap.Data); err != nil {
+		return nil, fmt.Errorf("%s: data.json: %w", cmp.Or(path, "checkpoint"), err)
+	}
+	if m.job, err = job.Restore(snap.Job); err != nil {
+		return nil, fmt.Errorf("%s: %w", cmp.Or(path, "checkpoint"), err)
+	}
+	if m.pre != nil {
+		m.ClassNames = m.pre.ClassNames
+	}
+	return m, nil
+}
+
+// name identifies the model in messages.
+func (m *Model) name() string {
+	if m.Checkpoint == "" {
+		return "the model"
+	}
+	return "the model in " + m.Checkpoint
+}
+
+// preprocess returns the steps from raw input to the model's input; all are nil if there are none.
+func (m *Model) preprocess() dataset.Preprocess {
+	if m.pre == nil || m.pre.Preprocess == nil {
+		return dataset.Preprocess{}
+	}
+	return *m.pre.Preprocess
+}
+
+// networkFor returns the network for inputs of a shape, and builds it on first use.
+func (m *Model) networkFor(shape []int) (*inference.Predictor, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if i := slices.IndexFunc(m.networks, func(n network) bool { return slices.Equal(n.shape, shape) }); i >= 0 {
+		return m.networks[i].Predictor, nil
+	}
+	shape = slices.Clone(shape)
+	p, err := inference.NewPredictor(m.snap, shape)
+	if err != nil {
+		return nil, inference.Incompatible(err)
+	}
+	m.networks = append([]network{{shape, p}}, m.networks[:min(len(m.networks), maxNetworks-1)]...)
+	return p, nil
+}

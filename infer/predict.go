@@ -1,0 +1,198 @@
+package infer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strconv"
+
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/samples"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// A Prediction is the result for one sample.
+type Prediction struct {
+	// Output is the result of a model with a single output. With several outputs, only its Values are set, to those of all
+	// outputs concatenated.
+	Output
+	// Outputs has the results of a model with several outputs, in the order of the job. It is nil otherwise.
+	Outputs []Output
+	// Warnings describes input that was accepted but may degrade the prediction: unseen categories, or a text that consists
+	// entirely of out-of-vocabulary words.
+	Warnings []string
+
+	// File is the path of the file that the sample was read from, if any, and Index its position there, from 0.
+	File  string
+	Index int
+	// Err is set by [Model.PredictFiles] for a sample or a file that can't be read. There is no result then.
+	Err error
+}
+
+// An Output is the result of one output layer.
+type Output struct {
+	// Layer is the name of the layer if the model has several outputs, and empty otherwise.
+	Layer string
+	// Values holds the outputs of the layer: probabilities for a classifier, and the predicted values for a regression model.
+	// Targets that were normalized for training are converted back to their original units.
+	Values []float32
+	// Classes lists the classes of a classifier, the most probable first. It is nil for other models, including multi-label
+	// classifiers, whose Values are independent probabilities.
+	Classes []Class
+	// Steps has the most probable class of each time step if the model labels sequences. It is nil otherwise.
+	Steps []Class
+}
+
+// A Class is a class with its predicted probability.
+type Class struct {
+	ID          int     // from 0
+	Name        string  // empty if the training data didn't name their classes
+	Probability float32 // from 0 to 1
+}
+
+// String returns the name of the class, or its ID if it has no name.
+func (c Class) String() string { return cmp.Or(c.Name, strconv.Itoa(c.ID)) }
+
+// Predict returns the prediction for one input. It fails if the input is invalid; the error matches [ErrIncompatible] if the
+// model doesn't accept its type or shape.
+func (m *Model) Predict(ctx context.Context, input Input) (Prediction, error) {
+	all, err := m.predict(ctx, []Input{input})
+	if err != nil {
+		return Prediction{}, err
+	}
+	return all[0], nil
+}
+
+// PredictBatch returns a prediction for each input. It gives the same results as calling [Model.Predict] for each, but is faster.
+// If an input is invalid, the call fails and the error includes the index of that input.
+func (m *Model) PredictBatch(ctx context.Context, inputs []Input) ([]Prediction, error) {
+	all, err := m.predict(ctx, inputs)
+	if err != nil {
+		return nil, fmt.Errorf("input %d: %w", len(all), err)
+	}
+	return all, nil
+}
+
+// predict returns the predictions for the inputs before the first one that fails.
+func (m *Model) predict(ctx context.Context, inputs []Input) (all []Prediction, err error) {
+	b := &batcher{model: m, emit: func(batch []Prediction) error {
+		for _, p := range batch {
+			if p.Err != nil {
+				return p.Err
+			}
+			all = append(all, p)
+		}
+		return nil
+	}}
+	for _, input := range inputs {
+		s, invalid := input.sample(ctx, m)
+		if invalid != nil {
+			err = cmp.Or(b.flush(ctx), invalid)
+		} else {
+			err = b.add(ctx, s)
+		}
+		if err != nil {
+			return all, err
+		}
+	}
+	err = b.flush(ctx)
+	return all, err
+}
+
+// FileOptions configures [Model.PredictFiles]. The zero value reads files as in training.
+type FileOptions struct {
+	// Kind is the kind of all files. By default it is inferred from the file name, then from the first bytes, then from the
+	// training data.
+	//
+	//	image  one image, EXIF-rotated and resized as in training
+	//	text   one text
+	//	lines  one text per line
+	//	csv    a table with the columns of the training table, or with a text column; also .xlsx and .parquet
+	//	tsv    the same, tab-separated
+	//	idx    8-bit images in IDX format, scaled to [0, 1]
+	//	npy    a NumPy array (.npy, .npz) for a model trained on arrays; the first axis indexes the samples
+	//	json   one array of numbers per sample, nested to match the input shape
+	Kind string
+	// Column is the name of the text column in tables, for a text model. The default is that of the job, or else "text".
+	Column string
+	// Decimal is the decimal separator in tables: "point", "comma", or "auto" (the default) to detect it.
+	Decimal string
+	// ImageDir is the base directory of image paths in tables. The default is the table's directory, or else the one in the job.
+	ImageDir string
+	// TopK limits [Output.Classes] to the most probable classes; 0 keeps all.
+	TopK int
+	// Stdin, if not nil, is read for the path "-".
+	Stdin io.Reader
+	// Note, if not nil, is called with remarks on how a table was parsed, such as its detected encoding.
+	Note func(file, text string)
+}
+
+// errStopped ends reading when the caller breaks out of the loop.
+var errStopped = errors.New("stopped")
+
+// PredictFiles predicts every sample in the given files and directory trees. It yields the predictions batch by batch, in input
+// order, and keeps only one batch of decoded samples in memory.
+//
+// A sample or a file that can't be read doesn't end the iteration: it is reported as a [Prediction] with Err set, possibly ahead
+// of earlier samples that are waiting for their batch to fill. Errors and warnings start with the file and the sample. The iteration
+// ends with a non-nil error if the options are invalid, ctx is done, or a file is incompatible with the model ([ErrIncompatible]).
+func (m *Model) PredictFiles(ctx context.Context, paths []string, opts FileOptions) iter.Seq2[[]Prediction, error] {
+	return func(yield func([]Prediction, error) bool) {
+		stopped := false
+		err := m.predictFiles(ctx, paths, opts, func(batch []Prediction) error {
+			if stopped = stopped || !yield(batch, nil); stopped {
+				return errStopped
+			}
+			return nil
+		})
+		if err != nil && !stopped {
+			yield(nil, err)
+		}
+	}
+}
+
+func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptions, emit func([]Prediction) error) error {
+	r := m.reader(opts)
+	err := errors.Join(field.OneOf("FileOptions.Kind", cmp.Or(r.Kind, samples.Kinds[0]), samples.Kinds...),
+		field.OneOf("FileOptions.Decimal", r.Decimal, "auto", "point", "comma"), field.AtLeast("FileOptions.TopK", opts.TopK, 0))
+	if err != nil {
+		return err
+	}
+	var stop error // Skip can't return it
+	b := &batcher{model: m, topK: opts.TopK, emit: emit}
+	r.Skip = func(file string, err error) {
+		if stop = context.Cause(ctx); stop == nil {
+			stop = emit([]Prediction{{File: file, Err: err}})
+		}
+	}
+	r.Use = func(s samples.Sample) error {
+		if stop != nil {
+			return stop
+		}
+		return b.add(ctx, s)
+	}
+	for _, path := range paths {
+		if err := r.Read(ctx, path); err != nil || stop != nil {
+			return cmp.Or(err, stop)
+		}
+	}
+	return b.flush(ctx)
+}
+
+// reader returns a reader whose Use and Skip the caller sets.
+func (m *Model) reader(o FileOptions) *samples.Reader {
+	r := &samples.Reader{
+		ModelName: m.name(), Job: m.job, Preprocessing: m.pre,
+		Kind: o.Kind, Column: o.Column, Decimal: cmp.Or(o.Decimal, "auto"), ImageDir: o.ImageDir, Stdin: o.Stdin, Note: o.Note,
+	}
+	if r.Note == nil {
+		r.Note = func(string, string) {}
+	}
+	if table := m.preprocess().Table; table != nil && len(table.Pictures) > 0 {
+		r.JobImageDir = locate.ImageDir(locate.JobFile(m.Checkpoint))
+	}
+	return r
+}

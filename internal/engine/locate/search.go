@@ -1,0 +1,105 @@
+package locate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/dlnode/dlnode/tune"
+)
+
+// Names in the directory of a hyperparameter search. Package tuner writes it and documents its layout.
+const (
+	trialsName      = "trials"
+	TrialJobName    = "job.yaml"
+	TrialResultName = "result.json"
+)
+
+// SearchFile returns the path of the search file in the directory of a search.
+func SearchFile(dir string) string { return filepath.Join(dir, "search.yaml") }
+
+// TrialDir returns the run directory of a trial.
+func TrialDir(dir string, trial int) string {
+	return filepath.Join(dir, trialsName, fmt.Sprintf("%03d", trial))
+}
+
+// LoadSearch reads the search file and the results in a directory. The error is fs.ErrNotExist if there is no search; otherwise it
+// lists the results that are corrupt.
+func LoadSearch(dir string) (*tune.Search, []tune.Result, error) {
+	text, err := os.ReadFile(SearchFile(dir))
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := tune.Parse(SearchFile(dir), text)
+	if err != nil {
+		return nil, nil, err
+	}
+	results, corrupt, err := TrialResults(dir)
+	return s, results, errors.Join(append(corrupt, err)...)
+}
+
+// TrialResults reads the results of a search, sorted by trial. Those that can't be read are returned as corrupt.
+func TrialResults(dir string) (all []tune.Result, corrupt []error, err error) {
+	entries, err := os.ReadDir(filepath.Join(dir, trialsName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
+	}
+	for _, e := range entries {
+		trial, err := strconv.Atoi(e.Name())
+		if err != nil {
+			continue
+		}
+		path := filepath.Join(dir, trialsName, e.Name(), TrialResultName)
+		r, err := readResult(path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case err == nil && r.Trial != trial:
+			corrupt = append(corrupt, fmt.Errorf("%s belongs to trial %d", path, r.Trial))
+		case err != nil:
+			corrupt = append(corrupt, fmt.Errorf("%s: %w", path, err))
+		default:
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, func(a, b tune.Result) int { return a.Trial - b.Trial })
+	return all, corrupt, nil
+}
+
+func readResult(path string) (r tune.Result, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, err
+	}
+	return r, r.Check()
+}
+
+// SearchError reports that Find could not read the search file or the results of a search.
+type SearchError struct{ error }
+
+// Unwrap returns the cause.
+func (e SearchError) Unwrap() error { return e.error }
+
+// bestTrial finds the checkpoints of the best trial of a search so far.
+func bestTrial(dir string) (*Checkpoints, error) {
+	s, results, err := LoadSearch(dir)
+	if err != nil {
+		return nil, SearchError{err}
+	}
+	ranking := s.Ranking(results)
+	if len(ranking) == 0 {
+		return nil, fmt.Errorf("tune: no trial in %s has a score yet", dir)
+	}
+	trial := TrialDir(dir, ranking[0].Trial)
+	if _, err := os.Stat(filepath.Join(trial, "checkpoints")); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("no checkpoints in %s, the best trial of the search: they are on the machine that trained it", trial)
+	}
+	return find(trial)
+}

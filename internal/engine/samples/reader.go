@@ -1,0 +1,244 @@
+// Package samples reads unlabeled samples for inference from files, directories and standard input, and preprocesses them as
+// the model's training data were. Its messages refer to the API of package infer.
+package samples
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/job"
+)
+
+// maxFile is the size limit, in bytes, of a file that holds a single sample.
+const maxFile = 256 << 20
+
+// A Sample is an input that has been found but not yet decoded, so that a batch can be decoded in parallel.
+type Sample struct {
+	File  string // "" if the sample is not from a file
+	Index int    // in the file, from 0
+	Whole bool   // the whole file is this sample
+	Shape []int
+
+	// Decode writes the model's input to x. It is called once, from any goroutine.
+	Decode func(x []float32) (warnings []string, err error)
+}
+
+// Prefix returns the origin of the sample, as the start of a message.
+func (s Sample) Prefix() string {
+	switch {
+	case s.File == "":
+		return ""
+	case s.Whole:
+		return s.File + ": "
+	}
+	return fmt.Sprintf("%s: sample %d: ", s.File, s.Index)
+}
+
+// Values returns a Decode function for an input that needs no preprocessing.
+func Values(values []float32) func([]float32) ([]string, error) {
+	return func(x []float32) ([]string, error) {
+		copy(x, values)
+		return nil, nil
+	}
+}
+
+// A Reader finds the samples for a model in files.
+type Reader struct {
+	ModelName     string                 // for messages
+	Job           *job.Maths             // of the checkpoint
+	Preprocessing *dataset.Preprocessing // nil if the checkpoint has none
+
+	Kind        string    // of all files; "" detects it for each
+	Column      string    // the text column of tables; "" is that of the job
+	Decimal     string    // decimal separator in tables: "point", "comma" or "auto"
+	ImageDir    string    // base directory of image paths in tables; "" tries the table's directory, then JobImageDir
+	JobImageDir string    // the base directory in the job file, if any
+	Stdin       io.Reader // is read for the path "-"; if nil, "-" is an ordinary file name
+
+	Use  func(Sample) error           // receives each sample; an error stops reading
+	Skip func(file string, err error) // receives each file or record that can't be read
+	Note func(file, text string)      // receives notes on how a table was parsed
+}
+
+// Read reads the samples of a file, of a directory tree, or of standard input. It returns the first error of Use, or an error
+// that matches inference.ErrIncompatible for a kind of file that the model doesn't accept.
+func (r *Reader) Read(ctx context.Context, path string) error {
+	if !r.isStdin(path) {
+		info, err := os.Stat(path)
+		if err != nil {
+			r.Skip(path, err)
+			return nil
+		}
+		if info.IsDir() {
+			return r.directory(ctx, path)
+		}
+	}
+	return r.file(ctx, path)
+}
+
+func (r *Reader) isStdin(path string) bool { return path == "-" && r.Stdin != nil }
+
+// skipf reports a read error, prefixed with the path. It returns nil, since reading continues with the next file.
+func (r *Reader) skipf(path, format string, args ...any) error {
+	r.Skip(path, fmt.Errorf("%s: %w", path, fmt.Errorf(format, args...)))
+	return nil
+}
+
+// directory reads the files below dir that are of the kind of the training data, in lexical order. Hidden files and the metadata
+// files of operating systems are ignored.
+func (r *Reader) directory(ctx context.Context, dir string) error {
+	found := 0
+	kind := cmp.Or(r.Kind, trainedOn(r.Preprocessing))
+	wanted := directoryExtensions(kind)
+	matches := func(path string) bool { return slices.Contains(wanted, strings.ToLower(filepath.Ext(path))) }
+	switch {
+	case kind == imageKind && r.Preprocessing.TakesImages():
+		matches = r.isImage
+	case r.Kind == "" && kind == csvKind && r.Preprocessing.TakesImages(): // also the images that a table would refer to
+		isTable := matches
+		matches = func(path string) bool { return isTable(path) || r.isImage(path) }
+	}
+	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			r.Skip(path, err)
+			return nil
+		}
+		ignored := dataset.Ignored(d.Name(), r.Job.Numerics) && filepath.Clean(path) != filepath.Clean(dir)
+		if d.IsDir() && ignored {
+			return fs.SkipDir
+		}
+		if d.IsDir() || ignored || !matches(path) {
+			return nil
+		}
+		found++
+		if kind == imageKind { // regardless of its extension
+			return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readAll) })
+		}
+		return r.file(ctx, path)
+	})
+	if err == nil && found == 0 {
+		return r.skipf(dir, "no files that end in %s", strings.Join(wanted, ", "))
+	}
+	return err
+}
+
+// isImage reports whether a file is an image that the model can read. Images in unsupported formats are reported as skipped.
+func (r *Reader) isImage(path string) bool {
+	head, err := readFile(path, func(f io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(f, dataset.PictureHead)) })
+	if err != nil {
+		r.skipf(path, "%w", err)
+		return false
+	}
+	ok, unsupported := r.Preprocessing.PredictionFile(path, head)
+	if unsupported != "" {
+		r.skipf(path, "one of the %s", unsupported)
+	}
+	return ok
+}
+
+func (r *Reader) file(ctx context.Context, path string) error {
+	kind, stdin := cmp.Or(r.Kind, kindOfName(path)), r.isStdin(path)
+	if r.Kind == "" && kind == textKind && trainedOn(r.Preprocessing) == csvKind { // databases often export tables as .txt
+		kind = csvKind
+	}
+	texts, _ := r.Job.Data.(*dataset.TextCSV)
+	if r.Kind == "" && !stdin && texts != nil && (kind == textKind || kind == "") && texts.IsIn(ctx, path, r.Job.Numerics) {
+		kind = csvKind
+	}
+	if !stdin && (kind == imageKind || kind == textKind) { // opened when its batch is decoded
+		return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readAll) })
+	}
+	in := r.Stdin
+	if !stdin {
+		f, err := os.Open(path)
+		if err != nil {
+			r.Skip(path, err)
+			return nil
+		}
+		defer f.Close() // only read
+		in = f
+	}
+	b := bufio.NewReaderSize(in, 64<<10)
+	if kind == "" {
+		kind = r.sniff(b)
+	}
+	if kind == imageKind || kind == textKind {
+		content, err := readAll(b)
+		return r.wholeFile(path, kind, func() ([]byte, error) { return content, err })
+	}
+	if err := r.checkKind(path, kind); err != nil {
+		return err
+	}
+	switch kind {
+	case npyKind:
+		return r.npy(path)
+	case idxKind: // its decoder handles gzip
+		return r.idx(path, b)
+	}
+	if head, _ := b.Peek(2); bytes.Equal(head, []byte{0x1f, 0x8b}) {
+		z, err := gzip.NewReader(b)
+		if err != nil {
+			return r.skipf(path, "gzip header: %w", err)
+		}
+		b = bufio.NewReaderSize(z, 64<<10)
+	}
+	switch kind {
+	case linesKind:
+		return r.lines(path, b)
+	case jsonKind:
+		return r.json(path, b)
+	}
+	return r.rows(ctx, path, kind, b)
+}
+
+// wholeFile reads a file that is a single sample: an image or a text.
+func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) error {
+	if err := r.checkKind(path, kind); err != nil {
+		return err
+	}
+	decode := r.Preprocessing.TextFile
+	if kind == imageKind {
+		decode = r.Preprocessing.Image
+	}
+	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Decode: func(x []float32) ([]string, error) {
+		b, err := content()
+		if err != nil {
+			return nil, err
+		}
+		return nil, decode(b, x)
+	}})
+}
+
+// readFile opens a file and passes it to read. The error of opening it doesn't include the path.
+func readFile(path string, read func(io.Reader) ([]byte, error)) ([]byte, error) {
+	f, err := os.Open(path)
+	if p := (*fs.PathError)(nil); errors.As(err, &p) {
+		return nil, p.Err
+	}
+	defer f.Close() // only read
+	return read(f)
+}
+
+// readAll reads up to maxFile bytes. Its errors don't include the path.
+func readAll(r io.Reader) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, maxFile+1))
+	if p := (*fs.PathError)(nil); errors.As(err, &p) {
+		err = p.Err
+	}
+	if err == nil && len(b) > maxFile {
+		err = fmt.Errorf("the file is larger than %d bytes", maxFile)
+	}
+	return b, err
+}
