@@ -1,4 +1,4 @@
-// Package browser looks at the live page with a real browser. It is a module of its own, so that dlnode doesn't depend on its library.
+// Package browser tests the live page in a real browser. It is a separate module, so that dlnode does not depend on chromedp.
 package browser
 
 import (
@@ -17,7 +17,7 @@ func Start(ctx context.Context) (context.Context, context.CancelFunc) {
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // Chromium refuses to start as root with its sandbox
+		options = append(options, chromedp.NoSandbox) // Chromium's sandbox does not run as root
 	}
 	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
 	ctx, closeTab := chromedp.NewContext(ctx)
@@ -30,8 +30,7 @@ type Console iter.Seq2[chromedp.ConsoleMessage, error]
 // Listen begins to listen to a tab's console.
 func Listen(ctx context.Context) Console { return Console(chromedp.Console(ctx)) }
 
-// Complaints returns all that was wrong until now: exceptions, errors and warnings, those that the browser itself reports, too. It ends
-// the listening.
+// Complaints returns the exceptions, errors and warnings logged so far, including the browser's own, and stops listening.
 func (c Console) Complaints(ctx context.Context) (all []string, err error) {
 	const end = "the end of what is asked for"
 	if err := chromedp.Do(ctx, chromedp.Evaluate[chromedp.Void](fmt.Sprintf("console.log(%q)", end))); err != nil {

@@ -63,7 +63,7 @@ func program(t testing.TB, name string, args ...string) *bufio.Scanner {
 	return bufio.NewScanner(out)
 }
 
-// address returns the first address of a page in lines, and goes on reading them.
+// address returns the first address of a page in lines, and keeps reading them.
 func address(t testing.TB, lines *bufio.Scanner) string {
 	t.Helper()
 	for lines.Scan() {
@@ -86,7 +86,7 @@ type page struct {
 	console Console
 }
 
-// open opens an address as wide as a desk's screen, and waits until the page reads its stream. The test closes the browser.
+// open opens an address as wide as a desktop screen, and waits until the page reads its stream. The test closes the browser.
 func open(t testing.TB, address string) page {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)

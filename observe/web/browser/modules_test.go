@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// evaluate returns what a JavaScript function makes of a module of the page that imports no other.
+// evaluate imports a module of the page that has no imports, and returns the result of a JavaScript function of it.
 func evaluate(t *testing.T, module, function string) string {
 	t.Helper()
 	text, err := os.ReadFile("../page/" + module)
@@ -38,6 +38,42 @@ func TestUpdatesOfTwoNodesAreMerged(t *testing.T) {
 		return [run.name, run.steps.step, run.steps.loss, run.epochs.map((e) => [e.epoch, e.values.loss]), run.events.map((e) => e.id)];
 	}`)
 	if want := `["first",[1,2,3,4,5,6],[0.1,0.2,0.3,null,0.5,0.6],[[1,2],[2,null]],["y","x"]]`; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+// The page leads with the epoch whose weights are saved.
+func TestTheModelEpochIsTheOneThatIsSaved(t *testing.T) {
+	got := evaluate(t, "data.js", `({ Store }) => {
+		const epochs = [0.5, 0.3, 0.29, 0.4].map((val_loss, i) => ({ epoch: i + 1, values: { val_loss } }));
+		const restore = { 'early_stopping.restore_best': true, 'early_stopping.monitor': 'val_loss', 'early_stopping.mode': 'auto' };
+		const store = new Store();
+		store.take({ runs: [
+			{},
+			{ result: { best_epoch: 2 } },
+			{ settings: restore },
+			{ settings: { ...restore, 'early_stopping.min_delta': 0.05 } },
+			{ settings: { ...restore, 'early_stopping.mode': 'max' } },
+			{ settings: { ...restore, 'early_stopping.restore_best': false } },
+		].map((run, id) => ({ id, epochs, ...run })) });
+		return [...store.runs.values()].map((r) => r.modelEpoch().epoch);
+	}`)
+	if want := `[4,2,3,2,1,4]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestSettingsOfTheJobFileComeFirst(t *testing.T) {
+	got := evaluate(t, "data.js", `({ Store }) => {
+		const settings = { clip_norm: 0, epochs: 3, optimizer: 'sgd', 'optimizer.momentum': 0.9, seed: 2 };
+		const given = ['seed', 'data', 'optimizer', 'optimizer.sgd', 'optimizer.sgd.momentum'];
+		const store = new Store();
+		store.take({ runs: [{ id: 'a', settings, given }, { id: 'b', settings }] });
+		return [...store.runs.values()].map((r) => r.settingGroups());
+	}`)
+	const want = `[[["From the job file",["seed","optimizer","optimizer.momentum"]],["Defaults",["clip_norm","epochs"]]],` +
+		`[["",["epochs","optimizer","clip_norm","optimizer.momentum","seed"]]]]`
+	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

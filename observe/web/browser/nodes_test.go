@@ -32,7 +32,7 @@ const (
 	server = `document.querySelector('.nodes [title="This node serves the page."] b')?.textContent`
 )
 
-// A page whose node is killed goes on with what another node sends. It keeps its curves, and has the failure on their axis.
+// A page whose node is killed fails over to another node. It keeps its curves, and has the failure on their axis.
 func TestThePageOutlivesItsNode(t *testing.T) {
 	run := filepath.Join(t.TempDir(), "run")
 	p := open(t, launch(t, run, job))

@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// Each view fits on a desk's screen and on a phone, draws something, and has no complaints.
+// Each view fits on a desktop screen and on a phone, draws something, and has no complaints.
 func TestEachViewFitsAndDraws(t *testing.T) {
 	samples := address(t, program(t, "serve"))
 	p := open(t, samples+"/empty/")

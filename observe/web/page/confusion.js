@@ -1,9 +1,9 @@
-// The confusion matrix, and in words which classes are confused most.
+// The confusion matrix and a list of the most frequent errors.
 import { byId, h, show } from './dom.js';
-import { whole, percent, plural } from './format.js';
+import { integer, percent, plural } from './format.js';
 import { ink } from './theme.js';
 
-const readable = 20; // up to so many classes are shown with their numbers
+const readable = 20; // maximum number of classes for which the counts are printed
 
 let drawn; // the matrix that is in the page
 
@@ -14,7 +14,7 @@ export function showConfusion(run) {
   if (!matrix || matrix === drawn) return;
   drawn = matrix;
   const names = matrix.counts.map((_, i) => run.classes?.[i] ?? String(i));
-  const some = matrix.of ? `${whole(sum(matrix.counts))} of ${plural(matrix.of, 'sample')}, ` : '';
+  const some = matrix.of ? `${integer(sum(matrix.counts))} of ${plural(matrix.of, 'sample')}, ` : '';
   place.replaceChildren(
     h(
       'div',
@@ -22,7 +22,7 @@ export function showConfusion(run) {
       h('h2', { id: 'confusion-title' }, 'Confusion matrix'),
       h('span', { class: 'note' }, `${matrix.part ?? 'validation'}, ${some}epoch ${matrix.epoch}`),
     ),
-    names.length <= readable ? tableOf(matrix.counts, names) : pictureOf(matrix.counts),
+    names.length <= readable ? tableOf(matrix.counts, names) : heatmapOf(matrix.counts),
     mistakes(matrix.counts, names),
   );
 }
@@ -57,7 +57,7 @@ function tableOf(counts, names) {
   );
 }
 
-// cell is as dark as its share of the row; rare mistakes are made visible by the root.
+// cell is shaded by its fraction of the row. The square root keeps rare errors visible.
 function cell(n, share, isRight) {
   const depth = isRight ? share : Math.sqrt(share);
   return h(
@@ -66,19 +66,19 @@ function cell(n, share, isRight) {
       class: (isRight ? 'right' : 'wrong') + (depth > 0.55 ? ' deep' : ''),
       style: { '--depth': `${Math.round(100 * depth)}%` },
     },
-    n ? whole(n) : '',
+    n ? integer(n) : '',
   );
 }
 
-function pictureOf(counts) {
+function heatmapOf(counts) {
   const n = counts.length,
     size = Math.max(1, Math.floor(480 / n));
   const canvas = h('canvas', {
-    class: 'matrix-picture',
+    class: 'heatmap',
     width: n * size,
     height: n * size,
     role: 'img',
-    'aria-label': 'Confusion matrix; the most frequent mistakes are listed below',
+    'aria-label': 'Confusion matrix; the most frequent errors are listed below',
   });
   const c = canvas.getContext('2d');
   counts.forEach((row, i) => {
@@ -89,7 +89,7 @@ function pictureOf(counts) {
       c.fillRect(j * size, i * size, size, size);
     });
   });
-  return canvas;
+  return h('div', {}, canvas, h('p', { class: 'note' }, 'Rows: true class. Columns: predicted class.'));
 }
 
 function mistakes(counts, names) {
@@ -100,8 +100,8 @@ function mistakes(counts, names) {
   return h(
     'p',
     { class: 'note mistakes' },
-    `${percent(right / (total || 1), 1)} of ${plural(total, 'sample')} right. `,
-    top.length > 0 && 'Most often confused: ',
-    top.map((m, k) => [k ? ', ' : '', h('b', {}, names[m.i]), ' as ', h('b', {}, names[m.j]), ` (${whole(m.n)})`]).flat(),
+    `${percent(right / (total || 1), 1)} of ${plural(total, 'sample')} correct. `,
+    top.length > 0 && 'Most frequent errors: ',
+    top.map((m, k) => [k ? ', ' : '', h('b', {}, names[m.i]), ' as ', h('b', {}, names[m.j]), ` (${integer(m.n)})`]).flat(),
   );
 }

@@ -1,14 +1,15 @@
-// Which curves a figure shows of some runs, and what it says at a place of the cursor.
+// The curves that a figure shows for a set of runs, and the readout at the cursor.
 import { h, write, list } from './dom.js';
 import { multiples, roundUp, timeStep } from './scale.js';
 import { nearest } from './reduce.js';
-import { value, si, clock, duration, whole, title } from './format.js';
+import { value, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
+import { isLossLike } from './data.js';
 
-const few = 8; // up to so many runs have all their curves
-const calm = 0.003; // part of the axis over which curves of steps are always smoothed; the range of their values is drawn, too
+const few = 8; // maximum number of runs for which all curves are drawn
+const calm = 0.003; // minimum smoothing of per-step curves, as a fraction of the axis; their range is drawn as a band
 
-// spanOf returns the part of the axis over which curves are smoothed. Small values are easier to choose than great ones.
+// spanOf returns the smoothing window as a fraction of the axis. The cube gives finer control over small windows.
 const spanOf = ({ smoothing }) => smoothing ** 3 / 12;
 
 // axisOf returns how a run's steps and epochs are placed on the chosen x axis.
@@ -40,7 +41,7 @@ function linesOf(run, scalar, options, look, many) {
   return lines;
 }
 
-// stepStyle draws the curve of steps behind that of epochs, as long as there are some.
+// stepStyle draws the per-step curve behind the per-epoch curve, if there is one.
 function stepStyle(run, look, many) {
   if (many) return { ...look, coarse: true };
   if (!run.epochs.length) return { ...look, width: 1.5 };
@@ -60,7 +61,7 @@ function column(run, options, name, style) {
   };
 }
 
-// figureOf describes the figure of the runs that are shown. Look returns how a run is drawn.
+// figureOf describes the figure for the visible runs. look returns the style of a run.
 export function figureOf(runs, options, look, chosen) {
   const many = runs.length > few;
   const scalars = [...new Set(runs.flatMap((r) => r.scalars))];
@@ -70,7 +71,7 @@ export function figureOf(runs, options, look, chosen) {
     id: s,
     title: title(s),
     height: tall[i ? 1 : 0],
-    log: options.log && isUnbounded(s),
+    log: options.log && isLossLike(s), // a log scale would only distort scores between 0 and 1
     empty: 'after the first epoch',
     lines: ordered.flatMap((r) => linesOf(r, s, options, look(r), many)),
   }));
@@ -80,7 +81,9 @@ export function figureOf(runs, options, look, chosen) {
     panels.push(
       {
         id: 'rate',
-        title: 'samples per second',
+        title: 'throughput',
+        yTitle: 'samples/s',
+        sharesAxis: true,
         height: 76,
         fromZero: true,
         lines: measured.map((r) =>
@@ -89,10 +92,11 @@ export function figureOf(runs, options, look, chosen) {
       },
       {
         id: 'world',
-        title: 'nodes',
+        title: 'cluster size',
+        yTitle: 'nodes',
         height: 50,
         fromZero: true,
-        wholeNumbers: true,
+        integers: true,
         signs: true,
         lines: measured.map((r) => column(r, options, 'world', { ...style(r), smoothing: 0, stairs: true })),
       },
@@ -100,11 +104,9 @@ export function figureOf(runs, options, look, chosen) {
   }
   const marks = marksOf(chosen, options);
   const stops = [...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)].sort((a, b) => a - b);
-  return { panels, by: options.by, ...rangeOfRuns(runs, options), marks, stops };
+  const xTitle = options.by === 'time' ? 'training time' : options.by;
+  return { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops };
 }
-
-// isUnbounded tells losses and errors from scores between 0 and 1, which a logarithmic axis would only distort.
-const isUnbounded = (scalar) => /loss|error|mse|mae|perplexity|entropy/.test(scalar);
 
 function rangeOfRuns(runs, { by }) {
   let hi = 0;
@@ -119,7 +121,7 @@ function rangeOfRuns(runs, { by }) {
   }
   hi ||= 1;
   if (by === 'time') return { lo: 0, hi, ticks: (from, to, n) => multiples(from, to, timeStep(to - from, n)), format: clock };
-  const least = by === 'step' || hi >= 2 ? 1 : 0; // parts of an epoch are of interest in the first one alone
+  const least = by === 'step' || hi >= 2 ? 1 : 0; // fractional epochs only matter early in a run
   return { lo: 0, hi, ticks: (from, to, n) => multiples(from, to, Math.max(least, roundUp((to - from) / n))) };
 }
 
@@ -130,7 +132,7 @@ function marksOf(run, { by }) {
     .map((e) => ({ x: axis.of(e), event: e, lost: isLoss(e), sign: signOf(e), line: isChange(e) }));
 }
 
-// stopsOf returns where the arrow keys halt, besides at changes of the nodes: at the epochs of the longest run, or else at its steps.
+// stopsOf returns the positions for the arrow keys, apart from membership changes: the epochs of the longest run, or its steps.
 function stopsOf(runs, { by }) {
   const longest = runs.reduce((a, b) => (b.epochs.length > a.epochs.length ? b : a), runs[0]);
   if (!longest) return [];
@@ -138,13 +140,13 @@ function stopsOf(runs, { by }) {
   return longest.epochs.length ? longest.epochs.map(axis.of) : longest.steps[axis.column].map((x) => x * axis.factor);
 }
 
-// valueAt returns the value of a line at the point that is nearest to x, or else its last one. An epoch may lack a value.
+// valueAt returns the point of a line nearest to x, or its last point if x is null. An epoch may have no value.
 export function valueAt(line, x) {
   const i = x == null ? line.ys.findLastIndex((y) => y !== undefined) : nearest(line.xs, x / line.factor);
   return i < 0 ? null : { x: line.xs[i] * line.factor, y: line.ys[i] };
 }
 
-// placeText says what is at x: of the chosen run also the step and time, and an event nearby.
+// placeText describes position x: the epoch, step and time of the selected run, and nearby events.
 export function placeText(x, run, { by }, marks, near) {
   const axis = axisOf(run, by);
   const i = nearest(run.steps[axis.column], x / axis.factor);
@@ -152,7 +154,7 @@ export function placeText(x, run, { by }, marks, near) {
   const parts = [];
   if (i >= 0) {
     if (perEpoch) parts.push(`epoch ${(run.steps.step[i] / perEpoch).toFixed(1)}`);
-    parts.push(`step ${whole(run.steps.step[i])}`, clock(run.steps.at[i]));
+    parts.push(`step ${integer(run.steps.step[i])}`, clock(run.steps.at[i]));
   } else parts.push(by === 'time' ? duration(x) : `${by} ${Math.round(x)}`);
   const distance = (m) => Math.abs(m.x - x);
   const close = marks
@@ -166,7 +168,7 @@ const names = { step: 'steps', samples_per_second: '', world: '' };
 const nameOf = (line) => names[line.name] ?? (line.name.startsWith('val_') ? 'validation' : 'training');
 const textOf = (line, y) => (line.name === 'samples_per_second' ? si(y) : line.name === 'world' ? String(y) : value(y));
 
-// writeKey writes the names of a panel's lines, of a single run with their values at x.
+// writeKey writes the legend of a panel. For a single run it includes the values at x.
 export function writeKey(panel, x, single) {
   const isShown = (l) => l.ys.length && (!l.fine || x != null || (l.name === 'step' && !l.run.epochs.length));
   const lines = single
@@ -203,7 +205,7 @@ export function spokenText(place, panels, x) {
       .slice(0, 6)
       .map((l) => {
         const at = valueAt(l, x);
-        return at?.y === undefined ? '' : `${nameOf(l)} ${p.spec.title} ${textOf(l, at.y)}`.trim();
+        return at?.y === undefined ? '' : `${nameOf(l)} ${p.spec.yTitle ?? p.spec.title} ${textOf(l, at.y)}`.trim();
       }),
   );
   return [place, ...said].filter(Boolean).join(', ');

@@ -1,16 +1,22 @@
-// What the stream has reported so far. See observe/run.go for the fields and for how a reader merges them.
+// The state that the stream has reported so far. observe/run.go describes the fields and how updates are merged.
 
 // Columns of the curves within epochs, by their names in the stream.
 const columns = ['step', 'at', 'loss', 'samples_per_second', 'world'];
 
-// number reads a train.Number, which is a text if it isn't finite.
+// number parses a train.Number, which is a string if it is not finite.
 export function number(x) {
   if (typeof x !== 'string') return x ?? NaN;
   return x === '+Inf' ? Infinity : x === '-Inf' ? -Infinity : NaN;
 }
 
-// isFinished reports whether a run won't go on by itself.
+// isFinished reports whether a run has ended.
 export const isFinished = (run) => run.state === 'finished' || run.state === 'stopped';
+
+// isLossLike distinguishes losses and errors, where lower is better, from scores between 0 and 1.
+export const isLossLike = (scalar) => /loss|error|mse|mae|perplexity|entropy/.test(scalar);
+
+// Settings that are listed first if the stream does not say which ones the job file sets.
+const commonSettings = ['epochs', 'batch.global', 'optimizer', 'optimizer.learning_rate', 'loss'];
 
 class Run {
   name = '';
@@ -21,7 +27,7 @@ class Run {
   nodes = [];
   predictions = new Map(); // by epoch
 
-  // The number tells the colour and the shape of a run.
+  // number selects the colour and the marker of a run.
   constructor(id, number) {
     Object.assign(this, { id, number });
     this.steps = Object.fromEntries(columns.map((c) => [c, []]));
@@ -52,11 +58,11 @@ class Run {
     else this.steps = mergeSteps(this.steps, steps);
   }
 
-  // Earlier epochs have only what is not the same in all of them.
+  // Earlier epochs omit the fields that are the same in all epochs.
   takePredictions({ earlier = [], ...newest }) {
-    const whole = (samples) => samples.map((s, i) => ({ ...newest.samples[i], others: undefined, right: undefined, ...s }));
+    const complete = (samples) => samples.map((s, i) => ({ ...newest.samples[i], others: undefined, right: undefined, ...s }));
     for (const old of earlier)
-      if (!this.predictions.has(old.epoch)) this.predictions.set(old.epoch, { ...newest, ...old, samples: whole(old.samples) });
+      if (!this.predictions.has(old.epoch)) this.predictions.set(old.epoch, { ...newest, ...old, samples: complete(old.samples) });
     this.predictions.set(newest.epoch, newest);
   }
 
@@ -66,7 +72,34 @@ class Run {
     this.events = [...all.values()].sort((a, b) => a.at - b.at);
   }
 
-  // stepsPerEpoch converts between the two; it is 0 as long as it isn't known.
+  // modelEpoch returns the epoch whose weights are the run's model: the best one with early_stopping.restore_best, else the last.
+  // Until the stream reports the best epoch, it is computed by the rule of early stopping.
+  modelEpoch() {
+    const reported = this.epochs.find((e) => e.epoch === this.result?.best_epoch);
+    const stopping = (name) => this.settings?.['early_stopping.' + name];
+    if (reported || !stopping('restore_best')) return reported ?? this.epochs.at(-1);
+    const [monitor, mode] = [stopping('monitor'), stopping('mode')];
+    const sign = mode === 'min' || (mode !== 'max' && isLossLike(monitor)) ? 1 : -1;
+    let best;
+    for (const e of this.epochs) {
+      if (e.within_round || !Number.isFinite(e.values[monitor])) continue;
+      if (!best || sign * e.values[monitor] < sign * best.values[monitor] - (stopping('min_delta') ?? 0)) best = e;
+    }
+    return best ?? this.epochs.at(-1);
+  }
+
+  // settingGroups returns the names of the settings as [heading, names] pairs: those that the job file sets, in its order, then
+  // the defaults. Without the stream's optional field "given" there is one group, which has no heading.
+  settingGroups() {
+    const names = Object.keys(this.settings ?? {});
+    const kind = `optimizer.${this.settings?.optimizer}.`; // the names of settings omit the optimizer's kind
+    const first = (this.given?.map((path) => path.replace(kind, 'optimizer.')) ?? commonSettings).filter((n) => names.includes(n));
+    const rest = names.filter((n) => !first.includes(n));
+    if (!this.given) return [['', [...first, ...rest]]];
+    return Object.entries({ 'From the job file': first, Defaults: rest }).filter(([, group]) => group.length);
+  }
+
+  // stepsPerEpoch returns the number of steps in an epoch, or 0 if it is not known yet.
   stepsPerEpoch() {
     const last = this.epochs[this.epochs.length - 1];
     if (last) return last.step / last.epoch;
@@ -75,7 +108,7 @@ class Run {
   }
 }
 
-// mergeSteps unites two lists of steps in their order. Where both have a step, the new one counts.
+// mergeSteps merges two sorted lists of steps. If both contain a step, the new one wins.
 function mergeSteps(old, add) {
   const merged = Object.fromEntries(columns.map((c) => [c, []]));
   const append = (from, i) => {
@@ -105,7 +138,7 @@ export class Store {
     if (update.pages) this.pages = update.pages;
   }
 
-  // isOver reports whether nothing more will come.
+  // isOver reports whether no more updates will arrive.
   isOver() {
     const runs = [...this.runs.values()];
     const search = this.search;

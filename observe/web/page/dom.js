@@ -1,8 +1,8 @@
-// Making and changing elements. Texts that users wrote get into the page here only, and always as text.
+// Creating and updating elements. User-supplied strings enter the page only here, and always as text.
 
 export const byId = (id) => document.getElementById(id);
 
-// h makes an element. Attributes that are functions listen to an event, such as onclick; those that are false are left out.
+// h creates an element. Function attributes such as onclick become event listeners; false attributes are omitted.
 export function h(tag, attributes = {}, ...children) {
   const e = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -14,7 +14,7 @@ export function h(tag, attributes = {}, ...children) {
   return e;
 }
 
-// write changes a text only if it differs, which spares layouts and the ears of those who listen to the page.
+// write sets the text only if it differs, which avoids layouts and repeated screen reader announcements.
 export function write(e, text) {
   if (e.textContent !== String(text)) e.textContent = text;
 }
@@ -23,7 +23,7 @@ export function show(e, visible) {
   if (e.hidden === visible) e.hidden = !visible;
 }
 
-// list keeps an element in parent for each item, in the order of the items. It makes elements of new keys, and updates all.
+// list keeps one element in parent for each item, in order. It creates elements for new keys and updates all of them.
 export function list(parent, items, keyOf, make, update = () => {}) {
   const old = new Map([...parent.children].map((e) => [e.dataset.key, e]));
   let before = parent.firstElementChild;

@@ -1,8 +1,8 @@
-// What happened to the nodes, the newest first.
+// The cluster's events, newest first.
 import { byId, h, show, list } from './dom.js';
-import { clock, whole } from './format.js';
+import { clock, integer } from './format.js';
 
-// Events that are no news to most readers.
+// Routine events, hidden by default.
 const minor = new Set([
   'epoch',
   'checkpoint',
@@ -70,8 +70,8 @@ function build(place) {
   );
   place.append(
     h('div', { class: 'head' }, h('h2', { id: 'events-title' }, 'Events'), toggle),
-    h('ol', { class: 'events', tabindex: 0, 'aria-label': 'Events, the newest first' }),
-    h('p', { class: 'note' }, 'No node was lost, and none joined.'),
+    h('ol', { class: 'events', tabindex: 0, 'aria-label': 'Events, newest first' }),
+    h('p', { class: 'note' }, 'No membership changes.'),
   );
 }
 
@@ -79,7 +79,7 @@ function row(e) {
   return h(
     'li',
     { class: isLoss(e) && 'bad' },
-    h('time', { title: `step ${whole(e.step)}` }, clock(e.at)),
+    h('time', { title: `step ${integer(e.step)}` }, clock(e.at)),
     h('span', { class: 'sign', 'aria-hidden': 'true' }, signOf(e)),
     h('p', {}, e.text || e.kind),
   );

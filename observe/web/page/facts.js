@@ -1,6 +1,6 @@
-// What doesn't change during a run: the model's layers, and the settings.
+// The static parts of a run: the model's layers and the settings.
 import { byId, h, show } from './dom.js';
-import { whole, si, setting, plural } from './format.js';
+import { integer, si, setting, plural } from './format.js';
 
 const drawn = {};
 
@@ -31,7 +31,7 @@ export function showLayers(run) {
           h(
             'tr',
             {},
-            ['Layer', 'Output', 'Parameters'].map((t) => h('th', { scope: 'col' }, t)),
+            ['Layer', 'Output shape', 'Parameters'].map((t) => h('th', { scope: 'col' }, t)),
           ),
         ),
         h(
@@ -46,7 +46,7 @@ export function showLayers(run) {
 
 function layerRow(l, most) {
   const name = l.name.startsWith(l.kind) ? '' : l.name;
-  const notes = [name, l.frozen && 'frozen', l.inputs?.length && `reads ${l.inputs.join(', ')}`].filter(Boolean).join(' · ');
+  const notes = [name, l.frozen && 'frozen', l.inputs?.length && `inputs: ${l.inputs.join(', ')}`].filter(Boolean).join(' · ');
   return h(
     'tr',
     {},
@@ -56,25 +56,21 @@ function layerRow(l, most) {
       'td',
       { class: 'weight' },
       h('i', { style: { width: `${(100 * l.parameters) / most}%` } }),
-      h('span', {}, l.parameters ? whole(l.parameters) : '–'),
+      h('span', {}, l.parameters ? integer(l.parameters) : '–'),
     ),
   );
 }
 
 export function showSettings(run) {
   const place = byId('settings');
-  const all = Object.entries(run.settings ?? {});
-  show(place, all.length > 0);
+  show(place, Object.keys(run.settings ?? {}).length > 0);
   const hash = run.result?.model_sha256;
-  if (drawn.settings === run.settings && drawn.hash === hash) return;
-  Object.assign(drawn, { settings: run.settings, hash });
+  if (drawn.settings === run.settings && drawn.given === run.given && drawn.hash === hash) return;
+  Object.assign(drawn, { settings: run.settings, given: run.given, hash });
+  const row = (name) => h('div', {}, h('dt', {}, name), h('dd', {}, setting(run.settings[name])));
   place.replaceChildren(
     h('h2', { id: 'settings-title' }, 'Settings'),
-    h(
-      'dl',
-      { class: 'settings' },
-      all.map(([name, x]) => h('div', {}, h('dt', {}, name), h('dd', {}, setting(x)))),
-    ),
+    ...run.settingGroups().flatMap(([heading, names]) => [heading && h('h3', {}, heading), h('dl', { class: 'settings' }, names.map(row))]),
     hash ? h('p', { class: 'note hash' }, 'Model SHA-256 ', h('code', {}, hash)) : '',
   );
 }

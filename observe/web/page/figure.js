@@ -1,5 +1,5 @@
-// A figure is a stack of panels over one axis, with one cursor through all of them: what happened at the same time is above one
-// another. The cursor follows a mouse, a finger, or the arrow keys on the axis.
+// A figure is a stack of panels with a shared x axis and one cursor through all of them. The cursor follows the mouse, a finger,
+// or the arrow keys on the axis.
 import { h, write, list } from './dom.js';
 import { ink } from './theme.js';
 import { Scale, label } from './scale.js';
@@ -7,21 +7,21 @@ import { nearest } from './reduce.js';
 import { sliced, framed } from './frames.js';
 import { Panel, gutter, margin } from './panel.js';
 
-const axisHeight = 24;
+const axisHeight = 36; // tick labels and the axis title; as in style.css
 
 export class Figure {
   panels = new Map();
   cursor = null; // a value of x
   spec = null;
-  part = null; // of the axis, as [from, to], if not all of it is shown
+  part = null; // the zoomed range of the axis as [from, to], or null
   from = null; // where the mouse was pressed
 
-  // moved is called with the place of the cursor, or null, and returns its text for the axis.
+  // moved is called with the cursor position, or null, and returns the readout for it.
   constructor(parent, name, moved) {
     this.moved = moved;
     this.stack = h('div', { class: 'stack' });
     this.hair = h('div', { class: 'hair', hidden: true });
-    this.axis = h('canvas', { 'aria-hidden': 'true' });
+    this.axis = h('canvas', { class: 'ticks', 'aria-hidden': 'true' });
     this.bubble = h('output', { class: 'bubble', hidden: true, 'aria-hidden': 'true' });
     this.slider = h(
       'div',
@@ -30,7 +30,7 @@ export class Figure {
       this.bubble,
     );
     this.band = h('div', { class: 'band', hidden: true });
-    this.all = h('button', { type: 'button', class: 'all', hidden: true }, 'Show all');
+    this.all = h('button', { type: 'button', class: 'all', hidden: true }, 'Reset zoom');
     this.element = parent.appendChild(h('div', { class: 'figure' }, this.stack, this.slider, this.hair, this.band, this.all));
     this.paintSoon = sliced(() => this.paint());
     this.showSoon = framed(() => this.show());
@@ -56,7 +56,7 @@ export class Figure {
     this.all.addEventListener('click', () => this.look(null));
   }
 
-  // select ends the dragging of the mouse, which chooses a part of the axis to look at.
+  // select ends a mouse drag and zooms to the dragged range.
   select() {
     const { from, cursor, xs } = this;
     this.from = null;
@@ -66,14 +66,14 @@ export class Figure {
     this.showSoon();
   }
 
-  // look shows a part of the axis, or all of it.
+  // look zooms to a range of the axis, or resets the zoom for null.
   look(part) {
     this.part = part;
     this.all.hidden = !part;
     this.paintSoon();
   }
 
-  // draw takes {panels, by, lo, hi, ticks, format, marks, stops}. Stops are the places where the arrow keys halt.
+  // draw accepts {panels, by, xTitle, lo, hi, ticks, format, marks, stops}. stops are the positions that the arrow keys step through.
   draw(spec) {
     if (spec.by !== this.spec?.by) this.look(null);
     this.spec = spec;
@@ -88,7 +88,7 @@ export class Figure {
       },
     );
     for (const id of this.panels.keys()) if (!spec.panels.some((p) => p.id === id)) this.panels.delete(id);
-    for (const p of spec.panels) this.panels.get(p.id).describe(p);
+    for (const p of spec.panels) this.panels.get(p.id).describe(p, p === spec.panels.at(-1));
     this.paintSoon();
   }
 
@@ -102,14 +102,14 @@ export class Figure {
     for (const panel of panels) yield* panel.paint(xs, width, marks);
     for (const panel of panels) panel.turn();
     this.xs = xs;
-    this.drawAxis(xs, width, spec);
+    for (const canvas of this.element.querySelectorAll('.ticks:not([hidden])')) this.drawAxis(canvas, xs, width, spec);
     this.show();
   }
 
-  drawAxis(xs, width, spec) {
+  drawAxis(canvas, xs, width, spec) {
     const ratio = devicePixelRatio || 1;
-    Object.assign(this.axis, { width: Math.round(width * ratio), height: axisHeight * ratio });
-    const c = this.axis.getContext('2d');
+    Object.assign(canvas, { width: Math.round(width * ratio), height: axisHeight * ratio });
+    const c = canvas.getContext('2d');
     c.scale(ratio, ratio);
     c.font = `11px ${getComputedStyle(document.body).fontFamily}`;
     c.fillStyle = ink('--muted');
@@ -118,8 +118,10 @@ export class Figure {
     for (const t of ticks) {
       const text = spec.format?.(t) ?? label(t, ticks);
       const half = c.measureText(text).width / 2;
-      c.fillText(text, Math.min(width - margin - 2 * half + 6, xs.at(t) - half), axisHeight / 2 + 1);
+      c.fillText(text, Math.min(width - margin - 2 * half + 6, xs.at(t) - half), 12);
     }
+    c.textAlign = 'center';
+    c.fillText(spec.xTitle, (xs.start + xs.end) / 2, 28);
   }
 
   point(x) {
@@ -149,7 +151,7 @@ export class Figure {
     this.showSoon();
   }
 
-  // showBand marks the part of the axis over which the mouse is dragged.
+  // showBand highlights the range over which the mouse is dragged.
   showBand() {
     const { band, from, cursor, xs } = this;
     band.hidden = from == null || cursor == null;
@@ -159,7 +161,7 @@ export class Figure {
     band.style.width = `${right - left}px`;
   }
 
-  // show renews what depends on the cursor.
+  // show updates everything that depends on the cursor.
   show() {
     const { xs, cursor, hair, bubble } = this;
     if (!xs) return;

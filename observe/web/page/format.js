@@ -1,4 +1,4 @@
-// Numbers, times and names for people.
+// Formatting of numbers, times and names.
 
 // value writes a loss or metric with four significant digits.
 export function value(x) {
@@ -22,7 +22,7 @@ export function si(x) {
   return scaled.toFixed(scaled >= 99.95 || Number.isInteger(scaled) ? 0 : scaled >= 9.995 ? 1 : 2) + unit;
 }
 
-export const whole = (n) => minus(Math.round(n).toLocaleString('en-US'));
+export const integer = (n) => minus(Math.round(n).toLocaleString('en-US'));
 const minus = (text) => text.replace('-', '−');
 
 // duration writes seconds with one or two units: 42 s, 3 min 5 s, 2 h 10 min.
@@ -49,13 +49,13 @@ export function clock(seconds) {
 
 export const millis = (ms) => (ms >= 1000 ? `${(ms / 1000).toFixed(2)} s` : `${ms.toFixed(ms < 10 ? 2 : ms < 100 ? 1 : 0)} ms`);
 export const percent = (x, digits = x > 0 && x < 0.0995 ? 1 : 0) => `${(100 * x).toFixed(digits)} %`;
-export const plural = (n, thing) => `${whole(n)} ${thing}${n === 1 ? '' : 's'}`;
+export const plural = (n, thing) => `${integer(n)} ${thing}${n === 1 ? '' : 's'}`;
 export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 // title turns the name of a scalar into words: val_top_k_accuracy.
 export const title = (scalar) => scalar.replace(/^val_/, 'validation ').replaceAll('_', ' ');
 
-// setting writes a hyper-parameter.
+// setting formats a hyperparameter.
 export function setting(x) {
   if (typeof x === 'number')
     return Number.isInteger(x)

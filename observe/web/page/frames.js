@@ -1,9 +1,9 @@
-// Drawing in short frames.
+// Scheduling of drawing work in short animation frames.
 
 const budget = 6; // milliseconds of work in a frame
 
-// sliced returns a function that has work done soon. Work is a generator, which yields wherever it may be interrupted: it goes
-// on in the next frame when the time of this one is over. Requests during the work start it once more after its end.
+// sliced returns a function that schedules work, a generator that yields wherever it can be interrupted. When a frame's budget is
+// used up, the work continues in the next frame. Calls during the work run it once more afterwards.
 export function sliced(work) {
   let steps = null;
   let again = false;
@@ -28,7 +28,7 @@ export function sliced(work) {
   };
 }
 
-// framed returns a function that has work done once in the next frame, however often it is called until then.
+// framed returns a function that runs work once in the next frame, however often it is called before then.
 export function framed(work) {
   let waiting = false;
   return () => {

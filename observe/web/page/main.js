@@ -1,4 +1,4 @@
-// The live page: reads the stream, and shows what has changed once a frame.
+// The live page: reads the stream and renders changes at most once per frame.
 import { byId, show, write } from './dom.js';
 import { Store } from './data.js';
 import { follow } from './stream.js';
@@ -17,7 +17,7 @@ import { showLayers, showSettings } from './facts.js';
 import { showSearch } from './search.js';
 import { showEpochs } from './epochs.js';
 
-const isNarrow = matchMedia('(max-width: 1060px)'); // the list of the runs isn't beside the curves
+const isNarrow = matchMedia('(max-width: 1060px)'); // the list of runs is below the curves
 const store = new Store();
 const figure = new Figure(byId('figure'), 'Position on the curves', readout);
 const render = framed(() => {
@@ -46,7 +46,7 @@ function titleOf(run) {
   return `${p?.steps && run.state === 'training' ? Math.floor((100 * p.step) / p.steps) + ' % ' : ''}${run.name || 'dlnode'} – dlnode`;
 }
 
-// readout renews all values that depend on the cursor.
+// readout updates all values that depend on the cursor.
 function readout(x) {
   const runs = [...store.runs.values()];
   const run = chosenRun(runs);
@@ -68,7 +68,7 @@ function dotsAt(x) {
   return dots;
 }
 
-const words = { live: 'live', lost: 'asking another node', silent: 'no node answers', refused: 'no access', over: 'ended' };
+const words = { live: 'live', lost: 'reconnecting', silent: 'no node reachable', refused: 'unauthorized', over: 'ended' };
 
 function connected(state) {
   byId('connection').className = state;

@@ -1,4 +1,4 @@
-// Shapes that tell runs apart for those who can't do it by colour: on the canvas and in the page.
+// Markers that distinguish runs without relying on colour, on the canvas and in the DOM.
 
 // Paths around 0, 0, about eight units wide.
 const shapes = [

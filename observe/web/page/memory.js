@@ -1,4 +1,4 @@
-// What a reader has chosen, kept for the next visit if the browser allows it.
+// The user's preferences, kept in local storage if the browser allows it.
 
 const chosen = {};
 const key = (name) => 'dlnode.' + name;

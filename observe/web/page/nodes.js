@@ -1,4 +1,4 @@
-// The nodes: each one's share of the work and speed, where the time of its steps goes, and what they gain together.
+// The nodes: each node's share of the work, its throughput and its step time breakdown, and the overall speedup.
 import { byId, h, write, show, list } from './dom.js';
 import { si, percent, millis } from './format.js';
 
@@ -35,7 +35,7 @@ function build(place) {
     h('ul', { class: 'nodes' }),
     h(
       'ul',
-      { class: 'phases-key', 'aria-label': 'Parts of a step' },
+      { class: 'phases-key', 'aria-label': 'Phases of a step' },
       parts.map(([kind, name]) => h('li', {}, h('i', { class: 'phase ' + kind }), name)),
     ),
     h('p', { class: 'note speedup' }),
@@ -79,6 +79,6 @@ function showPhases(bar, p) {
   parts.forEach(([, , of], i) => {
     bar.children[i].style.flexGrow = Math.max(0, of(p));
   });
-  bar.title = 'A step: ' + parts.map(([, name, of]) => `${name} ${millis(Math.max(0, of(p)))}`).join(', ');
+  bar.title = 'Step time: ' + parts.map(([, name, of]) => `${name} ${millis(Math.max(0, of(p)))}`).join(', ');
   bar.setAttribute('aria-label', bar.title);
 }

@@ -1,31 +1,24 @@
-// The head of the page: where the run is, and its figures.
+// The page header: the progress of the run and the metrics of its model.
 import { byId, h, write, show, list } from './dom.js';
-import { value, si, duration, whole, title, capital, plural } from './format.js';
-import { isFinished } from './data.js';
+import { value, si, duration, integer, title, capital, plural } from './format.js';
+import { isFinished, isLossLike } from './data.js';
 
-// isSmallGood tells losses and errors from scores.
-const isSmallGood = (scalar) => /loss|error|mse|mae|perplexity|entropy/.test(scalar);
-
-const found = new WeakMap(); // by the list of epochs, which is a new one after each epoch
-
-// best returns the epoch with the best value of a scalar, or nothing.
-export function best(run, scalar) {
-  if (!found.has(run.epochs)) found.set(run.epochs, new Map());
-  const known = found.get(run.epochs);
-  if (!known.has(scalar)) known.set(scalar, findBest(run.epochs, scalar));
-  return known.get(scalar);
-}
-
-function findBest(epochs, scalar) {
-  const sign = isSmallGood(scalar) ? 1 : -1;
-  const has = epochs.filter((e) => !e.within_round && Number.isFinite(e.values[scalar]));
-  return has.reduce((a, b) => (a && sign * a.values[scalar] <= sign * b.values[scalar] ? a : b), undefined);
-}
-
-// headline returns the scalar that people judge a run by: the first metric, of the validation if there is one.
+// headline returns the name of a run's main metric: the first one, on the validation set if there is one.
 export function headline(run) {
   const scalar = run.scalars.find((s) => s !== 'loss') ?? 'loss';
   return run.epochs.some((e) => 'val_' + scalar in e.values) ? 'val_' + scalar : scalar;
+}
+
+// leading returns the names of the scalars in the header: the main metric and the loss.
+function leading(run) {
+  const main = headline(run);
+  return [...new Set([main, main.startsWith('val_') ? 'val_loss' : 'loss'])];
+}
+
+// best returns the item with the best finite value of a scalar, or undefined.
+function best(items, scalar, of) {
+  const sign = isLossLike(scalar) ? 1 : -1;
+  return items.filter((x) => Number.isFinite(of(x))).reduce((a, b) => (a && sign * of(a) <= sign * of(b) ? a : b), undefined);
 }
 
 export function showOverview(runs, run) {
@@ -46,18 +39,19 @@ export function showOverview(runs, run) {
   const [titles, figures, bar] = place.children;
   write(titles.firstChild, name);
   write(titles.lastChild, state);
+  showFigures(figures, facts);
+  showBar(bar, runs);
+}
+
+// showFigures shows a row of large numbers, each {name, value, note}.
+export function showFigures(place, figures) {
   list(
+    place,
     figures,
-    facts,
     (f) => f.name,
     () => h('div', {}, h('dt'), h('dd'), h('dd', { class: 'note' })),
-    (e, f) => {
-      write(e.children[0], f.name);
-      write(e.children[1], f.value);
-      write(e.children[2], f.note ?? '');
-    },
+    (e, f) => [f.name, f.value, f.note ?? ''].forEach((text, i) => write(e.children[i], text)),
   );
-  showBar(bar, runs);
 }
 
 function showBar(bar, runs) {
@@ -69,15 +63,13 @@ function showBar(bar, runs) {
   bar.classList.toggle('ended', isOver);
 }
 
-// summary says which of several runs is the best.
+// summary reports which of several runs has the best model.
 function summary(runs) {
   const training = runs.filter((r) => !isFinished(r)).length;
-  const scalars = new Set([headline(runs[0]), headline(runs[0]).startsWith('val_') ? 'val_loss' : 'loss']);
-  const facts = [...scalars].map((scalar) => {
-    const sign = isSmallGood(scalar) ? 1 : -1;
-    const tops = runs.map((run) => ({ run, x: best(run, scalar)?.values[scalar] })).filter((t) => t.x !== undefined);
-    const top = tops.sort((a, b) => sign * (a.x - b.x))[0];
-    return top && { name: title(scalar), value: value(top.x), note: `best, ${top.run.name}` };
+  const facts = leading(runs[0]).map((scalar) => {
+    const of = (run) => run.modelEpoch()?.values[scalar];
+    const top = best(runs, scalar, of);
+    return top && { name: title(scalar), value: value(of(top)), note: `best run: ${top.name}` };
   });
   return [plural(runs.length, 'run'), training ? `${training} training` : 'All ended', facts.filter(Boolean)];
 }
@@ -87,33 +79,32 @@ export function stateText(run) {
   const state = run.state === 'waiting' && run.waiting ? `waiting for ${run.waiting.replace(/^waiting for /, '')}` : run.state;
   const place =
     p && !isFinished(run)
-      ? `epoch ${p.epoch} of ${p.epochs}, step ${whole(p.step)} of ${whole(p.steps)}`
+      ? `epoch ${p.epoch} of ${p.epochs}, step ${integer(p.step)} of ${integer(p.steps)}`
       : p && `${plural(run.epochs.length || p.epoch, 'epoch')}, ${plural(p.step, 'step')}`;
   return [capital(state || 'starting'), place].filter(Boolean).join('  ·  ');
 }
 
+// figuresOf returns the metrics of the run's model, followed by the best value of the main metric if another epoch had it.
 function figuresOf(run) {
-  const p = run.progress;
-  const main = headline(run);
-  const top = best(run, main);
-  const last = run.epochs[run.epochs.length - 1];
-  const loss = last && ('val_loss' in last.values ? 'val_loss' : 'loss');
+  const model = run.modelEpoch();
   const figures = [];
-  if (top) figures.push({ name: title(main), value: value(top.values[main]), note: `best, epoch ${top.epoch}` });
-  if (last && loss !== main) figures.push({ name: title(loss), value: value(last.values[loss]), note: `epoch ${last.epoch}` });
-  if (!last && run.steps.loss.length)
-    figures.push({ name: 'loss', value: value(run.steps.loss[run.steps.loss.length - 1]), note: 'first epoch' });
-  if (p) figures.push(...progressFigures(run, p));
+  if (model) {
+    const which = run.state === 'finished' ? 'saved model, ' : model === run.epochs.at(-1) ? '' : 'best so far, ';
+    const scalars = leading(run);
+    for (const s of scalars) figures.push({ name: title(s), value: value(model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
+    const [main] = scalars;
+    const top = best(run.epochs, main, (e) => (e.within_round ? NaN : e.values[main]));
+    if (top && top.values[main] !== model.values[main])
+      figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
+  } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'first epoch' });
+  if (run.progress) figures.push(...progressFigures(run, run.progress));
   return figures;
 }
 
 function progressFigures(run, p) {
-  if (isFinished(run))
-    return [
-      { name: 'time', value: duration(p.at), note: run.result?.best_epoch ? `model of epoch ${run.result.best_epoch}` : '' },
-    ];
+  if (isFinished(run)) return [{ name: 'training time', value: duration(p.at) }];
   return [
-    { name: 'time left', value: p.left ? duration(p.left) : '–', note: `${duration(p.at)} so far` },
+    { name: 'time remaining', value: p.left ? duration(p.left) : '–', note: `${duration(p.at)} elapsed` },
     { name: 'samples per second', value: si(p.samples_per_second) },
     { name: p.world === 1 ? 'node' : 'nodes', value: p.world },
   ];

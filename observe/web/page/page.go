@@ -1,13 +1,14 @@
-// Package page is the live page of a run: one HTML document that a browser shows without asking for anything else.
+// Package page is the live dashboard of a run, as one self-contained HTML document. Most users don't need it: package web serves it.
 //
-// Its sources are files for people: index.html, style.css and small ES modules, which Join puts into one document. There is no build step, and no code of others.
+// Its sources are index.html, style.css and small ES modules, which Join bundles into one document. There is no build step and no
+// third-party code.
 //
-// The page reads GET api/stream, relative to its own address: lines of JSON, each an observe.Update. When the stream ends, it
-// goes on with the same path at another address of Update.Pages. A server of the page must know:
+// The page reads GET api/stream, relative to its own URL: JSON lines, each an observe.Update. When the stream ends, the page
+// fails over to the same path at another address in Update.Pages. A server must meet two requirements:
 //
-//   - A browser reports the end of a chunked response as an error if the server was killed. So the stream has the header
-//     "Transfer-Encoding: identity", by which net/http ends it with the connection.
-//   - Pages of other nodes read the stream, too: it allows any origin, and the header Authorization.
+//   - The stream has the header "Transfer-Encoding: identity", so that net/http ends it by closing the connection. A browser
+//     reports a chunked response as an error if the server is killed.
+//   - The stream allows any origin and the Authorization header, because pages served by other nodes read it too.
 package page
 
 import (
@@ -32,7 +33,7 @@ var Document = sync.OnceValue(func() []byte {
 	return document
 })
 
-// Join makes one document of the page's sources.
+// Join bundles the page's sources into one document.
 func Join(sources fs.FS) ([]byte, error) {
 	document, err := fs.ReadFile(sources, "index.html")
 	if err != nil {

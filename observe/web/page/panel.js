@@ -1,14 +1,14 @@
-// A panel is a strip of a figure: a title with a key, and curves over the axis that all panels have in common.
+// A panel is one chart of a figure: a title, a legend and curves over the figure's x axis.
 //
-// A panel is described by {id, title, height, log, lines, steps}. A line has xs, which are multiplied by factor, and ys, and is
-// drawn by its style: {colour, width, dash, opacity, mark, band, stairs, smoothing}. Smoothing is the part of the axis that counts.
-import { h, write } from './dom.js';
+// A panel is described by {id, title, yTitle, height, log, lines, sharesAxis}. A line has xs, which are multiplied by factor, ys,
+// and a style: {colour, width, dash, opacity, mark, band, stairs, smoothing}. smoothing is the window as a fraction of the axis.
+import { h, write, show } from './dom.js';
 import { ink } from './theme.js';
 import { Scale, label } from './scale.js';
 import { smooth, byPixel, bulk, within } from './reduce.js';
 import { drawMark } from './marks.js';
 
-export const gutter = 46; // pixels left of the curves, for the labels
+export const gutter = 60; // pixels left of the curves, for the axis title and the tick labels; as in style.css
 export const margin = 10; // pixels right of them
 
 export class Panel {
@@ -17,19 +17,22 @@ export class Panel {
     this.key = h('div', { class: 'key' });
     this.canvas = h('canvas', { 'aria-hidden': 'true' });
     this.tip = h('ul', { class: 'tip', 'aria-hidden': 'true' });
-    this.spare = document.createElement('canvas'); // where the next picture is painted
-    this.picture = null; // the last one that is complete: {image, xs, y, ratio}
+    this.axis = h('canvas', { class: 'ticks', 'aria-hidden': 'true' }); // the figure draws it
+    this.spare = document.createElement('canvas'); // back buffer for the next frame
+    this.frame = null; // the last complete frame: {image, xs, y, ratio}
     this.element = h(
       'div',
       { class: 'panel' },
       h('div', { class: 'panel-head' }, this.heading, this.key),
       this.canvas,
+      this.axis,
       this.tip,
     );
   }
 
-  // describe takes a new description, which the next painting shows.
-  describe(spec) {
+  // describe sets the description for the next paint. The last panel uses the figure's own axis.
+  describe(spec, isLast) {
+    show(this.axis, !isLast && !spec.sharesAxis);
     this.spec = spec;
     write(this.heading, spec.title);
     this.canvas.style.height = spec.height + 'px';
@@ -47,6 +50,7 @@ export class Panel {
     const isEmpty = !spec.lines.some((l) => l.ys.length);
     if (isEmpty) drawNote(c, width, spec);
     else drawGrid(c, y, width, spec);
+    drawYTitle(c, (spec.yTitle ?? spec.title) + (y.log ? ' (log scale)' : ''), spec.height);
     for (const m of marks) drawMoment(c, xs.at(m.x), spec, m);
     c.save();
     c.beginPath();
@@ -60,17 +64,17 @@ export class Panel {
     this.next = { image, xs, y, ratio };
   }
 
-  // turn makes the picture that was painted the one to show. All panels of a figure turn at once.
+  // turn swaps in the frame that was just painted. All panels of a figure swap together.
   turn() {
-    this.spare = this.picture?.image ?? document.createElement('canvas');
-    this.picture = this.next;
+    this.spare = this.frame?.image ?? document.createElement('canvas');
+    this.frame = this.next;
   }
 
-  // show puts the picture on the screen, with dots at the cursor.
+  // show copies the frame to the screen and adds dots at the cursor.
   show(dots = []) {
-    const { canvas, picture } = this;
-    if (!picture) return;
-    const { image, xs, y, ratio } = picture;
+    const { canvas, frame } = this;
+    if (!frame) return;
+    const { image, xs, y, ratio } = frame;
     if (canvas.width !== image.width || canvas.height !== image.height)
       Object.assign(canvas, { width: image.width, height: image.height });
     const c = canvas.getContext('2d');
@@ -91,7 +95,7 @@ function scaleOf(spec, xs) {
   return new Scale(lo, hi, spec.height - 5, 5, log);
 }
 
-// rangeOf returns the least and the greatest value in sight. The first steps of a run may leave the picture, if epochs show how it went.
+// rangeOf returns the range of the visible values. The first steps of a run may be clipped once there are epoch curves.
 function rangeOf({ lines, fromZero }, xs) {
   let lo = fromZero ? 0 : Infinity;
   let hi = -Infinity;
@@ -106,8 +110,18 @@ function rangeOf({ lines, fromZero }, xs) {
   return lo === hi ? [lo - (Math.abs(lo) * 0.1 || 0.5) * !fromZero, hi + (Math.abs(hi) * 0.1 || 0.5)] : [lo, hi];
 }
 
+// drawYTitle writes the title of a y axis along the left edge.
+export function drawYTitle(c, text, height) {
+  c.save();
+  c.font = `11px ${getComputedStyle(document.body).fontFamily}`;
+  Object.assign(c, { textAlign: 'center', textBaseline: 'top', fillStyle: ink('--muted') });
+  c.rotate(-Math.PI / 2);
+  c.fillText(text, -height / 2, 1, height);
+  c.restore();
+}
+
 function drawGrid(c, y, width, spec) {
-  const ticks = y.ticks(Math.max(1, Math.round(spec.height / 48))).filter((t) => !spec.wholeNumbers || Number.isInteger(t));
+  const ticks = y.ticks(Math.max(1, Math.round(spec.height / 48))).filter((t) => !spec.integers || Number.isInteger(t));
   c.font = `11px ${getComputedStyle(document.body).fontFamily}`;
   c.textAlign = 'right';
   c.textBaseline = 'middle';
@@ -124,7 +138,7 @@ function drawGrid(c, y, width, spec) {
   }
 }
 
-// drawMoment draws what happened to the nodes as a thin line through the panel.
+// drawMoment draws a membership change as a thin vertical line.
 function drawMoment(c, x, { height, signs }, { lost, sign }) {
   c.save();
   c.strokeStyle = ink(lost ? '--alert' : '--muted');
@@ -172,7 +186,7 @@ function drawLine(c, line, xs, y) {
   c.globalAlpha = 1;
 }
 
-// drawMarks draws a line's shape at some of its points.
+// drawMarks draws a line's marker at some of its points.
 function drawMarks(c, mark, points, y) {
   let last = -Infinity;
   for (let i = 0; i < points.x.length; i++) {

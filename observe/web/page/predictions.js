@@ -1,11 +1,11 @@
-// What the model says about some samples of the validation, after each epoch.
+// The model's predictions for some validation samples after each epoch.
 import { byId, h, write, show } from './dom.js';
 import { percent, value } from './format.js';
 import { number } from './data.js';
 
 let drawn;
 let run;
-let chosen = null; // an epoch, or null for that of the result, or else the newest
+let chosen = null; // an epoch, or null for that of the saved model or else the latest
 
 export function showPredictions(shown) {
   if (run !== shown) chosen = null;
@@ -48,35 +48,35 @@ function build(place) {
   );
 }
 
-// fit puts more pictures into a row if they have few pixels.
+// fit puts more images in a row if they are small.
 const fit = ({ target }) => target.closest('ul')?.classList.toggle('small', target.naturalWidth <= 48);
 
 function card(s) {
   const answers = [s, ...(s.others ?? [])];
-  const isPicture = s.picture?.startsWith('data:image/');
+  const isImage = s.picture?.startsWith('data:image/');
   return h(
     'li',
-    { class: !isPicture && 'wide', title: s.sample },
-    isPicture && h('img', { src: s.picture, alt: `sample ${s.sample}`, onload: fit }),
-    (s.text || !isPicture) && h('blockquote', {}, s.text ?? s.sample),
+    { class: !isImage && 'wide', title: s.sample },
+    isImage && h('img', { src: s.picture, alt: `sample ${s.sample}`, onload: fit }),
+    (s.text || !isImage) && h('blockquote', {}, s.text ?? s.sample),
     answers.flatMap((a) => [a.name && h('h3', {}, a.name), ...(a.right === undefined ? valuesOf(a) : choiceOf(a))]),
   );
 }
 
-// choiceOf says which class was predicted, and the true one if it is another.
+// choiceOf shows the predicted class, and the true class if it differs.
 function choiceOf({ output, label, right }) {
   const [first] = output;
   const truth = output.find((o) => o.class === label);
   return [
     line(right ? '' : '×', first.class, number(first.value)),
-    !right && line('is', label, truth ? number(truth.value) : 0),
+    !right && line('true:', label, truth ? number(truth.value) : 0),
   ];
 }
 
 function line(before, name, p) {
   return h(
     'p',
-    { class: { '×': 'wrong', is: 'truth' }[before] },
+    { class: { '×': 'wrong', 'true:': 'truth' }[before] },
     h('span', {}, before && before + ' ', h('b', {}, name)),
     h('small', {}, percent(p)),
     h('i', { style: { width: `${100 * p}%` } }),
@@ -84,6 +84,6 @@ function line(before, name, p) {
 }
 
 const valuesOf = ({ output, label }) => [
-  ...output.map((o) => h('p', {}, h('span', {}, o.class ?? 'model'), h('b', {}, value(number(o.value))))),
+  ...output.map((o) => h('p', {}, h('span', {}, o.class ?? 'predicted'), h('b', {}, value(number(o.value))))),
   h('p', { class: 'truth' }, h('span', {}, 'true'), h('span', {}, label)),
 ];

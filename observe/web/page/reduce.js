@@ -1,7 +1,7 @@
-// Curves of any length as no more points than the screen has.
+// Smoothing and downsampling of curves to the screen resolution.
 
-// smooth returns for each point the mean of those before it, which count the less the further back they are: by the factor e after
-// each span on the x axis. So curves with few and with many points become equally smooth. Gaps, which are not finite, stay gaps.
+// smooth returns an exponential moving average whose weights decay by a factor of e over each span of the x axis, so sparse and
+// dense curves become equally smooth. Non-finite values remain gaps.
 export function smooth(xs, ys, span) {
   if (!span) return ys;
   const out = new Array(ys.length);
@@ -21,7 +21,7 @@ export function smooth(xs, ys, span) {
   return out;
 }
 
-// within returns where the xs from lo to hi begin and end, with one more on each side, so that a line goes on to the edge.
+// within returns the index range of the xs from lo to hi, extended by one on each side so that a line reaches the edge.
 export function within(xs, lo, hi) {
   return [Math.max(0, nearest(xs, lo) - 1), Math.min(xs.length, nearest(xs, hi) + 2)];
 }
@@ -77,8 +77,8 @@ export function nearest(xs, x) {
   return x - xs[low] < xs[high] - x ? low : high;
 }
 
-// bulk returns the range in which a share of the values is: a few wild ones at the start would flatten the rest of a curve. It
-// looks at no more than so many of them, between two indices.
+// bulk returns the range that contains a given fraction of the values, so that early outliers do not flatten a curve. It
+// samples a bounded number of the values between two indices.
 export function bulk(values, share, most, [from, to]) {
   const stride = Math.max(1, Math.floor((to - from) / most));
   const some = [];

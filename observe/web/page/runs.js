@@ -1,9 +1,9 @@
-// Several runs over one another: the list of them is the key of the curves, and shows all runs' values at the cursor. The run
-// that is chosen in it is the one whose nodes, events and predictions the page shows.
+// Several runs in one figure. The list of runs is the legend and shows each run's values at the cursor. The page shows the nodes,
+// events and predictions of the selected run.
 import { byId, h, write, show, list } from './dom.js';
 import { value, title, setting, duration, capital } from './format.js';
 import { colours, mark } from './marks.js';
-import { headline, best } from './overview.js';
+import { headline } from './overview.js';
 import { valueAt } from './curves.js';
 import { isFinished } from './data.js';
 import { sortable } from './table.js';
@@ -24,8 +24,8 @@ export function chosenRun(runs) {
 
 export const shownRuns = (runs) => (runs.length > 1 ? runs.filter((r) => !hidden.has(r.id)) : runs);
 
-// lookOf returns how runs are drawn: one alone in the accent colour, a few in colours and shapes of their own, and many in grey
-// behind the chosen one.
+// lookOf returns the style of each run. A single run has the accent colour, a few runs have their own colours and markers, and
+// many runs are grey behind the selected one.
 export function lookOf(runs) {
   if (runs.length === 1) return () => ({ colour: '--accent', second: '--ink', width: 1.75 });
   const front = chosenRun(runs);
@@ -108,10 +108,10 @@ export function writeValues(panels, x) {
   }
 }
 
-// mainLines returns the line of each run that counts, which is its last one: that of the validation if there is one.
+// mainLines returns the main line of each run, which is its last one: the validation curve if there is one.
 const mainLines = (spec) => new Map(spec.lines.map((l) => [l.run.id, l]));
 
-// writeTips writes the values of all runs beside the cursor, for screens on which the list isn't beside the curves.
+// writeTips writes the values of all runs next to the cursor, on screens too narrow to show the list next to the curves.
 export function writeTips(panels, x, isLeft) {
   for (const panel of panels.values()) {
     const points = x == null || panel.spec.fromZero ? [] : pointsAt(panel.spec, x);
@@ -126,7 +126,7 @@ export function writeTips(panels, x, isLeft) {
   }
 }
 
-// pointsAt returns each run's value at x, the greatest first.
+// pointsAt returns each run's value at x, in descending order.
 function pointsAt(spec, x) {
   const points = [...mainLines(spec).values()].map((l) => ({
     run: l.run,
@@ -150,8 +150,8 @@ export function showComparison(runs) {
     [
       { name: 'run', of: (r) => r.name || r.id, head: true },
       { name: 'state', of: (r) => capital(r.state) },
-      { name: title(scalar), of: (r) => best(r, scalar)?.values[scalar], text: value },
-      { name: 'best epoch', of: (r) => best(r, scalar)?.epoch },
+      { name: title(scalar), of: (r) => r.modelEpoch()?.values[scalar], text: value },
+      { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
       { name: 'time', of: (r) => (isFinished(r) ? r.progress?.at : r.epochs[r.epochs.length - 1]?.at), text: duration },
       ...differing(runs).map((name) => ({ name, of: (r) => r.settings?.[name], text: setting })),
     ],
@@ -168,7 +168,7 @@ const table = sortable({
   },
 });
 
-// differing returns the settings that aren't the same in all runs, those first that all runs have.
+// differing returns the settings that differ between the runs, starting with those that all runs have.
 function differing(runs) {
   const names = [...new Set(runs.flatMap((r) => Object.keys(r.settings ?? {})))].filter((n) => n !== 'name');
   const missing = (name) => runs.filter((r) => r.settings?.[name] === undefined).length;

@@ -1,4 +1,4 @@
-// Axes: where a value is on the screen, and which round values get a label.
+// Axes: the mapping from values to pixels, and the choice of ticks.
 
 export class Scale {
   // Values from lo to hi are mapped to pixels from start to end.
@@ -21,11 +21,11 @@ export class Scale {
     return this.log ? 10 ** x : x;
   }
 
-  // ticks returns about so many round values.
+  // ticks returns about count round values.
   ticks(count) {
     if (this.log) return logTicks(this.lo, this.hi, count);
     const all = multiples(this.lo, this.hi, roundUp((this.hi - this.lo) / count));
-    return all.length > 1 || count > 8 ? all : this.ticks(2 * count); // one label alone doesn't tell a scale
+    return all.length > 1 || count > 8 ? all : this.ticks(2 * count); // a single tick does not show a scale
   }
 }
 
@@ -54,7 +54,7 @@ function logTicks(lo, hi, count) {
   return all.length > 1 ? all : new Scale(lo, hi, 0, 1).ticks(count);
 }
 
-// timeStep returns a step between labels in seconds that people count in.
+// timeStep returns a round tick interval in seconds.
 export function timeStep(span, count) {
   const steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200, 86400];
   return steps.find((s) => span / s <= count) ?? 86400 * roundUp(span / count / 86400);

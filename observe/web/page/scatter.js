@@ -1,19 +1,21 @@
-// A small picture of a parameter against the score: a dot for each trial.
+// A scatter plot of a hyperparameter against the objective, with one dot per trial.
 import { h, write } from './dom.js';
 import { ink } from './theme.js';
 import { Scale, label } from './scale.js';
 import { setting, value } from './format.js';
 import { framed } from './frames.js';
+import { drawYTitle } from './panel.js';
 
-const height = 150,
-  left = 42,
+const height = 164, // as in style.css
+  left = 58,
   right = 8,
-  bottom = 20;
+  bottom = 34;
 
 export class Scatter {
-  // point is called with the key of the dot below the mouse, or null; choose with that of a clicked one.
-  constructor(name, point, choose) {
-    this.canvas = h('canvas', { role: 'img', 'aria-label': `${name} against the score; the table below has the numbers` });
+  // point is called with the key of the hovered dot, or null; choose with the key of a clicked dot.
+  constructor(name, objective, point, choose) {
+    Object.assign(this, { name, objective });
+    this.canvas = h('canvas', { role: 'img', 'aria-label': `${objective} against ${name}; the table below lists the values` });
     this.note = h('span', { class: 'note' });
     this.element = h('figure', {}, h('figcaption', {}, name, this.note), this.canvas);
     this.drawSoon = framed(() => this.paint());
@@ -46,7 +48,7 @@ export class Scatter {
     write(this.note, top ? setting(top.value) : '');
   }
 
-  // place computes where the dots are, and draws the axis.
+  // place computes the positions of the dots and draws the axes.
   place(c, width) {
     const ys = this.points.map((p) => p.y);
     const y = new Scale(Math.min(...ys), Math.max(...ys), height - bottom - 10, 8);
@@ -56,6 +58,9 @@ export class Scatter {
     this.dots = this.points.map((p) => ({ key: p.key, isDone: p.isDone, value: p.x, x: x.at(p.x), y: y.at(p.y) }));
     drawScores(c, y, width);
     drawValues(c, x.ticks, width);
+    drawYTitle(c, this.objective, height - bottom);
+    c.textAlign = 'center';
+    c.fillText(this.name, (left + width - right) / 2, height - 7, width - left);
   }
 
   keyAt(x, y) {
@@ -107,7 +112,7 @@ function drawValues(c, ticks, width) {
   c.textAlign = 'left';
   for (const t of ticks) {
     const half = c.measureText(t.text).width / 2;
-    c.fillText(t.text, Math.max(left - 6, Math.min(width - 2 * half, t.at - half)), height - 8);
+    c.fillText(t.text, Math.max(left - 6, Math.min(width - 2 * half, t.at - half)), height - bottom + 11);
   }
 }
 

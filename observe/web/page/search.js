@@ -1,4 +1,4 @@
-// A search for hyper-parameters: its trials' curves, each parameter against the score, and a table.
+// A hyperparameter search: the learning curves of the trials, a scatter plot for each parameter, and a table.
 import { byId, h, write, show, list } from './dom.js';
 import { number } from './data.js';
 import { value, title, setting, plural, capital } from './format.js';
@@ -7,6 +7,7 @@ import { Figure } from './figure.js';
 import { Scatter } from './scatter.js';
 import { sortable } from './table.js';
 import { nearest } from './reduce.js';
+import { showFigures } from './overview.js';
 
 const scatters = new Map(); // by parameter
 let search;
@@ -67,7 +68,7 @@ function build(place) {
         h(
           'section',
           { 'aria-labelledby': 'parameters-title' },
-          h('h2', { id: 'parameters-title' }, 'Parameters and score'),
+          h('h2', { id: 'parameters-title' }, 'Hyperparameters'),
           h('div', { class: 'scatters' }),
         ),
       ),
@@ -96,21 +97,11 @@ function drawHead() {
   const top = bestTrial();
   const facts = top
     ? [
-        { name: title(search.objective), text: value(scoreOf(top)), note: `best, trial ${top.trial}` },
-        ...search.parameters.slice(0, 4).map((p) => ({ name: p, text: setting(top.values[p]) })),
+        { name: title(search.objective), value: value(scoreOf(top)), note: `best, trial ${top.trial}` },
+        ...search.parameters.slice(0, 4).map((p) => ({ name: p, value: setting(top.values[p]) })),
       ]
     : [];
-  list(
-    figures,
-    facts,
-    (f) => f.name,
-    () => h('div', {}, h('dt'), h('dd'), h('dd', { class: 'note' })),
-    (e, f) => {
-      write(e.children[0], f.name);
-      write(e.children[1], f.text);
-      write(e.children[2], f.note ?? '');
-    },
-  );
+  showFigures(figures, facts);
 }
 
 function drawTable() {
@@ -146,7 +137,8 @@ function drawCurves() {
           : { colour: '--muted', width: 1.25, opacity: 0.4, dash: t.state === 'stopped' ? [2, 3] : [] },
     }));
   figure.draw({
-    panels: [{ id: 'trials', title: `${title(search.objective)} by epoch`, height: 340, lines }],
+    panels: [{ id: 'trials', title: 'learning curves', yTitle: title(search.objective), height: 340, lines }],
+    xTitle: 'epoch',
     marks: [],
     lo: 1,
     hi: Math.max(2, longest),
@@ -167,6 +159,7 @@ function drawScatters(first) {
         p,
         new Scatter(
           p,
+          title(search.objective),
           (t) => {
             pointed = t;
             drawCurves();
@@ -188,7 +181,7 @@ function drawScatters(first) {
     );
 }
 
-// readout names the trial in front and its value at the cursor.
+// readout reports the highlighted trial and its value at the cursor.
 function readout(x) {
   const panel = figure?.panels.get('trials');
   const line = panel?.spec.lines.find((l) => l.trial.trial === front());

@@ -1,10 +1,10 @@
-// Reading the stream of a node, and going on with another node when it ends.
+// Reads the stream of one node, and fails over to another node when it ends.
 
 const longestWait = 8000; // milliseconds between two rounds in which no node answers
 const silence = 8000; // milliseconds without a line after which a node counts as dead; it sends one every two seconds
 
 // follow passes each update to the store and calls changed, until nothing more will come. It calls connected with the state of
-// the connection: 'live', 'lost' (it asks other nodes), 'silent' (none answers), 'refused' (the link lacks its token) or 'over'.
+// the connection: 'live', 'lost' (trying other nodes), 'silent' (none responds), 'refused' (the token is missing) or 'over'.
 export async function follow(store, changed, connected) {
   const own = new URL('.', location.href).href;
   let next = [own];

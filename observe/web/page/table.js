@@ -1,4 +1,4 @@
-// A table whose rows are sorted by a click on the head of a column.
+// A table that is sorted by clicking a column header.
 import { h, write, list } from './dom.js';
 
 const compare = (a, b) =>

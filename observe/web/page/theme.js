@@ -6,7 +6,7 @@ const system = matchMedia('(prefers-color-scheme: dark)');
 const known = new Map();
 let probe;
 
-// ink returns the present colour of a variable of the style sheet, such as '--accent'.
+// ink returns the current value of a CSS colour variable, such as '--accent'.
 export function ink(name) {
   if (!known.has(name)) {
     probe ??= document.body.appendChild(document.createElement('i'));

@@ -1,4 +1,4 @@
-// Shoot takes pictures of live pages, as wide as a desk's screen and a phone's, light and dark:
+// Shoot takes screenshots of live pages at desktop and phone widths, in the light and dark themes:
 //
 //	go run ./shoot -out DIR http://127.0.0.1:7001/run/
 package main
@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	out     = flag.String("out", ".", "directory of the pictures")
+	out     = flag.String("out", ".", "directory for the screenshots")
 	widths  = flag.String("widths", "1440,390", "widths in pixels")
 	colours = flag.String("colours", "light,dark", "colours that the system prefers")
 	hover   = flag.Float64("hover", 0, "place of the mouse over the first curves, from 0 (left) to 1; 0 is none")
@@ -62,9 +62,9 @@ func shoot(ctx context.Context, address, width, colour string) error {
 	if err != nil {
 		return err
 	}
-	picture := chromedp.FullScreenshot(100)
+	screenshot := chromedp.FullScreenshot(100)
 	if *first {
-		picture = chromedp.CaptureScreenshot()
+		screenshot = chromedp.CaptureScreenshot()
 	}
 	err = chromedp.Do(ctx, browser.Screen(pixels, colour == "dark"), chromedp.Navigate(address),
 		chromedp.WaitVisible(chromedp.CSS("#connection.live, #connection.over")), chromedp.Evaluate[chromedp.Void](*script),
@@ -72,7 +72,7 @@ func shoot(ctx context.Context, address, width, colour string) error {
 	if err != nil {
 		return err
 	}
-	png, err := chromedp.Run(ctx, picture)
+	png, err := chromedp.Run(ctx, screenshot)
 	if err != nil {
 		return err
 	}

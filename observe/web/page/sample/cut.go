@@ -6,7 +6,7 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// Until returns what is known of a run after a step. The nodes, the layers and what is judged are the same at any time.
+// Until returns a run as it was after a step. The nodes, layers and predictions are the same for any step.
 func Until(r observe.Run, step uint64) observe.Run {
 	n := sort.Search(len(r.Steps.Step), func(i int) bool { return r.Steps.Step[i] > step })
 	r.Steps = between(r.Steps, 0, n)

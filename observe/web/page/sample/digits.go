@@ -12,7 +12,7 @@ import (
 
 type point struct{ x, y float64 }
 
-// strokes are the ways of a pen that writes a digit, in a square of side 1.
+// strokes are the pen strokes of each digit, in the unit square.
 var strokes = [10][]point{
 	{{.5, .12}, {.32, .25}, {.28, .5}, {.34, .78}, {.5, .88}, {.67, .76}, {.72, .48}, {.66, .22}, {.5, .12}},
 	{{.42, .24}, {.55, .12}, {.53, .5}, {.5, .88}},
@@ -26,8 +26,8 @@ var strokes = [10][]point{
 	{{.66, .3}, {.52, .14}, {.36, .24}, {.38, .44}, {.56, .46}, {.67, .3}, {.64, .6}, {.58, .9}},
 }
 
-// picture returns a digit as a data: URL, in the size and manner of MNIST.
-func picture(digit int, r *rand.Rand) string {
+// dataURL returns a digit as a data: URL, in the size and manner of MNIST.
+func dataURL(digit int, r *rand.Rand) string {
 	const side = 28
 	slant, size := 0.25*r.NormFloat64(), 0.8+0.1*r.Float64()
 	way := make([]point, len(strokes[digit]))
@@ -49,7 +49,7 @@ func picture(digit int, r *rand.Rand) string {
 	return "data:image/png;base64," + base64.StdEncoding.EncodeToString(b.Bytes())
 }
 
-// distance returns how far a point is from a way.
+// distance returns the distance from a point to a stroke.
 func distance(way []point, p point) float64 {
 	least := math.Inf(1)
 	for i := range way[1:] {

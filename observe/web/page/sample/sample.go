@@ -1,4 +1,4 @@
-// Package sample has runs and searches that never took place, to look at the live page and to test it. They are the same each time.
+// Package sample generates deterministic synthetic runs and searches, to preview and test the live page. Most users don't need it.
 package sample
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// shape is how a run goes.
+// shape holds the parameters of a synthetic run.
 type shape struct {
 	name           string
 	rate, momentum float64 // settings
@@ -29,7 +29,7 @@ const (
 	stepTime = 0.046
 )
 
-// Digits is a run on handwritten digits that is still going on. Of its four nodes one was lost and came back.
+// Digits is a run on handwritten digits that is still training. One of its four nodes was lost and rejoined.
 func Digits() observe.Run {
 	return digits().run(1)
 }
@@ -57,7 +57,7 @@ func Several() []observe.Run {
 	return runs
 }
 
-// Many are so many runs with so many points.
+// Many returns the given number of runs, each with the given number of points.
 func Many(runs, points int) []observe.Run {
 	all := make([]observe.Run, runs)
 	for i := range all {
@@ -79,8 +79,8 @@ func (s shape) run(seed uint64) observe.Run {
 		ID: fmt.Sprintf("run-%d", seed), Name: s.name, Job: "mnist-cnn", State: "training", Scalars: []string{"loss", "accuracy"},
 		Classes: []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "9"}, Layers: layers(),
 		Settings: map[string]any{
-			"batch.global": s.batch, "optimizer.name": "adam", "optimizer.learning_rate": s.rate, "optimizer.weight_decay": 0.0001, "epochs": s.epochs,
-			"seed": 7, "augment.rotate": 10, "schedule.name": "cosine",
+			"batch.global": s.batch, "optimizer": "adamw", "optimizer.learning_rate": s.rate, "optimizer.weight_decay": 0.0001, "epochs": s.epochs,
+			"seed": 7, "augment.rotation_range": 10, "optimizer.beta_1": s.momentum, "optimizer.beta_2": 0.999, "clip_norm": 0,
 		},
 	}
 	at := s.steps(&out, r, now)
@@ -162,11 +162,11 @@ func happened(step int, at float64, lost, back, each int) (all []observe.Event) 
 	case 1:
 		add("view", "", "generation 1: 4 nodes (node-1, node-2, node-3, node-4) start with step 0")
 	case lost:
-		add("lost", "node-3", fmt.Sprintf("node-3 lost at step %d: stream reset after 107ms of silence; 3 nodes (node-1, node-2, node-4) go on with step %d after 36 ms", step, step))
+		add("lost", "node-3", fmt.Sprintf("node-3 lost at step %d: stream reset after 107ms of silence; 3 nodes (node-1, node-2, node-4) continue with step %d after 36 ms", step, step))
 	case back - 40:
 		add("caught up", "node-3", fmt.Sprintf("node-3: caught up at step %d (215 log entries from node-1, node-4)", step))
 	case back:
-		add("joined", "node-3", fmt.Sprintf("node-3 joined at step %d; 4 nodes (node-1, node-2, node-4, node-3) go on with step %d after 41 ms", step, step))
+		add("joined", "node-3", fmt.Sprintf("node-3 joined at step %d; 4 nodes (node-1, node-2, node-4, node-3) continue with step %d after 41 ms", step, step))
 	}
 	if step%(2*each) == 0 {
 		add("checkpoint", "node-1", fmt.Sprintf("runs/mnist-cnn/checkpoints/%08d", step))

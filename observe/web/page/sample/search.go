@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Search is a search that is still going on. It stops trials that fall behind.
+// Search returns a search in progress that prunes weak trials.
 func Search() *observe.Search {
 	s := &observe.Search{
 		Name: "cats-vs-dogs", Objective: "val_accuracy", Maximize: true, Planned: 60,

@@ -8,9 +8,9 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Homes is a run that predicts a value for each row of a table.
+// Homes returns a tabular regression run.
 func Homes() observe.Run {
-	r := judged("homes", nil)
+	r := withoutResults("homes", nil)
 	random := rand.New(rand.NewPCG(1, 6))
 	for i := range 16 {
 		area, rooms := 50+random.IntN(150), 1+random.IntN(6)
@@ -23,9 +23,9 @@ func Homes() observe.Run {
 	return r
 }
 
-// Reviews is a run that tells good texts from bad ones.
+// Reviews returns a sentiment classification run.
 func Reviews() observe.Run {
-	r := judged("reviews", []string{"negative", "positive"})
+	r := withoutResults("reviews", []string{"negative", "positive"})
 	r.Confused = &observe.Confusion{Epoch: 12, Counts: [][]uint64{{2204, 296}, {321, 2179}}}
 	texts := []string{
 		"I have seen this film three times now, and each time I find something new in it. The cast is wonderful, and the music stays with you",
@@ -45,8 +45,8 @@ func Reviews() observe.Run {
 	return r
 }
 
-// judged is a run without a confusion matrix and predictions.
-func judged(name string, classes []string) observe.Run {
+// withoutResults is a run without a confusion matrix and predictions.
+func withoutResults(name string, classes []string) observe.Run {
 	r := Digits()
 	r.Name, r.Job, r.Classes, r.Confused = name, name, classes, nil
 	r.Samples = &observe.Predictions{Epoch: 12}

@@ -1,4 +1,4 @@
-// Serve shows the live page with runs that never took place:
+// Serve shows the live page with synthetic runs:
 //
 //	go run ./observe/web/page/sample/serve -sources observe/web/page
 //

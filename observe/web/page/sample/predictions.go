@@ -8,10 +8,10 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// alike are digits that are easily confused: each with the one that it is taken for most often.
+// alike pairs each digit with the one it is most often confused with.
 var alike = [10]int{6, 7, 7, 5, 9, 3, 0, 2, 3, 4}
 
-// evaluate adds what the newest model gets right and wrong.
+// evaluate adds the confusion matrix and the predictions of the latest epoch.
 func evaluate(out *observe.Run, r *rand.Rand) {
 	if len(out.Epochs) == 0 {
 		return
@@ -39,7 +39,7 @@ func guess(digit int, wrong float64, r *rand.Rand) int {
 	return r.IntN(10)
 }
 
-// Predictions are those of an epoch. The model gets surer and has fewer mistakes with time.
+// Predictions returns the predictions of an epoch. They become more confident and more accurate over time.
 func Predictions(epoch int) *observe.Predictions {
 	p := &observe.Predictions{Epoch: epoch}
 	for i, digit := range []int{7, 2, 1, 0, 4, 1, 4, 9, 5, 9, 0, 6, 8, 3, 1, 5} {
@@ -52,7 +52,7 @@ func Predictions(epoch int) *observe.Predictions {
 		}
 		rest := (1 - sure) * 0.8
 		p.Samples = append(p.Samples, observe.Prediction{
-			Sample: "test/" + strconv.Itoa(i), Picture: picture(digit, r), Label: strconv.Itoa(digit), Right: &isRight,
+			Sample: "test/" + strconv.Itoa(i), Picture: dataURL(digit, r), Label: strconv.Itoa(digit), Right: &isRight,
 			Output: []observe.Choice{
 				{Class: strconv.Itoa(best), Value: train.Number(sure)}, {Class: strconv.Itoa(second), Value: train.Number(rest)},
 				{Class: strconv.Itoa((digit + 5) % 10), Value: train.Number(1 - sure - rest)},
