@@ -7,27 +7,28 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
 )
 
-// decoder copies a YAML tree into a Go value. It does not stop at an error: a field
-// that it can't set keeps its default.
+// decoder decodes a YAML tree into a Go value. It continues after an error; an invalid field keeps its default.
 type decoder struct {
-	source // lines of the fields that the file has
+	source // line numbers of the fields decoded so far
 	reg    Registry
 	errs   Errors
-	rate   *pair // a learning rate beside the optimizer; nil without one
+	rate   *pair // a top-level learning_rate, or nil
 	values int   // decoded so far
 	depth  int   // of the value that is being decoded
-	// balanced is the value of class_weight: balanced; nil without it.
+	// balanced is the value of class_weight: balanced, or nil.
 	balanced *yaml.Node
-	// octal makes 010 eight, as releases of numerics version 2 read it. zeros reports that there was such a number.
+	// octal reads 010 as eight, as numerics version 2 does. zeros records that a number had leading zeros.
 	octal, zeros bool
 }
 
-// Aliases of aliases, or of what is around them, make huge jobs of small files.
+// Limits on expansion: nested or recursive YAML aliases can turn a small file into a huge job.
 const (
 	maxValues = 20_000
 	maxDepth  = 50
@@ -35,14 +36,22 @@ const (
 
 var (
 	sectionType = reflect.TypeFor[Section]()
-	layerType   = reflect.TypeFor[nn.LayerSpec]() // of layers inside layers
+	layerType   = reflect.TypeFor[nn.LayerSpec]() // of nested layers
 	pairType    = reflect.TypeFor[nn.Pair]()
 	maybePair   = reflect.TypeFor[*nn.Pair]()
 	rangeType   = reflect.TypeFor[augment.Range]()
 	textsType   = reflect.TypeFor[[]string]()
+
+	numbersType    = reflect.TypeFor[nn.Numbers]()
+	borderType     = reflect.TypeFor[nn.Border]()
+	bordersType    = reflect.TypeFor[nn.Borders]()
+	layerNamesType = reflect.TypeFor[nn.Names]()
+	naValuesType   = reflect.TypeFor[dataset.NAValues]()
+	scheduleType   = reflect.TypeFor[optim.Schedule]()
+	renamesType    = reflect.TypeFor[Renames]()
 )
 
-// fail records a problem of the field at a line.
+// fail records an error for the field at path.
 func (d *decoder) fail(line int, path, format string, args ...any) {
 	d.errs = append(d.errs, &Error{File: d.file, Line: line, Field: path, Problem: fmt.Sprintf(format, args...)})
 }
@@ -54,7 +63,7 @@ func (d *decoder) value(path string, n *yaml.Node, v reflect.Value) {
 	defer func() { d.depth-- }()
 	if d.values++; d.values == maxValues || d.depth == maxDepth && d.values < maxValues {
 		d.values = maxValues // read nothing more
-		d.fail(n.Line, "", "more than %d values, or %d levels (does an alias refer to something around it?)", maxValues, maxDepth)
+		d.fail(n.Line, "", "more than %d values or %d nesting levels (is a YAML alias recursive?)", maxValues, maxDepth)
 	}
 	if d.values >= maxValues {
 		return
@@ -67,13 +76,13 @@ func (d *decoder) value(path string, n *yaml.Node, v reflect.Value) {
 	case v.Type() == maybePair:
 		d.maybePair(path, n, v)
 	case v.Type() == bordersType:
-		d.borders(path, n, v)
+		d.both(path, n, v, "[[top, bottom], [left, right]], [height, width], or one number for all", d.pair)
 	case v.Type() == rangeType:
 		d.bounds(path, n, v)
 	case v.Type() == scheduleType:
 		d.schedule(path, n, v)
 	case v.Type() == layerNamesType:
-		d.layerNames(path, n, v)
+		v.Set(reflect.ValueOf(nn.NamesOf(d.texts(path, n, "layer names such as [conv2d, dense_1]")...)))
 	case v.Type() == naValuesType:
 		d.naValues(path, n, v)
 	case v.Type() == renamesType:
@@ -100,11 +109,11 @@ func (d *decoder) fields(path string, n *yaml.Node, v reflect.Value) {
 		}
 		return
 	}
-	var list *pair // the field before the one at hand, if it may be a list
+	var list *pair // the previous field, if it accepts a list
 	for _, p := range d.pairs(path, n) {
-		f := findMeant(fields, p.key.Value)
+		f := findField(fields, p.key.Value)
 		switch {
-		case f != nil && p.merged && d.lines[join(path, f.name)] > 0: // under another name
+		case f != nil && p.merged && d.lines[join(path, f.name)] > 0: // already set through a synonym
 		case f != nil:
 			d.set(path, p.key, p.value, f)
 		case path == "" && (p.key.Value == "learning_rate" || p.key.Value == "lr"):
@@ -116,8 +125,8 @@ func (d *decoder) fields(path string, n *yaml.Node, v reflect.Value) {
 		case path == "" && strings.HasPrefix(p.key.Value, "x-"): // a place for anchors
 		case p.key.Value == "axis" && alongLast(path):
 			d.lastAxis(join(path, "axis"), resolve(p.value))
-		case p.value.Tag == "!!null" && strings.Contains(p.key.Value, ":"): // in braces, units:10 is a name
-			d.fail(p.key.Line, path, "%s lacks a blank after the colon", p.key.Value)
+		case p.value.Tag == "!!null" && strings.Contains(p.key.Value, ":"): // in braces, units:10 is a single key
+			d.fail(p.key.Line, path, "%s is missing a space after the colon", p.key.Value)
 		case list != nil && p.value.Tag == "!!null" && p.value.Value == "": // in braces, targets: a, b is two fields
 			d.fail(p.key.Line, join(path, p.key.Value), "unknown field (want a list in brackets: %s: [%s, %s])", list.key.Value, list.value.Value, p.key.Value)
 			continue
@@ -131,7 +140,7 @@ func (d *decoder) fields(path string, n *yaml.Node, v reflect.Value) {
 	}
 }
 
-// set decodes the value of a field that is written at key.
+// set decodes the value of field f, written at key. Setting a field twice, under any of its names, is an error.
 func (d *decoder) set(path string, key, value *yaml.Node, f *entry) {
 	at := join(path, f.name)
 	if line, twice := d.lines[at]; twice {
@@ -182,8 +191,8 @@ func (d *decoder) pairs(path string, n *yaml.Node) []pair {
 	return out
 }
 
-// merge appends the entries of other maps that out does not have, and of those that they merge. Each map is
-// visited once, so that the work is bounded by the size of the file.
+// merge appends the entries of merged maps that out does not have yet, recursively. Each map is visited once, so the
+// work is bounded by the size of the file.
 func (d *decoder) merge(path string, out []pair, have map[string]int, from *yaml.Node) []pair {
 	visited := map[*yaml.Node]bool{}
 	var add func(from *yaml.Node)
@@ -200,7 +209,7 @@ func (d *decoder) merge(path string, out []pair, have map[string]int, from *yaml
 			}
 			return
 		case yaml.ScalarNode:
-			d.fail(from.Line, path, "<< of %s (want a map)", shape(m))
+			d.fail(from.Line, path, "cannot merge (<<) %s (want a map)", shape(m))
 			return
 		}
 		var merged []*yaml.Node
@@ -281,7 +290,7 @@ func (d *decoder) section(path string, n *yaml.Node, v reflect.Value) {
 	if kind == nil {
 		return
 	}
-	s, ok := family.newMeant(kind.Value)
+	s, ok := family.newSection(kind.Value)
 	if !ok {
 		hint := ""
 		if path == "data" && strings.ContainsAny(kind.Value, "./\\") {
@@ -296,7 +305,7 @@ func (d *decoder) section(path string, n *yaml.Node, v reflect.Value) {
 		d.fields(at, body, indirect(s))
 	}
 	if !reflect.TypeOf(s).AssignableTo(v.Type()) {
-		d.fail(kind.Line, path, "%q can't be inside another %s", kind.Value, family.Noun)
+		d.fail(kind.Line, path, "%q cannot be nested in another %s", kind.Value, family.Noun)
 		return
 	}
 	v.Set(reflect.ValueOf(s))
@@ -322,7 +331,7 @@ func (d *decoder) kind(path string, n *yaml.Node, family Family) (kind, body *ya
 		d.fail(n.Line, path, "an empty map (want %s)", family.wanted())
 	case resolve(entries[0].value).ShortTag() == "!!null":
 		name, stray := entries[0].key.Value, entries[1].key.Value
-		d.fail(entries[1].key.Line, path, "%s is beside %s (want it inside: %s: {%s: …}, or indented deeper)", stray, name, name, stray)
+		d.fail(entries[1].key.Line, path, "%s is at the same level as %s (indent it further, or write %s: {%s: …})", stray, name, name, stray)
 	default:
 		d.fail(entries[1].key.Line, path, "%s and %s in one %s (want one kind)", entries[0].key.Value, entries[1].key.Value, family.Noun)
 	}

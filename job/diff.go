@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Diff returns a line for each difference between two canonical forms, in the order
-// of field names, and nil if they are equal. a is "here" and b is "there":
+// Diff returns one line for each difference between two canonical forms, sorted by field name, or nil if they are equal.
+// a is "here" and b is "there":
 //
 //	optimizer.adam.learning_rate: 0.001 here, 0.002 there
 //	model[3]: dense {"units":64} only here
@@ -100,8 +100,7 @@ func diffMaps(path string, a, b map[string]any) []string {
 	return out
 }
 
-// diffLists compares what is between the common beginning and the common end of two
-// lists, item by item.
+// diffLists compares two lists item by item, skipping their common prefix and suffix.
 func diffLists(path string, a, b []any) []string {
 	lo := 0
 	for lo < min(len(a), len(b)) && same(a[lo], b[lo]) {
@@ -128,7 +127,7 @@ func diffLists(path string, a, b []any) []string {
 // same compares the JSON of two values, whose keys are sorted.
 func same(a, b any) bool { return full(a) == full(b) }
 
-// brief shows v, or only its kind if v and other are both sections.
+// brief formats v, or only its kind if v and other are both sections.
 func brief(v, other any) string {
 	m, ok := v.(map[string]any)
 	if _, section := other.(map[string]any); ok && section {
@@ -139,7 +138,7 @@ func brief(v, other any) string {
 	return show(v)
 }
 
-// show writes a value on one line.
+// show formats a value on one line.
 func show(v any) string {
 	switch x := v.(type) {
 	case nil:

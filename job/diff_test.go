@@ -49,7 +49,7 @@ func TestDiffIsEmptyForEqualJobsOnly(t *testing.T) {
 	})
 }
 
-func TestDiffOfFieldsThatOneProgramLacks(t *testing.T) {
+func TestDiffOfFieldsMissingOnOneSide(t *testing.T) {
 	got := Diff([]byte(`{"a":1,"old":true}`), []byte(`{"a":1,"new":[2]}`))
 	if diff := cmp.Diff([]string{"new: [2] only there", "old: true only here"}, got); diff != "" {
 		t.Error(diff)

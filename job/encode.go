@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -21,23 +22,19 @@ func (j *Job) Show(w io.Writer) error {
 	doc := encode(reflect.ValueOf(j).Elem(), false)
 	for i := 0; i < len(doc.Content); i += 2 {
 		if doc.Content[i].Value == "checkpoint" {
-			doc.Content[i].HeadComment = "The result does not depend on the fields below: they may differ\nbetween nodes and change at a restart."
+			doc.Content[i].HeadComment = "The result does not depend on the fields below: they may differ\nbetween nodes and change on restart."
 		}
 	}
 	enc := yaml.NewEncoder(w)
 	enc.SetIndent(2)
-	if err := enc.Encode(doc); err != nil {
-		return fmt.Errorf("job: show: %w", err)
-	}
-	if err := enc.Close(); err != nil {
+	if err := cmp.Or(enc.Encode(doc), enc.Close()); err != nil {
 		return fmt.Errorf("job: show: %w", err)
 	}
 	return nil
 }
 
-// Canonical returns everything that the result depends on as JSON, with sorted keys,
-// no spaces and numbers in their shortest form. Fields tagged json:"-", such as the
-// paths of data files, are not in it. [Restore] reads it.
+// Canonical returns everything that affects the result as JSON, with sorted keys, no whitespace and numbers in their
+// shortest form. Fields tagged json:"-", such as the paths of data files, are omitted. [Restore] parses it.
 func (m *Maths) Canonical() []byte {
 	versioned := *m
 	versioned.Numerics = numerics.Of(m.Numerics)
@@ -49,8 +46,7 @@ func (m *Maths) Canonical() []byte {
 	return appendJSON(nil, doc)
 }
 
-// NumericsOf returns the numerics version in a canonical form, also in one that is otherwise
-// unreadable.
+// NumericsOf returns the numerics version of a canonical form, even one that [Restore] cannot parse.
 func NumericsOf(canonical []byte) int {
 	m := struct{ Numerics int }{numerics.Released}
 	if json.Unmarshal(canonical, &m) != nil {
@@ -59,8 +55,8 @@ func NumericsOf(canonical []byte) int {
 	return m.Numerics
 }
 
-// encode converts a Go value to a YAML tree: for Canonical without fields tagged
-// json:"-" and those tagged later that are as before, for Show without fields tagged omitempty that are zero.
+// encode converts a Go value to a YAML tree. For Canonical it omits fields tagged json:"-" and fields tagged later that
+// have their default; for Show it omits empty fields tagged omitempty.
 func encode(v reflect.Value, canonical bool) *yaml.Node {
 	switch {
 	case isSection(v.Type()):
@@ -151,7 +147,7 @@ func encodeScalar(v reflect.Value) *yaml.Node {
 			n.Tag = "!!int" // or YAML would write the tag out
 		}
 	default:
-		panic("job: no text for " + v.Type().String())
+		panic("job: cannot encode " + v.Type().String())
 	}
 	return n
 }
@@ -159,7 +155,7 @@ func encodeScalar(v reflect.Value) *yaml.Node {
 func text(s string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
 	if strings.Contains(s, "\n") && strings.TrimLeft(s, " \t\r\n") != s {
-		n.Style = yaml.DoubleQuotedStyle // as a block, it would lose a tab at the beginning
+		n.Style = yaml.DoubleQuotedStyle // a block scalar would lose a leading tab
 	}
 	return n
 }
@@ -211,9 +207,8 @@ func appendComma(b []byte, i int) []byte {
 	return b
 }
 
-// appendQuoted writes a string for JSON and YAML parsers: characters up to U+FFFF
-// that are not ASCII as \uXXXX, those above as UTF-8, since YAML has no surrogate
-// pairs.
+// appendQuoted quotes a string so that both JSON and YAML parsers accept it. Non-ASCII characters up to U+FFFF are written
+// as \uXXXX and higher ones as UTF-8, since YAML has no surrogate pairs.
 func appendQuoted(b []byte, s string) []byte {
 	b = append(b, '"')
 	for _, r := range s {

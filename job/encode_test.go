@@ -10,17 +10,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/optim"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/optim"
+
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 
 	"github.com/dlnode/dlnode/dataset/augment"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
+var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
 
 // anyJob draws a valid job of the test registry's kinds.
 func anyJob(t *rapid.T) *Job {
@@ -174,7 +176,7 @@ func TestARunKeepsItsNumericsVersion(t *testing.T) {
 	}
 }
 
-// Releases of version 2 read 010 as eight, and their runs have to go on.
+// Releases of version 2 read 010 as eight, and their runs must be resumable.
 func TestARunKeepsItsReadingOfLeadingZeros(t *testing.T) {
 	seeds := func(j *Job) (all []uint64) {
 		for _, version := range []int{numerics.Newest, numerics.Released, numerics.Newest} {
@@ -185,7 +187,7 @@ func TestARunKeepsItsReadingOfLeadingZeros(t *testing.T) {
 	}
 	for text, want := range map[string][]uint64{
 		"seed: 010\n":              {10, 8, 10},
-		"seed: 089\n":              {89, 89, 89}, // refused by these releases
+		"seed: 089\n":              {89, 89, 89}, // rejected by these releases
 		"seed: 010\nnumerics: 2\n": {8, 8, 8},
 		"seed: 010\nnumerics: 3\n": {10, 10, 10},
 	} {

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Error is one thing that is wrong with a job file.
+// Error is a single error in a job file.
 type Error struct {
-	File    string // as it was given to Parse; empty for a job made in Go
-	Line    int    // 1-based; 0 where there is no file
+	File    string // as passed to Parse; empty for a job built in Go
+	Line    int    // 1-based; 0 if there is no file
 	Field   string // such as "model[1].dense.units"; empty for the whole file
-	Problem string // the value seen, and what is allowed
-	Cause   error  // the error that Problem was made of, such as a [FieldError]; may be nil
+	Problem string // the value seen and the allowed values
+	Cause   error  // the underlying error, such as a [FieldError]; may be nil
 }
 
 // Unwrap returns the cause.
@@ -34,7 +34,7 @@ func (e *Error) Error() string {
 	return b.String() + e.Problem
 }
 
-// Errors is everything that is wrong with a job file, by line.
+// Errors lists all errors in a job file, sorted by line.
 type Errors []*Error
 
 // Error returns a line for each error.
@@ -55,7 +55,7 @@ func (e Errors) Unwrap() []error {
 	return out
 }
 
-// sorted returns the errors by line, and nil where there are none.
+// sorted returns the errors sorted by line, or nil if there are none.
 func (e Errors) sorted() error {
 	if len(e) == 0 {
 		return nil
@@ -64,7 +64,7 @@ func (e Errors) sorted() error {
 	return e
 }
 
-// parent returns the path of the field around a field; "" is the whole file.
+// parent returns the path of the enclosing field; "" is the whole file.
 func parent(path string) string {
 	return path[:max(0, strings.LastIndexAny(path, ".["))]
 }

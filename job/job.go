@@ -1,57 +1,54 @@
-// Package job reads, checks and writes the job file, which describes one training
-// run. docs/reference/job-file.md is its manual; it is generated from the comments of the
-// fields below and of the sections.
+// Package job parses, validates and writes job files. A job file describes one training run.
+// Its reference, docs/reference/job-file.md, is generated from the comments of the fields below and of the sections.
 //
-// A file is YAML and is read strictly. The error for an unknown field, a field given
-// twice, a wrong type or a value out of range names the file, the line, the field,
-// the value and what is allowed. All errors of a file are returned at once, by line:
+// A job file is YAML and is parsed strictly. The error for an unknown field, a duplicate field, a wrong type or a value out
+// of range names the file, the line, the field, the value and the allowed values. All errors in a file are returned
+// together, sorted by line:
 //
 //	job.yaml:12: batch.microbatch: 0 is not allowed (want 1 to batch.global = 128)
 //	job.yaml:15: epoch: unknown field (want name, seed, data, …; did you mean epochs?)
 //
-// A job has two parts. [Maths] has everything that the result depends on: data,
-// model, optimizer and so on. Its [Job.Canonical] form is hashed into the run
-// fingerprint and stored in every checkpoint; [Diff] lists the differences of two.
-// [Running] has the rest (directories, how many checkpoints to keep, how many nodes
-// to wait for) and may differ between nodes and change at a restart.
+// A job has two parts. [Maths] holds everything that affects the result: dataset, model, optimizer and so on. Its
+// [Job.Canonical] form is hashed into the run fingerprint and stored in every checkpoint; [Diff] compares two such forms.
+// [Running] holds the operational settings (directories, checkpoint retention, the minimum number of nodes), which may
+// differ between nodes and change on restart.
 //
 //	job.yaml ── Parse ──► Job ── Canonical ──► JSON of Maths ──► run fingerprint, job.json
 //	    ▲                  │                        │
 //	    └───── Show ───────┘                        └── Diff, Restore
 //
-// Data set, layers and optimizer are sections, defined by the packages dataset, nn
-// and optim. A section is written `kind: {fields}`, or as the bare kind if every
-// field has its default. It is decoded by reflection over the yaml tags of the struct
-// that a [Registry] returns, with defaults filled in, for the kind. So a new layer
-// needs no change in this package.
+// The dataset, the layers and the optimizer are sections, defined by the packages dataset, nn and optim. A section is
+// written as `kind: {fields}`, or as the bare kind if all fields have their defaults. It is decoded by reflection, using
+// the yaml tags of the struct that a [Registry] returns for the kind. Adding a layer requires no change to this package.
 //
-// The canonical form of a job must never change. A field that is added to a kind has
-// the option later, or later=VALUE, in its yaml tag: the form omits the field if it is
-// zero, or VALUE, so that older jobs keep their fingerprint.
+// The canonical form of a job must never change. A field that is added to an existing kind has the option later, or
+// later=VALUE, in its yaml tag. The canonical form omits such a field if it is zero, or VALUE, so older jobs keep their
+// fingerprint.
 //
-// A run that has begun also keeps the [Maths.Numerics] that it began with, and with it
-// the way its data are read.
+// A run also keeps the [Maths.Numerics] version that it started with, which fixes how its data is read.
 package job
 
 import (
+	"cmp"
+	"maps"
+	"slices"
+
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Section is a data set, a layer or an optimizer: a pointer to a struct whose fields
-// have yaml tags and start with their defaults. nn.LayerSpec, optim.Spec and
-// dataset.Spec have the same methods.
+// Section is a dataset, a layer or an optimizer: a pointer to a struct whose fields have yaml tags and are initialized to
+// their defaults. nn.LayerSpec, optim.Spec and dataset.Spec have the same methods.
 type Section interface {
 	// Kind returns the name of the section in a job file, such as "dense".
 	Kind() string
-	// Validate returns what is wrong with the fields: a [FieldError], or several
-	// joined by errors.Join. An error of another type is reported at the line of
-	// the section, or of the field if its text begins with "field: ".
+	// Validate checks the fields. It returns a [FieldError], or several joined by errors.Join. Any other error is reported
+	// at the line of the section, or at that of a field if its message starts with "field: ".
 	Validate() error
 }
 
-// Job is a job file. The zero value is not valid; start from [Default] or [Parse].
+// Job is a parsed job file. The zero value is not valid; start from [Default] or [Parse].
 type Job struct {
 	Maths   `yaml:",inline"`
 	Running `yaml:",inline"`
@@ -62,15 +59,14 @@ type Job struct {
 // source is the file that a job was read from.
 type source struct {
 	file  string
-	lines map[string]int // line of each field that the file has; "" is the first one
+	lines map[string]int // line number of each field set in the file, by path; "" is the document itself
 
-	// What a file with numbers such as 010 says, which are octal under numerics version 2. Both are nil without them.
+	// The two interpretations of a file with numbers such as 010, which numerics version 2 reads as octal. Otherwise nil.
 	decimal, octal *Maths
 }
 
-// Blame returns err, which was found after parsing (layers that do not fit together, a
-// damaged data file), as an [Error] at the line of the field or of the nearest field
-// around it. It returns nil for nil.
+// Blame wraps an error that was found after parsing (incompatible layers, a corrupt data file) in an [Error] at the line
+// of the field, or of its nearest enclosing field. It returns nil if err is nil.
 func (j *Job) Blame(field string, err error) error {
 	if err == nil {
 		return nil
@@ -82,8 +78,16 @@ func (j *Job) Blame(field string, err error) error {
 	return &Error{j.source.file, j.source.line(field), field, problem, err}
 }
 
-// Resume sets the numerics version of a run that has begun, unless the job file names one. The job becomes what the file says
-// under that version.
+// Given returns the paths of the fields that the job file sets, such as "optimizer.adam.learning_rate", sorted by line.
+// Synonyms and short forms are resolved. It returns nil for a job that was not parsed from a file.
+func (j *Job) Given() []string {
+	lines := j.source.lines
+	paths := slices.SortedFunc(maps.Keys(lines), func(a, b string) int { return cmp.Or(lines[a]-lines[b], cmp.Compare(a, b)) })
+	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
+}
+
+// Resume sets the job's numerics version to that of an existing run, unless the job file specifies one. The file is
+// reinterpreted under that version.
 func (j *Job) Resume(version int) {
 	if _, given := j.source.lines["numerics"]; given {
 		return
@@ -98,15 +102,14 @@ func (j *Job) Resume(version int) {
 	j.Numerics = version
 }
 
-// CanResume reports whether Resume would give the job another version that this program has.
+// CanResume reports whether Resume would switch the job to a different numerics version that this program supports.
 func (j *Job) CanResume(version int) bool {
 	as := *j
 	as.Resume(version)
 	return as.Numerics != j.Numerics && version >= numerics.Released && version <= numerics.Newest
 }
 
-// line returns the line of a field or of the nearest field around it, and 0 if the
-// job is not from a file.
+// line returns the line of a field or of its nearest enclosing field, or 0 if the job was not parsed from a file.
 func (s source) line(field string) int {
 	for {
 		if line, ok := s.lines[field]; ok || field == "" {
@@ -116,78 +119,74 @@ func (s source) line(field string) int {
 	}
 }
 
-// Maths is the part of a job that the result depends on.
+// Maths is the part of a job that affects the result.
 type Maths struct {
 	// The name of the run: 1 to 64 letters, digits, '.', '_' and '-'. Runs with
 	// different names have different fingerprints.
 	Name string `yaml:"name"`
-	// The number that all random numbers of the run are derived from.
+	// The random seed of the run.
 	Seed uint64 `yaml:"seed"`
-	// The data set to train and test on.
+	// The dataset to train and test on.
 	Data Section `yaml:"data"`
-	// Random changes of the training images, others in each epoch.
+	// Random augmentation of the training images, drawn again in each epoch.
 	Augment *augment.Spec `yaml:"augment,later"`
 	// The layers, from input to output.
 	Model []Section `yaml:"model"`
-	// The weights that the model starts from, of another program or run. Without them they are random.
+	// Pretrained weights, from another framework or another run. By default the model is randomly initialized.
 	Weights *Weights `yaml:"weights,later,omitempty"`
-	// The name of the first layer that learns, if those before it keep their weights, as a pretrained network does. It is as if these
-	// had trainable: false.
+	// The name of the first trainable layer. All layers before it are frozen, as with trainable: false.
 	TrainableFrom string `yaml:"trainable_from,later,omitempty"`
-	// Fine-tuning by small adapters, while all weights stay as they are.
+	// Low-rank adaptation (LoRA): small adapters are trained while the model's own weights stay frozen.
 	Lora *nn.Lora `yaml:"lora,later,omitempty"`
-	// What training minimizes, one of [Registry.Losses].
+	// The loss function, one of [Registry.Losses].
 	Loss string `yaml:"loss"`
-	// The share of each label that a cross-entropy spreads evenly over all classes, in
-	// [0, 1).
+	// The label smoothing of a cross-entropy loss, in [0, 1): the fraction of each label that is spread uniformly over all
+	// classes.
 	LabelSmoothing float64 `yaml:"label_smoothing,later"`
-	// A factor for each class, by which the losses of its training samples are
-	// multiplied. An empty list stands for 1 each.
+	// A weight for each class, which multiplies the loss of its training samples. By default all are 1.
 	ClassWeight []float64 `yaml:"class_weight,later"`
-	// Whether all classes have the same weight together, however many samples they have:
-	// class_weight="balanced" in scikit-learn. class_weight: balanced is another way to write it.
+	// Whether classes are weighted inversely to their frequency, like class_weight="balanced" in scikit-learn.
+	// class_weight: balanced is equivalent.
 	BalanceClasses bool `yaml:"balance_classes,later"`
-	// What is reported beside the loss, each one of [Registry.Metrics].
+	// The metrics to report in addition to the loss; see [Registry.Metrics].
 	Metrics []string `yaml:"metrics"`
-	// The outputs of a model that has several, instead of loss and metrics.
+	// The outputs of a multi-output model. Replaces loss and metrics.
 	Outputs []Output `yaml:"outputs,later,omitempty"`
-	// How gradients change the parameters.
+	// The optimizer and its hyperparameters.
 	Optimizer Section `yaml:"optimizer"`
-	// The largest norm that the gradient of all parameters together may have; a longer
-	// one is scaled down to it (global_clipnorm in Keras). 0 is no limit.
+	// Gradient clipping: the maximum global L2 norm of the gradient. 0 disables clipping.
 	ClipNorm float64 `yaml:"clip_norm"`
-	// How many samples make a step, and how they are divided among the nodes.
+	// The global batch size and the microbatch size.
 	Batch Batch `yaml:"batch"`
-	// Training that sends fewer bytes, for clusters on ordinary networks. Without it, the gradients of all microbatches are summed
-	// at full precision in every step.
+	// Low-communication training for clusters on commodity networks. By default the gradients of all microbatches are
+	// summed at full precision in every step.
 	Sync *Sync `yaml:"sync,later,omitempty"`
-	// How many times training uses each sample, at least 1.
+	// The number of epochs, at least 1.
 	Epochs int `yaml:"epochs"`
-	// The number of steps after which an epoch ends, so that validation, schedules and early stopping don't depend on the
-	// size of the data; the next epoch goes on with the samples after them. 0 is as many as use each sample once.
+	// The number of steps in an epoch, which makes validation, schedules and early stopping independent of the dataset
+	// size. Each epoch continues where the previous one ended. 0 means one pass over the training set.
 	StepsPerEpoch int `yaml:"steps_per_epoch,later,omitempty"`
 	// Training samples to hold out for validation.
 	Validation *Validation `yaml:"validation"`
-	// When to stop before the last epoch.
+	// Stops training when a monitored metric stops improving.
 	EarlyStopping *EarlyStopping `yaml:"early_stopping"`
-	// When to reduce the learning rate.
+	// Reduces the learning rate when a monitored metric stops improving.
 	ReduceOnPlateau *ReduceOnPlateau `yaml:"reduce_on_plateau,later"`
-	// What happens if a gradient has a NaN or an infinity: "stop" ends the run and
-	// names the step and the tensor, "skip" skips the update of that step.
+	// What to do if a gradient contains a NaN or an infinity: "stop" ends the run and reports the step and the tensor;
+	// "skip" skips the update of that step.
 	OnNonfinite string `yaml:"on_nonfinite"`
-	// The version of the rules by which data are read and numbers are computed, 2 to 4.
-	// New runs have the newest, and a run that has begun keeps its own. An older one is only
-	// needed to compute an old result again.
+	// The version of the rules for reading data and for arithmetic, 2 to 4. New runs use the latest; a resumed run keeps
+	// its own. Set an older version only to reproduce an old result.
 	Numerics int `yaml:"numerics"`
 }
 
-// Batch sizes are the same for any number of nodes.
+// Batch sets the batch sizes, which are independent of the number of nodes.
 type Batch struct {
-	// The number of samples of a step (batch_size in Keras), 1 to 1048576.
+	// The number of samples in one step, over all nodes (batch_size in Keras), 1 to 1048576.
 	Global int `yaml:"global"`
-	// The number of samples that a node computes at a time, 1 to Global; by default at
-	// most Global, and with sync a divisor of a virtual worker's share. Nodes divide a step by microbatches, so at most Global / Microbatch
-	// nodes have work. The result depends on it.
+	// The number of samples in one forward and backward pass, 1 to Global. The default is capped at Global, and with sync
+	// is reduced to a divisor of a virtual worker's share. A step is distributed in whole microbatches, so at most
+	// Global / Microbatch nodes have work. It affects the result.
 	Microbatch int `yaml:"microbatch"`
 }
 
@@ -200,79 +199,76 @@ func (b Batch) Microbatches() int { return (b.Global + b.Microbatch - 1) / b.Mic
 
 // Validation holds out training samples.
 type Validation struct {
-	// The share of the training samples that is held out, in (0, 1). They are taken from
-	// the end, before shuffling (validation_split in Keras).
+	// The fraction of the training samples to hold out, in (0, 1). They are taken from the end, before shuffling
+	// (validation_split in Keras).
 	Split float64 `yaml:"split"`
 }
 
-// EarlyStopping ends training when a monitored number stops improving. All nodes stop
-// at the same step. The fields are those of Keras' EarlyStopping.
+// EarlyStopping ends training when a monitored metric stops improving. All nodes stop at the same step. The fields are
+// those of Keras' EarlyStopping.
 type EarlyStopping struct {
-	// The number to watch: "loss" or a metric, or that of the validation samples, such
-	// as "val_loss".
+	// The quantity to monitor: "loss", a metric, or the validation value of either, such as "val_loss".
 	Monitor string `yaml:"monitor"`
 	// The number of epochs without improvement after which training stops. 0 and 1 both
 	// stop at the first such epoch.
 	Patience int `yaml:"patience"`
-	// The least change that counts as an improvement, at least 0.
+	// The minimum change that counts as an improvement, at least 0.
 	MinDelta float64 `yaml:"min_delta"`
-	// Whether less is better ("min") or more ("max"). "auto" is "max" for accuracies,
-	// precision, recall, F1 scores and auc, and "min" for all others.
+	// Whether to minimize ("min") or maximize ("max") the monitored quantity. "auto" maximizes accuracies, precision,
+	// recall, F1 scores and auc, and minimizes everything else.
 	Mode string `yaml:"mode"`
-	// Whether the final model has the weights of the best epoch, not of the last
-	// (restore_best_weights in Keras).
+	// Whether the final model has the weights of the best epoch instead of the last.
 	RestoreBest bool `yaml:"restore_best"`
 }
 
-// Maximizes reports whether greater values of the monitored number are better.
+// Maximizes reports whether higher values of the monitored metric are better.
 func (e *EarlyStopping) Maximizes() bool { return maximizes(e.Mode, e.Monitor) }
 
 func maximizes(mode, monitor string) bool {
 	return mode == "max" || mode == "auto" && Increases(monitor)
 }
 
-// ReduceOnPlateau reduces the learning rate when a monitored number stops improving.
+// ReduceOnPlateau reduces the learning rate when a monitored metric stops improving.
 // The fields are those of Keras' ReduceLROnPlateau.
 type ReduceOnPlateau struct {
-	// The number to watch, as in [EarlyStopping].
+	// The quantity to monitor, as in [EarlyStopping].
 	Monitor string `yaml:"monitor"`
-	// What the learning rate is multiplied by, in (0, 1).
+	// The factor by which the learning rate is multiplied, in (0, 1).
 	Factor float64 `yaml:"factor"`
 	// The number of epochs without improvement after which the rate is reduced, at
 	// least 1.
 	Patience int `yaml:"patience"`
-	// The least change that counts as an improvement, at least 0.
+	// The minimum change that counts as an improvement, at least 0.
 	MinDelta float64 `yaml:"min_delta"`
-	// The number of epochs after a reduction that are not counted.
+	// The number of epochs to wait after a reduction before counting again.
 	Cooldown int `yaml:"cooldown"`
 	// As in [EarlyStopping].
 	Mode string `yaml:"mode"`
-	// The learning rate below which it is not reduced.
+	// The lower bound on the learning rate.
 	MinLR float64 `yaml:"min_lr"`
 }
 
-// Maximizes reports whether greater values of the monitored number are better.
+// Maximizes reports whether higher values of the monitored metric are better.
 func (r *ReduceOnPlateau) Maximizes() bool { return maximizes(r.Mode, r.Monitor) }
 
-// Running is the part of a job that the result does not depend on. It may differ
-// between nodes and change at a restart.
+// Running is the part of a job that does not affect the result. It may differ between nodes and change on restart.
 type Running struct {
 	// When and where checkpoints are written.
 	Checkpoint Checkpoint `yaml:"checkpoint"`
-	// The number of nodes below which training waits for more, at least 1.
+	// The minimum number of nodes; with fewer, training waits. At least 1.
 	MinNodes int `yaml:"min_nodes"`
 }
 
-// Checkpoint says when and where the state of training is written.
+// Checkpoint sets when and where the training state is saved.
 type Checkpoint struct {
-	// The directory of the checkpoints, relative to the node's run directory. They are copied to the bucket if this is
-	// the address of one, s3://BUCKET/PREFIX.
+	// The checkpoint directory, relative to the node's run directory. With s3://BUCKET/PREFIX, checkpoints are copied to
+	// that bucket.
 	Dir string `yaml:"dir"`
-	// The number of steps between two checkpoints. 0 writes one at the end only.
+	// The number of steps between checkpoints. 0 writes only a final checkpoint.
 	EverySteps int `yaml:"every_steps"`
-	// How many of the newest checkpoints are kept. 0 keeps all.
+	// The number of most recent checkpoints to keep. 0 keeps all.
 	Keep int `yaml:"keep"`
-	// How many nodes write each checkpoint to their own directories, at least 1.
+	// The number of nodes that write each checkpoint to their own directory, at least 1.
 	Replicas int `yaml:"replicas"`
 }
 
@@ -281,10 +277,10 @@ const (
 	defaultMicrobatch = 32 // large enough for fast matrix products, small enough to divide a step
 )
 
-// Default returns a job with every default set. Data, Model and Loss have none.
+// Default returns a job with all defaults set. Data, Model and Loss have no default.
 func Default() *Job { return Standard().Default() }
 
-// Default returns a job with every default set, made of the registry's kinds.
+// Default returns a job with all defaults set, using the registry's kinds.
 func (r Registry) Default() *Job {
 	optimizer, ok := r.Optimizers.New(defaultOptimizer)
 	if !ok {

@@ -6,9 +6,10 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/dlnode/dlnode/nn"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/dlnode/dlnode/nn"
 )
 
 // everyLayer has a job with all kinds of layers, nested ones and short forms too.

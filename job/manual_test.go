@@ -8,6 +8,7 @@ import (
 	"go/doc/comment"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -56,7 +57,7 @@ func TestTheManualIsCurrent(t *testing.T) {
 	}
 }
 
-// An example of the manual is a job, or becomes one with the sections that it lacks.
+// Each example in the reference is a valid job once its missing sections are added.
 func TestExamplesOfTheManualAreValid(t *testing.T) {
 	usual := map[string]string{
 		"data": "mnist", "model": "[flatten, dense: {units: 10, activation: softmax}]", "loss": "sparse_categorical_crossentropy",
@@ -115,7 +116,7 @@ func (m *manual) fields(section string) string {
 
 func indirectAny(p any) reflect.Value { return reflect.ValueOf(p).Elem() }
 
-// required returns the fields whose defaults are refused, without the path before.
+// required returns the fields whose defaults are invalid, without the path prefix.
 func required(path string, err error) map[string]bool {
 	names := map[string]bool{}
 	if errs, ok := err.(Errors); ok {
@@ -227,9 +228,19 @@ func (m *manual) rows(v reflect.Value, required map[string]bool) (rows []string)
 		if required[name] {
 			usual = "required"
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", name, typeText(f.Type, name), usual, m.fieldDoc(v.Type(), f.Name)))
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", name, typeText(f.Type, name), usual, m.fieldDoc(v.Type(), f.Name)+synonymText(name)))
 	}
 	return rows
+}
+
+// synonymText lists the synonyms of a field, for the end of its description.
+func synonymText(name string) (text string) {
+	for _, synonym := range slices.Sorted(maps.Keys(fieldSynonyms)) {
+		if fieldSynonyms[synonym] == name {
+			text += ". Synonym: `" + synonym + "`"
+		}
+	}
+	return text
 }
 
 // defaultText shows a default as a job file would write it.
@@ -244,7 +255,7 @@ func defaultText(v reflect.Value) string {
 			text = strconv.Quote(x)
 		}
 	case Batch, Checkpoint:
-		return "see there"
+		return "see its section"
 	default:
 		if k := v.Kind(); !v.IsZero() || k == reflect.Bool || v.CanInt() || v.CanFloat() || v.CanUint() {
 			n := encode(v, false)
@@ -266,7 +277,7 @@ func defaultText(v reflect.Value) string {
 	return mark + strings.ReplaceAll(text, "|", `\|`) + mark
 }
 
-// typeText says what a field takes. Maps and sections have headings with the name of
+// typeText describes the type of a field. Maps and sections have headings with the name of
 // the field.
 func typeText(t reflect.Type, name string) string {
 	link := func(text string) string {
@@ -274,11 +285,11 @@ func typeText(t reflect.Type, name string) string {
 	}
 	switch t {
 	case pairType, maybePair:
-		return "whole number, or [height, width]"
+		return "integer, or [height, width]"
 	case borderType:
-		return "whole number, or [before, after]"
+		return "integer, or [before, after]"
 	case bordersType:
-		return "whole number, [height, width], or [[top, bottom], [left, right]]"
+		return "integer, [height, width], or [[top, bottom], [left, right]]"
 	case numbersType:
 		return "number, or list of numbers"
 	case rangeType:
@@ -286,7 +297,7 @@ func typeText(t reflect.Type, name string) string {
 	case scheduleType:
 		return "number, or [map](#learning-rate-schedules)"
 	case layerNamesType:
-		return "list of texts"
+		return "list of strings"
 	case naValuesType:
 		return "list, or map of lists"
 	case renamesType:
@@ -312,9 +323,9 @@ func typeText(t reflect.Type, name string) string {
 		}
 		return "list of " + typeText(t.Elem(), name) + "s"
 	case reflect.String:
-		return "text"
+		return "string"
 	}
-	return strings.TrimPrefix(wantedOf(t), "a ")
+	return strings.TrimPrefix(strings.TrimPrefix(wantedOf(t), "a "), "an ")
 }
 
 // sources are the files of a package.

@@ -11,29 +11,29 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Output says what one output of a model with several learns. Its figures have the layer's name before theirs: price_loss,
+// Output configures one output of a multi-output model. Its loss and metrics are prefixed with the layer name: price_loss,
 // val_price_mean_absolute_error.
 type Output struct {
-	// The name of the layer whose output it is.
+	// The name of the output layer.
 	Layer string `yaml:"layer"`
-	// What training minimizes, one of [Registry.Losses].
+	// The loss function, one of [Registry.Losses].
 	Loss string `yaml:"loss"`
-	// The factor of this loss in that of the model, which is their sum.
+	// The weight of this loss in the total loss, which is a weighted sum.
 	LossWeight float64 `yaml:"loss_weight"`
-	// What is reported beside the loss, each one of [Registry.Metrics].
+	// The metrics to report in addition to the loss; see [Registry.Metrics].
 	Metrics []string `yaml:"metrics"`
-	// The share of each label that a cross-entropy spreads evenly over all classes, in [0, 1).
+	// The label smoothing of a cross-entropy loss, in [0, 1).
 	LabelSmoothing float64 `yaml:"label_smoothing,later,omitempty"`
-	// A factor for each class, by which the losses of its training samples are multiplied. An empty list stands for 1 each.
+	// A weight for each class, which multiplies the loss of its training samples. By default all are 1.
 	ClassWeight []float64 `yaml:"class_weight,later,omitempty"`
-	// The column that it predicts, one of the table's targets. By default the one with the layer's name,
-	// which may have _ for a blank.
+	// The target column, one of the table's targets. By default the column named like the layer, where _ may stand for
+	// a space.
 	Target string `yaml:"target"`
 }
 
 func (o *Output) setDefaults() { o.LossWeight = 1 }
 
-// Column returns the name of the part of a label that the output predicts.
+// Column returns the name of the target column that the output predicts.
 func (o *Output) Column() string {
 	if o.Target != "" {
 		return o.Target
@@ -41,43 +41,36 @@ func (o *Output) Column() string {
 	return o.Layer
 }
 
-// outputs checks the outputs of a job that has several.
+// outputs checks the outputs of a multi-output job.
 func (c *checker) outputs(j *Job) {
-	beside := func(name string, absent bool, value any) {
-		c.check("", field.Check(absent, name, value, "none beside outputs, each of which has its own"))
+	unset := func(name string, absent bool, value any) {
+		c.check("", field.Check(absent, name, value, "none when outputs is set; set it for each output"))
 	}
-	beside("loss", j.Loss == "", j.Loss)
-	beside("metrics", len(j.Metrics) == 0, j.Metrics)
-	beside("label_smoothing", j.LabelSmoothing == 0, j.LabelSmoothing)
-	beside("class_weight", len(j.ClassWeight) == 0, j.ClassWeight)
-	c.check("", field.Check(!j.BalanceClasses, "balance_classes", true, "none beside outputs, where class_weight of each has the factors"))
+	unset("loss", j.Loss == "", j.Loss)
+	unset("metrics", len(j.Metrics) == 0, j.Metrics)
+	unset("label_smoothing", j.LabelSmoothing == 0, j.LabelSmoothing)
+	unset("class_weight", len(j.ClassWeight) == 0, j.ClassWeight)
+	c.check("", field.Check(!j.BalanceClasses, "balance_classes", true, "none when outputs is set; set class_weight for each output"))
 	c.columns(j)
 	matrices := 0
 	for i := range j.Outputs {
 		o := &j.Outputs[i]
 		at := fmt.Sprintf("outputs[%d]", i)
 		if o.Layer == "" {
-			c.check(at, field.Missing("layer", "the name of a layer, as its field name has it"))
+			c.check(at, field.Missing("layer", "the name of a layer in model"))
 		}
 		again := slices.ContainsFunc(j.Outputs[:i], func(other Output) bool { return other.Layer == o.Layer && o.Layer != "" })
 		c.check(at, field.Check(!again, "layer", o.Layer, "each layer once"),
 			field.Check(o.LossWeight > 0 && o.LossWeight <= math.MaxFloat32, "loss_weight", o.LossWeight, "a number above 0"))
-		if o.Loss == "" {
-			c.check(at, field.Missing("loss", "%s", field.Either(c.reg.Losses)))
-		} else {
-			c.check(at, field.OneOf("loss", o.Loss, c.reg.Losses...))
-		}
-		c.metrics(at, o.Metrics)
-		c.labels(at, o.Loss, o.LabelSmoothing, o.ClassWeight)
+		c.output(at, o)
 		if slices.Contains(o.Metrics, nn.ConfusionMatrix) {
 			matrices++
-			c.check(at, field.Check(matrices == 1, "metrics", nn.ConfusionMatrix, "it in one output only"))
+			c.check(at, field.Check(matrices == 1, "metrics", nn.ConfusionMatrix, "at most one output with this metric"))
 		}
 	}
 }
 
-// columns checks that the outputs and the columns that a table has to predict fit each other. Other data have labels without
-// names.
+// columns checks that the outputs match the target columns of a table. Other datasets have unnamed targets.
 func (c *checker) columns(j *Job) {
 	table, ok := j.Data.(*dataset.CSV)
 	if !ok {
@@ -98,28 +91,29 @@ func (c *checker) columns(j *Job) {
 	}
 	for _, name := range columns {
 		if allKnown && len(columns) > 1 && !learned[name] {
-			c.add("data.csv.targets", fmt.Sprintf("no output learns %s (want one in outputs: {layer: …, target: %s, loss: …}, or targets without it)", name, name), nil)
+			c.add("data.csv.targets", fmt.Sprintf("no output predicts %s (add {layer: …, target: %s, loss: …} to outputs, or remove it from targets)", name, name), nil)
 		}
 	}
 }
 
-// sharesColumn reports whether an output without a column of its own learns the only one, as all outputs do then. If another
-// output has the column's name, each is meant to learn its own.
+// sharesColumn reports whether an output without a column of its own predicts the only target column, shared by all
+// outputs. It does not if another output is named after that column.
 func sharesColumn(all []Output, o *Output, columns []string) bool {
 	return len(columns) == 1 && o.Target == "" &&
 		!slices.ContainsFunc(all, func(other Output) bool { return dataset.SameColumn(other.Layer, columns[0]) })
 }
 
 func unknownColumn(o *Output, columns []string) error {
-	if o.Target != "" {
-		return field.Check(false, "target", o.Target, "a column to predict: data.csv.targets has %s", strings.Join(columns, ", "))
-	}
 	all := strings.Join(columns, ", ")
-	return field.Check(false, "layer", o.Layer, "a column to predict, or target: with one: data.csv.targets has %s; if the table has a column %s, targets: [%s, %s]", all, o.Layer, all, o.Layer)
+	if o.Target != "" {
+		return field.Check(false, "target", o.Target, "a target column: data.csv.targets has %s", all)
+	}
+	return field.Check(false, "layer", o.Layer,
+		"the name of a target column, or set target: data.csv.targets has %s; if the table has a column %s, write targets: [%s, %s]", all, o.Layer, all, o.Layer)
 }
 
-// Figures lists the numbers that are reported after each epoch: the loss and the metrics. Those of validation samples have val_
-// before their names.
+// Figures returns the names of the scalars reported after each epoch: the loss and the metrics. Their validation values
+// have the prefix val_.
 func (j *Job) Figures() []string {
 	all := []string{"loss"}
 	add := func(prefix string, metrics []string) {
@@ -137,8 +131,8 @@ func (j *Job) Figures() []string {
 	return all
 }
 
-// Increases reports whether greater values of a figure are better. It may be that of validation samples, val_accuracy, or of
-// an output, kind_accuracy.
+// Increases reports whether higher values of a metric are better. The name may have the validation prefix (val_accuracy)
+// or that of an output (kind_accuracy).
 func Increases(figure string) bool {
 	name := strings.TrimPrefix(figure, "val_")
 	return nn.Increases(name) || slices.ContainsFunc(nn.Metrics(), func(m string) bool {
@@ -146,8 +140,7 @@ func Increases(figure string) bool {
 	})
 }
 
-// NetworkFor returns the model for nn.Build with samples of a data set, whose labels are those of the outputs: the inputs and
-// the labels are those that the data have.
+// NetworkFor returns the model specification for nn.Build, with the input shapes and output targets of a dataset.
 func (m *Maths) NetworkFor(info dataset.Info) (nn.Spec, error) {
 	spec, err := m.Network()
 	if err != nil {
@@ -157,7 +150,7 @@ func (m *Maths) NetworkFor(info dataset.Info) (nn.Spec, error) {
 		spec.Inputs = append(spec.Inputs, nn.Input{Name: p.Name, Shape: p.Shape})
 	}
 	if len(spec.Outputs) != len(info.Labels) && len(spec.Outputs) > 0 {
-		return spec, &Error{Field: "outputs", Problem: fmt.Sprintf("the samples have labels for %d outputs, want %d", len(info.Labels), len(spec.Outputs))}
+		return spec, &Error{Field: "outputs", Problem: fmt.Sprintf("the dataset has targets for %d outputs, but the model has %d", len(info.Labels), len(spec.Outputs))}
 	}
 	for i := range spec.Outputs {
 		spec.Outputs[i].Target = nn.Target{Len: info.Labels[i].Len, Classes: info.Labels[i].Classes, Sequence: info.Labels[i].Sequence}

@@ -21,17 +21,16 @@ func Load(path string) (*Job, error) {
 	return Parse(path, data)
 }
 
-// Parse reads a job; file is its name for messages. The error is an [Errors] with
-// everything that is wrong.
+// Parse parses and validates a job; file is its name in error messages. The error is an [Errors] that lists every problem.
 func Parse(file string, data []byte) (*Job, error) { return Standard().Parse(file, data) }
 
-// Parse reads a job made of the registry's kinds.
+// Parse parses and validates a job, using the registry's kinds.
 func (r Registry) Parse(file string, data []byte) (*Job, error) {
 	return r.parse(file, data, numerics.Newest, func(string) bool { return false })
 }
 
-// Restore reads what Canonical returned. The sections data and weights may lack the paths of
-// files, which are not in a canonical form. A job made in Go for data in memory has no section data.
+// Restore parses a canonical form. The file paths in data and weights may be missing, since Canonical omits them, and a job
+// built in Go for in-memory data has no data section.
 func (r Registry) Restore(canonical []byte) (*Maths, error) {
 	const file = "job.json"
 	root, err := Tree(file, canonical)
@@ -56,13 +55,12 @@ func withoutNull(n *yaml.Node, name string) {
 	}
 }
 
-// Restore reads what Canonical returned.
+// Restore parses the output of [Maths.Canonical].
 func Restore(canonical []byte) (*Maths, error) { return Standard().Restore(canonical) }
 
-// ParseData reads the data section of a job file alone, such as mnist or
-// image_folder: {path: photos}.
+// ParseData parses a data section on its own, such as mnist or image_folder: {path: photos}.
 func ParseData(text string) (Section, error) {
-	j, err := Standard().parse("data set", []byte("data:\n  "+strings.ReplaceAll(text, "\n", "\n  ")), numerics.Newest,
+	j, err := Standard().parse("dataset", []byte("data:\n  "+strings.ReplaceAll(text, "\n", "\n  ")), numerics.Newest,
 		func(field string) bool { return !within(field, "data") })
 	if err != nil {
 		return nil, err
@@ -70,8 +68,7 @@ func ParseData(text string) (Section, error) {
 	return j.Data, nil
 }
 
-// parse reads a job. version is that of a job without the field numerics. Fields for which
-// exempt returns true are not checked.
+// parse parses a job. version is the default of the numerics field. Fields for which exempt returns true are not validated.
 func (r Registry) parse(file string, data []byte, version int, exempt func(field string) bool) (*Job, error) {
 	root, err := Tree(file, data)
 	if err != nil {
@@ -80,36 +77,27 @@ func (r Registry) parse(file string, data []byte, version int, exempt func(field
 	return r.parseTree(file, root, version, exempt)
 }
 
-// parseTree is parse for the tree of a file.
+// parseTree is like parse for a YAML tree.
 func (r Registry) parseTree(file string, root *yaml.Node, version int, exempt func(field string) bool) (*Job, error) {
 	j, zeros, err := r.read(file, root, version, exempt, false)
 	if err != nil || !zeros {
 		return j, err
 	}
-	released, _, err := r.read(file, root, numerics.Released, exempt, true)
-	if err != nil {
-		return j, nil // no run has begun with it
-	}
-	if numerics.Of(j.Numerics) == numerics.Released {
-		return released, nil
-	}
-	decimal := j.Maths
-	j.source.decimal, j.source.octal = &decimal, &released.Maths
-	return j, nil
+	return r.withOctal(j, root, exempt), nil
 }
 
-// read decodes and checks a job. octal is that of [decoder]; zeros reports whether it makes a difference.
+// read decodes and validates a job. For octal and zeros, see [decoder].
 func (r Registry) read(file string, root *yaml.Node, version int, exempt func(field string) bool, octal bool) (j *Job, zeros bool, err error) {
 	d := &decoder{source: source{file: file, lines: map[string]int{"": root.Line}}, reg: r, octal: octal}
 	j = r.Default()
 	j.Numerics = version
 	if search := d.search(root); search != nil {
-		d.fail(search.Line, SearchSection, "this is a search file, not a job (want: dlnode tune %s)", file)
+		d.fail(search.Line, SearchSection, "this is a search file, not a job; run it with dlnode tune %s", file)
 	} else {
 		d.fields("", root, reflect.ValueOf(j).Elem())
 		d.setRate(j)
 		d.setBalanced(j)
-		d.settle(j, exempt)
+		d.validate(j, exempt)
 	}
 	j.source = d.source
 	if err := d.errs.sorted(); err != nil {
@@ -118,9 +106,9 @@ func (r Registry) read(file string, root *yaml.Node, version int, exempt func(fi
 	return j, d.zeros, nil
 }
 
-// settle completes the job, checks it, and adds the lines to the errors. Fields that
-// could not be decoded have their defaults and are not checked.
-func (d *decoder) settle(j *Job, exempt func(field string) bool) {
+// validate fills in dependent defaults, validates the job and adds line numbers to the errors. Fields that could not be
+// decoded are skipped.
+func (d *decoder) validate(j *Job, exempt func(field string) bool) {
 	broken := d.errs
 	if _, given := d.lines["batch.microbatch"]; !given && j.Batch.Global > 0 {
 		j.Batch.Microbatch = j.Sync.microbatch(j.Batch.Global, min(j.Batch.Microbatch, j.Batch.Global))

@@ -7,9 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/optim"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/dlnode/dlnode/optim"
 )
 
 const small = `name: small
@@ -91,7 +92,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"a table", "size,price\n1,2\n",
-			"job.yaml:1: this is no job file, which has fields such as data and model (dlnode init writes one for a table or a folder)",
+			"job.yaml:1: not a job file: expected fields such as data and model (dlnode init writes a job for a table or a folder)",
 		},
 		{
 			"a list", "- a\n",
@@ -102,8 +103,8 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 			"job.yaml:11: a second document starts here (want one job in a file)",
 		},
 		{
-			"not YAML", small + "batch: {global: 1\n",
-			"job.yaml:10: not YAML: did not find expected ',' or '}'",
+			"invalid YAML", small + "batch: {global: 1\n",
+			"job.yaml:10: invalid YAML: did not find expected ',' or '}'",
 		},
 		{
 			"unknown field", with("epoch: 3\n"),
@@ -122,12 +123,12 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 			"job.yaml:10: loss: given twice (first in line 8)",
 		},
 		{
-			"no blank after a colon", with("epochs:3\n"),
-			"job.yaml:10: not YAML: could not find expected ':' and a blank after it, as in epochs: 5",
+			"no space after a colon", with("epochs:3\n"),
+			"job.yaml:10: invalid YAML: could not find expected ':' followed by a space, as in epochs: 5",
 		},
 		{
-			"no blank after a colon in braces", with("batch: {global:8}\n"),
-			"job.yaml:10: batch: global:8 lacks a blank after the colon",
+			"no space after a colon in braces", with("batch: {global:8}\n"),
+			"job.yaml:10: batch: global:8 is missing a space after the colon",
 		},
 		{
 			"two learning rates", with("lr: 0.1\nlearning_rate: 0.2\n"),
@@ -143,11 +144,11 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"text for number", with("epochs: many\n"),
-			`job.yaml:10: epochs: "many" is a string (want a whole number)`,
+			`job.yaml:10: epochs: "many" is a string (want an integer)`,
 		},
 		{
-			"fraction for whole number", with("epochs: 1.5\n"),
-			"job.yaml:10: epochs: 1.5 is a floating-point number (want a whole number)",
+			"fraction for an integer", with("epochs: 1.5\n"),
+			"job.yaml:10: epochs: 1.5 is a floating-point number (want an integer)",
 		},
 		{
 			"number for text", with("on_nonfinite: 3\n"),
@@ -155,7 +156,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"no value", with("seed:\n"),
-			"job.yaml:10: seed: no value (want a whole number)",
+			"job.yaml:10: seed: no value (want an integer)",
 		},
 		{
 			"negative seed", with("seed: -1\n"),
@@ -187,7 +188,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"no complaint follows from another", with("batch: {global: x, microbatch: 200}\n"),
-			`job.yaml:10: batch.global: "x" is a string (want a whole number)`,
+			`job.yaml:10: batch.global: "x" is a string (want an integer)`,
 		},
 		{
 			"global 0", with("batch: {global: 0}\n"),
@@ -246,7 +247,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"ill-typed field of a layer", strings.Replace(small, "128", "[128]", 1),
-			"job.yaml:5: model[1].dense.units: a list (want a whole number)",
+			"job.yaml:5: model[1].dense.units: a list (want an integer)",
 		},
 		{
 			"bad value in the words of a layer", strings.Replace(small, "units: 128", "units: 0", 1),
@@ -282,7 +283,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"number as a section", with("optimizer: 3\n"),
-			"job.yaml:10: optimizer: 3 is a whole number (want an optimizer: adam or sgd)",
+			"job.yaml:10: optimizer: 3 is an integer (want an optimizer: adam or sgd)",
 		},
 		{
 			"missing field of a section", strings.Replace(small, "data: mnist", "data: files", 1),
@@ -298,7 +299,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"everything missing", "seed: 2\n",
-			"job.yaml:1: data: missing (want a data set: mnist or files)\n" +
+			"job.yaml:1: data: missing (want a dataset: mnist or files)\n" +
 				"job.yaml:1: model: missing (want a list of dense, dropout or flatten)\n" +
 				"job.yaml:1: loss: missing (want sparse_categorical_crossentropy or mean_squared_error)",
 		},
@@ -333,7 +334,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		{
 			"several, by line", "epoch: 1\ndata: minst\nmodel: [flaten]\nloss: 3\nbatch: {global: 0}\n",
 			"job.yaml:1: epoch: unknown field (want name, seed, data, augment, model, weights, trainable_from, lora, loss, label_smoothing, class_weight, balance_classes, metrics, outputs, optimizer, clip_norm, batch, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint or min_nodes; did you mean epochs?)\n" +
-				"job.yaml:2: data: \"minst\" is not a data set (want mnist or files; did you mean mnist?)\n" +
+				"job.yaml:2: data: \"minst\" is not a dataset (want mnist or files; did you mean mnist?)\n" +
 				"job.yaml:3: model[0]: \"flaten\" is not a layer (want dense, dropout or flatten; did you mean flatten?)\n" +
 				"job.yaml:4: loss: \"3\" is not allowed (want sparse_categorical_crossentropy or mean_squared_error)\n" +
 				"job.yaml:5: batch.global: 0 is not allowed (want 1 to 1048576)",

@@ -8,20 +8,20 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Jobs come from web pages, text processors and chats, too. The functions here turn what these add into YAML. All lines keep
-// their numbers.
+// Jobs are also pasted from web pages, word processors and chats. These functions remove the formatting that those add,
+// preserving line numbers.
 
 const (
-	wide    = `\x{a0}\x{2007}\x{202f}\x{3000}` // blanks of web pages and of East Asian keyboards
+	wide    = `\x{a0}\x{2007}\x{202f}\x{3000}` // non-breaking and ideographic spaces
 	bullets = "–—−•·‣◦▪*"                      // before the items of a list
 )
 
 var (
-	// fence matches a line around a text in Markdown: ```yaml, or ``` and the name of a file.
+	// fence matches a Markdown code fence, such as ```yaml.
 	fence = regexp.MustCompile("^[ \t]*(```|~~~)")
 	// jobField matches the beginning of a field that every job has.
 	jobField = regexp.MustCompile(`(?m)^[ \t` + wide + `]*(data|model|loss|outputs)[ \t]*:`)
-	// wideSpaces are blanks where YAML has a blank or a tab.
+	// wideSpaces matches whitespace, including wide spaces, where YAML expects a space or a tab.
 	wideSpaces = regexp.MustCompile(`(?m)(^|[:,\[{\-])[ \t` + wide + `]+`)
 	// bullet matches a line of a list up to its text.
 	bullet = regexp.MustCompile(`(?m)^([ \t` + wide + `]*)[` + bullets + `]([ \t` + wide + `])`)
@@ -31,7 +31,7 @@ var (
 	oddStart = regexp.MustCompile(`^([` + bullets + `][ ` + wide + `]|[“”„‘’‚])`)
 )
 
-// typographic reports whether a value below n begins with a bullet or a curly quote, and has no quotes of YAML.
+// typographic reports whether an unquoted value under n starts with a bullet or a curly quote.
 func typographic(n *yaml.Node) bool {
 	if n.Kind == yaml.ScalarNode {
 		return n.Style == 0 && oddStart.MatchString(n.Value)
@@ -44,8 +44,8 @@ func typographic(n *yaml.Node) bool {
 	return false
 }
 
-// withoutChat empties all lines but those of the job, if there are fences of Markdown.
-func withoutChat(data []byte) []byte {
+// withoutMarkdown clears all lines outside the Markdown code block that contains the job, if there is one.
+func withoutMarkdown(data []byte) []byte {
 	lines := bytes.Split(data, []byte("\n"))
 	begin := 0
 	for i := 0; i <= len(lines); i++ {
@@ -60,7 +60,7 @@ func withoutChat(data []byte) []byte {
 	return data
 }
 
-// withoutTypography replaces special blanks, tabs at the beginning of a line, bullets and curly quotes.
+// withoutTypography replaces wide spaces, indenting tabs, bullets and curly quotes.
 func withoutTypography(data []byte) []byte {
 	data = bullet.ReplaceAll(data, []byte("$1-$2"))
 	data = curlyQuotes.ReplaceAllFunc(data, func(quoted []byte) []byte {
@@ -68,9 +68,9 @@ func withoutTypography(data []byte) []byte {
 		text := strings.ReplaceAll(string(m[2])+string(m[3]), "'", "''")
 		return []byte(string(m[1]) + "'" + text + "'")
 	})
-	return wideSpaces.ReplaceAllFunc(data, func(blanks []byte) []byte {
+	return wideSpaces.ReplaceAllFunc(data, func(spaces []byte) []byte {
 		var out []byte
-		for _, r := range string(blanks) {
+		for _, r := range string(spaces) {
 			switch r {
 			case '\t':
 				out = append(out, "        "...)

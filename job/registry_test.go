@@ -96,7 +96,7 @@ func testRegistry() Registry {
 		Optimizers: family("optimizer", []string{"adam", "sgd"}, func(kind string) Section {
 			return map[string]Section{"adam": &adam_{optim.Constant(0.001), 0.9}, "sgd": &sgd_{}}[kind]
 		}),
-		Datasets: family("data set", []string{"mnist", "files"}, func(kind string) Section {
+		Datasets: family("dataset", []string{"mnist", "files"}, func(kind string) Section {
 			return map[string]Section{"mnist": &mnist_{}, "files": &files_{Classes: 10}}[kind]
 		}),
 		Losses:  []string{"sparse_categorical_crossentropy", "mean_squared_error"},

@@ -7,19 +7,18 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-// The fields that only decide when a run ends are the number of epochs and the patience of early
-// stopping. Until the first of two runs ends that differ in nothing else, they go through the same
-// states. That is not so for epochs if the learning rate follows the length of the run.
+// Two fields only determine when a run ends: the number of epochs and the early stopping patience. Two runs that differ in
+// nothing else go through the same states until the shorter one ends. The exception is a learning rate schedule that
+// depends on the number of epochs.
 
-// ending has these fields of a canonical form.
+// ending holds these fields of a canonical form.
 type ending struct {
 	Epochs        int
 	EarlyStopping *struct{ Patience int } `json:"early_stopping"`
 	Optimizer     map[string]map[string]json.RawMessage
 }
 
-// fixed reports whether the number of epochs changes the states before the end: the optimizer has a learning rate that follows
-// the run.
+// fixed reports whether the number of epochs affects earlier states, because the learning rate schedule depends on it.
 func (e ending) fixed() bool {
 	for _, fields := range e.Optimizer {
 		for _, value := range fields {
@@ -32,7 +31,8 @@ func (e ending) fixed() bool {
 	return false
 }
 
-// EndingAs returns the job with the end of another one, whose canonical form is given.
+// EndingAs returns m with the number of epochs and the early stopping patience of another job, given in canonical form. The
+// number of epochs is left unchanged if that job's learning rate schedule depends on it.
 func (m Maths) EndingAs(canonical []byte) Maths {
 	var end ending
 	if json.Unmarshal(canonical, &end) != nil {
@@ -49,7 +49,7 @@ func (m Maths) EndingAs(canonical []byte) Maths {
 	return m
 }
 
-// DiffersInEnd reports whether two canonical forms differ, but only in when a run ends.
+// DiffersInEnd reports whether two canonical forms differ, and only in when the run ends.
 func DiffersInEnd(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return false
@@ -59,7 +59,7 @@ func DiffersInEnd(a, b []byte) bool {
 	return errA == nil && errB == nil && same(x, y)
 }
 
-// endless decodes a canonical form without the fields that only decide when a run ends.
+// endless decodes a canonical form without the fields that only determine when a run ends.
 func endless(canonical []byte) (any, error) {
 	var end ending
 	if err := json.Unmarshal(canonical, &end); err != nil {

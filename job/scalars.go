@@ -5,66 +5,9 @@ import (
 	"math"
 	"reflect"
 	"strconv"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/dlnode/dlnode/dataset/augment"
 )
-
-// pair decodes a list of two numbers, or one number that stands for both.
-func (d *decoder) pair(path string, n *yaml.Node, v reflect.Value) {
-	d.both(path, n, v, "two whole numbers such as [3, 3], or one for both", d.scalar)
-}
-
-// maybePair decodes a pair that may be none.
-func (d *decoder) maybePair(path string, n *yaml.Node, v reflect.Value) {
-	if v.SetZero(); n.ShortTag() == "!!null" || strings.EqualFold(n.Value, "none") {
-		return
-	}
-	p := reflect.New(pairType)
-	before := len(d.errs)
-	if d.pair(path, n, p.Elem()); len(d.errs) == before {
-		v.Set(p)
-	}
-}
-
-// both decodes a list of two items, or a scalar that stands for both.
-func (d *decoder) both(path string, n *yaml.Node, v reflect.Value, wanted string, decode func(string, *yaml.Node, reflect.Value)) {
-	items := n.Content
-	if n.Kind == yaml.ScalarNode {
-		items = []*yaml.Node{n, n}
-	}
-	if n.Kind == yaml.MappingNode || len(items) != 2 {
-		d.fail(n.Line, path, "%s (want %s)", seen(n), wanted)
-		return
-	}
-	before := len(d.errs)
-	for i, item := range items {
-		if len(d.errs) == before {
-			decode(path, resolve(item), v.Index(i))
-		}
-	}
-}
-
-// bounds decodes [lower, upper], or a number r that stands for [1-r, 1+r].
-func (d *decoder) bounds(path string, n *yaml.Node, v reflect.Value) {
-	if n.Kind == yaml.ScalarNode {
-		r := reflect.New(v.Type().Elem()).Elem()
-		before := len(d.errs)
-		if d.scalar(path, n, r); len(d.errs) == before {
-			v.Set(reflect.ValueOf(augment.Around(r.Float())))
-		}
-		return
-	}
-	if n.Kind != yaml.SequenceNode || len(n.Content) != 2 {
-		d.fail(n.Line, path, "%s (want [lower, upper] such as [0.8, 1.2], or 0.2 for that)", seen(n))
-		return
-	}
-	for i, item := range n.Content {
-		d.scalar(path, resolve(item), v.Index(i))
-	}
-}
 
 // scalar decodes a single value.
 func (d *decoder) scalar(path string, n *yaml.Node, v reflect.Value) {
@@ -98,8 +41,8 @@ func (d *decoder) scalar(path string, n *yaml.Node, v reflect.Value) {
 	v.Set(out.Elem())
 }
 
-// tagFits reports whether a resolved YAML tag may become a Go kind. A string need not be quoted: columns and folders are
-// called 3, 01, true or 2024-05-01.
+// tagFits reports whether a resolved YAML tag can be decoded into a Go kind. Strings need no quotes: columns and folders
+// may be named 3, 01, true or 2024-05-01.
 func tagFits(tag string, k reflect.Kind) bool {
 	switch k {
 	case reflect.String:
@@ -112,7 +55,7 @@ func tagFits(tag string, k reflect.Kind) bool {
 	return tag == "!!int"
 }
 
-// seen describes a node for the beginning of an error.
+// seen describes a node for the start of an error message.
 func seen(n *yaml.Node) string {
 	switch n.ShortTag() {
 	case "!!null":
@@ -120,7 +63,7 @@ func seen(n *yaml.Node) string {
 	case "!!str":
 		return strconv.Quote(n.Value) + " is a string"
 	case "!!int":
-		return n.Value + " is a whole number"
+		return n.Value + " is an integer"
 	case "!!float":
 		return n.Value + " is a floating-point number"
 	case "!!bool":
@@ -136,10 +79,10 @@ func shape(n *yaml.Node) string {
 	case yaml.SequenceNode:
 		return "a list"
 	}
-	return fmt.Sprintf("the single value %q", n.Value)
+	return fmt.Sprintf("the scalar %q", n.Value)
 }
 
-// wantedOf describes the values that a Go type takes.
+// wantedOf describes the values that a Go type accepts.
 func wantedOf(t reflect.Type) string {
 	switch {
 	case t == textsType:
@@ -147,7 +90,7 @@ func wantedOf(t reflect.Type) string {
 	case t == numbersType:
 		return "a number, or a list of numbers"
 	case t.Kind() == reflect.Slice && isSection(t.Elem()):
-		return "a list, one kind each"
+		return "a list of layers"
 	}
 	switch t.Kind() {
 	case reflect.String:
@@ -159,10 +102,10 @@ func wantedOf(t reflect.Type) string {
 	case reflect.Slice:
 		return "a list"
 	}
-	return "a whole number"
+	return "an integer"
 }
 
-// rangeOf describes the whole numbers that a Go type holds.
+// rangeOf describes the range of an integer type.
 func rangeOf(t reflect.Type) string {
 	bits := t.Bits()
 	switch t.Kind() {

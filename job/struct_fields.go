@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// entry is a field of a struct, as a job file has it.
+// entry is a struct field as it appears in a job file.
 type entry struct {
 	name      string
 	omitEmpty bool // Show omits it: tagged omitempty or omitempty=VALUE, and zero or VALUE
-	free      bool // the result does not depend on it: tagged json:"-"
+	free      bool // it does not affect the result: tagged json:"-"
 	unchanged bool // Canonical omits it: tagged later or later=VALUE, and zero or VALUE
 	value     reflect.Value
 }
@@ -25,16 +25,16 @@ func fieldsOf(v reflect.Value) []entry {
 		case opts == "inline":
 			out = append(out, fieldsOf(v.Field(i))...)
 		case name != "" && name != "-":
-			out = append(out, entry{name: name, omitEmpty: usual(opts, "omitempty", v.Field(i)), free: tag.Get("json") == "-",
-				unchanged: usual(opts, "later", v.Field(i)), value: v.Field(i)})
+			out = append(out, entry{name: name, omitEmpty: hasDefault(opts, "omitempty", v.Field(i)), free: tag.Get("json") == "-",
+				unchanged: hasDefault(opts, "later", v.Field(i)), value: v.Field(i)})
 		}
 	}
 	return out
 }
 
-// usual reports whether a tag has an option, alone and v is zero, or with =VALUE and v is that. A tag may have an option
-// in both forms.
-func usual(opts, option string, v reflect.Value) bool {
+// hasDefault reports whether opts contains option and v is zero, or option=VALUE and v equals VALUE. A tag may contain
+// both forms.
+func hasDefault(opts, option string, v reflect.Value) bool {
 	for opt := range strings.SplitSeq(opts, ",") {
 		name, value, given := strings.Cut(opt, "=")
 		if name == option && (!given && v.IsZero() || given && fmt.Sprint(v.Interface()) == value) {

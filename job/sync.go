@@ -5,14 +5,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Sync divides each batch among a fixed number of virtual workers, which quantize their results to four bits before these are
-// summed. Nodes compute whichever virtual workers are dealt to them, so the result depends on these fields, and not on the nodes.
+// Sync splits each batch among a fixed number of virtual workers, whose results are quantized to 4 bits before they are
+// summed. Any node can compute any virtual worker, so the result depends on these fields but not on the number of nodes.
 type Sync struct {
-	// The number of virtual workers, which must divide the number of microbatches of a step. At most so many nodes have work, and
-	// they work best if their number divides it.
+	// The number of virtual workers, which must divide the number of microbatches in a step. At most this many nodes have
+	// work, and the load is even if the number of nodes divides it.
 	VirtualWorkers int `yaml:"virtual_workers"`
-	// The largest number of steps that a virtual worker takes on its own before the changes of the weights are averaged, 1 to
-	// 1000. With 1, gradients are averaged in every step. More than 1 needs the optimizer adam or adamw, whose beta_1 is then
+	// The maximum number of local steps that a virtual worker takes before the weight updates are averaged, 1 to 1000.
+	// With 1, gradients are averaged in every step. More than 1 requires the optimizer adam or adamw, whose beta_1 is then
 	// replaced by the momentum of the outer step.
 	LocalSteps int `yaml:"local_steps"`
 }
@@ -25,8 +25,8 @@ const syncSince = 4
 
 func (s *Sync) setDefaults() { s.LocalSteps = 1 }
 
-// Units returns the number of units of work that a full step has, and so the largest number of nodes that can have work: its
-// virtual workers with Sync, else its microbatches.
+// Units returns the number of work units in a full step, which is the maximum number of nodes that can have work: the
+// virtual workers if Sync is set, otherwise the microbatches.
 func (m *Maths) Units() int {
 	if m.Sync != nil {
 		return m.Sync.VirtualWorkers
@@ -34,8 +34,8 @@ func (m *Maths) Units() int {
 	return m.Batch.Microbatches()
 }
 
-// microbatch returns the default size of a microbatch: the largest up to most that divides a virtual worker's share of a global
-// batch. It is most if s is nil, or the shares are not equal.
+// microbatch returns the default microbatch size: the largest divisor of a virtual worker's share of the global batch that
+// does not exceed most. It returns most if s is nil or the shares are unequal.
 func (s *Sync) microbatch(global, most int) int {
 	if s == nil || s.VirtualWorkers < 1 || global%s.VirtualWorkers != 0 {
 		return most

@@ -11,12 +11,13 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// People write a job as they know it from Keras: MaxPooling2D, lr, mse, batch: 64, dropout: 0.2. The functions
-// here find out what is meant. They are asked only about what is no name of ours, and the job they make is the same
-// as that of the full form, so it has the same fingerprint.
+// Job files may use synonyms and short forms, most of them from Keras: MaxPooling2D, lr, mse, batch: 64, dropout: 0.2. They
+// are resolved during parsing, and only if there is no exact match. The resulting job is the same as for the canonical
+// spelling, and so is its fingerprint.
 
-// otherFields are other names of fields. The value of some is the path of the field below.
-var otherFields = map[string]string{
+// fieldSynonyms maps synonyms to canonical field names. An entry applies in every section that has the field and no field
+// named like the synonym. docs/reference/job-file.md lists each synonym with its field.
+var fieldSynonyms = map[string]string{
 	"lr":                   "learning_rate",
 	"batch_size":           "batch",
 	"dataset":              "data",
@@ -26,10 +27,19 @@ var otherFields = map[string]string{
 	"reduce_lr_on_plateau": "reduce_on_plateau",
 	"restore_best_weights": "restore_best",
 	"size":                 "global",
+
+	// Standard terms for dataset fields whose canonical names are misleading.
+	"force_categorical": "names",
+	"images":            "pictures",
+	"missing_indicator": "indicator",
+	"shuffle_seed":      "shuffle",
+	"on_error":          "on_broken",
+	"interpolation":     "filter",
+	"vocabulary_size":   "vocabulary",
 }
 
-// otherWords are other names of losses, metrics and functions.
-var otherWords = map[string]string{
+// valueSynonyms maps synonyms to the canonical names of losses, metrics and activations.
+var valueSynonyms = map[string]string{
 	"acc":       "accuracy",
 	"bce":       "binary_crossentropy",
 	"f1":        "f1_score",
@@ -39,22 +49,22 @@ var otherWords = map[string]string{
 	"hard_silu": "hard_swish",
 }
 
-// otherParts are what Keras has in second names of its layers, and ours there: GlobalAvgPool2D, Convolution2D, Concatenate.
-var otherParts = strings.NewReplacer("avg", "average", "pool1d", "pooling1d", "pool2d", "pooling2d", "convolution", "conv", "concatenate", "concat")
+// layerSpellings normalizes Keras' layer aliases, such as GlobalAvgPool2D, Convolution2D and Concatenate.
+var layerSpellings = strings.NewReplacer("avg", "average", "pool1d", "pooling1d", "pool2d", "pooling2d", "convolution", "conv", "concatenate", "concat")
 
-// letters returns a name without what people write in another way: "MaxPooling2D" and "max_pooling2d" have the same.
-func letters(name string) string {
+// fold removes differences in case and separators, so that "MaxPooling2D" and "max_pooling2d" compare equal.
+func fold(name string) string {
 	return strings.ToLower(strings.NewReplacer("_", "", "-", "", " ", "").Replace(name))
 }
 
-// known returns the one of names that is meant by a name, or "".
+// known returns the element of names that name refers to, or "".
 func known(name string, names []string, others map[string]string) string {
 	if slices.Contains(names, name) {
 		return name
 	}
 	for _, try := range []string{name, others[strings.ToLower(name)]} {
 		for _, n := range names {
-			if try != "" && letters(n) == letters(try) {
+			if try != "" && fold(n) == fold(try) {
 				return n
 			}
 		}
@@ -62,15 +72,15 @@ func known(name string, names []string, others map[string]string) string {
 	return ""
 }
 
-// findMeant returns the field that is meant by a name, or nil.
-func findMeant(fields []entry, name string) *entry {
+// findField returns the field with the given name or synonym, or nil.
+func findField(fields []entry, name string) *entry {
 	if f := find(fields, name); f != nil {
 		return f
 	}
-	return find(fields, known(name, names(fields), otherFields))
+	return find(fields, known(name, names(fields), fieldSynonyms))
 }
 
-// word returns the name that the value of a field stands for, or the value itself.
+// word returns the canonical spelling of the value of the field at path.
 func (r Registry) word(path, value string) string {
 	var names []string
 	switch name := path[strings.LastIndexByte(path, '.')+1:]; {
@@ -80,34 +90,34 @@ func (r Registry) word(path, value string) string {
 		names = r.Metrics
 	case name == "monitor", path == SearchSection+".objective":
 		measured, validated := strings.CutPrefix(value, "val_")
-		if meant := known(measured, append([]string{"loss"}, r.Metrics...), otherWords); meant != "" && validated {
-			return "val_" + meant
-		} else if meant != "" {
-			return meant
+		if canonical := known(measured, append([]string{"loss"}, r.Metrics...), valueSynonyms); canonical != "" && validated {
+			return "val_" + canonical
+		} else if canonical != "" {
+			return canonical
 		}
 	case name == "activation", strings.HasSuffix(path, ".activation.kind"):
 		names = nn.Activations()
 	case strings.HasSuffix(name, "_initializer"):
 		names = nn.Initializers()
 	}
-	if meant := known(value, names, otherWords); meant != "" {
-		return meant
+	if canonical := known(value, names, valueSynonyms); canonical != "" {
+		return canonical
 	}
 	return value
 }
 
-// newMeant returns a section of a kind, or of the one that is meant by its name. The name of an activation is that
-// of a layer, too.
-func (f Family) newMeant(kind string) (Section, bool) {
+// newSection returns a section of the given kind, which may be a synonym. The name of an activation yields an activation
+// layer.
+func (f Family) newSection(kind string) (Section, bool) {
 	if s, ok := f.New(kind); ok {
 		return s, true
 	}
-	for _, name := range []string{kind, otherParts.Replace(letters(kind))} {
-		if meant := known(name, f.Kinds(), nil); meant != "" {
-			return f.New(meant)
+	for _, name := range []string{kind, layerSpellings.Replace(fold(kind))} {
+		if canonical := known(name, f.Kinds(), nil); canonical != "" {
+			return f.New(canonical)
 		}
 	}
-	function := known(kind, nn.Activations(), otherWords)
+	function := known(kind, nn.Activations(), valueSynonyms)
 	if s, ok := f.New("activation"); ok && function != "" {
 		if layer, ok := s.(*nn.Activation); ok {
 			layer.Function = function
@@ -117,8 +127,8 @@ func (f Family) newMeant(kind string) (Section, bool) {
 	return nil, false
 }
 
-// typed returns the kind and the fields of a section in the form of other programs, {type: adam, learning_rate: 0.01},
-// or of Keras, {class_name: Adam, config: {learning_rate: 0.01}}. kind is nil if it has another form.
+// typed returns the kind and the fields of a section written as in other frameworks, {type: adam, learning_rate: 0.01},
+// or as in Keras, {class_name: Adam, config: {learning_rate: 0.01}}. kind is nil for any other form.
 func (f Family) typed(entries []pair) (kind, body *yaml.Node) {
 	for _, name := range []string{"type", "kind", "class_name", "name"} {
 		i := slices.IndexFunc(entries, func(p pair) bool { return p.key.Value == name })
@@ -126,7 +136,7 @@ func (f Family) typed(entries []pair) (kind, body *yaml.Node) {
 			continue
 		}
 		kind = resolve(entries[i].value)
-		if _, ok := f.newMeant(kind.Value); !ok {
+		if _, ok := f.newSection(kind.Value); !ok {
 			continue
 		}
 		body = &yaml.Node{Kind: yaml.MappingNode, Line: kind.Line}
@@ -141,8 +151,8 @@ func (f Family) typed(entries []pair) (kind, body *yaml.Node) {
 	return nil, nil
 }
 
-// single returns the field that a single value in place of a map stands for, as in dropout: 0.2 and batch: 64. For a
-// section it is the first one. nil if there is none.
+// single returns the field that is set by a single value in place of a map, as in dropout: 0.2 and batch: 64, or nil. For
+// a section it is the first field.
 func single(v reflect.Value, fields []entry, n *yaml.Node) *entry {
 	if _, ok := v.Addr().Interface().(Section); ok && len(fields) > 0 {
 		return &fields[0]
@@ -165,8 +175,7 @@ func single(v reflect.Value, fields []entry, n *yaml.Node) *entry {
 	return nil
 }
 
-// switched reports whether a value in place of an optional map says that it has its defaults (yes) or that there is
-// none (no).
+// switched reports whether a scalar in place of an optional map enables it with its defaults (yes) or disables it (no).
 func switched(n *yaml.Node) (yes, no bool) {
 	if n.Kind != yaml.ScalarNode {
 		return false, false
@@ -180,20 +189,20 @@ func switched(n *yaml.Node) (yes, no bool) {
 	return false, false
 }
 
-// alongLast reports whether a path is that of a layer that works along the last axis, as it does in Keras with axis: -1.
+// alongLast reports whether path is a layer that operates on the last axis, like its Keras counterpart with axis: -1.
 func alongLast(path string) bool {
 	kind := path[strings.LastIndexByte(path, '.')+1:]
 	return slices.Contains([]string{"batch_normalization", "concat", "layer_normalization", "normalization"}, kind)
 }
 
-// lastAxis accepts an axis if it is the last one. The layer has no field for it.
+// lastAxis accepts axis: -1, for which the layer has no field.
 func (d *decoder) lastAxis(path string, n *yaml.Node) {
 	if n.Value != "-1" {
-		d.fail(n.Line, path, "%s (want -1: the layer works along the last axis alone, so bring yours there with permute)", seen(n))
+		d.fail(n.Line, path, "%s (want -1: the layer only operates on the last axis; use permute to move another axis there)", seen(n))
 	}
 }
 
-// setRate applies a learning rate that is beside the optimizer.
+// setRate applies a top-level learning rate to the optimizer.
 func (d *decoder) setRate(j *Job) {
 	if d.rate == nil || j.Optimizer == nil {
 		return
@@ -208,11 +217,45 @@ func (d *decoder) setRate(j *Job) {
 	d.set(path, d.rate.key, d.rate.value, f)
 }
 
-// setBalanced applies class_weight: balanced, which is another way to write balance_classes: true.
+// setBalanced applies class_weight: balanced, which is equivalent to balance_classes: true.
 func (d *decoder) setBalanced(j *Job) {
 	if d.balanced == nil {
 		return
 	}
 	yes := &yaml.Node{Kind: yaml.ScalarNode, Value: "true", Line: d.balanced.Line}
 	d.set("", d.balanced, yes, find(fieldsOf(reflect.ValueOf(j).Elem()), "balance_classes"))
+}
+
+// Named returns a copy of the job in which synonyms of losses, metrics and monitored quantities, such as mse, are replaced
+// by their canonical names. It returns j itself if there are no synonyms.
+func (j *Job) Named() *Job { return Standard().named(j) }
+
+func (r Registry) named(j *Job) *Job {
+	full := *j
+	full.Loss, full.Metrics = r.word("loss", j.Loss), r.metrics(j.Metrics)
+	full.Outputs = slices.Clone(j.Outputs)
+	for i := range full.Outputs {
+		o := &full.Outputs[i]
+		o.Loss, o.Metrics = r.word("loss", o.Loss), r.metrics(o.Metrics)
+	}
+	if e := j.EarlyStopping; e != nil {
+		named := *e
+		named.Monitor, full.EarlyStopping = r.word("monitor", e.Monitor), &named
+	}
+	if p := j.ReduceOnPlateau; p != nil {
+		named := *p
+		named.Monitor, full.ReduceOnPlateau = r.word("monitor", p.Monitor), &named
+	}
+	if reflect.DeepEqual(&full, j) {
+		return j
+	}
+	return &full
+}
+
+func (r Registry) metrics(names []string) []string {
+	named := slices.Clone(names)
+	for i, name := range named {
+		named[i] = r.word("metrics[", name)
+	}
+	return named
 }

@@ -34,12 +34,12 @@ func TestLayersHaveAllTheirNamesInKeras(t *testing.T) {
 		"UpSampling2D":           "up_sampling2d",
 		"ZeroPadding2D":          "zero_padding2d",
 	} {
-		layer, ok := Standard().Layers.newMeant(name)
+		layer, ok := Standard().Layers.newSection(name)
 		if !ok || layer.Kind() != want {
 			t.Errorf("%s is %v, want %s", name, layer, want)
 		}
 	}
-	if layer, ok := Standard().Layers.newMeant("GlobalAvgPool3D"); ok {
+	if layer, ok := Standard().Layers.newSection("GlobalAvgPool3D"); ok {
 		t.Errorf("GlobalAvgPool3D is %v, want none", layer)
 	}
 }
@@ -77,8 +77,48 @@ func TestTheLastAxisMayBeNamed(t *testing.T) {
 		t.Errorf("with axis: -1 the job is\n%s\nwant\n%s", got, want)
 	}
 	_, err := Parse("job.yaml", layers(": {axis: 1}"))
-	const want = "job.yaml:6: model[2].batch_normalization.axis: 1 is a whole number (want -1: the layer works along the last axis alone, so bring yours there with permute)"
+	const want = "job.yaml:6: model[2].batch_normalization.axis: 1 is an integer (want -1: the layer only operates on the last axis; use permute to move another axis there)"
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("axis: 1 gives %v, want %s", err, want)
+	}
+}
+
+func TestDatasetFieldSynonyms(t *testing.T) {
+	job := func(section string, fields ...string) []byte {
+		return []byte("data: {" + section + strings.Join(fields, ", ") + "}}\nmodel: [flatten, {dense: 1}]\nloss: mse\n")
+	}
+	const csv, folder = "csv: {path: a.csv, target: y, ", "image_folder: {path: photos, "
+	for _, c := range []struct{ section, field, synonym, value string }{
+		{csv, "names", "force_categorical", "[zip]"},
+		{csv, "pictures", "images", "[photo]"},
+		{csv, "indicator", "missing_indicator", "true"},
+		{csv, "shuffle", "shuffle_seed", "7"},
+		{folder, "on_broken", "on_error", "skip"},
+		{folder, "filter", "interpolation", "bicubic"},
+		{"synthetic: {", "vocabulary", "vocabulary_size", "50"},
+	} {
+		field, synonym := c.field+": "+c.value, c.synonym+": "+c.value
+		if diff := Diff(canonicalOf(t, job(c.section, synonym)), canonicalOf(t, job(c.section, field))); diff != nil {
+			t.Errorf("%s differs from %s: %v", c.synonym, c.field, diff)
+		}
+		for _, both := range [][]string{{field, synonym}, {synonym, field}} {
+			if _, err := Parse("job.yaml", job(c.section, both...)); err == nil || !strings.Contains(err.Error(), c.field+": given twice") {
+				t.Errorf("%v: got %v, want a duplicate field error", both, err)
+			}
+		}
+	}
+}
+
+func TestGivenListsTheFieldsOfTheFileByTheirCanonicalNames(t *testing.T) {
+	j, err := Parse("job.yaml", []byte("lr: 0.01\nbatch_size: 64\ndata: mnist\nmodel: [flatten]\nloss: mse\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "optimizer.adam.learning_rate batch batch.global data data.mnist model model[0] model[0].flatten loss"
+	if got := strings.Join(j.Given(), " "); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if got := Default().Given(); got != nil {
+		t.Errorf("a job built in Go has %v", got)
 	}
 }

@@ -8,25 +8,25 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
-// A search file is a job file in which values are ranges (package tune). The functions here let it be read by the rules of
-// job files: the same leniency, the same errors, and the lines of the file that the user wrote.
+// A search file (package tune) is a job file in which some values are ranges. These functions parse it by the rules for job
+// files, with the same synonyms, errors and line numbers.
 
-// SearchSection is the section by which a search file is known.
+// SearchSection is the name of the section that identifies a search file.
 const SearchSection = "tune"
 
-// Tree returns the map of the fields of a file, as [Parse] reads it. The error is an [Errors].
+// Tree parses a file into its top-level YAML map, as [Parse] does. The error is an [Errors].
 func Tree(file string, data []byte) (*yaml.Node, error) {
 	d := &decoder{source: source{file: file, lines: map[string]int{"": 1}}}
 	root := d.document(data)
 	return root, d.errs.sorted()
 }
 
-// ParseTree is [Parse] for a tree, whose nodes have the lines of the file.
+// ParseTree is like [Parse] for a YAML tree. Errors have the line numbers of its nodes.
 func ParseTree(file string, root *yaml.Node) (*Job, error) {
 	return Standard().parseTree(file, root, numerics.Newest, func(string) bool { return false })
 }
 
-// DecodeTree reads the section at a path into the struct that v points to, which has yaml tags and holds the defaults.
+// DecodeTree decodes the section at path into the struct that v points to, which has yaml tags and holds the defaults.
 // The error is an [Errors].
 func DecodeTree(file, path string, section *yaml.Node, v any) error {
 	d := &decoder{source: source{file: file, lines: map[string]int{"": 1, path: section.Line}}, reg: Standard()}
@@ -34,10 +34,10 @@ func DecodeTree(file, path string, section *yaml.Node, v any) error {
 	return d.errs.sorted()
 }
 
-// Entry is a field of a map, and its value.
+// Entry is a key and a value of a YAML map.
 type Entry struct{ Key, Value *yaml.Node }
 
-// Entries returns the fields of the map at a path, and those that it merges (<<) and doesn't override.
+// Entries returns the entries of the map at path, including merged ones (<<) that it does not override.
 func Entries(file, path string, n *yaml.Node) ([]Entry, Errors) {
 	d := &decoder{source: source{file: file}}
 	var all []Entry

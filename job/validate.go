@@ -14,29 +14,28 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// FieldError is what is wrong with one field of a section. [Section.Validate]
-// returns such errors, several joined by errors.Join.
+// FieldError describes an invalid field of a section. [Section.Validate] returns one, or several joined by errors.Join.
 type FieldError = field.Error
 
-// Validate checks a job made in Go against the parts that this program knows.
-// The error is an [Errors] without file and lines. Parse has done it already.
+// Validate checks a job built in Go against the [Standard] registry. The error is an [Errors] without file names and line
+// numbers. Jobs returned by Parse are already validated.
 func (j *Job) Validate() error { return Standard().Validate(j) }
 
-// Validate checks a job against the registry's parts.
+// Validate checks a job against the registry.
 func (r Registry) Validate(j *Job) error {
 	c := &checker{reg: r, skip: func(string) bool { return false }}
 	c.job(r.named(j))
 	return c.errs.sorted()
 }
 
-// checker checks the values of a job whose types are right.
+// checker validates the values of a decoded job.
 type checker struct {
 	reg  Registry
-	skip func(path string) bool // whether a field has an error already, or needs no check
+	skip func(path string) bool // whether a field already has an error or is exempt
 	errs Errors
 }
 
-// check records what is wrong with fields of the section at path.
+// check records errors in the fields of the section at path.
 func (c *checker) check(path string, errs ...error) {
 	for _, err := range field.List(errors.Join(errs...)) {
 		if e, ok := err.(*field.Error); ok {
@@ -47,7 +46,7 @@ func (c *checker) check(path string, errs ...error) {
 	}
 }
 
-// add records a problem, unless the field has one already.
+// add records an error, unless the field already has one.
 func (c *checker) add(path, problem string, cause error) {
 	if !c.skip(path) {
 		c.errs = append(c.errs, &Error{Field: path, Problem: problem, Cause: cause})
@@ -58,7 +57,7 @@ var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 // job checks everything, in the order of the fields.
 func (c *checker) job(j *Job) {
-	c.check("", field.Check(plainName.MatchString(j.Name), "name", j.Name, "1 to 64 letters, digits, '.', '_' or '-', a letter or digit first"))
+	c.check("", field.Check(plainName.MatchString(j.Name), "name", j.Name, "1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit"))
 	c.section("data", j.Data, c.reg.Datasets)
 	if j.Augment != nil {
 		c.check("augment", j.Augment.Validate())
@@ -74,7 +73,7 @@ func (c *checker) job(j *Job) {
 	}
 	if j.Lora != nil {
 		c.check("lora", j.Lora.Validate())
-		c.check("", field.Check(j.TrainableFrom == "", "trainable_from", j.TrainableFrom, "lora.trainable beside lora"))
+		c.check("", field.Check(j.TrainableFrom == "", "trainable_from", j.TrainableFrom, "lora.trainable instead when lora is set"))
 	}
 	c.objective(j)
 	c.section("optimizer", j.Optimizer, c.reg.Optimizers)
@@ -96,31 +95,27 @@ func (c *checker) objective(j *Job) {
 		c.outputs(j)
 		return
 	}
-	if j.Loss == "" {
-		c.check("", field.Missing("loss", "%s", field.Either(c.reg.Losses)))
-	} else {
-		c.check("", field.OneOf("loss", j.Loss, c.reg.Losses...))
-	}
-	c.labels("", j.Loss, j.LabelSmoothing, j.ClassWeight)
-	c.check("", field.Check(!j.BalanceClasses || len(j.ClassWeight) == 0, "balance_classes", true, "false beside class_weight"))
-	c.metrics("", j.Metrics)
+	c.output("", &Output{Loss: j.Loss, Metrics: j.Metrics, LabelSmoothing: j.LabelSmoothing, ClassWeight: j.ClassWeight})
+	c.check("", field.Check(!j.BalanceClasses || len(j.ClassWeight) == 0, "balance_classes", true, "false when class_weight is set"))
 }
 
-// labels checks how a loss takes its labels.
-func (c *checker) labels(section, loss string, smoothing float64, weights []float64) {
-	c.check(section, field.Check(smoothing == 0 || smoothing > 0 && smoothing < 1 && strings.HasSuffix(loss, "crossentropy"),
-		"label_smoothing", smoothing, "0, or with a cross-entropy a share below 1"))
-	for i, w := range weights {
+// output checks the loss, the loss options and the metrics of one output.
+func (c *checker) output(section string, o *Output) {
+	if o.Loss == "" {
+		c.check(section, field.Missing("loss", "%s", field.Either(c.reg.Losses)))
+	} else {
+		c.check(section, field.OneOf("loss", o.Loss, c.reg.Losses...))
+	}
+	s := o.LabelSmoothing
+	c.check(section, field.Check(s == 0 || s > 0 && s < 1 && strings.HasSuffix(o.Loss, "crossentropy"),
+		"label_smoothing", s, "0, or a fraction below 1 with a cross-entropy loss"))
+	for i, w := range o.ClassWeight {
 		c.check(section, field.Check(w >= 0 && w <= math.MaxFloat32, fmt.Sprintf("class_weight[%d]", i), w, "a number of at least 0"))
 	}
-}
-
-// metrics checks the list of metrics in a section.
-func (c *checker) metrics(section string, all []string) {
-	for i, m := range all {
+	for i, m := range o.Metrics {
 		path := fmt.Sprintf("metrics[%d]", i)
 		c.check(section, field.OneOf(path, m, c.reg.Metrics...),
-			field.Check(!slices.Contains(all[:i], m), path, m, "each metric once"))
+			field.Check(!slices.Contains(o.Metrics[:i], m), path, m, "each metric once"))
 	}
 }
 
@@ -133,10 +128,10 @@ func (c *checker) batch(b Batch) {
 	c.check("batch", field.Check(b.Microbatch >= 1 && b.Microbatch <= b.Global, "microbatch", b.Microbatch, "1 to batch.global = %d", b.Global))
 }
 
-// monitors checks validation, and what monitors it.
+// monitors checks the validation split, early stopping and reduce_on_plateau.
 func (c *checker) monitors(j *Job) {
 	if v := j.Validation; v != nil {
-		c.check("validation", field.Check(v.Split > 0 && v.Split < 1, "split", v.Split, "a fraction above 0 and below 1; for none write validation: none"))
+		c.check("validation", field.Check(v.Split > 0 && v.Split < 1, "split", v.Split, "a fraction above 0 and below 1; validation: none disables validation"))
 	}
 	if r := j.ReduceOnPlateau; r != nil {
 		c.check("reduce_on_plateau",
@@ -157,7 +152,7 @@ func (c *checker) monitors(j *Job) {
 	}
 }
 
-// monitor checks that a monitored number is computed after each epoch.
+// monitor checks that the monitored metric is computed after each epoch.
 func (c *checker) monitor(j *Job, name string) error {
 	if c.skip("metrics") || c.skip("outputs") || c.skip("validation") {
 		return nil
@@ -168,7 +163,7 @@ func (c *checker) monitor(j *Job, name string) error {
 		validation = append(validation, "val_"+m)
 	}
 	allowed := training
-	if j.Validation != nil || dataset.MayHoldOut(j.Data) { // the task is refused if the data turn out to have none
+	if j.Validation != nil || dataset.MayHoldOut(j.Data) { // the task is rejected later if the dataset has no validation set
 		allowed = append(validation, training...)
 	}
 	metric, needs := strings.TrimPrefix(name, "val_"), ""
@@ -193,7 +188,7 @@ func (c *checker) running(r *Running) {
 	c.check("", field.AtLeast("min_nodes", r.MinNodes, 1))
 }
 
-// section checks a section by its own Validate, and the layers inside a layer.
+// section validates a section and its nested layers.
 func (c *checker) section(path string, s Section, f Family) {
 	if s == nil {
 		c.check("", field.Missing(path, "%s", f.wanted()))
@@ -215,8 +210,7 @@ func (c *checker) section(path string, s Section, f Family) {
 	}
 }
 
-// inside checks the layers of a layer: a list of them, or the one under a field
-// that is not a list.
+// inside validates nested layers: a list, or the single layer in a field named layer.
 func (c *checker) inside(path string, layers []nn.LayerSpec) {
 	for i, l := range layers {
 		at := fmt.Sprintf("%s[%d]", path, i)
@@ -227,8 +221,8 @@ func (c *checker) inside(path string, layers []nn.LayerSpec) {
 	}
 }
 
-// fromText splits the text of an error that is not a FieldError into the field that it
-// begins with, as in "units: too small", and the problem. The field is "" if there is none.
+// fromText splits the message of a plain error, such as "units: too small", into the field name and the problem. The name
+// is "" if the message does not start with a field of s.
 func fromText(s Section, text string) (name, problem string) {
 	name, problem, _ = strings.Cut(text, ": ")
 	if top, _, _ := strings.Cut(name, "."); find(fieldsOf(indirect(s)), top) != nil {

@@ -76,8 +76,8 @@ func TestAJobHasOneFingerprintInAllItsForms(t *testing.T) {
 		"tab after a colon":             {"epochs: 10", "epochs:\t10\t# ten"},
 		"tabs in a list":                {"[mean_absolute_error]", "[\n\tmean_absolute_error\n\t]"},
 		"tabs that indent":              {"batch: {global: 64}", "batch:\n\tglobal: 64"},
-		"a blank of a web page":         {"epochs: 10", "epochs:\u00a010"},
-		"a blank line with a tab":       {"epochs: 10", "\t\nepochs: 10"},
+		"a non-breaking space":          {"epochs: 10", "epochs:\u00a010"},
+		"an empty line with a tab":      {"epochs: 10", "\t\nepochs: 10"},
 		"trailing comma":                {"global: 64}", "global: 64,}"},
 		"merge of a merge":              {"batch: {global: 64}", "x-a: &a {global: 64}\nx-b: &b {<<: *a}\nbatch: {<<: *b}"},
 		"a merged name that is overset": {"{learning_rate: 0.002}", "{<<: {learning_rate: 1}, lr: 0.002}"},
@@ -120,7 +120,7 @@ func utf16Of(text string) []byte {
 	return out
 }
 
-func TestWhatIsMeantTwiceIsAnError(t *testing.T) {
+func TestDuplicateAndRecursiveFieldsAreErrors(t *testing.T) {
 	for name, c := range map[string][2]string{
 		"a field under two names":   {"epochs: 10", "batch_size: 3\nepochs: 10"},
 		"two learning rates":        {"epochs: 10", "lr: 3\nepochs: 10"},

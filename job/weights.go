@@ -13,36 +13,34 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Weights says which weights the model starts from. Each layer takes those that the file has under its name. What it
-// takes is part of the run's fingerprint, but the file itself is not: once the run has begun, it is no longer needed.
+// Weights initializes the model from pretrained weights. Each layer loads the tensors stored under its name. The loaded
+// values are part of the run fingerprint, but the file is not, and it is no longer needed once the run has started.
 type Weights struct {
-	// The file: safetensors, .npz or .npy of NumPy, a state dictionary of PyTorch, ONNX; or the run directory of
-	// another run.
+	// A weights file (safetensors, NumPy .npz or .npy, a PyTorch state dict, or ONNX), or the directory of another run.
 	From string `yaml:"from" json:"-"`
-	// The SHA-256 that the file has to have.
+	// The expected SHA-256 of the file.
 	SHA256 string `yaml:"sha256,omitempty" json:"-"`
-	// The layers that take weights, such as [conv1, block*]. By default all that the file has.
+	// The layers to load, such as [conv1, block*]. By default all layers found in the file.
 	Layers []string `yaml:"layers,omitempty"`
-	// Other names for layers of the file, each with the name in the model. A * stands for any text, which the one on the
-	// other side repeats.
+	// Maps layer names in the file to layer names in the model. A * matches any text, which replaces the * in the new name.
 	Rename Renames `yaml:"rename,omitempty"`
-	// Whether a layer whose shapes differ from those of the file starts anew, such as the last one for other classes.
-	// Otherwise it is an error.
+	// Whether a layer whose shapes do not match the file is randomly initialized, such as a classifier head with a
+	// different number of classes. Otherwise a mismatch is an error.
 	SkipMismatch bool `yaml:"skip_mismatch"`
 }
 
-// Renames are other names, sorted by the first one.
+// Renames is a list of renamings, sorted by From.
 type Renames []Rename
 
-// Rename gives a layer or a tensor of a file the name of one in the model.
+// Rename maps the name of a layer or tensor in a weights file to its name in the model.
 type Rename struct{ From, To string }
 
 func (w *Weights) validate() error {
 	digest, err := hex.DecodeString(w.SHA256)
 	return errors.Join(
-		field.Check(w.From != "", "from", w.From, "a file with weights, or a run directory"),
+		field.Check(w.From != "", "from", w.From, "a weights file or a run directory"),
 		field.Check(w.SHA256 == "" || err == nil && len(digest) == 32, "sha256", w.SHA256, "64 hexadecimal digits, as sha256sum prints them"),
-		field.Check(!slices.Contains(w.Layers, ""), "layers", w.Layers, "names of layers"),
+		field.Check(!slices.Contains(w.Layers, ""), "layers", w.Layers, "layer names"),
 		w.Rename.validate(),
 	)
 }
@@ -55,8 +53,6 @@ func (r Renames) validate() error {
 	}
 	return nil
 }
-
-var renamesType = reflect.TypeFor[Renames]()
 
 // renames decodes a map of names.
 func (d *decoder) renames(path string, n *yaml.Node, v reflect.Value) {

@@ -27,9 +27,8 @@ func (d *decoder) document(data []byte) *yaml.Node {
 	if failed == nil && !typographic(root) {
 		return root
 	}
-	// What browsers, editors and chats add is no YAML. Most people don't see it, so it is only removed if the
-	// file can't be read with it.
-	if mended := withoutTypography(withoutChat(data)); !bytes.Equal(mended, data) {
+	// Formatting added by browsers, editors and chats is removed only if the file cannot be parsed as it is.
+	if mended := withoutTypography(withoutMarkdown(data)); !bytes.Equal(mended, data) {
 		if root, again := d.root(mended); again == nil {
 			return root
 		} else if failed != nil {
@@ -40,7 +39,7 @@ func (d *decoder) document(data []byte) *yaml.Node {
 	return root
 }
 
-// root returns the map of a document, or what is wrong with it.
+// root parses a document and returns its top-level map.
 func (d *decoder) root(data []byte) (*yaml.Node, Errors) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var doc, second yaml.Node
@@ -54,13 +53,13 @@ func (d *decoder) root(data []byte) (*yaml.Node, Errors) {
 	top := doc.Content[0]
 	d.lines[""] = top.Line
 	if top.Kind == yaml.ScalarNode { // such as a table
-		return nil, d.problem(top.Line, "this is no job file, which has fields such as data and model (dlnode init writes one for a table or a folder)")
+		return nil, d.problem(top.Line, "not a job file: expected fields such as data and model (dlnode init writes a job for a table or a folder)")
 	}
 	if top.Kind != yaml.MappingNode {
 		return nil, d.problem(top.Line, seen(top)+" (want a map of "+field.Either(topLevel())+")")
 	}
 	switch err := dec.Decode(&second); {
-	case err == nil && second.Content[0].ShortTag() != "!!null": // a closing --- has an empty one below it
+	case err == nil && second.Content[0].ShortTag() != "!!null": // a trailing --- starts an empty document
 		return nil, d.problem(second.Content[0].Line, "a second document starts here (want one job in a file)")
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, d.syntax(err)
@@ -74,17 +73,17 @@ func (d *decoder) problem(line int, text string) Errors {
 
 func topLevel() []string { return names(fieldsOf(reflect.ValueOf(&Job{}).Elem())) }
 
-// yaml12 matches the directive of YAML 1.2, before which only comments and other directives may be.
+// yaml12 matches a YAML 1.2 directive, which only comments and other directives may precede.
 var yaml12 = regexp.MustCompile(`\A((?:[ \t]*(?:#.*|%.*)?\r?\n)*%YAML[ \t]+1)\.[2-9]`)
 
-// asYAML11 changes the version in a directive, since the parser refuses 1.2. Their syntax is the same; what numbers
-// mean is up to [plainNumber].
+// asYAML11 rewrites a version directive, since the parser rejects 1.2. The syntax is the same, and [decoder.decimal] handles
+// the difference in numbers.
 func asYAML11(data []byte) []byte { return yaml12.ReplaceAll(data, []byte("$1.1")) }
 
 // yamlError matches an error of the YAML parser.
 var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
 
-// syntax returns an error of the YAML parser.
+// syntax converts an error of the YAML parser.
 func (d *decoder) syntax(err error) Errors {
 	line, problem := 1, err.Error()
 	if m := yamlError.FindStringSubmatch(problem); m != nil {
@@ -97,16 +96,16 @@ func (d *decoder) syntax(err error) Errors {
 		}
 	}
 	if strings.Contains(problem, "expected ':'") {
-		problem += " and a blank after it, as in epochs: 5"
+		problem += " followed by a space, as in epochs: 5"
 	}
-	return d.problem(line, "not YAML: "+problem)
+	return d.problem(line, "invalid YAML: "+problem)
 }
 
 // parserProblem matches errors of the YAML parser's second stage, which counts lines
 // from 0. The first stage counts them from 1.
 var parserProblem = regexp.MustCompile(`^did not find expected (<|node|key|',' or|'-' indicator)|^found (undefined tag|duplicate %)`)
 
-// leadingZeros matches whole numbers that YAML 1.1 takes for octal ones.
+// leadingZeros matches integers that YAML 1.1 reads as octal.
 var leadingZeros = regexp.MustCompile(`^([-+]?)0+([0-9_]+)$`)
 
 // resolve returns the node that an alias refers to.
@@ -117,8 +116,7 @@ func resolve(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// decimal returns a number with leading zeros as a decimal one, and any other node as it is: 010 is ten, as in
-// YAML 1.2 and for people.
+// decimal strips the leading zeros of a number, so that 010 is ten, as in YAML 1.2. Other nodes are returned unchanged.
 func (d *decoder) decimal(n *yaml.Node) *yaml.Node {
 	if n.Kind != yaml.ScalarNode || n.Style != 0 || n.ShortTag() == "!!str" || !leadingZeros.MatchString(n.Value) {
 		return n
@@ -132,7 +130,7 @@ func (d *decoder) decimal(n *yaml.Node) *yaml.Node {
 	return &number
 }
 
-// unquoted returns a quoted number as a number, and any other node as it is.
+// unquoted converts a quoted number to a number. Other nodes are returned unchanged.
 func unquoted(n *yaml.Node) *yaml.Node {
 	if n.ShortTag() != "!!str" || n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0 {
 		return n

@@ -1,7 +1,6 @@
-// Package field describes what is wrong with one field of a configuration: the
-// field, the value it holds and the values it may hold. The Validate methods of
-// layers, optimizers and data sets return such errors, several joined by
-// errors.Join, and package job adds the file and the line.
+// Package field reports invalid configuration fields. An error names the field, its value and the allowed values. The
+// Validate methods of layers, optimizers and datasets return these errors, joined by errors.Join, and package job adds the
+// file and the line.
 package field
 
 import (
@@ -13,7 +12,7 @@ import (
 	"strings"
 )
 
-// Error is a field with a value that it may not have.
+// Error describes a field that is missing or has an invalid value.
 type Error struct {
 	Field string // path below the section that was checked, such as "units" or "learning_rate.alpha"
 	Value any    // the value seen; nil if the field is missing
@@ -31,7 +30,7 @@ func (e *Error) Problem() string {
 	return show(reflect.ValueOf(e.Value)) + " is not allowed (want " + e.Want + ")"
 }
 
-// show writes a value as a job file does.
+// show formats a value as in a job file.
 func show(v reflect.Value) string {
 	switch v.Kind() {
 	case reflect.String:
@@ -57,12 +56,12 @@ func Check(ok bool, name string, value any, want string, args ...any) error {
 	return &Error{name, value, fmt.Sprintf(want, args...)}
 }
 
-// Missing returns the Error of a field that has to be given.
+// Missing returns the Error for a missing required field.
 func Missing(name, want string, args ...any) error {
 	return &Error{name, nil, fmt.Sprintf(want, args...)}
 }
 
-// Given returns an Error if the text of a required field is empty.
+// Given returns an Error if a required string field is empty.
 func Given(name, value, want string) error {
 	if value != "" {
 		return nil
@@ -75,7 +74,7 @@ type Number interface {
 	~int | ~uint8 | ~uint64 | ~float64
 }
 
-// AtLeast returns an Error if value is below least or not a number.
+// AtLeast returns an Error if value is below least or is NaN.
 func AtLeast[T Number](name string, value, least T) error {
 	return Check(value >= least, name, value, "at least %v", least)
 }
@@ -85,8 +84,7 @@ func Between[T Number](name string, value, low, high T) error {
 	return Check(value >= low && value <= high, name, value, "%v to %v", low, high)
 }
 
-// OneOf returns an Error if value is not in allowed. The error suggests the name
-// that value is probably a misspelling of.
+// OneOf returns an Error if value is not in allowed. The error suggests a correction if value looks misspelled.
 func OneOf(name, value string, allowed ...string) error {
 	if slices.Contains(allowed, value) {
 		return nil
@@ -94,8 +92,8 @@ func OneOf(name, value string, allowed ...string) error {
 	return &Error{name, value, Options(value, allowed)}
 }
 
-// Within prefixes the field of each Error in err with the name of the field
-// around it: "l2" becomes "kernel_regularizer.l2".
+// Within prefixes the field of each Error in err with the name of the enclosing field: "l2" becomes
+// "kernel_regularizer.l2".
 func Within(name string, err error) error {
 	all := List(err)
 	for i, one := range all {
@@ -106,7 +104,7 @@ func Within(name string, err error) error {
 	return errors.Join(all...)
 }
 
-// List returns the errors that err joins, and nil for nil.
+// List flattens errors joined by errors.Join. It returns nil if err is nil.
 func List(err error) []error {
 	if err == nil {
 		return nil
@@ -131,8 +129,7 @@ func Either(names []string) string {
 	return strings.Join(names[:last], ", ") + " or " + names[last]
 }
 
-// Options is Either, followed by the name that a misspelled one is probably meant
-// to be, if any is near.
+// Options is like Either, and appends "did you mean …?" if one of names is close to name.
 func Options(name string, names []string) string {
 	if near := Nearest(name, names); near != "" {
 		return Either(names) + "; did you mean " + near + "?"
@@ -140,9 +137,8 @@ func Options(name string, names []string) string {
 	return Either(names)
 }
 
-// Nearest returns the name of least edit distance, if at most a third of the
-// letters (but one at least) is wrong, or else the first name that begins with the
-// given one, or "".
+// Nearest returns the element of names with the smallest edit distance to name, if that is at most max(1, len(name)/3).
+// Otherwise it returns the first element that starts with name, or "".
 func Nearest(name string, names []string) string {
 	best, least := "", 1+max(1, len(name)/3)
 	for _, candidate := range names {
@@ -158,8 +154,8 @@ func Nearest(name string, names []string) string {
 	return best
 }
 
-// distance is the least number of bytes to insert, remove, replace or swap with
-// their neighbour that turns a into b (optimal string alignment).
+// distance returns the optimal string alignment distance: the number of byte insertions, deletions, substitutions and
+// adjacent transpositions that turn a into b.
 func distance(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {

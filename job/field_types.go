@@ -1,0 +1,141 @@
+package job
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/augment"
+	"github.com/dlnode/dlnode/optim"
+)
+
+// Decoding of the field types that have several YAML forms.
+
+// pair decodes a list of two numbers, or one number that stands for both.
+func (d *decoder) pair(path string, n *yaml.Node, v reflect.Value) {
+	d.both(path, n, v, "two integers such as [3, 3], or one for both", d.scalar)
+}
+
+// maybePair decodes a pair that may be none.
+func (d *decoder) maybePair(path string, n *yaml.Node, v reflect.Value) {
+	if v.SetZero(); n.ShortTag() == "!!null" || strings.EqualFold(n.Value, "none") {
+		return
+	}
+	p := reflect.New(pairType)
+	before := len(d.errs)
+	if d.pair(path, n, p.Elem()); len(d.errs) == before {
+		v.Set(p)
+	}
+}
+
+// both decodes a list of two items, or a scalar that stands for both.
+func (d *decoder) both(path string, n *yaml.Node, v reflect.Value, wanted string, decode func(string, *yaml.Node, reflect.Value)) {
+	items := n.Content
+	if n.Kind == yaml.ScalarNode {
+		items = []*yaml.Node{n, n}
+	}
+	if n.Kind == yaml.MappingNode || len(items) != 2 {
+		d.fail(n.Line, path, "%s (want %s)", seen(n), wanted)
+		return
+	}
+	before := len(d.errs)
+	for i, item := range items {
+		if len(d.errs) == before {
+			decode(path, resolve(item), v.Index(i))
+		}
+	}
+}
+
+// bounds decodes [lower, upper], or a number r that stands for [1-r, 1+r].
+func (d *decoder) bounds(path string, n *yaml.Node, v reflect.Value) {
+	if n.Kind == yaml.ScalarNode {
+		r := reflect.New(v.Type().Elem()).Elem()
+		before := len(d.errs)
+		if d.scalar(path, n, r); len(d.errs) == before {
+			v.Set(reflect.ValueOf(augment.Around(r.Float())))
+		}
+		return
+	}
+	if n.Kind != yaml.SequenceNode || len(n.Content) != 2 {
+		d.fail(n.Line, path, "%s (want [lower, upper] such as [0.8, 1.2], or its short form 0.2)", seen(n))
+		return
+	}
+	for i, item := range n.Content {
+		d.scalar(path, resolve(item), v.Index(i))
+	}
+}
+
+// texts decodes a list of non-empty strings, or a single one.
+func (d *decoder) texts(path string, n *yaml.Node, wanted string) (all []string) {
+	items := n.Content
+	if n.Kind == yaml.ScalarNode {
+		items = []*yaml.Node{n}
+	}
+	for _, item := range items {
+		item = resolve(item)
+		if n.Kind == yaml.MappingNode || item.Kind != yaml.ScalarNode || item.Value == "" {
+			d.fail(item.Line, path, "%s (want %s)", seen(item), wanted)
+			return nil
+		}
+		all = append(all, item.Value)
+	}
+	return all
+}
+
+// naValues decodes the markers of missing values: a list for all columns, or a map of lists by column, as in pandas.
+func (d *decoder) naValues(path string, n *yaml.Node, v reflect.Value) {
+	var all dataset.NAValues
+	add := func(column string, n *yaml.Node) {
+		for _, value := range d.texts(join(path, column), n, "a list such as [-999, unknown], or such lists by column: {age: [99]}") {
+			all = append(all, dataset.NAValue{Column: column, Value: value})
+		}
+	}
+	if n.Kind == yaml.MappingNode {
+		for _, p := range d.pairs(path, n) {
+			add(p.key.Value, resolve(p.value))
+		}
+	} else {
+		add("", n)
+	}
+	v.Set(reflect.ValueOf(all))
+}
+
+// encodeNAValues writes a list, or a map of lists.
+func encodeNAValues(v reflect.Value) *yaml.Node {
+	list, byColumn := v.Interface().(dataset.NAValues).Strings()
+	if byColumn == nil {
+		return encodeList(reflect.ValueOf(list), true)
+	}
+	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: yaml.FlowStyle}
+	for _, column := range slices.Sorted(maps.Keys(byColumn)) {
+		n.Content = append(n.Content, text(column), encodeList(reflect.ValueOf(byColumn[column]), true))
+	}
+	return n
+}
+
+// schedule decodes a learning rate: a map, or a number x for optim.Constant(x). The canonical form uses the number, too.
+func (d *decoder) schedule(path string, n *yaml.Node, v reflect.Value) {
+	switch n = unquoted(n); {
+	case n.Kind == yaml.MappingNode:
+		d.fields(path, n, v)
+	case n.Kind == yaml.ScalarNode && tagFits(n.ShortTag(), reflect.Float64):
+		var rate float64
+		d.scalar(path, n, reflect.ValueOf(&rate).Elem())
+		v.Set(reflect.ValueOf(optim.Constant(rate)))
+	default:
+		d.fail(n.Line, path, "%s (want a number or %s)", seen(n), mapOf(fieldsOf(v)))
+	}
+}
+
+// encodeSchedule writes a number if the schedule is constant.
+func encodeSchedule(v reflect.Value, canonical bool) *yaml.Node {
+	s := v.Interface().(optim.Schedule)
+	if s.IsConstant() {
+		return encodeScalar(reflect.ValueOf(s.Initial))
+	}
+	return encodeStruct(v, canonical)
+}
