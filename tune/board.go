@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Board is what a worker knows of a search: the results, and which trials other workers train. Workers that exchange messages
-// come to the same results, however often a message is lost, repeated or late.
+// Board is one worker's view of a search: the results, and the trials that other workers are running. Workers that exchange
+// messages converge to the same results, even if messages are lost, duplicated or delayed.
 type Board struct {
 	Facts
 	self   string
 	seq    uint64
-	others map[string]Message // the newest of each, without its results
+	others map[string]Message // the latest message of each worker, without its results
 }
 
-// Message is what a worker sends to others: when it begins or ends a trial, and from time to time.
+// Message is what a worker sends to the others when it starts or ends a trial, and periodically.
 type Message struct {
-	From    string   `json:"from"` // name of the process; a new process has a new one
-	Seq     uint64   `json:"seq"`  // of its messages
-	Runs    []Run    `json:"runs"` // that it trains now
+	From    string   `json:"from"` // name of the sending process; changes on restart
+	Seq     uint64   `json:"seq"`  // sequence number of the sender's messages
+	Runs    []Run    `json:"runs"` // the trials that the sender is running
 	Digest  string   `json:"digest"`
 	Results []Result `json:"results,omitempty"`
 }
@@ -27,14 +27,14 @@ type Message struct {
 // NewBoard returns the empty board of a worker.
 func NewBoard(self string) *Board { return &Board{self: self, others: map[string]Message{}} }
 
-// Say returns the next message of the worker. runs are the trials that it trains, results those that may be news.
+// Say returns the worker's next message. runs are the trials it is running; results are those the receivers may not have yet.
 func (b *Board) Say(runs []Run, results []Result) Message {
 	b.seq++
 	return Message{b.self, b.seq, runs, b.Digest(), results}
 }
 
-// Hear takes a message in. It returns the results that are news, which may be sent on, and whether the sender lacks some: it
-// should get the whole list then. Errors are those of Add.
+// Hear merges a received message. It returns the new results, which may be forwarded, and whether the sender is missing
+// results and should be sent the full list. The errors are those of [Facts.Add].
 func (b *Board) Hear(m Message) (news []Result, lacks bool, errs []error) {
 	if m.From == b.self {
 		return nil, false, nil
@@ -54,16 +54,15 @@ func (b *Board) Hear(m Message) (news []Result, lacks bool, errs []error) {
 	return news, b.Digest() != m.Digest, errs
 }
 
-// Gone is called when another worker has left or does not answer. If it does live, its next message brings it back.
+// Gone forgets a worker that has left or is unresponsive. If it is still alive, its next message adds it again.
 func (b *Board) Gone(worker string) {
 	if m, ok := b.others[worker]; ok {
 		b.others[worker] = Message{From: worker, Seq: m.Seq}
 	}
 }
 
-// Yields reports whether this worker should stop training a trial because another one trains it too: they took it before they
-// heard of each other. The one that began earlier goes on. If both began at about the same time, it is the one with the lesser
-// name.
+// Yields reports whether this worker should abandon a trial because another worker started it concurrently. The worker that
+// started earlier continues; if both started at about the same time, the one whose name sorts first does.
 func (b *Board) Yields(mine Run) bool {
 	const same = 2 * time.Second
 	for name, m := range b.others {
@@ -79,7 +78,7 @@ func (b *Board) Yields(mine Run) bool {
 	return false
 }
 
-// Others returns the trials that other workers train.
+// Others returns the trials that other workers are running.
 func (b *Board) Others() (all []Run) {
 	for _, name := range slices.Sorted(maps.Keys(b.others)) {
 		all = append(all, b.others[name].Runs...)

@@ -13,27 +13,27 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// A constraint is an expression of Go: numbers, texts, names of parameters, + − * /, comparisons, && and ||. `parameters` is the
-// number of the model's weights.
+// A constraint is a Go expression over numbers, strings and parameter names, with + − * /, comparisons, && and ||. The name
+// `parameters` stands for the number of model weights.
 
 // weights is the name of the number of the model's weights.
 const weights = "parameters"
 
-// constraint is a comparison that the values of each trial meet.
+// constraint is a condition that the values of every trial must satisfy.
 type constraint struct {
 	text string
 	expr ast.Expr
-	size bool // it needs the number of weights
+	size bool // it refers to the number of weights
 }
 
-// constrain reads the constraints.
+// constrain parses the constraints.
 func (s *Search) constrain(texts []string) error {
 	var errs []error
 	for i, text := range texts {
 		name := fmt.Sprintf("constraints[%d]", i)
 		expr, err := parser.ParseExpr(strings.ReplaceAll(text, "'", `"`))
 		if err != nil {
-			errs = append(errs, field.Check(false, name, text, `a comparison such as "parameters <= 1e6", and && and || between several; %v`, err))
+			errs = append(errs, field.Check(false, name, text, `a comparison such as "parameters <= 1e6", or several joined by && and ||; %v`, err))
 			continue
 		}
 		c := constraint{text: text, expr: expr}
@@ -42,7 +42,7 @@ func (s *Search) constrain(texts []string) error {
 			c.size = c.size || ok && id.Name == weights
 			return true
 		})
-		// Every parameter is there, so that each name is looked up and each operation is tried.
+		// Evaluate with all parameters present, to check every name and every operation.
 		all := Values{}
 		for j := range s.Params {
 			all[s.Params[j].Name] = s.Params[j].Max
@@ -58,7 +58,7 @@ func (s *Search) constrain(texts []string) error {
 	return errors.Join(errs...)
 }
 
-// checkChoices returns an error if a parameter is compared with a text that it never has.
+// checkChoices returns an error if a parameter is compared with a string that is not one of its choices.
 func (s *Search) checkChoices(name string, expr ast.Expr) (err error) {
 	ast.Inspect(expr, func(n ast.Node) bool {
 		e, ok := n.(*ast.BinaryExpr)
@@ -78,14 +78,14 @@ func (s *Search) checkChoices(name string, expr ast.Expr) (err error) {
 	return err
 }
 
-// meets returns the first constraint that values don't meet. Those of the number of weights are checked if it is not 0.
+// meets returns an error for the first violated constraint. Constraints on the number of weights are skipped if size is 0.
 func (s *Search) meets(v Values, size int) error {
 	for _, c := range s.constraints {
 		if c.size != (size > 0) {
 			continue
 		}
 		ok, err := s.eval(c.expr, v, float64(size))
-		if errors.Is(err, errAbsent) { // it is about a layer that this trial doesn't have
+		if errors.Is(err, errAbsent) { // it refers to a layer that this trial does not have
 			continue
 		}
 		if ok != true {
@@ -115,7 +115,7 @@ func (s *Search) eval(e ast.Expr, v Values, size float64) (any, error) {
 		if number, ok := x.(float64); ok && e.Op == token.SUB {
 			return -number, err
 		}
-		return nil, errors.Join(err, fmt.Errorf("no %s before it", e.Op))
+		return nil, errors.Join(err, fmt.Errorf("an expression without unary %s", e.Op))
 	case *ast.BinaryExpr:
 		a, errA := s.eval(e.X, v, size)
 		b, errB := s.eval(e.Y, v, size)
@@ -130,7 +130,7 @@ func (s *Search) eval(e ast.Expr, v Values, size float64) (any, error) {
 	}
 	p := s.find(name)
 	if p == nil {
-		return nil, fmt.Errorf("numbers, %s and ranges: %s", weights, field.Options(name, s.names()))
+		return nil, fmt.Errorf("a number, %s or the name of a range: %s", weights, field.Options(name, s.names()))
 	}
 	x, ok := v[p.Name]
 	if !ok {
@@ -153,7 +153,7 @@ func (s *Search) names() []string {
 	return out
 }
 
-// nameOf returns the text of model[1].dense.units, and "" for anything else.
+// nameOf returns the source text of a field path such as model[1].dense.units, or "" for any other expression.
 func nameOf(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -188,7 +188,7 @@ func operate(op token.Token, a, b any) (any, error) {
 			return arithmetic(op, a, b)
 		}
 	}
-	return nil, fmt.Errorf("%s between two numbers", op)
+	return nil, fmt.Errorf("numeric operands for %s", op)
 }
 
 func arithmetic(op token.Token, a, b float64) (any, error) {
@@ -214,5 +214,5 @@ func arithmetic(op token.Token, a, b float64) (any, error) {
 	case token.NEQ:
 		return a != b, nil
 	}
-	return nil, fmt.Errorf("no %s", op)
+	return nil, fmt.Errorf("an expression without the operator %s", op)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Name returns the name of the job, and "" if the search file has none.
+// Name returns the name of the job, or "" if the search file sets none.
 func (s *Search) Name() string {
 	if name := s.space.field("name"); name != nil {
 		return name.yaml.Value
@@ -15,8 +15,8 @@ func (s *Search) Name() string {
 	return ""
 }
 
-// Changes returns the differences to another search that change its trials, each with the name of the field: "5 here, 10
-// there", where s is here. More trials are no such difference.
+// Changes lists the differences from another search that affect the trials, by field: "5 here, 10 there", where s is "here".
+// The number of trials is ignored.
 func (s *Search) Changes(other *Search) []string {
 	if s.ID() == other.ID() {
 		return nil
@@ -24,7 +24,7 @@ func (s *Search) Changes(other *Search) []string {
 	return job.Diff(s.summary(), other.summary())
 }
 
-// summary is the JSON of all that the trials depend on.
+// summary returns everything that the trials depend on, as JSON.
 func (s *Search) summary() []byte {
 	limits := make([]string, len(s.constraints))
 	for i, c := range s.constraints {
@@ -38,21 +38,21 @@ func (s *Search) summary() []byte {
 		out[s.space.keys[i].Value] = item.plain(s)
 	}
 	for i := range s.Params {
-		if p := &s.Params[i]; p.counts { // no value of the job has it
+		if p := &s.Params[i]; p.counts { // it appears in no value of the job
 			out[p.Name] = p.ends()
 		}
 	}
-	for _, name := range []string{"checkpoint", "min_nodes"} { // they change no result
+	for _, name := range []string{"checkpoint", "min_nodes"} { // they do not affect results
 		delete(out, name)
 	}
 	b, err := json.Marshal(out)
 	if err != nil {
-		panic(fmt.Sprintf("tune: summary: %v", err)) // it has texts and numbers only
+		panic(fmt.Sprintf("tune: summary: %v", err)) // it contains only strings and numbers
 	}
 	return b
 }
 
-// plain returns a value of the search file as JSON has it.
+// plain converts a value of the search file for JSON encoding.
 func (n *node) plain(s *Search) any {
 	items := make([]any, len(n.items))
 	for i, item := range n.items {
@@ -75,7 +75,7 @@ func (n *node) plain(s *Search) any {
 	return n.yaml.Value
 }
 
-// ends returns a range of numbers as JSON has it.
+// ends converts a numeric range for JSON encoding.
 func (p *Param) ends() map[string]any {
 	return map[string]any{"name": p.Name, "min": p.text(p.Min), "max": p.text(p.Max), "step": p.Step, "log": p.Log}
 }

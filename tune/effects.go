@@ -7,25 +7,25 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// Effect says how the score depends on a parameter, all others varied over the whole space.
+// Effect is the marginal effect of a parameter on the score, averaged over all other parameters.
 type Effect struct {
 	Param      string
-	Importance float64 // the share of the score's variance that the parameter explains alone, from 0 to 1
+	Importance float64 // the fraction of the score's variance explained by this parameter alone, from 0 to 1
 	Values     []float64
 	Scores     []float64 // the expected score at each of Values
 }
 
 const (
-	effectValues  = 24  // of a parameter with more
-	effectSamples = 128 // of the other parameters, at each value
-	leastResults  = 8   // fewer say nothing
+	effectValues  = 24  // maximum number of values evaluated per parameter
+	effectSamples = 128 // samples of the other parameters at each value
+	leastResults  = 8   // minimum number of results for a meaningful estimate
 )
 
-// Effects returns the effect of each parameter, the most important first, and nil if there are too few results.
+// Effects returns the effect of each parameter, sorted by importance, or nil if there are too few results.
 //
-// Samplers try good values more often than others, so means over the trials themselves would mislead. Instead a random forest
-// learns the score, and its predictions are averaged over the space (functional ANOVA; Hutter, Hoos, Leyton-Brown 2014). What a
-// parameter does only together with another is in no importance.
+// Samplers try good values more often, so averages over the trials would be biased. Instead, a random forest is fitted to the
+// scores and its predictions are averaged over the search space (functional ANOVA; Hutter, Hoos, Leyton-Brown 2014).
+// Interactions between parameters do not count toward any importance.
 func (s *Search) Effects(results []Result) []Effect {
 	var x [][]float64
 	var y []float64
@@ -76,10 +76,10 @@ func (s *Search) Effects(results []Result) []Effect {
 	return effects
 }
 
-// Fence returns the score beyond which results are outliers on the bad side (Tukey): three halves of the distance between the
-// quartiles. Few trials that diverged would hide what the others show.
+// Fence returns Tukey's fence on the bad side, 1.5 interquartile ranges beyond the quartile. Worse scores are outliers: a few
+// diverged trials would otherwise dominate the rest.
 func (s *Search) Fence(results []Result) float64 {
-	var scores []float64 // less is better
+	var scores []float64 // lower is better
 	for _, r := range results {
 		if r.State != Failed && r.State != Paused && finite(r.Score) {
 			scores = append(scores, s.cost(r.Score))
@@ -94,7 +94,7 @@ func (s *Search) Fence(results []Result) float64 {
 	return s.cost(min(fence, scores[last]))
 }
 
-// cost turns a score into a number of which less is better, and back.
+// cost converts a score to a value to minimize. It is its own inverse.
 func (s *Search) cost(score float64) float64 {
 	if s.Objective.Maximize {
 		return -score
@@ -114,8 +114,7 @@ func (s *Search) point(v Values) []float64 {
 	return at
 }
 
-// drawn returns evenly spread values, the same for equal i but for one parameter, which has the value fixed, and those that
-// depend on it.
+// drawn returns quasi-random point i, with one parameter set to fixed. Only that parameter and its dependents vary with fixed.
 func (s *Search) drawn(i int, fixed string, value float64) Values {
 	v := Values{}
 	for k := range s.Params {

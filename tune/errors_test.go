@@ -6,39 +6,39 @@ import (
 	"testing"
 )
 
-func TestABadSpaceIsRefusedWithItsLineAndItsCause(t *testing.T) {
+func TestAnInvalidSearchSpaceIsRejectedWithItsLineAndCause(t *testing.T) {
 	const (
 		units = "{min: 4, max: 64}"
 		rate  = "0.01"
 		plain = "{objective: val_accuracy, trials: 3}"
 	)
 	for _, c := range []struct{ units, rate, more, tune, want string }{
-		{"8", rate, "", plain, "search.yaml:9: tune: no field of the job is a range (want one such as units: {min: 32, max: 512}; "},
+		{"8", rate, "", plain, "search.yaml:9: tune: no field of the job is a range (add one, such as units: {min: 32, max: 512}, "},
 		{"{min: 64, max: 4}", rate, "", plain, "search.yaml:3: model[0].dense.units: min 64 is not below max 4"},
 		{"{min: 64}", rate, "", plain, "search.yaml:3: model[0].dense.units.max: missing (want a number)"},
 		{"{min: 0, max: 64}", rate, "", plain, "search.yaml:3: model[0].dense.units: 0 is not allowed (want 1 to "},
 		{"{min: 4, max: 64, stepp: 2}", rate, "", plain, "stepp in a range (want min, max, step, log, choice or name; did you mean step?)"},
 		{"{choice: [3]}", rate, "", plain, "(want a list of two or more values)"},
-		{"{choice: [8, 8]}", rate, "", plain, "are the same job"},
+		{"{choice: [8, 8]}", rate, "", plain, "give the same job"},
 		{units, "{min: 0, max: 1, log: true}", "", plain, "search.yaml:6: optimizer.adam.learning_rate.min: 0 is not allowed with log"},
 		{units, "{choice: [0.1, fast]}", "", plain, `search.yaml:6: optimizer.adam.learning_rate: "fast" is a string`},
 		{units, rate, "batch: 16", plain, "search.yaml:8: batch: given twice (first in line 7)"},
 		{units, rate, "losss: x", plain, "search.yaml:8: losss: unknown field"},
-		{units, rate, "checkpoint: {every_steps: {min: 3, max: 9}}", plain, "3 and 9 are the same job (want a field that changes the result of the training)"},
-		{units, rate, "label_smoothing: {min: 0, max: 0.2}", "{objective: val_loss}", "trials with other losses can't be compared by val_loss"},
-		{units, rate, "epochs: {min: 3, max: 30}", "{stop: hyperband}", "epochs: can't be a range with tune.stop: hyperband"},
+		{units, rate, "checkpoint: {every_steps: {min: 3, max: 9}}", plain, "3 and 9 give the same job; only a field that affects the training result can be a range"},
+		{units, rate, "label_smoothing: {min: 0, max: 0.2}", "{objective: val_loss}", "trials with different losses cannot be compared by val_loss"},
+		{units, rate, "epochs: {min: 3, max: 30}", "{stop: hyperband}", "epochs: cannot be a range with tune.stop: hyperband"},
 		{units, rate, "", "{objective: val_acuracy}", "did you mean accuracy?"},
 		{units, rate, "", "{method: baysian}", `search.yaml:9: tune.method: "baysian" is not allowed (want auto, `},
 		{units, rate, "", "{trial: 3}", "search.yaml:9: tune.trial: unknown field"},
 		{units, rate, "", "{trials: 0}", "search.yaml:9: tune.trials: 0 is not allowed (want 1 to 100000)"},
-		{units, rate, "", `{constraints: ["unit < 3"]}`, "(want numbers, parameters and ranges: model[0].dense.units)"},
-		{units, "{name: parameters, min: 0.1, max: 0.2}", "", plain, "want a name without blanks, commas and operators, and not parameters"},
+		{units, rate, "", `{constraints: ["unit < 3"]}`, "(want a number, parameters or the name of a range: model[0].dense.units)"},
+		{units, "{name: parameters, min: 0.1, max: 0.2}", "", plain, "must be a name without whitespace, commas or operators, and must not be parameters"},
 		{units, "{name: range, min: 0.1, max: 0.2}", "", `{constraints: [range < 3]}`, "expected operand, found 'range')"},
 		{units, "{choice: [0.01, 0.1]}", "", `{constraints: ["optimizer.adam.learning_rate == 'fast'"]}`, `"fast" is not allowed (want a choice of optimizer.adam.learning_rate: 0.01 or 0.1)`},
-		{units, rate, "", `{constraints: ["parameters < 9 and parameters > 3"]}`, "and && and || between several"},
-		{"[16, 32]", rate, "", plain, "a list (want a whole number); to try several values, write {choice: [...]}"},
+		{units, rate, "", `{constraints: ["parameters < 9 and parameters > 3"]}`, "or several joined by && and ||"},
+		{"[16, 32]", rate, "", plain, "a list (want an integer); to try several values, write {choice: [...]}"},
 		{units, rate, "", `{constraints: [parameters]}`, `(want a comparison such as "parameters <= 1e6")`},
-		{units, rate, "", `{constraints: ["model[0].dense.units < 3"]}`, "none of 300 values from all over the space can be trained"},
+		{units, rate, "", `{constraints: ["model[0].dense.units < 3"]}`, "none of 300 points sampled from the search space can be trained"},
 	} {
 		text := fmt.Sprintf(`data: {synthetic: {samples: 300, features: 8, classes: 3, seed: 5}}
 model:

@@ -10,17 +10,17 @@ import (
 	"slices"
 )
 
-// Facts are the results that a worker knows, at most one of each trial. The set only grows: a result replaces another one of the
-// same trial only if it says more. So any two workers that have heard the same results, in whatever order and however often,
-// know the same. The zero value is empty.
+// Facts is the set of results that a worker knows, at most one per trial. It only grows: a result replaces another result of
+// the same trial only if it supersedes it. Workers that have received the same results, in any order and with any duplicates,
+// therefore have the same set. The zero value is empty.
 type Facts struct {
 	of   map[int]Result
-	list []Result // of by trial; nil if it is not known
-	sum  string   // Digest of the list; "" if it is not known
+	list []Result // cache of the results, sorted by trial; nil if stale
+	sum  string   // cached Digest of list; "" if stale
 }
 
-// ConflictError says that one trial was computed twice with different results. One of the two machines computes wrongly, or they
-// run different programs.
+// ConflictError reports that a trial was computed twice with different results. Either one machine has a hardware fault, or the
+// machines run different programs.
 type ConflictError struct{ Kept, Dropped Result }
 
 func (e *ConflictError) Error() string {
@@ -28,8 +28,8 @@ func (e *ConflictError) Error() string {
 		e.Kept.Trial, e.Kept.Score, e.Kept.Model, e.Dropped.Score, e.Dropped.Model)
 }
 
-// Add adds a result, and reports whether the set says more than before. The error is a *ConflictError; the set is the same then
-// for every order in which the two results came.
+// Add adds a result and reports whether the set changed. The error is a *ConflictError; which of the conflicting results is
+// kept does not depend on their order of arrival.
 func (f *Facts) Add(r Result) (news bool, err error) {
 	old, known := f.of[r.Trial]
 	if known && old.equal(r) {
@@ -54,20 +54,20 @@ func (f *Facts) Add(r Result) (news bool, err error) {
 	return true, err
 }
 
-// compare returns less than 0 if b says more than a about their trial, and 0 if they are equal. A trial that has ended says more
-// than one that is paused. One that has failed on a small machine may have finished on another.
+// compare returns a negative number if b supersedes a, and 0 if they are equal. An ended trial supersedes a paused one, and a
+// finished trial a failed one: it may have failed only on a small machine.
 func compare(a, b Result) int {
 	rank := func(r Result) int { return map[State]int{Paused: 0, Failed: 1, Stopped: 2, Finished: 3}[r.State] }
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Epochs, b.Epochs), bytes.Compare(a.Canonical(), b.Canonical()))
 }
 
-// Get returns what is known of a trial.
+// Get returns the result of a trial, and whether there is one.
 func (f *Facts) Get(trial int) (r Result, ok bool) {
 	r, ok = f.of[trial]
 	return r, ok
 }
 
-// List returns the results by number of their trials. The caller must not change it.
+// List returns the results sorted by trial number. The caller must not modify the slice.
 func (f *Facts) List() []Result {
 	if f.list == nil {
 		f.list = make([]Result, 0, len(f.of))
@@ -89,11 +89,11 @@ func (f *Facts) Digest() string {
 // With returns the list that the set would have with one more result.
 func (f *Facts) With(r Result) []Result {
 	all := Facts{of: maps.Clone(f.of)}
-	_, _ = all.Add(r) // a conflict is reported when the result is added for good
+	_, _ = all.Add(r) // a conflict is reported when the result is added to f itself
 	return all.List()
 }
 
-// Has reports whether the results are known that a decision is made from.
+// Has reports whether the set contains the results that a decision needs.
 func (f *Facts) Has(needs []Need) bool { return len(missing(needs, f.of)) == 0 }
 
 func (r Result) equal(o Result) bool {
@@ -104,11 +104,11 @@ func (r Result) equal(o Result) bool {
 // Ended reports whether the trial is over.
 func (r Result) Ended() bool { return r.State != Paused }
 
-// Canonical returns the JSON of a result, of which there is one for each.
+// Canonical returns the unique JSON encoding of a result.
 func (r Result) Canonical() []byte {
 	b, err := json.Marshal(r)
 	if err != nil {
-		panic(fmt.Sprintf("tune: result of trial %d: %v", r.Trial, err)) // Check and Outcome let no infinite number in
+		panic(fmt.Sprintf("tune: result of trial %d: %v", r.Trial, err)) // Check and Outcome reject non-finite numbers
 	}
 	return b
 }
@@ -122,7 +122,7 @@ func Digest(results []Result) string {
 	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
-// Check returns what is wrong with a result that came from a file or from another worker.
+// Check validates a result that was read from a file or received from another worker.
 func (r Result) Check() error {
 	switch {
 	case r.Trial < 0 || r.Trial >= maxTrials:
@@ -130,9 +130,9 @@ func (r Result) Check() error {
 	case r.State > Paused:
 		return fmt.Errorf("trial %d: unknown state %d", r.Trial, r.State)
 	case r.Epochs != len(r.Curve):
-		return fmt.Errorf("trial %d has %d epochs and a curve of %d", r.Trial, r.Epochs, len(r.Curve))
+		return fmt.Errorf("trial %d has %d epochs, but its learning curve has %d values", r.Trial, r.Epochs, len(r.Curve))
 	case !r.finite():
-		return fmt.Errorf("trial %d has a number that is not finite", r.Trial)
+		return fmt.Errorf("trial %d contains a NaN or an infinity", r.Trial)
 	}
 	return nil
 }
@@ -149,8 +149,8 @@ func (r Result) finite() bool {
 	return !slices.ContainsFunc(r.Curve, func(x float64) bool { return !finite(x) })
 }
 
-// Outcome returns the result of a trial that has ended or is paused. curve has the objective after each epoch. A trial with a
-// number in it that is not finite has failed.
+// Outcome returns the result of a trial that has ended or is paused. curve holds the objective after each epoch. If it contains
+// a NaN or an infinity, the trial has failed.
 func (s *Search) Outcome(trial int, v Values, curve []float64, state State, model string) Result {
 	for i, x := range curve {
 		if !finite(x) {
@@ -169,8 +169,8 @@ func Failure(trial int, v Values, reason string) Result {
 	return Result{Trial: trial, Values: v, State: Failed, Reason: reason}
 }
 
-// Ranking returns the trials that have a score, the best first. Finished trials come before those that were stopped: the models of
-// these are not complete.
+// Ranking returns the trials that have a score, best first. Finished trials rank above pruned ones, whose models are not fully
+// trained.
 func (s *Search) Ranking(results []Result) []Result {
 	out := slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return r.State == Failed || len(r.Curve) == 0 })
 	slices.SortFunc(out, func(a, b Result) int {
@@ -196,11 +196,11 @@ func (s State) String() string {
 // MarshalText returns String.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText is the reverse of MarshalText.
+// UnmarshalText is the inverse of MarshalText.
 func (s *State) UnmarshalText(b []byte) error {
 	i := slices.Index(stateNames[:], string(b))
 	if i < 0 {
-		return fmt.Errorf("unknown state %q of a trial", b)
+		return fmt.Errorf("unknown trial state %q", b)
 	}
 	*s = State(i)
 	return nil

@@ -9,19 +9,19 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Shape describes the samples that the model of a trial is built for.
+// Shape describes the samples that the model of each trial is built for.
 type Shape struct {
-	Input    []int // of one sample
-	Target   int   // numbers in the target of a sample
-	Classes  int   // 0 for a regression
-	Sequence bool  // the target has a class for each step
+	Input    []int // shape of one sample
+	Target   int   // number of values in a sample's target
+	Classes  int   // 0 for regression
+	Sequence bool  // the target has a class for each time step
 
-	Inputs []nn.Input  // the parts of a sample; nil: it is one input
-	Labels []nn.Target // that of each output, if the model has several
+	Inputs []nn.Input  // the named inputs of a sample; nil for a single input
+	Labels []nn.Target // the target of each output of a multi-output model
 }
 
-// Fit says for which samples the models are. From then on only values are suggested whose model can be built for them. It
-// fails if there are none. Where the samples of trials differ, each trial shows for itself whether its model can be built.
+// Fit sets the shape of the samples. From then on, only values whose model can be built for that shape are suggested. Fit fails
+// if there are no such values. If the shape can differ between trials, each trial finds out itself whether its model builds.
 func (s *Search) Fit(shape Shape) error {
 	for i := range s.Params {
 		section, _, _ := strings.Cut(s.Params[i].path, ".")
@@ -30,7 +30,7 @@ func (s *Search) Fit(shape Shape) error {
 		}
 		for _, c := range s.constraints {
 			if c.size {
-				return fmt.Errorf("%s:%d: %s: can't be a range beside the constraint %q: the samples of trials may have different shapes",
+				return fmt.Errorf("%s:%d: %s: cannot be a range together with the constraint %q: the sample shape may differ between trials",
 					s.File, s.Params[i].line, s.Params[i].path, c.text)
 			}
 		}
@@ -40,7 +40,7 @@ func (s *Search) Fit(shape Shape) error {
 	return s.anyAllowed()
 }
 
-// Allows returns why a trial can't have these values, and nil if it can.
+// Allows returns nil if a trial can have these values, and otherwise the reason why not.
 func (s *Search) Allows(v Values) error {
 	if s.space == nil {
 		return nil
@@ -79,10 +79,10 @@ func (s *Search) build(j *job.Job) (*nn.Model, error) {
 	return model, j.Blame("model", err)
 }
 
-// tries is how many values are tried before a space is refused, and maxDrawn how many if constraints exclude most.
+// tries is the number of points tested before a search space is rejected; maxDrawn applies if constraints exclude most points.
 const tries, maxDrawn = 300, 10_000
 
-// anyAllowed returns why all values are refused.
+// anyAllowed returns nil if the search space has a feasible point, and otherwise the most frequent error.
 func (s *Search) anyAllowed() error {
 	reasons := map[string]int{}
 	var often error
@@ -95,5 +95,5 @@ func (s *Search) anyAllowed() error {
 			often = err
 		}
 	}
-	return fmt.Errorf("%w\n%s: none of %d values from all over the space can be trained; this is the most frequent reason", often, s.File, tries)
+	return fmt.Errorf("%w\n%s: none of %d points sampled from the search space can be trained; the error above was the most frequent", often, s.File, tries)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// forest is a random forest for regression (Breiman 2001): the mean of trees, each grown on a sample of the points.
+// forest is a random forest regressor (Breiman 2001): the mean of trees, each fitted to a sample of the points.
 type forest []tree
 
 // tree is a regression tree. The first node is its root.
@@ -60,7 +60,7 @@ func (t tree) at(x []float64) float64 {
 	return t[i].mean
 }
 
-// grow adds a node for some points, and those below it, and returns its index. It splits where the squared error falls most.
+// grow adds the subtree for some points and returns the index of its root. It chooses the split that most reduces the squared error.
 func (t *tree) grow(x [][]float64, y []float64, some []int) int {
 	sum := 0.0
 	for _, i := range some {

@@ -8,24 +8,24 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
-// model is a Gaussian process over the trials that have a score: the scores are a smooth function of the parameters plus
+// model is a Gaussian process surrogate over the scored trials: the scores are a smooth function of the parameters plus
 // noise. (Rasmussen and Williams: "Gaussian processes for machine learning", 2006, chapters 2 and 5.)
 type model struct {
 	values  []Values
-	known   int         // of these have a score; the others still run, and are last
-	x       [][]float64 // places of values
-	nominal []bool      // for each parameter: only equal or not
-	y       []float64   // scores, with mean 0 and deviation 1; less is better
+	known   int         // number of trials with a score; the rest are pending and come last
+	x       [][]float64 // coordinates of the trials
+	nominal []bool      // whether each parameter is categorical
+	y       []float64   // standardized scores; lower is better
 
-	inverseSquares []float64 // 1 / length² of each parameter: how fast the function changes with it
-	scale, noise   float64   // variances
+	inverseSquares []float64 // 1 / (length scale)² of each parameter
+	scale, noise   float64   // signal and noise variances
 
 	inv   triangle // L⁻¹ of the covariances
 	alpha []float64
 	least float64 // of y
 }
 
-// place returns the coordinates of values in the model. A parameter that is absent has the same one in all trials.
+// place returns the coordinates of values in the model. An inactive parameter has the same coordinate in all trials.
 func (s *Search) place(v Values) []float64 {
 	out := make([]float64, len(s.Params))
 	for i := range s.Params {
@@ -45,7 +45,7 @@ func (s *Search) place(v Values) []float64 {
 	return out
 }
 
-// model returns the process for a history; nil if the scores are all the same.
+// model fits the process to a history. It returns nil if all scores are equal.
 func (s *Search) model(h *history) *model {
 	m := &model{}
 	for i, y := range h.scores {
@@ -66,8 +66,8 @@ func (s *Search) model(h *history) *model {
 	if !m.fit() {
 		return nil
 	}
-	// Trials that still run are taken to end exactly as expected (the "kriging believer"), and may be the best so far. So there
-	// is nothing to gain near them, and the next one is elsewhere.
+	// Pending trials are assumed to end at their predicted mean (the "kriging believer"), and may be the best so far. The
+	// expected improvement near them vanishes, so the next trial goes elsewhere.
 	expected := *m
 	for _, v := range h.values[len(h.scores):] {
 		if v != nil {
@@ -83,7 +83,7 @@ func (s *Search) model(h *history) *model {
 	return m
 }
 
-// standardize gives scores a mean of 0 and a deviation of 1. Failed trials are as bad as the worst of the others.
+// standardize scales the scores to mean 0 and standard deviation 1. Failed trials get the worst score.
 func standardize(y []float64) bool {
 	worst, ok := Objective{Maximize: true}.Best(finiteOnes(y))
 	if !ok {
@@ -113,7 +113,7 @@ func finiteOnes(y []float64) []float64 {
 	return slices.DeleteFunc(slices.Clone(y), func(x float64) bool { return !finite(x) })
 }
 
-// warp brings bad scores nearer to the good ones, whose differences matter.
+// warp compresses bad scores, so that the differences between good ones dominate.
 func warp(y []float64) {
 	sorted := slices.Sorted(slices.Values(y))
 	least, middle := sorted[0], sorted[len(sorted)/2]
@@ -134,7 +134,7 @@ func (m *model) best(n int) []int {
 	return order[:min(n, len(order))]
 }
 
-// square returns the squared distance of two places in one parameter.
+// square returns the squared distance between two points along one parameter.
 func (m *model) square(p int, a, b float64) float64 {
 	switch {
 	case !m.nominal[p]:
@@ -152,7 +152,7 @@ func matern(square float64) (k, slope float64) {
 	return float64((1 + r + float64(r*r)/3) * e), float64(-5.0 / 6 * (1 + r) * e)
 }
 
-// predict returns mean and variance of the function at a place.
+// predict returns the posterior mean and variance at a point.
 func (m *model) predict(x []float64) (mean, variance float64) {
 	k := make([]float64, len(m.x))
 	for i, at := range m.x {
@@ -167,7 +167,7 @@ func (m *model) predict(x []float64) (mean, variance float64) {
 	return dot(k, m.alpha), max(m.scale-dot(explained, explained), 1e-12)
 }
 
-// near reports whether two places are the same but for a hundredth of each range.
+// near reports whether two points are within a hundredth of each range of each other.
 func (m *model) near(a, b []float64) bool {
 	for p := range a {
 		if m.square(p, a[p], b[p]) > 1e-4 {
@@ -177,7 +177,7 @@ func (m *model) near(a, b []float64) bool {
 	return true
 }
 
-// gain returns the logarithm of the expected improvement at a place. There is none near a trial that still runs.
+// gain returns the log expected improvement at a point. There is no improvement near a pending trial.
 func (m *model) gain(x []float64) float64 {
 	if slices.ContainsFunc(m.x[m.known:], func(running []float64) bool { return m.near(x, running) }) {
 		return math.Inf(-1)

@@ -6,15 +6,15 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
-// The lengths and variances of a process are those of the greatest probability, given the scores. They are found as
-// logarithms: one of each parameter's inverse square of the length, of the scale and of the noise.
+// The length scales and variances are maximum a posteriori estimates. They are optimized in log space: one inverse squared
+// length scale per parameter, the signal variance and the noise variance.
 
 const (
 	leastNoise = 1e-6
 	fitSteps   = 40
 )
 
-// fit finds lengths and variances.
+// fit estimates the length scales and variances.
 func (m *model) fit() bool {
 	d := len(m.nominal)
 	at := make([]float64, d+2)
@@ -49,7 +49,7 @@ func (m *model) squares() []triangle {
 	return out
 }
 
-// covariances returns those of all trials without the noise, and the slopes of the kernel.
+// covariances returns the noise-free covariance matrix of the trials, and the kernel's derivatives.
 func (m *model) covariances(squares []triangle) (k, slopes triangle) {
 	k, slopes = make(triangle, len(m.x)), make(triangle, len(m.x))
 	for i := range k {
@@ -84,7 +84,7 @@ func (m *model) solve() bool {
 	return true
 }
 
-// misfit returns −log of the probability of lengths and variances, and its gradient.
+// misfit returns the negative log posterior of the length scales and variances, and its gradient.
 func (m *model) misfit(logs []float64, squares []triangle) (float64, []float64) {
 	m.set(logs)
 	k, slopes := m.covariances(squares)
@@ -105,7 +105,7 @@ func (m *model) misfit(logs []float64, squares []triangle) (float64, []float64) 
 		value += fmath.Log(l[i][i])
 	}
 
-	// ∂/∂φ = ½ Σ (K⁻¹ − α·αᵀ) ∘ ∂K/∂φ, of which each entry off the diagonal is there twice.
+	// ∂/∂φ = ½ Σ (K⁻¹ − α·αᵀ) ∘ ∂K/∂φ, in which each off-diagonal entry appears twice.
 	weights := inv.gram()
 	trace := 0.0
 	for i := range weights {
@@ -132,7 +132,7 @@ func (m *model) misfit(logs []float64, squares []triangle) (float64, []float64) 
 	return m.prior(value, gradient)
 }
 
-// prior adds what is known of lengths and variances before the first trial.
+// prior adds the negative log prior of the length scales and variances.
 func (m *model) prior(value float64, gradient []float64) (float64, []float64) {
 	for p, w := range m.inverseSquares { // neither flat nor rough
 		value += 0.1/w + float64(0.1*w)
@@ -147,14 +147,14 @@ func (m *model) prior(value float64, gradient []float64) (float64, []float64) {
 	return value, gradient
 }
 
-// minimize follows the gradient of f from x, with an estimate of its curvature (BFGS), and returns the best place.
+// minimize minimizes f by BFGS, starting at x, and returns the best point.
 func minimize(f func([]float64) (float64, []float64), x []float64, steps int) []float64 {
 	n := len(x)
 	value, gradient := f(x)
 	if gradient == nil {
 		return x
 	}
-	h := make([][]float64, n) // the inverse of the curvature
+	h := make([][]float64, n) // the inverse Hessian approximation
 	reset := func() {
 		for i := range h {
 			h[i] = make([]float64, n)
@@ -202,7 +202,7 @@ func minimize(f func([]float64) (float64, []float64), x []float64, steps int) []
 	return x
 }
 
-// update improves the inverse of the curvature by one step.
+// update applies one BFGS update to the inverse Hessian.
 func update(h [][]float64, x, next, gradient, nextGradient []float64) {
 	n := len(x)
 	s, y := make([]float64, n), make([]float64, n)

@@ -67,7 +67,7 @@ func (l triangle) gram() triangle {
 	return out
 }
 
-// dot returns Σ a[i]·b[i], in four sums that a processor computes at once.
+// dot returns Σ a[i]·b[i], using four independent accumulators.
 func dot(a, b []float64) float64 {
 	b = b[:len(a)]
 	var s0, s1, s2, s3 float64

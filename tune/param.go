@@ -7,10 +7,10 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
-// Samplers see a parameter as a number from 0 to 1, in which equal distances are equally likely to matter: the logarithm
-// of a logarithmic one, and the middle of its part of [0, 1] for each value of a stepped one.
+// Samplers work in the unit interval. A log-scale parameter is mapped through its logarithm, and each value of a discrete
+// parameter to the centre of its bin in [0, 1].
 
-// Levels returns how many values the parameter has, and 0 if it is continuous.
+// Levels returns the number of values of the parameter, or 0 if it is continuous.
 func (p *Param) Levels() int {
 	switch {
 	case p.Kind == Choice:
@@ -29,7 +29,7 @@ func (p *Param) Levels() int {
 	return 0
 }
 
-// maxLevels bounds the number of values that are told apart.
+// maxLevels bounds the number of distinct values.
 const maxLevels = 1 << 30
 
 // level returns the value of a number in [0, Levels()).
@@ -49,7 +49,7 @@ func (p *Param) level(i int) float64 {
 	return p.Min + float64(i)
 }
 
-// exact removes what the binary form adds to a decimal number: 0.1 + 2·0.1 is 0.3.
+// exact removes floating-point rounding error from a decimal number, so that 0.1 + 2·0.1 is 0.3.
 func (p *Param) exact(x float64) float64 {
 	if p.Kind == Integer {
 		return math.Round(x)
@@ -57,7 +57,7 @@ func (p *Param) exact(x float64) float64 {
 	return digits(x, 12)
 }
 
-// digits rounds to a number of significant digits, so that a job file is readable and has the same number.
+// digits rounds to a number of significant digits, so that job files are readable and round-trip exactly.
 func digits(x float64, n int) float64 {
 	y, err := strconv.ParseFloat(strconv.FormatFloat(x, 'g', n, 64), 64)
 	if err != nil {
@@ -66,7 +66,7 @@ func digits(x float64, n int) float64 {
 	return y
 }
 
-// value returns the value at a place in [0, 1].
+// value maps a position in [0, 1] to a value.
 func (p *Param) value(u float64) float64 {
 	if p.Log && p.Step == 0 {
 		lo, hi := p.logs()
@@ -82,7 +82,7 @@ func (p *Param) value(u float64) float64 {
 	return max(p.Min, min(p.Max, digits(p.Min+float64(u*(p.Max-p.Min)), 6)))
 }
 
-// logs returns the logarithms of the ends. Each whole number has the range around it that is rounded to it.
+// logs returns the logarithms of the bounds. For integers, the bounds include the interval that rounds to them.
 func (p *Param) logs() (lo, hi float64) {
 	half := 0.0
 	if p.Kind == Integer {
@@ -91,7 +91,7 @@ func (p *Param) logs() (lo, hi float64) {
 	return fmath.Log(p.Min - half), fmath.Log(p.Max + half)
 }
 
-// unit returns the place of a value in [0, 1], the reverse of value.
+// unit maps a value to its position in [0, 1]. It is the inverse of value.
 func (p *Param) unit(x float64) float64 {
 	if p.Log && p.Step == 0 {
 		lo, hi := p.logs()

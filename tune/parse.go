@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Parse reads a search file; file is its name for messages. The error is a [job.Errors] with everything that is wrong.
+// Parse parses a search file; file is its name in error messages. The error is a [job.Errors] that lists every problem.
 func Parse(file string, data []byte) (*Search, error) {
 	root, err := job.Tree(file, data)
 	if err != nil {
@@ -32,13 +32,13 @@ func Parse(file string, data []byte) (*Search, error) {
 		slices.SortStableFunc(r.errs, func(a, b *job.Error) int { return a.Line - b.Line })
 		return nil, r.errs
 	}
-	if err := s.settle(key, value, constraints); err != nil {
+	if err := s.validate(key, value, constraints); err != nil {
 		return nil, hinted(err)
 	}
 	return s, nil
 }
 
-// hinted says how to write several values where a list is not allowed.
+// hinted adds a hint about choice to errors that report an unexpected list.
 func hinted(err error) error {
 	errs := job.Errors(nil)
 	if !errors.As(err, &errs) {
@@ -55,12 +55,10 @@ func hinted(err error) error {
 	return out
 }
 
-// section returns the key and the value of the section tune; both are nil if there is none.
+// section returns the key and the value of the tune section, or nil and nil.
 func section(root *yaml.Node) (key, value *yaml.Node) {
-	for i := 0; i+1 < len(root.Content); i += 2 {
-		if root.Content[i].Value == job.SearchSection {
-			return root.Content[i], resolve(root.Content[i+1])
-		}
+	if i := index(root, job.SearchSection); i >= 0 {
+		return root.Content[i], resolve(root.Content[i+1])
 	}
 	return nil, nil
 }
@@ -79,18 +77,18 @@ type reader struct {
 	values int // read so far
 }
 
-// Aliases make huge searches of small files.
+// Limits on expansion: YAML aliases can turn a small file into a huge search.
 const (
 	maxValues = 20_000
 	maxDepth  = 50
 	maxParams = 200
 )
 
-// place is where a value is in the job.
+// place is the location of a value in the job.
 type place struct {
 	path  string      // of the field
-	when  []Condition // under which it is there
-	copy  int         // of the repeated block around it, from 1; 0 outside of one
+	when  []Condition // the conditions under which the value is present
+	copy  int         // index of the enclosing repeated block, from 1; 0 outside of one
 	depth int
 }
 
@@ -119,12 +117,12 @@ func (r *reader) fail(n *yaml.Node, path, format string, args ...any) {
 	r.errs = append(r.errs, &job.Error{File: r.search.File, Line: n.Line, Field: path, Problem: fmt.Sprintf(format, args...)})
 }
 
-// value reads a value of the job, which may be a range or have ranges in it.
+// value reads a value of the job, which may be a range or contain ranges.
 func (r *reader) value(at place, n *yaml.Node) *node {
 	n = resolve(n)
 	if r.values++; r.values == maxValues || at.depth == maxDepth && r.values < maxValues {
 		r.values = maxValues // read nothing more
-		r.fail(n, "", "more than %d values, or %d levels (does an alias refer to something around it?)", maxValues, maxDepth)
+		r.fail(n, "", "more than %d values or %d nesting levels (is a YAML alias recursive?)", maxValues, maxDepth)
 	}
 	if r.values >= maxValues {
 		return &node{yaml: n}
@@ -172,8 +170,7 @@ func (r *reader) list(at place, n *yaml.Node) *node {
 	return out
 }
 
-// repeat reads a block `repeat: {min: 1, max: 3}, layers: [...]`. Each copy has parameters of its own, except for ranges
-// with a name.
+// repeat reads a block `repeat: {min: 1, max: 3}, layers: [...]`. Each copy has its own parameters, except for named ranges.
 func (r *reader) repeat(at place, n *yaml.Node) []*node {
 	count, layers := resolve(n.Content[index(n, "repeat")+1]), (*yaml.Node)(nil)
 	inside := slices.Clone(count.Content)
@@ -187,10 +184,10 @@ func (r *reader) repeat(at place, n *yaml.Node) []*node {
 	}
 	switch {
 	case layers == nil:
-		r.fail(n, at.path, "repeat without layers (want repeat: {min: 1, max: 3}, and beside it layers: [...])")
+		r.fail(n, at.path, "repeat requires layers (write repeat: {min: 1, max: 3} and layers: [...] at the same level)")
 		return nil
 	case layers.Kind != yaml.SequenceNode || len(layers.Content) == 0:
-		r.fail(layers, at.path+".layers", "want a list of layers")
+		r.fail(layers, at.path+".layers", "must be a list of layers")
 		return nil
 	}
 	times := *count
@@ -205,7 +202,7 @@ func (r *reader) repeat(at place, n *yaml.Node) []*node {
 		p = r.search.param(number.param)
 	}
 	if p == nil || p.Kind == Choice || !whole(p.Min) || !whole(p.Max) || p.Min < 0 || p.Max > maxDepth {
-		r.fail(count, at.path+".repeat", "want a range of whole numbers from 0 to %d, such as {min: 1, max: 3}", maxDepth)
+		r.fail(count, at.path+".repeat", "must be an integer range within 0 to %d, such as {min: 1, max: 3}", maxDepth)
 		return nil
 	}
 	p.Kind, p.counts = Integer, true

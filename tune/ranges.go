@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// rangeFields are the fields of a range, and their names in Keras Tuner and Optuna.
+// rangeFields maps the fields of a range, and their synonyms from Keras Tuner and Optuna, to canonical names.
 var rangeFields = map[string]string{
 	"min": "min", "min_value": "min", "low": "min",
 	"max": "max", "max_value": "max", "high": "max",
@@ -20,21 +20,21 @@ var rangeFields = map[string]string{
 	"choice": "choice", "choices": "choice", "values": "choice", "boolean": "boolean",
 }
 
-// isRange reports whether a map is a range, not a section of the job: it has both ends, or choices. One end is enough if all
-// other fields are those of a range, so that the missing one can be reported.
+// isRange reports whether a map is a range rather than a job section: it has both bounds, or choices. One bound is enough if
+// all other fields are range fields, so that the missing bound can be reported.
 func isRange(entries []job.Entry) bool {
-	has, strange := map[string]bool{}, 0
+	has, unknown := map[string]bool{}, 0
 	for _, e := range entries {
 		name, ok := rangeFields[strings.ToLower(e.Key.Value)]
 		if !ok {
-			strange++
+			unknown++
 		}
 		has[name] = true
 		if e.Key.Value == "choice" {
 			return true
 		}
 	}
-	return has["min"] && has["max"] || strange == 0 && (has["min"] || has["max"] || has["choice"] || has["boolean"])
+	return has["min"] && has["max"] || unknown == 0 && (has["min"] || has["max"] || has["choice"] || has["boolean"])
 }
 
 // parameter reads a range.
@@ -46,7 +46,7 @@ func (r *reader) parameter(at place, n *yaml.Node, entries []job.Entry) *node {
 		name, ok := rangeFields[strings.ToLower(e.Key.Value)]
 		switch {
 		case !ok:
-			r.fail(e.Key, at.path, "%s in a range (want %s)", e.Key.Value, field.Options(e.Key.Value, []string{"min", "max", "step", "log", "choice", "name"}))
+			r.fail(e.Key, at.path, "unknown field %s in a range (want %s)", e.Key.Value, field.Options(e.Key.Value, []string{"min", "max", "step", "log", "choice", "name"}))
 		case given[name] != nil:
 			r.fail(e.Key, at.path, "%s given twice", name)
 		default:
@@ -61,7 +61,7 @@ func (r *reader) parameter(at place, n *yaml.Node, entries []job.Entry) *node {
 	case given["choice"] != nil || given["boolean"] != nil:
 		for _, name := range []string{"min", "max", "step", "log"} {
 			if given[name] != nil {
-				r.fail(n, at.path, "%s beside choice (want either a choice or min and max)", name)
+				r.fail(n, at.path, "%s cannot be combined with choice (use either choice, or min and max)", name)
 			}
 		}
 		out = r.choice(at, &p, n, given["choice"], own)
@@ -74,7 +74,7 @@ func (r *reader) parameter(at place, n *yaml.Node, entries []job.Entry) *node {
 	return out
 }
 
-// name sets the name of a parameter that has one of its own, in which # is the number of the copy of a repeated block.
+// name applies an explicit parameter name, in which # stands for the index of the copy of a repeated block.
 func (r *reader) name(p *Param, at place, n *yaml.Node) (own bool) {
 	if n == nil {
 		if r.search.find(p.Name) != nil { // in another choice of the same layer, for example
@@ -83,14 +83,14 @@ func (r *reader) name(p *Param, at place, n *yaml.Node) (own bool) {
 		return false
 	}
 	if n.Kind != yaml.ScalarNode || n.Value == "" || n.Value == weights || len(n.Value) > 100 || strings.ContainsAny(n.Value, " \t\n<>=!+-*/,\"") {
-		r.fail(n, at.path+".name", "want a name without blanks, commas and operators, and not "+weights)
+		r.fail(n, at.path+".name", "must be a name without whitespace, commas or operators, and must not be "+weights)
 		return false
 	}
 	p.Name = strings.ReplaceAll(n.Value, "#", strconv.Itoa(at.copy))
 	return true
 }
 
-// unused returns a name with the first number that makes it a new one.
+// unused appends the smallest number that makes a name unique.
 func unused(name string, used func(string) bool) string {
 	for i := 2; ; i++ {
 		if try := name + "~" + strconv.Itoa(i); !used(try) {
@@ -99,8 +99,7 @@ func unused(name string, used func(string) bool) string {
 	}
 }
 
-// add appends a parameter. Ranges with the same name of their own are one parameter, which all trials have that have one
-// of them.
+// add appends a parameter. Ranges with the same explicit name are one parameter, which is active if any of them is.
 func (r *reader) add(n *yaml.Node, at place, p Param, own bool) {
 	first := r.search.find(p.Name)
 	switch {
@@ -109,7 +108,7 @@ func (r *reader) add(n *yaml.Node, at place, p Param, own bool) {
 	case first == nil:
 		r.search.Params = append(r.search.Params, p)
 	case !own || !first.sameRange(&p):
-		r.fail(n, at.path, "another range has the name %s, too (want the same range, or another name)", p.Name)
+		r.fail(n, at.path, "a different range is also named %s (make the ranges equal, or rename one)", p.Name)
 	default:
 		shared := 0
 		for shared < min(len(first.When), len(p.When)) && first.When[shared] == p.When[shared] {
@@ -123,7 +122,7 @@ func (p *Param) sameRange(q *Param) bool {
 	return p.Kind == q.Kind && p.Min == q.Min && p.Max == q.Max && p.Step == q.Step && p.Log == q.Log && slices.Equal(p.Choices, q.Choices)
 }
 
-// bounds reads a range of numbers.
+// bounds reads a numeric range.
 func (r *reader) bounds(at place, p *Param, n *yaml.Node, given map[string]*yaml.Node) {
 	p.Kind = Integer
 	number := func(name string, to *float64) {
@@ -133,7 +132,7 @@ func (r *reader) bounds(at place, p *Param, n *yaml.Node, given map[string]*yaml
 		}
 		if tag := v.ShortTag(); v.Kind != yaml.ScalarNode || tag != "!!int" && tag != "!!float" || v.Decode(to) != nil || !finite(*to) {
 			r.fail(v, at.path+"."+name, "%s (want a number)", summary(v, false))
-		} else if tag == "!!float" && !(whole(*to) && strings.ContainsAny(v.Value, "eE")) { // 1e3 is whole, 1.0 a real number
+		} else if tag == "!!float" && !(whole(*to) && strings.ContainsAny(v.Value, "eE")) { // 1e3 is an integer, 1.0 is not
 			p.Kind = Real
 		}
 	}
@@ -158,7 +157,7 @@ func (r *reader) bounds(at place, p *Param, n *yaml.Node, given map[string]*yaml
 	case given["step"] != nil && (p.Step <= 0 || !p.Log && p.Step > p.Max-p.Min):
 		r.fail(given["step"], at.path+".step", "%v is not allowed (want a number above 0, at most max − min)", p.Step)
 	case math.Abs(p.Min) > 1<<52 || math.Abs(p.Max) > 1<<52:
-		r.fail(n, at.path, "want numbers up to 2^52")
+		r.fail(n, at.path, "the bounds must not exceed 2^52 in magnitude")
 	}
 }
 
@@ -173,11 +172,11 @@ func (r *reader) logarithmic(at place, n *yaml.Node) bool {
 	case "false", "no", "off", "linear", "null", "none", "uniform":
 		return false
 	}
-	r.fail(n, at.path+".log", "%s (want true or false; reverse_log doesn't exist)", summary(n, false))
+	r.fail(n, at.path+".log", "%s (want true or false; reverse_log is not supported)", summary(n, false))
 	return false
 }
 
-// choice reads a list of values, in which there may be ranges.
+// choice reads a list of values, which may contain ranges.
 func (r *reader) choice(at place, p *Param, n, list *yaml.Node, own bool) *node {
 	if list == nil { // boolean
 		list = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Content: []*yaml.Node{
@@ -199,7 +198,7 @@ func (r *reader) choice(at place, p *Param, n, list *yaml.Node, own bool) *node 
 	return out
 }
 
-// texts returns a text for each choice, the shortest by which they differ.
+// texts returns the shortest labels that distinguish the choices.
 func texts(choices []*yaml.Node) []string {
 	for _, short := range []bool{true, false} {
 		out := make([]string, len(choices))
@@ -217,7 +216,7 @@ func texts(choices []*yaml.Node) []string {
 	return out
 }
 
-// ascending reports whether all choices are numbers, each greater than the last, or each less.
+// ascending reports whether the choices are numbers in strictly ascending or descending order.
 func ascending(choices []*yaml.Node) bool {
 	up, down := true, true
 	var last float64

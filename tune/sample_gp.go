@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// gp proposes what has the greatest expected improvement under a Gaussian process (Jones et al.: "Efficient global
+// gp proposes the points with the highest expected improvement under a Gaussian process (Jones et al.: "Efficient global
 // optimization of expensive black-box functions", 1998). The best proposal is first.
 func (s *Search) gp(t int, h *history) []Values {
 	m := s.model(h)
@@ -39,9 +39,9 @@ func (s *Search) gp(t int, h *history) []Values {
 }
 
 const (
-	acquireRandom = 500 // values that the search for the greatest improvement looks at first
-	acquireStarts = 8   // from how many of them it climbs
-	acquireSteps  = 150 // how often, and 50 more for each parameter
+	acquireRandom = 500 // random candidates for maximizing the acquisition function
+	acquireStarts = 8   // best candidates from which a local search starts
+	acquireSteps  = 150 // steps of a local search, plus 50 per parameter
 )
 
 // proposal is a candidate with the logarithm of its expected improvement.
@@ -50,7 +50,7 @@ type proposal struct {
 	gain float64
 }
 
-// climber searches for the greatest expected improvement.
+// climber maximizes the expected improvement by hill climbing.
 type climber struct {
 	s      *Search
 	m      *model
@@ -65,8 +65,8 @@ func (c *climber) unit() float64 {
 
 func (c *climber) judge(v Values) proposal { return proposal{v, c.m.gain(c.s.place(v))} }
 
-// climb changes values a little as long as that is better. Steps become longer after a success and shorter after a
-// failure, so that one in five succeeds (Rechenberg's rule).
+// climb perturbs the values and keeps improvements. The step size grows after a success and shrinks after a failure, so that
+// one step in five succeeds (Rechenberg's rule).
 func (c *climber) climb(p proposal) proposal {
 	width := 0.1
 	for range acquireSteps + 50*len(c.s.Params) {
@@ -109,7 +109,7 @@ func (c *climber) near(v Values, width float64) Values {
 	return out
 }
 
-// step moves a number. One of few values moves by at least one, if at all.
+// step perturbs a number. A discrete parameter with few values moves by at least one level, if at all.
 func (c *climber) step(p *Param, x, width float64) float64 {
 	by := float64(2*width) * (c.unit() + c.unit() + c.unit() - 1.5) // a product times 2 would be fused
 	if n := p.Levels(); n > 0 && n < 1000 && math.Abs(by) < 0.5/float64(n) {

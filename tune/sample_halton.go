@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// halton returns point t of a scrambled Halton sequence. Its points fill the space more evenly than random ones, in each
-// parameter and in pairs, whatever their number is. (Owen: "A randomized Halton algorithm in R", 2017.)
+// halton returns point t of a scrambled Halton sequence. Any prefix of it covers the space more evenly than random points do,
+// in each parameter and in pairs. (Owen: "A randomized Halton algorithm in R", 2017.)
 func (s *Search) halton(t int) Values {
 	return s.pick(func(i int) float64 { return radicalInverse(s.Seed, i, t) })
 }
@@ -27,7 +27,7 @@ func radicalInverse(seed uint64, dimension, t int) float64 {
 	return min(x, 1-1.0/(1<<53))
 }
 
-// permuted returns where a random permutation of 0 to n−1 takes i.
+// permuted returns the image of i under a random permutation of 0 to n−1.
 func permuted(s rng.Stream, n, i int) int {
 	p := make([]int, n)
 	for j := range p {

@@ -10,18 +10,18 @@ import (
 )
 
 // The tree-structured Parzen estimator (Bergstra et al.: "Algorithms for hyper-parameter optimization", 2011) splits the
-// trials into good and bad ones. Each set is a density, a sum of kernels, one around each trial. It proposes what is likely
-// under the good ones and unlikely under the bad ones.
+// trials into good and bad ones, and fits a kernel density estimate to each set. It proposes points that are likely under the
+// good density and unlikely under the bad one.
 //
-// A kernel here is a product over all parameters (Falkner et al.: "BOHB", 2018), so it knows which values go together. A
-// parameter that a trial doesn't have has the same probability everywhere under that trial's kernel.
+// Each kernel is a product over all parameters (Falkner et al.: "BOHB", 2018), so the estimate captures interactions. A
+// parameter that is inactive in a trial is uniform under that trial's kernel.
 
 const (
 	tpeCandidates = 48
-	tpeWidth      = 0.2 // of a kernel, by the number of kernels and parameters
+	tpeWidth      = 0.2 // kernel bandwidth, scaled by the number of kernels and parameters
 )
 
-// density is a sum of kernels, and one that is even everywhere.
+// density is a mixture of kernels and a uniform prior.
 type density struct {
 	params []Param
 	at     []Values
@@ -56,7 +56,7 @@ func (s *Search) tpe(t int, h *history) []Values {
 			bad = append(bad, one.Values)
 		}
 	}
-	for _, v := range h.values[len(h.scores):] { // they run: the next trial should be elsewhere
+	for _, v := range h.values[len(h.scores):] { // pending trials: the next one should go elsewhere
 		if v != nil {
 			bad = append(bad, v)
 		}
@@ -75,7 +75,7 @@ func (s *Search) tpe(t int, h *history) []Values {
 	return values
 }
 
-// draw returns random values of this density.
+// draw samples from the density.
 func (d *density) draw(s rng.Stream) Values {
 	kernel := int(rng.Unit64(s.Uint64(0)) * float64(len(d.at)+1))
 	v := Values{}
@@ -132,7 +132,7 @@ func (d *density) log(v Values) float64 {
 	return fmath.Log(sum / float64(len(d.at)+1))
 }
 
-// nominal reports whether the values have no order.
+// nominal reports whether the parameter is categorical.
 func (p *Param) nominal() bool { return p.Kind == Choice && !p.Ordered }
 
 // stay is the probability that a kernel keeps the choice of its trial.
@@ -141,7 +141,7 @@ func (d *density) stay(p *Param) float64 {
 	return n / (n + float64(len(p.Choices)))
 }
 
-// widthOf is at least that of one of few values.
+// widthOf returns the bandwidth for a parameter, which is bounded below for discrete ones.
 func (d *density) widthOf(p *Param) float64 {
 	if n := p.Levels(); n > 0 {
 		return max(d.width, 0.5/float64(n))
@@ -149,12 +149,12 @@ func (d *density) widthOf(p *Param) float64 {
 	return d.width
 }
 
-// logistic is a bell curve on [0, 1] like the normal one, but with a simple integral.
+// logistic is a logistic distribution truncated to [0, 1]. It resembles a normal one but has a closed-form CDF.
 type logistic struct{ center, deviation float64 }
 
 func (l logistic) scale() float64 { return l.deviation * 0.5513288954217921 } // √3 / π
 
-// below returns the integral up to x, of the curve without ends.
+// below returns the CDF of the untruncated distribution at x.
 func (l logistic) below(x float64) float64 { return 1 / (1 + fmath.Exp((l.center-x)/l.scale())) }
 
 func (l logistic) density(x float64) float64 {

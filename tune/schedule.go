@@ -6,50 +6,50 @@ import (
 	"time"
 )
 
-// Run is a trial that a worker trains now, as the worker announces it.
+// Run is a running trial, as announced by its worker.
 type Run struct {
 	Trial  int           `json:"trial"`
-	Values Values        `json:"values"` // of the trial: to compute them again takes time
-	Nodes  int           `json:"nodes"`  // of this worker that train it
-	Width  int           `json:"width"`  // nodes that can have work: the microbatches of a step
-	Age    time.Duration `json:"age"`    // since the worker began with it
-	Left   time.Duration `json:"left"`   // until its end, as it seems; 0 if that is not known yet
-	// Join is the address by which a node of another machine can join those of this one, and Label the name of their cluster.
-	// Joined says that this worker's nodes have joined those of another.
+	Values Values        `json:"values"` // the trial's values, which are expensive to recompute
+	Nodes  int           `json:"nodes"`  // number of this worker's nodes that train it
+	Width  int           `json:"width"`  // maximum number of nodes that can have work: the microbatches of a step
+	Age    time.Duration `json:"age"`    // time since the worker started it
+	Left   time.Duration `json:"left"`   // estimated remaining time; 0 if unknown
+	// Join is the address at which nodes on other machines can join the trial, and Label is the name of its cluster.
+	// Joined reports that this worker's nodes have joined another worker's cluster.
 	Join   string `json:"join,omitempty"`
 	Label  string `json:"label,omitempty"`
 	Joined bool   `json:"joined,omitempty"`
-	Here   bool   `json:"-"` // it is this worker's own: it can add nodes without an address
+	Here   bool   `json:"-"` // the trial belongs to this worker, which can add nodes without an address
 }
 
-// Verb is what a free worker does.
+// Verb is the action that an idle worker takes.
 type Verb uint8
 
 // The verbs.
 const (
-	Await Verb = iota // news of another worker: there is nothing to do yet
-	Train             // a trial
-	Add               // the result that Work has: it follows from others
-	Join              // a trial that runs, with another node
-	Rest              // the search has ended
+	Await Verb = iota // wait for a message from another worker
+	Train             // train a trial
+	Add               // record Work.Result, which follows from other results
+	Join              // add a node to a running trial
+	Rest              // stop: the search has ended
 )
 
-// Work is the next piece of work for a free worker.
+// Work is the next action of an idle worker.
 type Work struct {
 	Verb   Verb
 	Trial  int
 	Values Values
-	Result Result // of Add
-	Run    Run    // of Join
+	Result Result // for Add
+	Run    Run    // for Join
 }
 
-// joinLeft is the shortest time until the end of a trial for which it pays that another node joins it: the node has to start, to
-// read the data and to copy the state.
+// joinLeft is the minimum remaining time of a trial that makes joining it worthwhile: the new node has to start, load the data
+// and copy the state.
 const joinLeft = 5 * time.Second
 
-// Next returns the next piece of work for a free worker: the lowest trial that is possible and that nobody trains. What it returns
-// depends on nothing but its arguments, and it decides who computes a trial, never what comes out: with old or missing
-// announcements two workers may take the same trial and get the same result.
+// Next returns the next action of an idle worker: the lowest-numbered trial that is ready and not running. It is a pure function
+// of its arguments. It decides who computes a trial, never its result: with stale or missing announcements, two workers may run
+// the same trial, and get the same result.
 func (s *Search) Next(f *Facts, running []Run) Work {
 	all := f.List()
 	for _, r := range running {
@@ -72,7 +72,7 @@ func (s *Search) Next(f *Facts, running []Run) Work {
 			continue
 		}
 		if !f.Has(s.Needs(t)) {
-			break // so are the results that later trials need
+			break // later trials are missing results too
 		}
 		if taken {
 			continue
@@ -80,7 +80,7 @@ func (s *Search) Next(f *Facts, running []Run) Work {
 		if v := s.Suggest(t, all); v != nil {
 			return Work{Verb: Train, Trial: t, Values: v}
 		}
-		open-- // the space has no more values
+		open-- // the search space is exhausted
 		break
 	}
 	if open == 0 {
@@ -89,7 +89,7 @@ func (s *Search) Next(f *Facts, running []Run) Work {
 	return widen(running)
 }
 
-// resume returns how a paused trial goes on. all has the known results.
+// resume decides how a paused trial continues. all holds the known results.
 func (s *Search) resume(r Result, all []Result) Work {
 	switch d, _ := s.Keep(r.Trial, r.Epochs, all); d {
 	case Go:
@@ -100,14 +100,14 @@ func (s *Search) resume(r Result, all []Result) Work {
 	return Work{Verb: Await}
 }
 
-// Cut returns the result of a trial that the stopping rule ends where it is paused.
+// Cut returns the result of a paused trial that the stopping rule prunes.
 func (s *Search) Cut(r Result) Result {
 	r.State, r.Model = Stopped, ""
 	r.Reason = fmt.Sprintf("by the rule %s after epoch %d", s.Stop, r.Epochs)
 	return r
 }
 
-// widen returns the trial that gains most by another node: the one that takes longest.
+// widen returns the trial that benefits most from another node: the one with the longest remaining time.
 func widen(running []Run) Work {
 	nodes := map[int]int{}
 	for _, r := range running {

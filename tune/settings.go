@@ -11,37 +11,37 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Settings is the section tune of a search file.
+// Settings is the tune section of a search file.
 type Settings struct {
-	// What makes one trial better than another: "loss" or a metric, or that of the validation samples, such as
-	// "val_accuracy". A trial's score is the best that this number was after an epoch.
+	// The quantity to optimize: "loss", a metric, or the validation value of either, such as "val_accuracy". A trial's score
+	// is its best value over all epochs.
 	Objective string `yaml:"objective"`
-	// Whether less is better ("min") or more ("max"). "auto" is "max" for accuracies, precision, recall, F1 scores and
-	// auc, and "min" for all others.
+	// Whether to minimize ("min") or maximize ("max") the objective. "auto" maximizes accuracies, precision, recall, F1
+	// scores and auc, and minimizes everything else.
 	Mode string `yaml:"mode"`
-	// The number of trials. It may be increased when the search has ended.
+	// The number of trials. It can be increased to extend a finished search.
 	Trials int `yaml:"trials"`
-	// How the values of a trial are chosen, one of [Methods].
+	// The sampler that chooses the values of each trial, one of [Methods].
 	Method string `yaml:"method"`
-	// Which trials end before their last epoch, one of [Stops].
+	// The stopping rule that prunes unpromising trials, one of [Stops].
 	Stop string `yaml:"stop"`
-	// How many trials can run at once: trial t is chosen by the results of trials 0 to t − lag. The result of the search
-	// depends on it, but not on how many do run at once.
+	// The maximum number of concurrent trials: trial t is sampled using the results of trials 0 to t − lag. The outcome of the
+	// search depends on lag, but not on how many trials actually run concurrently.
 	Lag int `yaml:"lag"`
-	// The number that all random choices of the search are derived from. The seed of the training is that of the job.
+	// The random seed of the search. Training uses the seed of the job.
 	Seed uint64 `yaml:"seed"`
-	// Comparisons that the values of each trial meet, such as "parameters <= 1e6".
+	// Conditions that the values of every trial must satisfy, such as "parameters <= 1e6".
 	Constraints []string `yaml:"constraints"`
-	// Of how many of the best trials the checkpoints are kept.
+	// The number of best trials whose checkpoints are kept.
 	Keep int `yaml:"keep"`
 }
 
-// DefaultSettings returns the section tune with every default set.
+// DefaultSettings returns the tune section with all defaults set.
 func DefaultSettings() Settings {
 	return Settings{Objective: "val_loss", Mode: "auto", Trials: 20, Method: "auto", Stop: "none", Lag: 4, Seed: 1, Keep: 1}
 }
 
-// Validate returns what is wrong with the fields, several errors joined.
+// Validate checks the fields. Several errors are joined by errors.Join.
 func (s *Settings) Validate() error {
 	return errors.Join(
 		field.OneOf("mode", s.Mode, "auto", "min", "max"),
@@ -57,19 +57,19 @@ const (
 	maxLag    = 1000
 )
 
-// otherSettings are other names of fields, from Keras Tuner and Optuna.
-var otherSettings = map[string]string{
+// fieldSynonyms maps the field names of Keras Tuner and Optuna to canonical ones.
+var fieldSynonyms = map[string]string{
 	"max_trials": "trials", "n_trials": "trials", "tuner": "method", "sampler": "method", "pruner": "stop", "direction": "mode",
 	"constraint": "constraints",
 }
 
-// otherWords are other values of fields.
-var otherWords = map[string]string{
+// valueSynonyms maps synonyms of values to canonical ones.
+var valueSynonyms = map[string]string{
 	"random_search": "random", "randomsearch": "random", "grid_search": "grid", "gridsearch": "grid", "qmc": "halton",
 	"bayesian": "gp", "successive_halving": "halving", "minimize": "min", "maximize": "max", "false": "none", "no": "none",
 }
 
-// settings reads the section tune, and returns its constraints.
+// settings reads the tune section and returns its constraints.
 func (s *Search) settings(key, value *yaml.Node) (constraints []string, err error) {
 	set := DefaultSettings()
 	if value.ShortTag() != "!!null" {
@@ -86,14 +86,14 @@ func (s *Search) settings(key, value *yaml.Node) (constraints []string, err erro
 	return set.Constraints, nil
 }
 
-// renamed returns the section with the names and words of this package.
+// renamed returns a copy of the section with synonyms resolved.
 func renamed(section *yaml.Node) *yaml.Node {
 	out := *section
 	out.Content = nil
 	for i, n := range section.Content {
-		words := otherWords
+		words := valueSynonyms
 		if i%2 == 0 {
-			words = otherSettings
+			words = fieldSynonyms
 		}
 		if name, ok := words[strings.ToLower(n.Value)]; ok && n.Kind == yaml.ScalarNode {
 			n = &yaml.Node{Kind: yaml.ScalarNode, Value: name, Line: n.Line, Column: n.Column}
@@ -103,7 +103,7 @@ func renamed(section *yaml.Node) *yaml.Node {
 	return &out
 }
 
-// blame turns errors of fields of the section tune into those of the file.
+// blame adds the file and the line to field errors of the tune section.
 func (s *Search) blame(key, section *yaml.Node, err error) error {
 	var out job.Errors
 	for _, one := range field.List(err) {
@@ -122,7 +122,7 @@ func (s *Search) blame(key, section *yaml.Node, err error) error {
 	return out
 }
 
-// index returns the place of a key in a map, or -1.
+// index returns the position of a key in a map's Content, or -1.
 func index(m *yaml.Node, key string) int {
 	for i := 0; i+1 < len(m.Content); i += 2 {
 		if m.Content[i].Value == key {

@@ -2,8 +2,8 @@ package tune
 
 import "strings"
 
-// ShortNames returns the name of each parameter without the parts in front that it needs not to be told from the others:
-// dense.units for model[1].dense.units, if there is also model[2].lstm.units.
+// ShortNames returns the shortest unambiguous suffix of each parameter's name: dense.units for model[1].dense.units if there
+// is also model[2].lstm.units.
 func (s *Search) ShortNames() []string {
 	ends := map[string]int{}
 	for i := range s.Params {
@@ -22,7 +22,7 @@ func (s *Search) ShortNames() []string {
 	return out
 }
 
-// endings returns the ends of a name that begin with one of its parts, the shortest first.
+// endings returns the suffixes of a name at its dots, shortest first.
 func endings(name string) (all []string) {
 	for rest := name; ; {
 		i := strings.LastIndexByte(rest, '.')

@@ -93,16 +93,16 @@ type simulation struct {
 
 // simWorker is a machine with its disk, and the process on it.
 type simWorker struct {
-	id    int
-	life  int // number of the process; 0: none yet
-	alive bool
-	side  int // of the cut network
-	disk  []Result
-	board *Board
-	run   *Run // trial that it trains
-	begun time.Duration
-	runs  int // so far
-	rests bool
+	id      int
+	life    int // number of the process; 0: none yet
+	alive   bool
+	side    int // of the cut network
+	disk    []Result
+	board   *Board
+	run     *Run // trial that it trains
+	started time.Duration
+	runs    int // so far
+	rests   bool
 }
 
 type simEvent struct {
@@ -180,7 +180,7 @@ func (s *simulation) work(w *simWorker) {
 		case Add:
 			s.learn(w, next.Result)
 		case Train:
-			w.run, w.begun = &Run{Trial: next.Trial, Values: next.Values, Nodes: 1, Width: 1}, s.now
+			w.run, w.started = &Run{Trial: next.Trial, Values: next.Values, Nodes: 1, Width: 1}, s.now
 			w.runs++
 			number := w.runs
 			for _, other := range s.workers {
@@ -223,7 +223,7 @@ func (s *simulation) tell(w *simWorker, results []Result) {
 func (s *simulation) send(w, to *simWorker, results []Result) {
 	var runs []Run
 	if w.run != nil {
-		w.run.Age = s.now - w.begun
+		w.run.Age = s.now - w.started
 		runs = []Run{*w.run}
 	}
 	m := w.board.Say(runs, results)
@@ -236,15 +236,15 @@ func (s *simulation) send(w, to *simWorker, results []Result) {
 			if !to.alive || w.side != to.side && s.now < s.calm {
 				return
 			}
-			news, lacks, _ := to.board.Hear(m)
+			news, behind, _ := to.board.Hear(m)
 			if len(news) > 0 {
 				to.disk = to.board.List()
 			}
-			if lacks && w.alive {
+			if behind && w.alive {
 				s.send(to, w, to.board.List())
 			}
 			if to.run != nil {
-				if to.run.Age = s.now - to.begun; to.board.Yields(*to.run) {
+				if to.run.Age = s.now - to.started; to.board.Yields(*to.run) {
 					to.run = nil
 					s.yielded++
 					s.tell(to, nil)

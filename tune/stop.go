@@ -5,35 +5,35 @@ import (
 	"slices"
 )
 
-// Stops returns the names that the field stop may have.
+// Stops returns the names of the stopping rules, which prune unpromising trials.
 func Stops() []string {
 	return []string{
-		"none",      // every trial has all epochs
-		"median",    // a trial ends if it is worse than half of the earlier ones were after as many epochs
-		"halving",   // of 3, 9 or 27 trials the best third goes on after a third of the epochs, and so on
-		"hyperband", // halving, with fewer trials and more epochs for each in every next group
+		"none",      // every trial runs all epochs
+		"median",    // prune a trial that is worse than the median of earlier trials at the same epoch
+		"halving",   // successive halving: of 3, 9 or 27 trials, the best third continues after a third of the epochs, and so on
+		"hyperband", // successive halving in brackets, each with fewer trials and more epochs per trial
 	}
 }
 
-// Each rule compares a trial with a fixed set of others, so its decisions don't depend on which result came first.
+// Each rule compares a trial with a fixed set of other trials, so its decisions do not depend on the order of results.
 
-// Need is a result that a decision is made from: that of a trial after a number of epochs, or at its end if that is earlier.
+// Need identifies a result that a decision depends on: that of a trial after a number of epochs, or at its end if earlier.
 type Need struct{ Trial, Epochs int }
 
-// Decision says how a trial goes on.
+// Decision is the verdict of a stopping rule on a trial.
 type Decision uint8
 
 // The decisions.
 const (
-	Go   Decision = iota // with the next epoch
-	Wait                 // until the results in the list of needs are there
-	End                  // it is stopped
+	Go   Decision = iota // continue with the next epoch
+	Wait                 // pause until the needed results are available
+	End                  // prune the trial
 )
 
 const (
-	share      = 3  // of a group the best 1/share goes on
-	maxGroup   = 27 // trials of a group of halving at most
-	medianFrom = 5  // earlier trials that the median needs
+	share      = 3  // the reduction factor: the best 1/share of a group continues
+	maxGroup   = 27 // maximum number of trials in a halving bracket
+	medianFrom = 5  // minimum number of earlier trials for the median rule
 )
 
 // Needs returns the results that Suggest(t, ...) uses.
@@ -48,7 +48,7 @@ func (s *Search) Needs(t int) []Need {
 	return out
 }
 
-// Pauses returns the numbers of epochs after which Keep has to be asked about trial t before it goes on.
+// Pauses returns the epochs after which [Search.Keep] must be called for trial t before it continues.
 func (s *Search) Pauses(t int) []int {
 	if s.Stop == "median" {
 		var out []int
@@ -61,8 +61,8 @@ func (s *Search) Pauses(t int) []int {
 	return rungs[:len(rungs)-1]
 }
 
-// Keep decides whether trial t goes on after a number of epochs. known has the results so far, also of trials that run or
-// are paused. The needs are the results that a decision waits for.
+// Keep decides whether trial t continues after a number of epochs. known holds the results so far, including those of running
+// and paused trials. With Wait, it also returns the results that the decision is waiting for.
 func (s *Search) Keep(t, epochs int, known []Result) (Decision, []Need) {
 	if !slices.Contains(s.Pauses(t), epochs) {
 		return Go, nil
@@ -74,18 +74,18 @@ func (s *Search) Keep(t, epochs int, known []Result) (Decision, []Need) {
 	return s.halve(t, epochs, results)
 }
 
-// reached reports whether a result has what a need is about.
+// reached reports whether a result satisfies a need.
 func (n Need) reached(results map[int]Result) bool {
 	r, ok := results[n.Trial]
 	return ok && (r.Epochs >= n.Epochs || r.State != Paused)
 }
 
-// missing returns the needs that are not there yet.
+// missing returns the needs that are not satisfied yet.
 func missing(needs []Need, results map[int]Result) []Need {
 	return slices.DeleteFunc(slices.Clone(needs), func(n Need) bool { return n.reached(results) })
 }
 
-// median compares with the trials that were over when trial t was suggested.
+// median applies the median rule, using the trials that had ended when trial t was suggested.
 func (s *Search) median(t, epochs int, results map[int]Result) (Decision, []Need) {
 	needs := []Need{{t, epochs}}
 	for i := 0; i <= t-s.Lag; i++ {
@@ -111,10 +111,10 @@ func (s *Search) median(t, epochs int, results map[int]Result) (Decision, []Need
 	return Go, nil
 }
 
-// group is a range of trials that compete with each other: of those that reach a rung, the best third goes on.
+// group is a bracket of competing trials: of those that reach a rung, the best third continues.
 type group struct {
 	first, size int
-	rungs       []int // numbers of epochs; the last one is that of a whole training
+	rungs       []int // in epochs; the last is the full training length
 }
 
 // groupOf returns the group of a trial.
@@ -147,7 +147,7 @@ func power(n int) int {
 	return p
 }
 
-// ladder returns n rungs, and a last one at the end of the training.
+// ladder returns n rungs, followed by the full training length.
 func (s *Search) ladder(n int) []int {
 	out := make([]int, n+1)
 	for i := range out {
@@ -156,7 +156,7 @@ func (s *Search) ladder(n int) []int {
 	return out
 }
 
-// rungs returns the numbers of epochs after which trial t is compared, and that of a whole training.
+// rungs returns the epochs after which trial t is compared, followed by the full training length.
 func (s *Search) rungs(t int) []int {
 	if s.Stop != "halving" && s.Stop != "hyperband" {
 		return []int{s.Epochs}
@@ -164,7 +164,7 @@ func (s *Search) rungs(t int) []int {
 	return s.groupOf(t).rungs
 }
 
-// wholeBrackets returns the number of trials with which the last group is complete.
+// wholeBrackets rounds a number of trials up so that the last bracket is complete.
 func (s *Search) wholeBrackets(trials int) int {
 	if s.Stop != "halving" && s.Stop != "hyperband" {
 		return trials
@@ -173,7 +173,7 @@ func (s *Search) wholeBrackets(trials int) int {
 	return g.first + g.size
 }
 
-// halve decides at a rung, once all of the group that got there are known.
+// halve decides at a rung, once the results of all trials in the group that reached it are known.
 func (s *Search) halve(t, epochs int, results map[int]Result) (Decision, []Need) {
 	g := s.groupOf(t)
 	racing := make([]int, g.size)
@@ -201,7 +201,7 @@ func (s *Search) halve(t, epochs int, results map[int]Result) (Decision, []Need)
 	return Go, nil
 }
 
-// compare orders two results by their best score in a number of epochs, the better one first. Failed trials are last.
+// compare orders two results by their best score within a number of epochs, better first. Failed trials come last.
 func (s *Search) compare(a, b Result, epochs int) int {
 	x, okA := s.Objective.Best(a.Curve[:min(epochs, len(a.Curve))])
 	y, okB := s.Objective.Best(b.Curve[:min(epochs, len(b.Curve))])

@@ -15,7 +15,7 @@ func stopped(t *testing.T, rule string) (*Search, []Result) {
 	return s, alone(t, s)
 }
 
-func TestOnlyTheBestThirdOfAGroupGoesOn(t *testing.T) {
+func TestOnlyTheBestThirdOfAGroupContinues(t *testing.T) {
 	for _, rule := range []string{"halving", "hyperband"} {
 		s, results := stopped(t, rule)
 		if len(results) < 30 || s.groupOf(len(results)).first != len(results) {
@@ -34,7 +34,7 @@ func TestOnlyTheBestThirdOfAGroupGoesOn(t *testing.T) {
 					}
 				}
 				if want := max(1, len(racing)/share); len(on) != want {
-					t.Errorf("%s: of %d trials %d go on after epoch %d, want %d", rule, len(racing), len(on), rung, want)
+					t.Errorf("%s: of %d trials %d continue after epoch %d, want %d", rule, len(racing), len(on), rung, want)
 				}
 				for _, a := range on {
 					for _, b := range off {

@@ -9,31 +9,31 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// Methods returns the names that the field method may have.
+// Methods returns the names of the samplers.
 func Methods() []string {
 	return []string{
 		"auto",   // gp for the first 200 trials, then tpe
-		"gp",     // a Gaussian process, after a few trials of halton
-		"tpe",    // a tree-structured Parzen estimator, after a few trials of halton
-		"halton", // values that fill the space more evenly than random ones
-		"random", // random values
-		"grid",   // every combination, in random order; 10 values of a range without step
+		"gp",     // Bayesian optimization with a Gaussian process, after a few halton trials
+		"tpe",    // a tree-structured Parzen estimator, after a few halton trials
+		"halton", // quasi-random search, which covers the space more evenly than random search
+		"random", // random search
+		"grid",   // grid search in random order; a range without step contributes 10 values
 	}
 }
 
-// begun is the number of results that a model needs.
-const begun = 5
+// startupTrials is the number of results that a surrogate model needs.
+const startupTrials = 5
 
-// manyTrials is the number of trials after which the model of a Gaussian process takes too long.
+// manyTrials is the number of trials beyond which fitting a Gaussian process is too slow.
 const manyTrials = 200
 
-// Suggest returns the values of trial t, and nil if all that the space has are in earlier trials. Of the results it uses those
-// that [Search.Needs] names, which have to be there; others change nothing. If the values of other earlier trials are among
-// the results, it need not compute them again.
+// Suggest returns the values of trial t, or nil if earlier trials have exhausted the search space. It uses only the results that
+// [Search.Needs] lists, and panics if one is missing. Results of other earlier trials do not change the suggestion; they only
+// save recomputing those trials' values.
 func (s *Search) Suggest(t int, earlier []Result) Values {
 	results := byTrial(earlier)
 	if wait := missing(s.Needs(t), results); len(wait) > 0 {
-		panic(fmt.Sprintf("tune: trial %d is suggested without the results of %v", t, wait))
+		panic(fmt.Sprintf("tune: cannot suggest trial %d: missing the results of %v", t, wait))
 	}
 	scores := s.scores(t, results)
 	h := &history{taken: map[string]bool{}}
@@ -58,11 +58,11 @@ func byTrial(results []Result) map[int]Result {
 	return of
 }
 
-// history is what a suggestion is made from.
+// history is the input of a suggestion.
 type history struct {
-	values []Values        // of all earlier trials; nil after the end of the space
+	values []Values        // of all earlier trials; nil once the space is exhausted
 	taken  map[string]bool // their keys
-	scores []float64       // of the first of them, less is better; +Inf if the trial has none
+	scores []float64       // of a prefix of the trials; lower is better, +Inf if a trial has no score
 }
 
 // scores returns the scores of the trials that Suggest(t, ...) needs.
@@ -84,7 +84,7 @@ func (s *Search) scores(t int, results map[int]Result) []float64 {
 	return out
 }
 
-// Best returns the best number of a curve, and false if there is none.
+// Best returns the best value of a learning curve, or false if there is none.
 func (o Objective) Best(curve []float64) (best float64, ok bool) {
 	for _, x := range curve {
 		if !math.IsNaN(x) && (!ok || o.Better(x, best)) {
@@ -94,7 +94,7 @@ func (o Objective) Best(curve []float64) (best float64, ok bool) {
 	return best, ok
 }
 
-// method returns the method of trial t. Halving needs no model: it has many trials, and their scores are of few epochs.
+// method returns the sampler for trial t. Halving uses no surrogate model: it has many trials, scored after few epochs.
 func (s *Search) method(t int) string {
 	switch {
 	case s.Method != "auto" && s.Method != "":
@@ -107,14 +107,14 @@ func (s *Search) method(t int) string {
 	return "gp"
 }
 
-// models reports whether trials are suggested by the results of earlier ones.
+// models reports whether suggestions depend on the results of earlier trials.
 func (s *Search) models() bool { return s.method(0) == "gp" || s.method(0) == "tpe" }
 
-// next returns values for trial t that are allowed and new, and nil if there are none.
+// next returns feasible, untried values for trial t, or nil if there are none.
 func (s *Search) next(t int, h *history) Values {
 	fits := func(v Values) bool { return !h.taken[s.key(v)] && s.Allows(v) == nil }
 	method := s.method(t)
-	if s.models() && len(finiteOnes(h.scores)) >= begun {
+	if s.models() && len(finiteOnes(h.scores)) >= startupTrials {
 		propose := s.gp
 		if method == "tpe" {
 			propose = s.tpe
@@ -136,7 +136,7 @@ func (s *Search) next(t int, h *history) Values {
 		if fits(v) {
 			return v
 		}
-		if s.meets(v, 0) == nil { // else it has cost little time
+		if s.meets(v, 0) == nil { // a violated constraint is cheap to detect
 			built++
 		}
 		if built == tries {
@@ -146,7 +146,7 @@ func (s *Search) next(t int, h *history) Values {
 	return s.rest(fits)
 }
 
-// key is different for different values.
+// key returns a string that is unique for a set of values.
 func (s *Search) key(v Values) string {
 	out := make([]byte, 0, 8*len(s.Params))
 	for i := range s.Params {
@@ -159,8 +159,7 @@ func (s *Search) key(v Values) string {
 	return string(out)
 }
 
-// random returns values that are evenly spread, with the method grid of those on the grid. attempt tells apart several of one
-// trial.
+// random returns uniformly random values, on the grid for the method grid. attempt distinguishes the draws of one trial.
 func (s *Search) random(t, attempt int) Values {
 	return s.pick(func(i int) float64 {
 		u := rng.Unit64(rng.New(s.Seed, rng.Tune, uint64(t), uint64(i), uint64(attempt)).Uint64(0))
@@ -171,7 +170,7 @@ func (s *Search) random(t, attempt int) Values {
 	})
 }
 
-// pick returns the values at a place in [0, 1] for each parameter that the trial has.
+// pick returns the value at a position in [0, 1] for each active parameter.
 func (s *Search) pick(place func(i int) float64) Values {
 	v := Values{}
 	for i := range s.Params {
@@ -182,13 +181,13 @@ func (s *Search) pick(place func(i int) float64) Values {
 	return v
 }
 
-// gridLevels is the number of values that the grid has of a range without step, as in Keras Tuner.
+// gridLevels is the number of grid values of a range without step, as in Keras Tuner.
 const gridLevels = 10
 
-// gridPlace returns the place in [0, 1] of one of them.
+// gridPlace returns the position of a grid value in [0, 1].
 func gridPlace(i int) float64 { return float64(i) / (gridLevels - 1) }
 
-// coarse reports whether the grid has only some values of a parameter.
+// coarse reports whether the grid contains only some of a parameter's values.
 func (p *Param) coarse() bool {
 	n := p.Levels()
 	return n == 0 || p.Kind == Integer && p.Step == 0 && n > gridLevels
@@ -197,8 +196,8 @@ func (p *Param) coarse() bool {
 // maxGrid bounds the combinations that are tried.
 const maxGrid = 100_000
 
-// rest returns the first combination that fits, and nil if there is none. It is for the end of a space, where random values
-// don't find what is left. Of a parameter with too many values it takes those of the grid.
+// rest returns the first feasible, untried combination, or nil. It is used when the space is nearly exhausted and random draws
+// miss what is left. Parameters with too many values are restricted to the grid.
 func (s *Search) rest(fits func(Values) bool) Values {
 	v, left := Values{}, maxGrid
 	var complete func(i int) bool // tries all values of parameter i and those after it

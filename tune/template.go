@@ -12,15 +12,15 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// node is a value of the search file: a job file with parameters in it.
+// node is a value of the search file, which is a job file with parameters.
 type node struct {
 	yaml  *yaml.Node // for its line, style and comments; the value itself if there are no items and no parameter
 	param string     // its value is that of a number, or selects one of items; "" if there is none
 	keys  []*yaml.Node
 	items []*node // of a map, a list or a choice
-	// when is the condition under which an item of a list is there; nil for always.
+	// when is the condition under which a list item is present; nil means always.
 	when *Condition
-	// layers reports a choice in a list of layers, of which each may be one, a list of some, or none.
+	// layers marks a choice in a list of layers. Each alternative is a layer, a list of layers, or none.
 	layers bool
 }
 
@@ -61,7 +61,7 @@ func met(c Condition, v Values) bool {
 	return ok && x >= c.Min && x <= c.Max
 }
 
-// param returns a parameter that exists.
+// param returns a parameter that must exist.
 func (s *Search) param(name string) *Param {
 	p := s.find(name)
 	if p == nil {
@@ -78,7 +78,7 @@ func (s *Search) find(name string) *Param {
 	return nil
 }
 
-// text writes a number as a job file has it.
+// text formats a number for a job file.
 func (p *Param) text(x float64) string {
 	if p.Kind == Integer {
 		return strconv.FormatInt(int64(x), 10)
@@ -89,7 +89,7 @@ func (p *Param) text(x float64) string {
 	return strconv.FormatFloat(x, 'f', -1, 64)
 }
 
-// Text returns a value as people read it: a number, or the text of a choice.
+// Text formats a value for display: a number, or the label of a choice.
 func (p *Param) Text(x float64) string {
 	if p.Kind == Choice {
 		return p.Choices[int(x)]
@@ -97,10 +97,10 @@ func (p *Param) Text(x float64) string {
 	return p.text(x)
 }
 
-// Job returns the job for some values. Errors have the lines of the search file.
+// Job returns the job for the given values. Errors refer to lines of the search file.
 func (s *Search) Job(v Values) (*job.Job, error) { return job.ParseTree(s.File, s.space.tree(s, v)) }
 
-// JobFile returns an ordinary job file for some values.
+// JobFile returns an ordinary job file for the given values.
 func (s *Search) JobFile(v Values) ([]byte, error) {
 	if _, err := s.Job(v); err != nil {
 		return nil, err
@@ -117,14 +117,15 @@ func (s *Search) JobFile(v Values) ([]byte, error) {
 	return text.Bytes(), nil
 }
 
-// Pin makes all trials use a numerics version, unless it is 0 or the search file has one: a search keeps that with which it began.
+// Pin sets the numerics version of all trials, so that a resumed search keeps the version it started with. It does nothing if
+// the version is 0 or the search file sets one.
 func (s *Search) Pin(version int) {
 	if version > 0 && s.space.field("numerics") == nil {
 		s.space.add("numerics", &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.Itoa(version)})
 	}
 }
 
-// summary is a short text for a choice: its kind for a layer or an optimizer, or else its YAML on one line.
+// summary returns a short label for a choice: the kind of a layer or an optimizer, or else its YAML on one line.
 func summary(n *yaml.Node, short bool) string {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias

@@ -1,35 +1,35 @@
-// Package tune decides what a search for good hyper-parameters does: which trials there are, and when one of them is stopped.
+// Package tune implements deterministic hyperparameter search: it samples the values of trials and decides when to prune them.
 //
-// The result of a trial is a function of (search, number of the trial), so it is a fact that any worker may compute, send or
-// check. Which values a trial has depends on the results of earlier trials that the search fixes, never on which of them ended
-// first. So a search has one result for any number of workers and any history of failures.
+// The result of a trial is a function of the search and the trial number, so any worker can compute, send or verify it. A
+// trial's values depend on the results of a fixed set of earlier trials, never on the order in which they finished. A search is
+// therefore reproducible for any number of workers and any sequence of failures.
 //
 //	search.yaml ── Parse ──► Search ── Suggest(t, earlier results) ──► Values ── JobFile ──► an ordinary job file
-//	                           └────── Keep(t, epochs, results) ──► whether trial t goes on
+//	                           └────── Keep(t, epochs, results) ──► whether trial t continues
 //
-// The package is pure: it uses no clock, file, network or goroutine, and has the same bits on every processor.
+// The package is pure: it uses no clock, file, network or goroutine, and its results are bit-identical on all processors.
 package tune
 
-// Search is a search file: a job file with ranges, and how to search.
+// Search is a parsed search file: a job file with ranges, and the search settings.
 type Search struct {
-	File      string    // its name, for messages
-	Params    []Param   // a parameter comes after those that its conditions name
-	Objective Objective // what makes one trial better than another
-	Trials    int       // how many there are; a finished search may go on to more
-	Lag       int       // trial t is suggested from the results of trials 0 to t−Lag, so Lag of them can run at once; at least 1
-	Epochs    int       // of a trial that is not stopped: the most if the number is itself a range
+	File      string    // name of the file, for messages
+	Params    []Param   // each parameter follows those that its conditions refer to
+	Objective Objective // the quantity to optimize
+	Trials    int       // number of trials; can be increased to extend a finished search
+	Lag       int       // trial t is suggested from the results of trials 0 to t−Lag, so Lag trials can run concurrently; at least 1
+	Epochs    int       // length of a trial that is not pruned; the maximum if epochs is itself a range
 	Method    string    // one of [Methods]
 	Stop      string    // one of [Stops]
-	Seed      uint64    // of all random numbers of the search, not of the training
-	Best      int       // of how many of the best trials the checkpoints are kept
+	Seed      uint64    // random seed of the search, not of training
+	Best      int       // number of best trials whose checkpoints are kept
 
 	id          string
-	constraints []constraint // that the values of each trial meet
-	space       *node        // the job, with a parameter at each range; nil for a search made in Go
-	shape       *Shape       // of the samples; nil if it is not known
+	constraints []constraint // satisfied by every trial
+	space       *node        // the job, with a parameter at each range; nil for a search built in Go
+	shape       *Shape       // of the samples; nil if unknown
 }
 
-// Objective is the number by which trials are compared.
+// Objective is the metric by which trials are compared.
 type Objective struct {
 	Name     string // as in early_stopping.monitor, such as val_accuracy
 	Maximize bool
@@ -45,20 +45,20 @@ const (
 	Choice
 )
 
-// Param is one range. Its name is the path of its field in the job file (model[1].dense.units), or the range's own name.
+// Param is one hyperparameter. Its name is the path of its field in the job file (model[1].dense.units), unless the range is named.
 type Param struct {
 	Name     string
 	Kind     Kind
-	Min, Max float64     // of a choice: 0 and the number of choices − 1
-	Step     float64     // between two values, counted from Min; with Log a factor; 0: any
-	Log      bool        // values are spread evenly over the logarithm
-	Choices  []string    // a text for each, such as adam
+	Min, Max float64     // the bounds; for a choice, 0 and the number of choices − 1
+	Step     float64     // spacing of the values, from Min; a factor if Log is set; 0 for no step
+	Log      bool        // sample on a log scale
+	Choices  []string    // the label of each choice, such as adam
 	Ordered  bool        // the choices are ascending or descending numbers
-	When     []Condition // all are met if a trial has the parameter
+	When     []Condition // the parameter is active if all conditions are met
 
-	path   string // of the field, also if the range has a name of its own
+	path   string // of the field, even if the range is named
 	line   int    // in the search file
-	counts bool   // it is how often a block is repeated
+	counts bool   // it is the repeat count of a block
 }
 
 // Condition is met if a parameter has a value from Min to Max.
@@ -67,8 +67,7 @@ type Condition struct {
 	Min, Max float64
 }
 
-// Values are the parameters of a trial by name: a number, or the index of a choice. Those whose conditions aren't met are
-// absent.
+// Values maps the name of each active parameter of a trial to its value: a number, or the index of a choice.
 type Values map[string]float64
 
 // State is how a trial ended.
@@ -76,21 +75,21 @@ type State uint8
 
 // The states.
 const (
-	Finished State = iota // all epochs
-	Stopped               // by a stopping rule
-	Failed                // Reason has the cause
-	Paused                // for a stopping rule that has to see others first
+	Finished State = iota // ran all epochs
+	Stopped               // pruned by a stopping rule
+	Failed                // Result.Reason has the cause
+	Paused                // waiting until the stopping rule has the results of other trials
 )
 
-// Result is what is known of a trial: a fact, equal wherever it was computed. It has no time and no host in it.
+// Result is the outcome of a trial. It contains no times or host names, and is identical wherever it was computed.
 type Result struct {
 	Trial  int       `json:"trial"`
 	Values Values    `json:"values"`
 	Curve  []float64 `json:"curve,omitempty"` // the objective after each epoch
-	Epochs int       `json:"epochs"`          // that it was trained
+	Epochs int       `json:"epochs"`          // number of epochs trained
 	State  State     `json:"state"`
 	Reason string    `json:"reason,omitempty"` // why it failed or was stopped
-	Score  float64   `json:"score"`            // the best of Curve; 0 if that is empty
+	Score  float64   `json:"score"`            // the best value in Curve; 0 if Curve is empty
 	Model  string    `json:"model,omitempty"`  // SHA-256 of the final state
 }
 

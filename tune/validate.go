@@ -15,8 +15,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// settle checks the search as a whole, by jobs made of it: what package job says of their fields holds for the ranges, too.
-func (s *Search) settle(key, section *yaml.Node, constraints []string) error {
+// validate checks the whole search by building jobs from it, so that package job's validation also covers the ranges.
+func (s *Search) validate(key, section *yaml.Node, constraints []string) error {
 	if err := s.blame(key, section, s.imply()); err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (s *Search) settle(key, section *yaml.Node, constraints []string) error {
 	}
 	if len(s.Params) == 0 {
 		return &job.Error{File: s.File, Line: key.Line, Field: job.SearchSection,
-			Problem: "no field of the job is a range (want one such as units: {min: 32, max: 512}; for a single training use dlnode launch)"}
+			Problem: "no field of the job is a range (add one, such as units: {min: 32, max: 512}, or use dlnode launch for a single run)"}
 	}
 	if err := s.blame(key, section, s.constrain(constraints)); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (s *Search) settle(key, section *yaml.Node, constraints []string) error {
 	return s.anyAllowed()
 }
 
-// imply adds to the job what the objective needs.
+// imply adds the validation split and the metric that the objective needs to the job.
 func (s *Search) imply() error {
 	metric, validated := strings.CutPrefix(s.Objective.Name, "val_")
 	if validated && s.space.field("validation", "validation_split") == nil {
@@ -67,7 +67,7 @@ func (s *Search) imply() error {
 		}
 	}
 	if !slices.Contains(numbers, metric) {
-		return field.Check(false, "objective", s.Objective.Name, "val_ and one of these, or one alone: %s", field.Options(metric, numbers))
+		return s.unknownObjective(metric, numbers)
 	}
 	if metric == "loss" {
 		return nil
@@ -88,15 +88,19 @@ func (s *Search) imply() error {
 func (s *Search) objectiveOfOutputs(metric string) error {
 	j, err := s.Job(s.middle())
 	if err != nil {
-		return nil // anyJob says what is wrong with the job
+		return nil // anyJob reports the error
 	}
 	if figures := j.Figures(); !slices.Contains(figures, metric) {
-		return field.Check(false, "objective", s.Objective.Name, "val_ and one of these, or one alone: %s", field.Options(metric, figures))
+		return s.unknownObjective(metric, figures)
 	}
 	return nil
 }
 
-// field returns the value of a field of the job by one of its names, or nil.
+func (s *Search) unknownObjective(metric string, names []string) error {
+	return field.Check(false, "objective", s.Objective.Name, "one of these, optionally prefixed with val_: %s", field.Options(metric, names))
+}
+
+// field returns the value of the job field that has one of the given names, or nil.
 func (n *node) field(names ...string) *node {
 	for i, key := range n.keys {
 		if slices.Contains(names, key.Value) {
@@ -126,7 +130,7 @@ func plain(n *yaml.Node) *node {
 
 func (s *Search) middle() Values { return s.pick(func(int) float64 { return 0.5 }) }
 
-// samples returns values from all over the space: the corners first, then ever closer ones.
+// samples returns n points that cover the search space: the centre and two corners, then a Halton sequence.
 func (s *Search) samples(n int) []Values {
 	out := []Values{s.middle(), s.pick(func(int) float64 { return 0 }), s.pick(func(int) float64 { return 1 })}
 	for i := range n - len(out) {
@@ -135,7 +139,7 @@ func (s *Search) samples(n int) []Values {
 	return out
 }
 
-// anyJob returns what is wrong with the job whatever values it has.
+// anyJob returns nil if some point yields a valid job, and otherwise the errors common to all points.
 func (s *Search) anyJob() error {
 	var common job.Errors
 	for i, v := range s.samples(30) {
@@ -160,8 +164,8 @@ func (s *Search) anyJob() error {
 	return common
 }
 
-// probe tries a parameter's ends, or all its choices, among different values of the others. It returns the canonical forms
-// of the jobs, and an error if a value is never allowed or if the result of a training doesn't depend on the parameter.
+// probe tests a parameter's bounds, or all its choices, against several values of the other parameters. It returns the jobs'
+// canonical forms, or an error if a value is never valid or the parameter does not affect training.
 func (s *Search) probe(p *Param) ([][]byte, *job.Error) {
 	if problem := s.incomparable(p); problem != "" {
 		return nil, s.at(p, problem)
@@ -188,7 +192,7 @@ func (s *Search) probe(p *Param) ([][]byte, *job.Error) {
 			return nil, s.first(p, x, wrong)
 		}
 		if other, same := seen[strings.Join(forms, "\n")]; same {
-			problem := fmt.Sprintf("%s and %s are the same job (want a field that changes the result of the training)", p.Text(other), p.Text(x))
+			problem := fmt.Sprintf("%s and %s give the same job; only a field that affects the training result can be a range", p.Text(other), p.Text(x))
 			return nil, s.at(p, problem)
 		}
 		seen[strings.Join(forms, "\n")] = x
@@ -196,7 +200,7 @@ func (s *Search) probe(p *Param) ([][]byte, *job.Error) {
 	return all, nil
 }
 
-// probes returns the ends of a range, or all choices.
+// probes returns the bounds of a range, or all choices.
 func (p *Param) probes() []float64 {
 	if p.Kind != Choice {
 		return []float64{p.value(0), p.value(1)}
@@ -208,7 +212,7 @@ func (p *Param) probes() []float64 {
 	return out
 }
 
-// with returns values in which a parameter has the value x and all others are at a place in [0, 1].
+// with returns values in which p is x and every other parameter is at the given position in [0, 1].
 func (s *Search) with(p *Param, x, place float64) Values {
 	force := map[string]float64{p.Name: x}
 	for _, c := range p.When {
@@ -226,7 +230,7 @@ func (s *Search) with(p *Param, x, place float64) Values {
 	return v
 }
 
-// takesFractions reports whether the field of a range of whole numbers may have others, too.
+// takesFractions reports whether the field of a range with integer bounds also accepts fractional values.
 func (s *Search) takesFractions(p *Param) bool {
 	as := *p
 	p.Kind = Real
@@ -239,7 +243,7 @@ func (s *Search) takesFractions(p *Param) bool {
 	return false
 }
 
-// incomparable returns why the scores of trials that differ in a parameter say nothing about which is better.
+// incomparable returns the reason why trials that differ in p cannot be compared, or "".
 func (s *Search) incomparable(p *Param) string {
 	path := p.path
 	measured := strings.TrimPrefix(s.Objective.Name, "val_")
@@ -250,19 +254,19 @@ func (s *Search) incomparable(p *Param) string {
 	}
 	switch {
 	case is("name", "numerics"):
-		return "can't be a range: it says nothing about how well a model learns"
+		return "cannot be a range: it is not a hyperparameter"
 	case is("validation", "validation_split") && measured != s.Objective.Name:
-		return "can't be a range: trials with other validation samples can't be compared by " + s.Objective.Name
+		return "cannot be a range: trials with different validation sets cannot be compared by " + s.Objective.Name
 	case is("loss", "label_smoothing", "class_weight", "balance_classes", "outputs") && measured == "loss",
 		is("outputs") && strings.HasSuffix(path, ".loss") && strings.HasSuffix(measured, "_loss"):
-		return "can't be a range: trials with other losses can't be compared by " + s.Objective.Name + " (want a metric as tune.objective, such as val_accuracy)"
+		return "cannot be a range: trials with different losses cannot be compared by " + s.Objective.Name + " (set tune.objective to a metric, such as val_accuracy)"
 	case is("epochs") && s.Stop != "none":
-		return "can't be a range with tune.stop: " + s.Stop + ", which chooses how long a trial is trained"
+		return "cannot be a range with tune.stop: " + s.Stop + ", which decides how long each trial is trained"
 	}
 	return ""
 }
 
-// at returns an error of a parameter.
+// at returns an error at the location of a parameter.
 func (s *Search) at(p *Param, problem string) *job.Error {
 	return &job.Error{File: s.File, Line: p.line, Field: p.path, Problem: problem}
 }
@@ -277,7 +281,7 @@ func (s *Search) first(p *Param, x float64, err error) *job.Error {
 	return s.at(p, err.Error())
 }
 
-// ID names the search: SHA-256 of all that the results of its trials depend on. The number of trials is not in it.
+// ID identifies the search. It is the SHA-256 of everything that the trials' results depend on, which excludes the number of trials.
 func (s *Search) ID() string { return s.id }
 
 func (s *Search) identify(jobs []byte, constraints []string) string {
@@ -292,7 +296,7 @@ func (s *Search) identify(jobs []byte, constraints []string) string {
 		Constraints  []string
 	}{2, jobs, s.Params, s.Objective, s.Method, s.Stop, s.Lag, s.Seed, constraints})
 	if err != nil {
-		panic("tune: " + err.Error()) // all of it are plain values
+		panic("tune: " + err.Error()) // these are all plain values
 	}
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
