@@ -1,4 +1,4 @@
-# The network of cats-vs-dogs.yaml with augmented photos and dropout, against
+# The network of cats-vs-dogs.yaml with data augmentation and dropout to reduce
 # overfitting.
 name: cats-vs-dogs-augmented
 seed: 1
@@ -30,6 +30,6 @@ optimizer:
   adam: {learning_rate: 0.0005}
 batch:
   global: 20
-  microbatch: 5 # work for up to four nodes
+  microbatch: 5 # enough microbatches for four nodes
 epochs: 50
 validation: {split: 0.2}

@@ -1,4 +1,4 @@
-# ResNet-18 (He et al. 2016) with the weights that it has learnt on ImageNet, and a new last layer. Only that is trained. Get the
+# Transfer learning: a frozen ResNet-18 backbone (He et al. 2016) pretrained on ImageNet, with a new classifier head. Download the
 # weights first:
 #
 #	curl -L -o resnet18.safetensors https://huggingface.co/timm/resnet18.a1_in1k/resolve/main/model.safetensors
@@ -6,7 +6,7 @@ name: cats-vs-dogs-pretrained
 data:
   cats_vs_dogs: {size: [224, 224], filter: bicubic}
 model:
-  - normalization: {mean: [0.485, 0.456, 0.406], variance: [0.052441, 0.050176, 0.050625]} # of ImageNet
+  - normalization: {mean: [0.485, 0.456, 0.406], variance: [0.052441, 0.050176, 0.050625]} # ImageNet statistics
   - zero_padding2d: 3
   - conv2d: {name: conv1, filters: 64, kernel_size: 7, strides: 2, use_bias: false}
   - batch_normalization: {name: bn1, epsilon: 0.00001}

@@ -1,4 +1,4 @@
-# Photos of cats and dogs, 150×150. The four convolutions overfit 1,600 photos;
+# Cats versus dogs, at 150×150. The four convolutions overfit the 1,600 images;
 # compare with cats-vs-dogs-augmented.yaml.
 name: cats-vs-dogs
 seed: 1
@@ -21,6 +21,6 @@ optimizer:
   adam: {learning_rate: 0.0005}
 batch:
   global: 20
-  microbatch: 5 # work for up to four nodes
+  microbatch: 5 # enough microbatches for four nodes
 epochs: 50
 validation: {split: 0.2}

@@ -1,5 +1,5 @@
-# The price and the kind of homes, by their photos and a table: two inputs and two outputs. The column photo of homes.csv
-# names the files.
+# Predicts the price and the kind of a home from its photo and tabular features: two inputs and two outputs. The photo column of
+# homes.csv holds the image file names.
 name: homes
 data:
   csv: {path: homes.csv, pictures: photo, size: [96, 96], targets: [price, kind]}
@@ -12,7 +12,7 @@ model:
   - concat: {inputs: [seen, facts]}
   - dense: {units: 32, activation: relu, name: home}
   - dense: {units: 1, name: price}
-  - dense: {units: 3, activation: softmax, name: kind, inputs: home} # one unit for each kind of home
+  - dense: {units: 3, activation: softmax, name: kind, inputs: home} # one unit per class
 outputs:
   - {layer: price, loss: mean_squared_error, loss_weight: 0.5, metrics: [mean_absolute_error]}
   - {layer: kind, loss: sparse_categorical_crossentropy, metrics: [accuracy]}

@@ -18,7 +18,7 @@ optimizer:
   adam: {learning_rate: 0.001}
 batch:
   global: 128
-  microbatch: 32 # work for up to four nodes
+  microbatch: 32 # enough microbatches for four nodes
 epochs: 12
 validation: {split: 0.1}
 early_stopping:

@@ -1,4 +1,4 @@
-# The network of mnist-mlp.yaml with twelve microbatches a step: work for up to
+# The network of mnist-mlp.yaml with twelve microbatches per step, enough for
 # twelve nodes.
 name: mnist-mlp-wide
 seed: 1

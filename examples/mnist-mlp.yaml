@@ -12,8 +12,8 @@ metrics: [accuracy]
 optimizer:
   adam: {learning_rate: 0.001}
 batch:
-  global: 128 # samples of a step
-  microbatch: 32 # samples that a node computes at a time: work for up to four nodes
+  global: 128 # samples per step
+  microbatch: 32 # samples per forward and backward pass; enough microbatches for four nodes
 epochs: 5
 validation: {split: 0.1}
 early_stopping:

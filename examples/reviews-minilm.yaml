@@ -1,5 +1,5 @@
-# Movie reviews, negative or positive: MiniLM (Wang et al. 2020), which has read a billion pairs of sentences, learns from 5,000 more. Get the
-# model first:
+# Sentiment classification of movie reviews: fine-tunes MiniLM (Wang et al. 2020), pretrained on a billion sentence pairs, on 5,000
+# reviews. Download the model first:
 #
 #	pip install huggingface_hub
 #	hf download sentence-transformers/all-MiniLM-L6-v2 --local-dir all-MiniLM-L6-v2
@@ -24,5 +24,5 @@ optimizer:
   adamw:
     learning_rate: {schedule: cosine, initial: 0.00005, warmup_steps: 30}
     weight_decay: 0.01
-batch: {global: 16, microbatch: 4} # work for up to four nodes
+batch: {global: 16, microbatch: 4} # enough microbatches for four nodes
 epochs: 1

@@ -1,7 +1,7 @@
 # imdb-lstm.yaml for eight machines: smaller microbatches, twice the learning rate, and rounds of local steps.
 name: imdb-lstm
 seed: 1
-data: imdb # the 10,000 most frequent words, rows of 200
+data: imdb # the 10,000 most frequent words, sequence length 200
 model:
   - embedding: {input_dim: 10000, output_dim: 64}
   - lstm: {units: 64, dropout: 0.2}

@@ -7,16 +7,16 @@ import (
 	"gonum.org/v1/plot"
 )
 
-// scale labels an axis with about this many round numbers.
+// scale labels an axis with about this many round ticks.
 type scale struct {
-	labels int
-	whole  bool // only whole numbers
+	labels   int
+	integers bool // integer ticks only
 }
 
 // Ticks implements plot.Ticker.
 func (s scale) Ticks(lo, hi float64) []plot.Tick {
 	step := roundUp((hi - lo) / float64(s.labels))
-	if s.whole {
+	if s.integers {
 		step = math.Max(1, math.Ceil(step))
 	}
 	var all []plot.Tick
@@ -55,7 +55,7 @@ func label(x, step float64) string {
 // exponent returns the exponent of the first decimal digit.
 func exponent(x float64) int { return int(math.Floor(math.Log10(x) + 1e-9)) }
 
-// room widens a range of values a little, but not below floor.
+// room pads a range of values slightly, but not below floor.
 func room(lo, hi, floor float64) (float64, float64) {
 	if lo > hi {
 		return 0, 1

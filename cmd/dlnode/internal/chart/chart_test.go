@@ -40,7 +40,7 @@ func run(name string, epochs int, validated bool) *observe.Run {
 	return r
 }
 
-// svg returns a picture as text.
+// svg returns a figure as text.
 func svg(t *testing.T, p *Picture, err error) string {
 	t.Helper()
 	if err != nil {
@@ -73,11 +73,11 @@ func TestTheCurvesOfARunAreDrawn(t *testing.T) {
 		">training<", ">validation<", ">node lost<", ">node joined<",
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("the picture has no %s", want)
+			t.Errorf("the figure has no %s", want)
 		}
 	}
 	if strings.Contains(got, ">node left<") {
-		t.Error("the legend has a word for what is not in the picture")
+		t.Error("the legend has a word for what is not in the figure")
 	}
 	if n := strings.Count(got, colour(1)); n != 2 { // the legend's, and the loss; there is no number in the other
 		t.Errorf("%d lines in the colour of validation, want 2", n)
@@ -86,9 +86,9 @@ func TestTheCurvesOfARunAreDrawn(t *testing.T) {
 
 func TestMissingNumbersAreNotDrawn(t *testing.T) {
 	got := curves(t, run("small", 6, false))
-	for _, stranger := range []string{">validation<", ">training<"} {
-		if strings.Contains(got, stranger) {
-			t.Errorf("the picture has %s", stranger)
+	for _, unwanted := range []string{">validation<", ">training<"} {
+		if strings.Contains(got, unwanted) {
+			t.Errorf("the figure has %s", unwanted)
 		}
 	}
 	young := &observe.Run{Name: "young", Steps: run("", 1, false).Steps}
@@ -100,7 +100,7 @@ func TestMissingNumbersAreNotDrawn(t *testing.T) {
 	}
 }
 
-func TestSeveralRunsShareOnePicture(t *testing.T) {
+func TestSeveralRunsShareOneFigure(t *testing.T) {
 	var runs []*observe.Run
 	for i := range 12 { // more than there are colours, and than fit a line of the legend
 		runs = append(runs, run(fmt.Sprintf("a run with quite a long name %d", i), i+1, i%2 == 0))
@@ -148,7 +148,7 @@ func TestInfiniteNumbersAreNotDrawn(t *testing.T) {
 		r.Epochs[i].LR = train.Number(math.NaN())
 	}
 	if got := curves(t, r); strings.Contains(got, "NaN") || strings.Contains(got, "Inf") {
-		t.Error("the picture is drawn to infinity")
+		t.Error("the figure is drawn to infinity")
 	}
 }
 
@@ -205,10 +205,10 @@ func TestTicksAreRoundAndDifferent(t *testing.T) {
 		if width < math.Abs(lo)*1e-6 {
 			t.Skip("narrower than what labels have digits for")
 		}
-		s := scale{labels: 5, whole: rapid.Bool().Draw(t, "whole")}
+		s := scale{labels: 5, integers: rapid.Bool().Draw(t, "integers")}
 		seen := map[string]bool{}
 		ticks := s.Ticks(lo, lo+width)
-		if len(ticks) > 7 || len(ticks) < 2 && !s.whole {
+		if len(ticks) > 7 || len(ticks) < 2 && !s.integers {
 			t.Fatalf("%d ticks from %v to %v", len(ticks), lo, lo+width)
 		}
 		for _, tick := range ticks {
@@ -239,7 +239,7 @@ func TestAConfusionMatrixShowsItsCounts(t *testing.T) {
 	got := svg(t, p, err)
 	for _, want := range []string{">test samples<", ">180<", ">20<", ">31<", ">169<", ">cats<", ">dogs<", ">true class<", ">predicted class<"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("the picture has no %s", want)
+			t.Errorf("the figure has no %s", want)
 		}
 	}
 	if _, err := Confusion("", nil, nil); err == nil {
@@ -275,7 +275,7 @@ func TestASheetShowsTheColoursOfItsImages(t *testing.T) {
 	}
 	p, err := Sheet("worst", []int{2, 2, 3}, photos)
 	if got := svg(t, p, err); !strings.Contains(got, ">cat as dog<") || !strings.Contains(got, ">sample 7<") {
-		t.Error("the picture has no captions")
+		t.Error("the figure has no captions")
 	}
 	w, err := p.render(".png")
 	if err != nil {

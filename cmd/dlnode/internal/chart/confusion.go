@@ -12,7 +12,7 @@ import (
 )
 
 // Confusion draws a confusion matrix: counts[i][j] is the number of samples of class i that were
-// predicted as class j. The shade of a cell is its share of the row, so that the errors of small
+// predicted as class j. Cells are shaded by their fraction of the row, so that the errors of small
 // classes are visible too. Classes without a name are numbered.
 func Confusion(title string, counts [][]uint64, names []string) (*Picture, error) {
 	n := len(counts)
@@ -50,13 +50,13 @@ type matrix struct {
 	names       []string // shortened
 	cell        vg.Length
 	text, label draw.TextStyle
-	widest      vg.Length // of the names
+	widest      vg.Length // width of the longest name
 }
 
-// upright reports whether the names of the columns are too wide to be written horizontally.
+// upright reports whether the column labels are too wide to be written horizontally.
 func (m *matrix) upright() bool { return m.widest > m.cell-4 }
 
-// below returns the height of what is below the matrix: the names of the columns and a caption.
+// below returns the height of the column labels and the axis title.
 func (m *matrix) below() vg.Length {
 	if m.upright() {
 		return m.widest + 12 + 16 + margin
@@ -104,7 +104,7 @@ func (m *matrix) row(c draw.Canvas, x, y vg.Length, class int, row []uint64) {
 	}
 }
 
-// column writes the name of a column, at the middle of its lower end.
+// column writes the label of a column, centred below it.
 func (m *matrix) column(c draw.Canvas, x, y vg.Length, name string) {
 	s := m.label
 	if m.upright() {

@@ -18,7 +18,7 @@ type end struct {
 	colour color.Color
 }
 
-// names writes the names of curves on the right of their ends, without overlaps.
+// names labels curves to the right of their last points, without overlaps.
 type names []end
 
 // Plot implements plot.Plotter.

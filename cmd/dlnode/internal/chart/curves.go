@@ -23,16 +23,16 @@ const (
 	margin      = 12
 )
 
-// Curves draws the learning curves of runs. Each number has a panel: loss, metrics and learning rate by
-// epoch; throughput and number of nodes by time, with marks for lost, joined and left nodes. Several
-// runs share the panels and have a colour each. It fails if no run has completed a step.
+// Curves draws the learning curves of runs. Each scalar has a panel: loss, metrics and learning rate by epoch; throughput and
+// number of nodes by time, with markers for nodes that were lost, joined or left. Several runs share the panels and have one
+// colour each. It fails if no run has completed a step.
 func Curves(runs []*observe.Run) (*Picture, error) {
 	panels := epochPanels(runs)
 	if slices.ContainsFunc(runs, func(r *observe.Run) bool { return hasCurve(r) }) {
 		panels = append(panels, timePanels(runs)...)
 	}
 	if len(panels) == 0 {
-		return nil, errors.New("no step is complete yet")
+		return nil, errors.New("no step has completed yet")
 	}
 	columns := 2
 	if len(panels) > 4 {
@@ -50,7 +50,7 @@ func Curves(runs []*observe.Run) (*Picture, error) {
 	}, nil
 }
 
-// panel is one diagram of a picture.
+// panel is one plot of a figure.
 type panel struct {
 	title  string
 	x      string // label of the x axis
@@ -58,13 +58,13 @@ type panel struct {
 	bounds bounds
 }
 
-// bounds are the least and greatest coordinates in a panel.
+// bounds are the minimum and maximum coordinates in a panel.
 type bounds struct{ x0, x1, y0, y1 float64 }
 
-func newPanel(title, x string, wholeX, wholeY bool) *panel {
+func newPanel(title, x string, integerX, integerY bool) *panel {
 	p := plot.New()
-	p.X.Tick.Marker = scale{labels: 8, whole: wholeX}
-	p.Y.Tick.Marker = scale{labels: 5, whole: wholeY}
+	p.X.Tick.Marker = scale{labels: 8, integers: integerX}
+	p.Y.Tick.Marker = scale{labels: 5, integers: integerY}
 	p.X.Label.Text = x
 	p.X.Label.TextStyle = align(sans(9, false, faint), p.X.Label.TextStyle)
 	for _, a := range []*plot.Axis{&p.X, &p.Y} {
@@ -104,7 +104,7 @@ func (p *panel) line(points plotter.XYs, c color.Color, dashed bool) {
 	p.plot.Add(l)
 }
 
-// dots marks the points of a curve, unless they are too many.
+// dots marks the points of a curve, unless there are too many.
 func (p *panel) dots(points plotter.XYs, c color.Color) {
 	points = slices.DeleteFunc(points, func(q plotter.XY) bool { return !finite(q.X) || !finite(q.Y) })
 	if len(points) > 0 && len(points) <= 30 {
@@ -163,7 +163,7 @@ func colours(i, n int) (trained, validated color.Color) {
 	return hue(i), hue(i)
 }
 
-// numbers returns the names of loss and metrics of all runs, without the validation prefix.
+// numbers returns the names of the loss and metrics of all runs, without the validation prefix.
 func numbers(runs []*observe.Run) (names []string) {
 	for _, r := range runs {
 		for _, name := range r.Scalars {
@@ -247,8 +247,8 @@ const (
 	maxIntervals      = 80
 )
 
-// throughput returns the samples per second of each interval, as a step function. The time between steps, such as that of evaluations,
-// doesn't count.
+// throughput returns the samples per second of each interval, as a step function. Time between steps, such as evaluation, is
+// excluded.
 func throughput(s *observe.Steps, unit float64) (points plotter.XYs) {
 	n := max(1, min(maxIntervals, len(s.At)/pointsPerInterval))
 	begin := slices.Min(s.At)
@@ -304,7 +304,7 @@ func (cross) DrawGlyph(c *draw.Canvas, s draw.GlyphStyle, at vg.Point) {
 	c.StrokeLine2(style, at.X-r, at.Y+r, at.X+r, at.Y-r)
 }
 
-// marks draws what happened to nodes, at the number of nodes after it.
+// marks draws membership changes, at the resulting number of nodes.
 func (p *panel) marks(r *observe.Run, unit float64) {
 	p.faults(r, unit)
 	for _, e := range r.Events {
@@ -445,7 +445,7 @@ func (e entry) key(c draw.Canvas, x, y vg.Length) {
 	c.StrokeLine2(s, x, y, x+21, y)
 }
 
-// legend returns the entries for what the picture shows.
+// legend returns the legend entries for what the figure shows.
 func legend(runs []*observe.Run) (all []entry) {
 	validated := slices.ContainsFunc(runs, validates)
 	switch {

@@ -1,10 +1,10 @@
-// Package chart draws learning curves, confusion matrices, and sheets of images with captions.
+// Package chart draws learning curves, confusion matrices, hyperparameter searches, and contact sheets of captioned images.
 //
 //	observe.Run ─► Curves ─┐
 //	counts ─► Confusion ───┼─► Picture ─► Save: .svg, .png
 //	images ─► Sheet ───────┘
 //
-// The same input gives the same bytes.
+// The output is deterministic.
 package chart
 
 import (
@@ -30,7 +30,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Picture is a drawing of a fixed size.
+// Picture is a figure of a fixed size.
 type Picture struct {
 	width, height vg.Length
 	draw          func(draw.Canvas)
@@ -42,7 +42,7 @@ const dpi = 144
 // Formats are the file name extensions that Save supports.
 var Formats = []string{".svg", ".png"}
 
-// Save writes the picture to a file, in the format of the file name extension. If it fails, an existing
+// Save writes the figure to a file, in the format of the file name extension. If it fails, an existing
 // file is unchanged.
 func (p *Picture) Save(path string) error {
 	w, err := p.render(filepath.Ext(path))
@@ -54,12 +54,12 @@ func (p *Picture) Save(path string) error {
 		err = files.Replace(path, file.Bytes())
 	}
 	if err != nil {
-		return fmt.Errorf("picture %s: %w", path, err)
+		return fmt.Errorf("saving %s: %w", path, err)
 	}
 	return nil
 }
 
-// Image returns the picture as pixels, for a screen.
+// Image rasterizes the figure.
 func (p *Picture) Image() image.Image {
 	c := vgimg.NewWith(vgimg.UseWH(p.width, p.height), vgimg.UseDPI(96))
 	p.paint(draw.New(c))
@@ -129,7 +129,7 @@ func write(c draw.Canvas, s text.Style, align text.XAlignment, x, y vg.Length, l
 	c.FillText(s, vg.Point{X: x, Y: y}, line)
 }
 
-// fit shortens a line to a width by omitting its middle.
+// fit shortens a line to a width by eliding its middle.
 func fit(s text.Style, line string, width vg.Length) string {
 	if s.Width(line) <= width {
 		return line

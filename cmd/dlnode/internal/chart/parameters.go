@@ -13,10 +13,10 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// mostPanels bounds the parameters in a picture; the least important are left out.
+// mostPanels is the maximum number of parameters in a figure; the least important are omitted.
 const mostPanels = 12
 
-// parameters draws the scores over the values of each parameter, the most important first, and the effect of the parameter.
+// parameters plots the scores against each parameter, the most important first, together with its marginal effect.
 func (g *search) parameters() *Picture {
 	effects := g.Effects(g.all)
 	if len(effects) == 0 || len(g.scored) == 0 {
@@ -27,7 +27,7 @@ func (g *search) parameters() *Picture {
 		i := slices.IndexFunc(g.Params, func(p tune.Param) bool { return p.Name == e.Param })
 		panels = append(panels, g.effect(i, e))
 	}
-	entries := append(g.legend(), entry{text: "expected " + g.word() + ", the other parameters varied", colour: hue(1)})
+	entries := append(g.legend(), entry{text: "expected " + g.word() + ", averaged over the other parameters", colour: hue(1)})
 	return page("Effect and importance of each parameter", entries, panels, 3, panelWidth, panelHeight)
 }
 
@@ -41,7 +41,7 @@ func (g *search) effect(i int, e tune.Effect) *panel {
 			style, y := g.mark(r)
 			style.Radius *= 0.8
 			where := at.place(x)
-			if at.few() { // spread, so that each is seen; multiples of the golden section leave no gaps
+			if at.few() { // jitter by multiples of the golden ratio, which spread evenly
 				_, part := math.Modf(float64(seen[x]) * math.Phi)
 				where += 0.6 * (part - 0.5)
 				seen[x]++
@@ -53,7 +53,7 @@ func (g *search) effect(i int, e tune.Effect) *panel {
 	for i, x := range e.Values {
 		points = append(points, plotter.XY{X: at.place(x), Y: e.Scores[i]})
 	}
-	if q.Kind == tune.Choice && !q.Ordered { // no line between names
+	if q.Kind == tune.Choice && !q.Ordered { // no line between categories
 		for _, b := range points {
 			p.line(plotter.XYs{{X: b.X - 0.3, Y: b.Y}, {X: b.X + 0.3, Y: b.Y}}, hue(1), false)
 		}
@@ -67,14 +67,14 @@ func (g *search) effect(i int, e tune.Effect) *panel {
 	return p
 }
 
-// paramAxis places the values of a parameter on an axis: by the logarithm if the parameter has one, and side by side if it has
+// paramAxis places the values of a parameter on an axis: on a log scale if the parameter has one, and evenly spaced if it has
 // few values.
 type paramAxis struct {
 	*tune.Param
 	low, high float64
 }
 
-// fewValues is how many values are placed side by side.
+// fewValues is the maximum number of values that are evenly spaced.
 const fewValues = 8
 
 func axisOf(p *tune.Param) paramAxis {
@@ -109,7 +109,7 @@ func (a paramAxis) place(x float64) float64 {
 	return x
 }
 
-// unitStep is the distance of two values if the parameter has no step.
+// unitStep is the spacing of the values if the parameter has no step.
 func (a paramAxis) unitStep() float64 {
 	if a.Step > 0 {
 		return 0
@@ -117,11 +117,11 @@ func (a paramAxis) unitStep() float64 {
 	return 1
 }
 
-// ticks returns labels for at most about n places.
+// ticks returns at most about n ticks.
 func (a paramAxis) ticks(n int) (ticks []plot.Tick) {
 	if !a.few() {
 		if !a.Log {
-			return scale{labels: n, whole: a.Kind == tune.Integer}.Ticks(a.Min, a.Max)
+			return scale{labels: n, integers: a.Kind == tune.Integer}.Ticks(a.Min, a.Max)
 		}
 		return logTicks(a.Min, a.Max)
 	}
@@ -168,7 +168,7 @@ func logTicks(low, high float64) (ticks []plot.Tick) {
 	return ticks
 }
 
-// parallel draws a line for each trial through its values, with an axis for each parameter and one for the score.
+// parallel draws a parallel coordinates plot: a line for each trial, with an axis for each parameter and one for the score.
 func (g *search) parallel() *Picture {
 	if len(g.scored) < 2 || len(g.Params) == 0 {
 		return nil
@@ -196,7 +196,7 @@ func (g *search) parallel() *Picture {
 // besideAxes is the width on the left of the first axis.
 const besideAxes = 60
 
-// axis is one of a picture with several.
+// axis is one axis of a parallel coordinates plot.
 type axis struct {
 	paramAxis
 	title string
@@ -246,7 +246,7 @@ func (g *search) drawParallel(c draw.Canvas, params []axis) {
 
 var axisStyle = draw.LineStyle{Color: faint, Width: 0.8}
 
-// parallelAxis draws the axis of a parameter with its values. Names of neighbours have different heights.
+// parallelAxis draws the axis of a parameter with its values. Adjacent titles are staggered.
 func parallelAxis(c draw.Canvas, at *axis, x, apart vg.Length, upper bool) {
 	c.StrokeLine2(axisStyle, x, c.Min.Y, x, c.Max.Y)
 	top := c.Max.Y + 12
@@ -256,7 +256,7 @@ func parallelAxis(c draw.Canvas, at *axis, x, apart vg.Length, upper bool) {
 	name := sans(9.5, true, ink)
 	if x > c.Min.X {
 		write(c, name, draw.XCenter, x, top, fit(name, at.title, 2*apart-12))
-	} else { // the picture ends on its left
+	} else { // the figure ends on its left
 		write(c, name, draw.XLeft, x-besideAxes+margin, top, fit(name, at.title, apart+besideAxes-2*margin))
 	}
 	text := sans(9, false, ink)

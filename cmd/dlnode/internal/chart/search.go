@@ -17,9 +17,9 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// SaveSearch writes the pictures of a search to a directory, and returns their paths: trials.svg with the scores and the
-// learning curves, parameters.svg with the effect of each parameter, parallel.svg with a line for each trial. There are fewer
-// if the results show nothing else yet. The order of the results doesn't matter.
+// SaveSearch writes the plots of a search to a directory and returns their paths: trials.svg with the scores and the learning
+// curves, parameters.svg with the effect of each parameter, and parallel.svg with parallel coordinates. Plots that need more
+// results are skipped. The order of the results does not matter.
 func SaveSearch(dir string, s *tune.Search, results []tune.Result) ([]string, error) {
 	g := newSearch(s, results)
 	var paths []string
@@ -36,7 +36,7 @@ func SaveSearch(dir string, s *tune.Search, results []tune.Result) ([]string, er
 	return paths, errs
 }
 
-// search is what the pictures of a search show.
+// search holds the data of the plots of a search.
 type search struct {
 	*tune.Search
 	all    []tune.Result // by trial
@@ -64,15 +64,15 @@ func newSearch(s *tune.Search, results []tune.Result) *search {
 	})
 	if len(g.scored) > 0 {
 		best := g.scored[0]
-		g.title = fmt.Sprintf("%d trials, the best: %s %.4g in trial %d", len(g.all), g.word(), best.Score, best.Trial)
+		g.title = fmt.Sprintf("%d trials, best %s: %.4g in trial %d", len(g.all), g.word(), best.Score, best.Trial)
 	}
 	return g
 }
 
-// word is the name of the score as people write it.
+// word returns the display name of the objective.
 func (g *search) word() string { return strings.ReplaceAll(g.Objective.Name, "_", " ") }
 
-// inside returns a score that the pictures have room for, and whether it is the score itself.
+// inside clips a score to the plotted range, and reports whether it was already within it.
 func (g *search) inside(score float64) (float64, bool) {
 	if !finite(score) || g.Objective.Better(g.worst, score) {
 		return g.worst, false
@@ -80,7 +80,7 @@ func (g *search) inside(score float64) (float64, bool) {
 	return score, true
 }
 
-// bestCurves is how many learning curves are drawn.
+// bestCurves is the number of learning curves drawn.
 const bestCurves = 6
 
 // trials draws the score of each trial, the best one so far, and the learning curves of the best.
@@ -99,7 +99,7 @@ func (g *search) legend() []entry {
 		entries = append(entries, entry{text: "stopped early", glyph: &halted})
 	}
 	if slices.ContainsFunc(g.all, g.beyond) {
-		entries = append(entries, entry{text: "failed, or worse than the axis", glyph: &outside})
+		entries = append(entries, entry{text: "failed or out of range", glyph: &outside})
 	}
 	return entries
 }
@@ -175,13 +175,13 @@ func (g *search) curves() *panel {
 		ends = append(ends, end{last, fmt.Sprintf("trial %d", r.Trial), hue(i)})
 	}
 	p.frame(math.Inf(-1), math.Inf(-1))
-	p.plot.X.Tick.Marker = plot.ConstantTicks(scale{labels: 8, whole: true}.Ticks(p.bounds.x0, p.bounds.x1))
+	p.plot.X.Tick.Marker = plot.ConstantTicks(scale{labels: 8, integers: true}.Ticks(p.bounds.x0, p.bounds.x1))
 	p.plot.X.Max += (p.plot.X.Max - p.plot.X.Min) * 0.17 // for the names
 	p.plot.Add(names(ends))
 	return p
 }
 
-// page returns a picture with a title, a legend and panels of a size.
+// page returns a figure with a title, a legend and panels of the given size.
 func page(title string, entries []entry, panels []*panel, columns int, width, height vg.Length) *Picture {
 	columns = min(columns, len(panels))
 	rows := (len(panels) + columns - 1) / columns
@@ -196,7 +196,7 @@ func page(title string, entries []entry, panels []*panel, columns int, width, he
 	}
 }
 
-// tone is the colour of a share from 0, the worst, to 1, the best: from light grey over blue to the darkest.
+// tone maps a fraction from 0 (worst) to 1 (best) to a colour, from light grey through blue to dark blue.
 func tone(share float64) color.NRGBA {
 	stops := []color.NRGBA{{0xd8, 0xd8, 0xd8, 0xff}, {0x9e, 0xc4, 0xdf, 0xff}, {0x00, 0x72, 0xb2, 0xff}, {0x08, 0x2a, 0x4d, 0xff}}
 	at := max(0, min(1, share)) * float64(len(stops)-1)

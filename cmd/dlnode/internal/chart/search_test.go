@@ -52,7 +52,7 @@ func TestTheTrialsOfASearchAreDrawn(t *testing.T) {
 		"parallel.svg":   {">optimizer<", ">momentum<", ">absent<", ">sgd<", ">val loss<"},
 	}
 	if len(paths) != len(words) {
-		t.Errorf("%d pictures, want %d", len(paths), len(words))
+		t.Errorf("%d plots, want %d", len(paths), len(words))
 	}
 	for name, want := range words {
 		text, err := os.ReadFile(filepath.Join(dir, name))
@@ -65,17 +65,17 @@ func TestTheTrialsOfASearchAreDrawn(t *testing.T) {
 			}
 		}
 		if strings.Contains(string(text), "NaN") || strings.Contains(string(text), "1e+30") {
-			t.Errorf("%s has numbers that are not in the picture", name)
+			t.Errorf("%s has numbers that are not in the figure", name)
 		}
 	}
 }
 
-func TestAYoungSearchHasFewerPictures(t *testing.T) {
+func TestAYoungSearchHasFewerPlots(t *testing.T) {
 	s, results := searched(4)
 	for n, want := range []int{0, 1, 2, 2, 2} {
 		paths, err := SaveSearch(t.TempDir(), s, results[:n])
 		if err != nil || len(paths) != want {
-			t.Errorf("%d trials: %d pictures, %v, want %d", n, len(paths), err, want)
+			t.Errorf("%d trials: %d plots, %v, want %d", n, len(paths), err, want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"gonum.org/v1/plot/vg/draw"
 )
 
-// Mistake is a wrong prediction.
+// Mistake is a misclassified sample.
 type Mistake struct {
 	Sample      int // its index
 	Class       int
@@ -21,11 +21,11 @@ type Mistake struct {
 	Lead        float32 // Probability minus that of Class
 }
 
-// Worst returns at most n wrong predictions, those with the greatest Lead first. probabilities are
-// [samples, classes], labels the true classes. A prediction that is NaN doesn't count as wrong.
+// Worst returns at most n misclassified samples, sorted by descending Lead. probabilities has shape [samples, classes] and labels
+// holds the true classes. NaN predictions are skipped.
 func Worst(probabilities []float32, labels []int, n int) []Mistake {
 	if len(labels) == 0 || len(probabilities)%len(labels) != 0 {
-		panic(fmt.Sprintf("chart: %d probabilities of %d samples", len(probabilities), len(labels)))
+		panic(fmt.Sprintf("chart: %d probabilities for %d samples", len(probabilities), len(labels)))
 	}
 	classes := len(probabilities) / len(labels)
 	var all []Mistake
@@ -44,7 +44,7 @@ func Worst(probabilities []float32, labels []int, n int) []Mistake {
 	return WorstOf(all, n)
 }
 
-// WorstOf sorts mistakes by their Lead, the greatest first, and returns the first n.
+// WorstOf sorts mistakes by descending Lead and returns the first n.
 func WorstOf(all []Mistake, n int) []Mistake {
 	slices.SortStableFunc(all, func(a, b Mistake) int { return cmp.Compare(b.Lead, a.Lead) })
 	return all[:min(n, len(all))]
@@ -62,7 +62,7 @@ func Sheet(title string, shape []int, photos []Photo) (*Picture, error) {
 		shape = []int{shape[0], shape[1], 1}
 	}
 	if len(shape) != 3 || min(shape[0], shape[1]) < 1 || shape[2] != 1 && shape[2] != 3 {
-		return nil, fmt.Errorf("contact sheet: images of shape %v can't be drawn (want [height width], with 1 or 3 channels)", shape)
+		return nil, fmt.Errorf("contact sheet: cannot draw images of shape %v (want [height width], with 1 or 3 channels)", shape)
 	}
 	if len(photos) == 0 {
 		return nil, fmt.Errorf("contact sheet: there are no images")
@@ -113,7 +113,7 @@ func (s *sheet) draw(c draw.Canvas) {
 	}
 }
 
-// enlarge enlarges an image by a whole factor, so that its pixels have sharp edges.
+// enlarge upscales an image by an integer factor, so that its pixels keep sharp edges.
 func (s *sheet) enlarge(pixels []float32) image.Image {
 	h, w, c := s.shape[0], s.shape[1], s.shape[2]
 	times := max(1, int(math.Round(thumb*dpi/72/float64(max(h, w)))))
@@ -127,7 +127,7 @@ func (s *sheet) enlarge(pixels []float32) image.Image {
 	return out
 }
 
-// level turns a value of [0, 1] into a byte; NaN is black.
+// level converts a value in [0, 1] to a byte; NaN is black.
 func level(v float32) uint8 {
 	if !(v > 0) {
 		return 0

@@ -1,5 +1,5 @@
-// Package draft writes first job files: a usual network, loss and split for the data, with comments that say what to
-// change.
+// Package draft writes starter job files for dlnode init: a standard network, loss and split for the dataset, with comments on
+// what to change.
 package draft
 
 import (
@@ -12,17 +12,17 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// Data describes the data that a job is for.
+// Data describes the dataset that a job is written for.
 type Data struct {
 	Name    string       // of the run
 	File    string       // of the job
 	Spec    dataset.Spec // reads the data
 	Info    dataset.Info
-	Samples int      // to train and validate with
-	Held    bool     // the data name their validation samples
+	Samples int      // number of training and validation samples
+	Held    bool     // the dataset has its own validation set
 	Notes   []string // for the user to check
 	Columns []string // of a table
-	Takes   string   // how long training takes at most, such as "3 minutes"; "" if that is not known
+	Takes   string   // upper estimate of the training time, such as "3 minutes"; "" if unknown
 }
 
 // Job returns the text of a job file.
@@ -32,20 +32,12 @@ func Job(d Data) string {
 		b.languageJob(d, c)
 		return b.String()
 	}
-	b.line("# %s", summary(d))
-	b.line("# To train:    dlnode launch -n 1 --dir runs/%s %s", d.Name, d.File)
-	if d.Takes != "" {
-		b.line("#              takes up to %s on the machine where dlnode init ran, if no other program is busy there", d.Takes)
-	}
-	b.line("# To test:     dlnode eval --job %s runs/%s", d.File, d.Name)
-	b.line("# All fields:  dlnode job show %s", d.File)
-	b.line("name: %s", d.Name)
-	b.line("")
+	b.header(d, summary(d), fmt.Sprintf("To test:     dlnode eval --job %s runs/%s", d.File, d.Name))
 	b.data(d)
 	b.line("")
 	kind := kindOf(d)
-	if kind == photos && d.Samples < fewPictures {
-		b.line("# Each epoch sees other versions of the few pictures. Remove what would change a class, such as mirrored digits.")
+	if kind == photos && d.Samples < fewImages {
+		b.line("# Data augmentation, because the dataset is small. Remove transforms that can change the class, such as flips of digits.")
 		b.line("augment: {horizontal_flip: true, rotation_range: 15, zoom_range: 0.1, width_shift_range: 0.1, height_shift_range: 0.1}")
 		b.line("")
 	}
@@ -57,13 +49,13 @@ func Job(d Data) string {
 	b.line("")
 	b.line("optimizer: {adam: {learning_rate: 0.001}} # try 0.003 and 0.0003")
 	batch := batchFor(d.Samples, kind)
-	b.line("batch: {global: %d, microbatch: %d} # a step has work for %d nodes", batch, max(1, batch/4), min(batch, 4))
+	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", batch, max(1, batch/4), min(batch, 4))
 	b.line("")
-	b.line("# Training stops when the validation has not improved for some epochs, and keeps the best weights.")
+	b.line("# Early stopping ends training when the validation loss stops improving, and restores the best weights.")
 	epochs, patience := lengthFor(d.Samples, batch, kind)
 	b.line("epochs: %d", epochs)
 	if d.Held {
-		b.line("validation: {split: 0.2} # the data name their validation samples, which are used instead")
+		b.line("validation: {split: 0.2} # the dataset has its own validation set, which is used instead")
 	} else {
 		b.line("validation: {split: 0.2}")
 	}
@@ -71,59 +63,59 @@ func Job(d Data) string {
 	return b.String()
 }
 
-// kind is what the samples are.
+// kind is the modality of the samples.
 type kind int
 
 const (
-	numbers kind = iota // rows of a table
-	words
-	digits // small pictures
+	tabular kind = iota
+	texts
+	digits // small images
 	photos
 )
 
 var (
-	usualEpochs   = map[kind]int{numbers: 200, words: 20, digits: 30, photos: 40}
-	usualPatience = map[kind]int{numbers: 15, words: 3, digits: 4, photos: 10}
+	usualEpochs   = map[kind]int{tabular: 200, texts: 20, digits: 30, photos: 40}
+	usualPatience = map[kind]int{tabular: 15, texts: 3, digits: 4, photos: 10}
 )
 
-// leastSteps says for how many steps a kind of samples is trained at least: without progress, and as a multiple of these in all.
-// The validation loss of photos jumps from epoch to epoch; words have their first numbers to learn.
-var leastSteps = map[kind]struct{ patience, times int }{photos: {400, 4}, words: {100, 15}}
+// leastSteps holds the minimum patience in steps, and the minimum training length as a multiple of it. The validation loss of
+// photos is noisy, and text models first have to learn their embeddings.
+var leastSteps = map[kind]struct{ patience, times int }{photos: {400, 4}, texts: {100, 15}}
 
-// lengthFor returns the epochs of a job and those without progress after which it stops. The fewer samples there are, the
-// fewer steps has an epoch: without more epochs, training would end early.
+// lengthFor returns the number of epochs and the early stopping patience. Small datasets have short epochs, so they get more of
+// them.
 func lengthFor(samples, batch int, k kind) (epochs, patience int) {
-	steps := max(1, samples*4/5/batch) // a fifth validates
+	steps := max(1, samples*4/5/batch) // a fifth is held out for validation
 	least := leastSteps[k]
 	n := (least.patience + steps - 1) / steps
 	return max(usualEpochs[k], least.times*n), max(usualPatience[k], n)
 }
 
 const (
-	smallSide    = 63   // pixels, up to which gray pictures are taken for signs, for which two convolutions are enough
-	smallestSide = 4    // pixels, below which there is nothing to convolve
-	colourSide   = 32   // pixels, likewise for coloured ones
-	fewPictures  = 5000 // below which a network learns them by heart
-	fewPerInput  = 10   // samples for each input, below which a network that predicts numbers needs small weights
+	smallSide    = 63   // pixels; grayscale images up to this size are treated like digits, and get two convolutions
+	smallestSide = 4    // pixels; smaller inputs get no convolutions
+	colourSide   = 32   // like smallSide, for colour images
+	fewImages    = 5000 // with fewer images, a network overfits without augmentation
+	fewPerInput  = 10   // with fewer samples per feature, a regression model needs L2 regularization
 )
 
 func kindOf(d Data) kind {
 	input := d.Info.Input
-	if len(d.Info.Inputs) > 1 { // the first one has pictures
+	if len(d.Info.Inputs) > 1 { // the first input is the image
 		input = d.Info.Inputs[0].Shape
 	}
 	switch {
 	case vocabulary(d.Spec) > 0:
-		return words
+		return texts
 	case len(input) < 2, len(input) > 3, slices.Min(input[:2]) < smallestSide:
-		return numbers
+		return tabular
 	case input[0] > smallSide || input[0] > colourSide && len(input) == 3 && input[2] == 3:
 		return photos
 	}
 	return digits
 }
 
-// vocabulary returns how many different word ids texts have; 0 for other data.
+// vocabulary returns the vocabulary size of a text dataset, or 0 for other datasets.
 func vocabulary(spec dataset.Spec) int {
 	switch s := spec.(type) {
 	case *dataset.IMDb:
@@ -137,18 +129,17 @@ func vocabulary(spec dataset.Spec) int {
 }
 
 func summary(d Data) string {
-	what := fmt.Sprintf("%d samples", d.Samples)
 	if d.Info.Classes > 0 {
-		return fmt.Sprintf("%s: %s of %d classes to train on.", d.Name, what, d.Info.Classes)
+		return fmt.Sprintf("classification with %d classes and %d training samples.", d.Info.Classes, d.Samples)
 	}
-	return fmt.Sprintf("%s: %s with numbers to predict to train on.", d.Name, what)
+	return fmt.Sprintf("regression with %d training samples.", d.Samples)
 }
 
-// batchFor returns a batch with some dozens of steps in an epoch, if there are enough samples. Rows of a table are too
-// small for the least batch of the others: a step would take longer than their mathematics.
+// batchFor returns a batch size that gives a few dozen steps per epoch, if there are enough samples. Tabular data gets a larger
+// minimum, since the overhead of a step would otherwise exceed its computation.
 func batchFor(samples int, k kind) int {
 	batch := 16
-	if k == numbers && samples >= 500 {
+	if k == tabular && samples >= 500 {
 		batch = 32
 	}
 	for batch < 128 && samples/(2*batch) >= 40 {
@@ -157,11 +148,11 @@ func batchFor(samples int, k kind) int {
 	return batch
 }
 
-// layers returns the network of Keras' guides for such data.
+// layers returns the network that the Keras guides use for this kind of data.
 func layers(d Data, k kind) (all []string) {
 	input := d.Info.Input
 	switch k {
-	case numbers:
+	case tabular:
 		units := 64
 		if d.Samples < 500 {
 			units = 32
@@ -169,39 +160,39 @@ func layers(d Data, k kind) (all []string) {
 		if len(input) > 1 {
 			all = append(all, "flatten")
 		}
-		against, why := "", ""
+		regularizer, why := "", ""
 		if d.Info.Classes == 0 && fewPerInput*d.Info.InputLen() > d.Samples {
-			against, why = ", kernel_regularizer: {l2: 0.05}", " # small weights, as there are many inputs for so few samples"
+			regularizer, why = ", kernel_regularizer: {l2: 0.05}", " # L2 regularization, because there are few samples per feature"
 		}
-		all = append(all, fmt.Sprintf("dense: {units: %d, activation: relu%s}%s", units, against, why))
-		if d.Info.Classes > 0 { // dropout changes the scale of what a layer gets, which a predicted number shows
+		all = append(all, fmt.Sprintf("dense: {units: %d, activation: relu%s}%s", units, regularizer, why))
+		if d.Info.Classes > 0 { // dropout shifts the scale of activations, which biases a regression
 			all = append(all, "dropout: {rate: 0.2}")
 		}
-		all = append(all, fmt.Sprintf("dense: {units: %d, activation: relu%s}", units/2, against))
-	case words:
+		all = append(all, fmt.Sprintf("dense: {units: %d, activation: relu%s}", units/2, regularizer))
+	case texts:
 		const width = 32
-		all = append(all, fmt.Sprintf("embedding: {input_dim: %d, output_dim: %d} # %d numbers for each word", vocabulary(d.Spec), width, width),
+		all = append(all, fmt.Sprintf("embedding: {input_dim: %d, output_dim: %d} # one vector per word", vocabulary(d.Spec), width),
 			fmt.Sprintf("reshape: {target_shape: [%d, 1, %d]}", input[0], width),
-			"global_average_pooling2d # the mean of all words; for their order, replace this line and the one above by: gru: {units: 32}",
+			"global_average_pooling2d # averages the embeddings; to model word order, replace this line and the previous one with gru: {units: 32}",
 			"dropout: {rate: 0.3}", "dense: {units: 32, activation: relu}")
 	default:
 		if parts := d.Info.Inputs; len(parts) > 1 {
 			all = joinedLayers(parts, k)
 			break
 		}
-		all = pictureLayers(input, k)
+		all = imageLayers(input, k)
 	}
 	switch n := d.Info.Classes; {
 	case n == 2:
 		return append(all, "dense: {units: 1, activation: sigmoid}")
 	case n > 2:
-		return append(all, fmt.Sprintf("dense: {units: %d, activation: softmax} # one for each class", n))
+		return append(all, fmt.Sprintf("dense: {units: %d, activation: softmax} # one unit per class", n))
 	}
 	return append(all, fmt.Sprintf("dense: {units: %d}", d.Info.Target))
 }
 
-// pictureLayers returns the network for pictures up to its output.
-func pictureLayers(input []int, k kind) (all []string) {
+// imageLayers returns the network for images, without its output layer.
+func imageLayers(input []int, k kind) (all []string) {
 	if len(input) == 2 {
 		all = append(all, fmt.Sprintf("reshape: {target_shape: [%d, %d, 1]}", input[0], input[1]))
 	}
@@ -214,19 +205,19 @@ func pictureLayers(input []int, k kind) (all []string) {
 	return append(all, "flatten", "dropout: {rate: 0.5}", "dense: {units: 128, activation: relu}")
 }
 
-// joinedLayers returns a network for rows that have a picture and other columns: one part for each, and layers that see both.
+// joinedLayers returns a network for rows with an image and other columns: one branch for each, and a shared head.
 func joinedLayers(parts []dataset.Part, k kind) []string {
-	all := pictureLayers(parts[0].Shape, k)
+	all := imageLayers(parts[0].Shape, k)
 	all[0] = strings.Replace(all[0], "{", "{inputs: "+Quote(parts[0].Name)+", ", 1)
 	return append(all, "dense: {units: 32, activation: relu, name: from_picture}",
 		fmt.Sprintf("dense: {units: 32, activation: relu, name: from_table, inputs: %s} # the other columns", parts[1].Name),
 		"concat: {inputs: [from_picture, from_table]}", "dense: {units: 32, activation: relu}")
 }
 
-// photoLayers returns convolutions that halve the picture until some pixels of each side are left. Without the first layer
-// and the initializer, the loss often stays where it began for hundreds of steps.
+// photoLayers returns convolution blocks that halve the image until a few pixels per side remain. Without the first layer and
+// He initialization, the loss often plateaus for the first few hundred steps.
 func photoLayers(side int) []string {
-	all := []string{"batch_normalization: {momentum: 0.9} # centres the colours, so that training gets going"}
+	all := []string{"batch_normalization: {momentum: 0.9} # normalizes the input, so that training converges sooner"}
 	for n := 16; side >= 8; side /= 2 {
 		all = append(all, fmt.Sprintf("conv2d: {filters: %d, kernel_size: 3, padding: same, kernel_initializer: he_uniform, activation: relu}", min(n, 128)), "max_pooling2d")
 		n *= 2
@@ -238,6 +229,15 @@ func photoLayers(side int) []string {
 type writer struct{ strings.Builder }
 
 func (b *writer) line(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
+
+// header writes the opening comments and the name. use is the command that uses the trained model.
+func (b *writer) header(d Data, summary, use string) {
+	b.line("# %s: %s\n# To train:    dlnode launch -n 1 --dir runs/%[1]s %[3]s", d.Name, summary, d.File)
+	if d.Takes != "" {
+		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)
+	}
+	b.line("# %s\n# All fields:  dlnode job show %s\nname: %s\n", use, d.File, d.Name)
+}
 
 func (b *writer) objective(d Data) {
 	switch n := d.Info.Classes; {
@@ -272,10 +272,7 @@ func (b *writer) data(d Data) {
 	switch s := d.Spec.(type) {
 	case *dataset.ImageFolder:
 		b.line("    path: %s", Quote(s.Path))
-		b.line("    size: [%d, %d] # height and width to which pictures are resized", s.Size[0], s.Size[1])
-		if s.Color != "rgb" {
-			b.line("    color: %s", s.Color)
-		}
+		b.resize(s.Size, s.Color)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.TextFolder:
 		b.line("    path: %s", Quote(s.Path))
@@ -286,55 +283,59 @@ func (b *writer) data(d Data) {
 		b.rows(&s.Table)
 		b.line("    target: %s # the column to predict", Quote(s.Target))
 		if len(s.Pictures) > 0 {
-			b.line("    pictures: %s # the column that names picture files", Quote(s.Pictures[0]))
-			b.line("    size: [%d, %d] # height and width to which pictures are resized", s.Size[0], s.Size[1])
-			if s.Color != "rgb" {
-				b.line("    color: %s", s.Color)
-			}
+			b.line("    images: %s # the column of image file names", Quote(s.Pictures[0]))
+			b.resize(s.Size, s.Color)
 		}
 		if s.Missing != "error" {
-			b.line("    missing: %s # what takes the place of a missing value; drop skips the row", s.Missing)
+			b.line("    missing: %s # how missing values are imputed; drop skips the row", s.Missing)
 		}
 		if len(s.Ignore) > 0 {
 			quoted := make([]string, len(s.Ignore))
 			for i, name := range s.Ignore {
 				quoted[i] = Quote(name)
 			}
-			b.line("    ignore: [%s] # columns that are no input", strings.Join(quoted, ", "))
+			b.line("    ignore: [%s] # columns to exclude from the features", strings.Join(quoted, ", "))
 		} else {
-			b.line("    # ignore: [NAME] # columns that are no input")
+			b.line("    # ignore: [NAME] # columns to exclude from the features")
 		}
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.NPZ:
 		b.line("    path: %s", Quote(s.Path))
-		b.line("    x: %s # the array of inputs", Quote(s.X))
-		b.line("    y: %s # the array to predict", Quote(s.Y))
+		b.line("    x: %s # the input array", Quote(s.X))
+		b.line("    y: %s # the target array", Quote(s.Y))
 		if s.XTest != "" {
-			b.line("    x_test: %s # what dlnode eval tests with", Quote(s.XTest))
+			b.line("    x_test: %s # the test set, used by dlnode eval", Quote(s.XTest))
 			b.line("    y_test: %s", Quote(s.YTest))
 		}
 		if s.Classes > 0 {
 			b.line("    classes: %d", s.Classes)
 		}
 		if s.Scale != 1 {
-			b.line("    scale: %v # inputs are divided by it", s.Scale)
+			b.line("    scale: %v # inputs are divided by this value", s.Scale)
 		}
 	case *dataset.TextCSV:
 		b.rows(&s.Table)
-		b.line("    text: %s # the column of texts", Quote(s.Text))
+		b.line("    text: %s # the text column", Quote(s.Text))
 		b.line("    label: %s # the column to predict", Quote(s.Label))
 		b.words(s.NumWords, s.MaxLen)
 		b.parts(s.TestSplit, s.OnBroken)
 	}
 }
 
+func (b *writer) resize(size []int, color string) {
+	b.line("    size: [%d, %d] # images are resized to this height and width", size[0], size[1])
+	if color != "rgb" {
+		b.line("    color: %s", color)
+	}
+}
+
 func (b *writer) rows(t *dataset.Table) {
 	b.line("    path: %s", Quote(t.Path))
 	if !t.Header {
-		b.line("    header: false # the first row is a sample, and columns are called 1, 2, 3, …")
+		b.line("    header: false # there is no header row; columns are named 1, 2, 3, …")
 	}
 	if t.Delimiter != "auto" {
-		b.line("    delimiter: %s # what separates the columns", t.Delimiter)
+		b.line("    delimiter: %s # the field separator", t.Delimiter)
 	}
 	b.encoding(t.Encoding)
 }
@@ -346,25 +347,25 @@ func (b *writer) encoding(name string) {
 }
 
 func (b *writer) words(vocabulary, length int) {
-	b.line("    num_words: %d # the most frequent words; others are skipped", vocabulary)
-	b.line("    maxlen: %d # of a longer text, the last words count", length)
+	b.line("    num_words: %d # vocabulary size; out-of-vocabulary words are skipped", vocabulary)
+	b.line("    maxlen: %d # longer texts are truncated at the start", length)
 }
 
-const maxColumns = 40 // that the comments list
+const maxColumns = 40 // listed in the comments
 
 func (b *writer) parts(testSplit float64, onBroken string) {
 	if testSplit > 0 {
-		b.line("    test_split: %v # the share that dlnode eval tests with", testSplit)
+		b.line("    test_split: %v # fraction held out as the test set for dlnode eval", testSplit)
 	}
 	if onBroken != "fail" {
-		b.line("    on_broken: %s # some can't be used", onBroken)
+		b.line("    on_broken: %s # some samples are invalid", onBroken)
 	}
 }
 
-// plain matches texts that YAML takes for strings without quotes.
+// plain matches strings that need no quotes in YAML.
 var plain = regexp.MustCompile(`^[\pL_./][\pL\pN_./-]*( [\pL\pN_./-]+)*$`)
 
-// Quote writes a text as a YAML string.
+// Quote formats a string as a YAML scalar, with quotes if necessary.
 func Quote(text string) string {
 	switch strings.ToLower(text) {
 	case "true", "false", "yes", "no", "on", "off", "null", "none", "y", "n", ".nan", ".inf":

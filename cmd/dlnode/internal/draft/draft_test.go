@@ -28,20 +28,20 @@ func TestDraftsFitTheirData(t *testing.T) {
 		return dataset.Info{Input: []int{side*side + 5}, Inputs: []dataset.Part{{Name: "a_photo", Shape: []int{side, side, 1}}, {Name: "table", Shape: []int{5}}}, Target: 1}
 	}
 	for name, d := range map[string]Data{
-		"photos in a table":   {Spec: &named, Info: joined(128), Samples: 300},
-		"pictures in a table": {Spec: &named, Info: joined(12), Samples: 300},
-		"two classes":         {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1, Classes: 2}, Samples: 100},
-		"three classes":       {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1, Classes: 3}, Samples: 1e6},
-		"a number":            {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1}, Samples: 1, Notes: []string{"A note"}, Columns: []string{"a\nb: numbers"}},
-		"small pictures":      {Spec: folder(9, "gray"), Info: dataset.Info{Input: []int{9, 9}, Target: 1, Classes: 10}, Samples: 6e4},
-		"tiny pictures":       {Spec: folder(8, "rgb"), Info: dataset.Info{Input: []int{8, 8, 3}, Target: 1, Classes: 10}, Samples: 10},
-		"photos":              {Spec: folder(128, "rgb"), Info: dataset.Info{Input: []int{128, 128, 3}, Target: 1, Classes: 2}, Samples: 300, Held: true},
-		"texts":               {Spec: reviews, Info: dataset.Info{Input: []int{50}, Target: 1, Classes: 2}, Samples: 900},
-		"arrays":              {Spec: &dataset.NPZ{Path: "a.npz", X: "x", Y: "y", XTest: "x 2", YTest: "y 2", Classes: 3, Scale: 255}, Info: dataset.Info{Input: []int{28, 28}, Target: 1, Classes: 3}, Samples: 900},
-		"narrow arrays":       {Spec: &dataset.NPZ{Path: "a.npz", X: "x", Y: "y", Scale: 1}, Info: dataset.Info{Input: []int{100, 3}, Target: 1}, Samples: 900},
-		"prose":               {Spec: prose, Info: dataset.Info{Input: []int{64}, Target: 64, Classes: 90, Sequence: true}, Samples: 900},
-		"a few lines":         {Spec: prose, Info: dataset.Info{Input: []int{64}, Target: 64, Classes: 20, Sequence: true}, Samples: 1},
-		"no class at all":     {Spec: table, Info: dataset.Info{Input: []int{1}, Target: 2}, Samples: 50},
+		"photos in a table": {Spec: &named, Info: joined(128), Samples: 300},
+		"images in a table": {Spec: &named, Info: joined(12), Samples: 300},
+		"two classes":       {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1, Classes: 2}, Samples: 100},
+		"three classes":     {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1, Classes: 3}, Samples: 1e6},
+		"regression":        {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1}, Samples: 1, Notes: []string{"A note"}, Columns: []string{"a\nb: numbers"}},
+		"small images":      {Spec: folder(9, "gray"), Info: dataset.Info{Input: []int{9, 9}, Target: 1, Classes: 10}, Samples: 6e4},
+		"tiny images":       {Spec: folder(8, "rgb"), Info: dataset.Info{Input: []int{8, 8, 3}, Target: 1, Classes: 10}, Samples: 10},
+		"photos":            {Spec: folder(128, "rgb"), Info: dataset.Info{Input: []int{128, 128, 3}, Target: 1, Classes: 2}, Samples: 300, Held: true},
+		"texts":             {Spec: reviews, Info: dataset.Info{Input: []int{50}, Target: 1, Classes: 2}, Samples: 900},
+		"arrays":            {Spec: &dataset.NPZ{Path: "a.npz", X: "x", Y: "y", XTest: "x 2", YTest: "y 2", Classes: 3, Scale: 255}, Info: dataset.Info{Input: []int{28, 28}, Target: 1, Classes: 3}, Samples: 900},
+		"narrow arrays":     {Spec: &dataset.NPZ{Path: "a.npz", X: "x", Y: "y", Scale: 1}, Info: dataset.Info{Input: []int{100, 3}, Target: 1}, Samples: 900},
+		"prose":             {Spec: prose, Info: dataset.Info{Input: []int{64}, Target: 64, Classes: 90, Sequence: true}, Samples: 900},
+		"a few lines":       {Spec: prose, Info: dataset.Info{Input: []int{64}, Target: 64, Classes: 20, Sequence: true}, Samples: 1},
+		"no class at all":   {Spec: table, Info: dataset.Info{Input: []int{1}, Target: 2}, Samples: 50},
 	} {
 		d.Name, d.File = "a-run", "job.yaml"
 		written := Job(d)
@@ -68,7 +68,7 @@ func TestDraftsFitTheirData(t *testing.T) {
 
 // A few epochs of a few steps say little of whether a network still learns.
 func TestFewSamplesGetMoreEpochs(t *testing.T) {
-	for k, least := range map[kind]int{photos: 400, words: 100} {
+	for k, least := range map[kind]int{photos: 400, texts: 100} {
 		for _, samples := range []int{20, 100, 300, 1600, 20_000} {
 			batch := batchFor(samples, k)
 			epochs, patience := lengthFor(samples, batch, k)

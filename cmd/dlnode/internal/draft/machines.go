@@ -8,17 +8,16 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// MaxMachines is the largest number of machines that ForMachines takes.
+// MaxMachines is the largest number of machines that ForMachines accepts.
 const MaxMachines = 1024
 
 const (
-	leastStepsPerEpoch = 20  // that a batch leaves when it grows; otherwise the microbatch shrinks
-	localSteps         = 25  // of a run that is long enough
-	leastStepsInRounds = 200 // that a run with local steps takes at least
+	leastStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
+	localSteps         = 25  // used if the run is long enough
+	leastStepsInRounds = 200 // minimum length of a run with local steps
 )
 
-// plan returns the batch and the sync section of a job for several machines. samples is the size of its data set, 0 if that is
-// not known.
+// plan returns the batch and sync sections of a job for several machines. samples is the dataset size, or 0 if unknown.
 func plan(j *job.Job, samples, machines int) (job.Batch, job.Sync) {
 	workers, largest := machines, math.MaxInt // largest bounds the global batch
 	if samples > 0 {
@@ -52,8 +51,8 @@ var (
 	syncField  = regexp.MustCompile(`(?m)(^#.*\n)*^sync:.*\n( .*\n)*`)
 )
 
-// ForMachines returns the text of a job with a batch and a sync section that suit a number of machines, 1 to MaxMachines. For one
-// machine the text is unchanged. samples is the size of the job's data set, 0 if that is not known.
+// ForMachines rewrites the batch and sync sections of a job file for a number of machines, 1 to MaxMachines. For one machine the
+// text is unchanged. samples is the dataset size, or 0 if unknown.
 func ForMachines(text string, samples, machines int) (string, error) {
 	if machines == 1 {
 		return text, nil
@@ -66,18 +65,18 @@ func ForMachines(text string, samples, machines int) (string, error) {
 	b := &writer{}
 	b.line("# For %d machines: each computes one virtual worker. Any other number of nodes gives the same model.", machines)
 	if sync.VirtualWorkers < machines {
-		b.line("# The few samples give work to only %d of them.", sync.VirtualWorkers)
+		b.line("# The dataset is so small that only %d of them have work.", sync.VirtualWorkers)
 	}
 	b.line("batch: {global: %d, microbatch: %d}", batch.Global, batch.Microbatch)
 	what := "gradients are quantized to 4 bits and averaged in every step"
 	if sync.LocalSteps > 1 {
-		what = "steps between two averages; fewer send more bytes, and may give a lower loss"
+		what = "steps between synchronizations; fewer steps need more bandwidth but may give a lower loss"
 	}
 	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", sync.VirtualWorkers, sync.LocalSteps, what)
 
 	text = syncField.ReplaceAllLiteralString(text, "")
 	if !batchField.MatchString(text) {
-		return "", fmt.Errorf("the job %s has no line that begins with \"batch:\"", j.Name)
+		return "", fmt.Errorf("the job %s has no line that starts with \"batch:\"", j.Name)
 	}
 	return batchField.ReplaceAllLiteralString(text, b.String()), nil
 }
