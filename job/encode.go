@@ -22,7 +22,7 @@ func (j *Job) Show(w io.Writer) error {
 	doc := encode(reflect.ValueOf(j).Elem(), false)
 	for i := 0; i < len(doc.Content); i += 2 {
 		if doc.Content[i].Value == "checkpoint" {
-			doc.Content[i].HeadComment = "The result does not depend on the fields below: they may differ\nbetween nodes and change on restart."
+			doc.Content[i].HeadComment = "The result does not depend on the fields below: they may differ\nbetween nodes and change at a restart."
 		}
 	}
 	enc := yaml.NewEncoder(w)

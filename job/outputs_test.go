@@ -47,19 +47,19 @@ func TestAJobHasSeveralOutputs(t *testing.T) {
 
 func TestMistakesInOutputsAreNamed(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
-		{"validation: 0.2", "validation: 0.2\nloss: mse\nmetrics: [mae]\nclass_weight: [1, 2]", `job.yaml:7: loss: "mean_squared_error" is not allowed (want none beside outputs, each of which has its own)
-job.yaml:8: metrics: ["mean_absolute_error"] is not allowed (want none beside outputs, each of which has its own)
-job.yaml:9: class_weight: [1, 2] is not allowed (want none beside outputs, each of which has its own)`},
-		{"loss: mse", "loss: mse, label_smoothing: 0.1", "job.yaml:4: outputs[0].label_smoothing: 0.1 is not allowed (want 0, or with a cross-entropy a share below 1)"},
+		{"validation: 0.2", "validation: 0.2\nloss: mse\nmetrics: [mae]\nclass_weight: [1, 2]", `job.yaml:7: loss: "mean_squared_error" is not allowed (want none when outputs is set; set it for each output)
+job.yaml:8: metrics: ["mean_absolute_error"] is not allowed (want none when outputs is set; set it for each output)
+job.yaml:9: class_weight: [1, 2] is not allowed (want none when outputs is set; set it for each output)`},
+		{"loss: mse", "loss: mse, label_smoothing: 0.1", "job.yaml:4: outputs[0].label_smoothing: 0.1 is not allowed (want 0, or a fraction below 1 with a cross-entropy loss)"},
 		{"loss_weight: 2", "class_weight: [1, -2]", "job.yaml:5: outputs[1].class_weight[1]: -2 is not allowed (want a number of at least 0)"},
 		{"layer: kind", "layer: sale_price", `job.yaml:5: outputs[1].layer: "sale_price" is not allowed (want each layer once)`},
 		{"loss_weight: 2", "loss_weight: 0", "job.yaml:5: outputs[1].loss_weight: 0 is not allowed (want a number above 0)"},
-		{"[mae]", "[mae, confusion_matrix]", `job.yaml:5: outputs[1].metrics: "confusion_matrix" is not allowed (want it in one output only)`},
+		{"[mae]", "[mae, confusion_matrix]", `job.yaml:5: outputs[1].metrics: "confusion_matrix" is not allowed (want at most one output with this metric)`},
 		{"loss: mse, ", "", "job.yaml:4: outputs[0].loss: missing"},
-		{"kind]}", "sort]}", `job.yaml:5: outputs[1].layer: "kind" is not allowed (want a column to predict, or target: with one: data.csv.targets has Sale Price, sort; if the table has a column kind, targets: [Sale Price, sort, kind])`},
-		{"metrics: [mae]", "target: size", `job.yaml:4: outputs[0].target: "size" is not allowed (want a column to predict`},
-		{"targets: [Sale Price, kind]", "target: Sale Price", `job.yaml:5: outputs[1].layer: "kind" is not allowed (want a column to predict, or target: with one: data.csv.targets has Sale Price; if the table has a column kind, targets: [Sale Price, kind])`},
-		{"kind]}", "kind, area]}", "job.yaml:1: data.csv.targets: no output learns area (want one in outputs: "},
+		{"kind]}", "sort]}", `job.yaml:5: outputs[1].layer: "kind" is not allowed (want the name of a target column, or set target: data.csv.targets has Sale Price, sort; if the table has a column kind, write targets: [Sale Price, sort, kind])`},
+		{"metrics: [mae]", "target: size", `job.yaml:4: outputs[0].target: "size" is not allowed (want a target column`},
+		{"targets: [Sale Price, kind]", "target: Sale Price", `job.yaml:5: outputs[1].layer: "kind" is not allowed (want the name of a target column, or set target: data.csv.targets has Sale Price; if the table has a column kind, write targets: [Sale Price, kind])`},
+		{"kind]}", "kind, area]}", "job.yaml:1: data.csv.targets: no output predicts area (add "},
 		{"[Sale Price, kind]", "Sale Price, kind", "job.yaml:1: data.csv.kind: unknown field (want a list in brackets: targets: [Sale Price, kind])"},
 		{"val_kind_accuracy", "val_accuracy", "val_sale_price_mean_absolute_error, val_kind_loss, val_kind_accuracy, loss, "},
 	} {

@@ -176,7 +176,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"bad name", strings.Replace(small, "small", "a/b", 1),
-			`job.yaml:1: name: "a/b" is not allowed (want 1 to 64 letters, digits, '.', '_' or '-', a letter or digit first)`,
+			`job.yaml:1: name: "a/b" is not allowed (want 1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit)`,
 		},
 		{
 			"microbatch 0", with("batch:\n  global: 128\n  microbatch: 0\n"),
@@ -200,7 +200,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"split 1", with("validation: {split: 1}\n"),
-			"job.yaml:10: validation.split: 1 is not allowed (want a fraction above 0 and below 1; for none write validation: none)",
+			"job.yaml:10: validation.split: 1 is not allowed (want a fraction above 0 and below 1; validation: none disables validation)",
 		},
 		{
 			"monitor without validation", with("early_stopping: {monitor: val_loss}\n"),
@@ -263,7 +263,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"fields beside the kind", strings.Replace(small, "dropout: {rate: 0.2}", "dropout:\n    rate: 0.2", 1),
-			"job.yaml:7: model[2]: rate is beside dropout (want it inside: dropout: {rate: …}, or indented deeper)",
+			"job.yaml:7: model[2]: rate is at the same level as dropout (indent it further, or write dropout: {rate: …})",
 		},
 		{
 			"learning rate in words", with("optimizer: {adam: {learning_rate: fast}}\n"),
@@ -305,7 +305,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"merge of a list", with("optimizer: {adam: {<<: [3]}}\n"),
-			"job.yaml:10: optimizer.adam: << of the single value \"3\" (want a map)",
+			"job.yaml:10: optimizer.adam: cannot merge (<<) the scalar \"3\" (want a map)",
 		},
 		{
 			"merge in a merge", with("optimizer: &a {<<: *a}\n"),
@@ -325,7 +325,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"augmentation", with("augment: {rotation_range: -1, zoom_range: [1, 2, 3], brightness_range: [a, 1], fill_mode: mirror, hue: 1}\n"),
-			"job.yaml:10: augment.zoom_range: a list (want [lower, upper] such as [0.8, 1.2], or 0.2 for that)\n" +
+			"job.yaml:10: augment.zoom_range: a list (want [lower, upper] such as [0.8, 1.2], or its short form 0.2)\n" +
 				"job.yaml:10: augment.brightness_range: \"a\" is a string (want a number)\n" +
 				"job.yaml:10: augment.hue: unknown field (want rotation_range, width_shift_range, height_shift_range, shear_range, zoom_range, horizontal_flip, vertical_flip, random_crop, fill_mode, cval, brightness_range or cutout)\n" +
 				"job.yaml:10: augment.rotation_range: -1 is not allowed (want 0 to 360 degrees)\n" +

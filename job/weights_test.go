@@ -46,7 +46,7 @@ func TestRenamesHaveNoOrder(t *testing.T) {
 
 func TestMistakesInWeights(t *testing.T) {
 	for text, want := range map[string]string{
-		"weights: {}":                                  `weights.from: "" is not allowed (want a file with weights`,
+		"weights: {}":                                  `weights.from: "" is not allowed (want a weights file`,
 		"weights: {from: a, sha256: abc}":              "want 64 hexadecimal digits",
 		"weights: {from: a, rename: [fc]}":             "want a map of names such as {fc: dense}",
 		"weights: {from: a, rename: {fc: [a]}}":        "want a map of names such as {fc: dense}",

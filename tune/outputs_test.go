@@ -23,7 +23,7 @@ func TestAnOutputMayBeTheObjective(t *testing.T) {
 		{"val_kind_accuracy", "{min: 0.1, max: 1}", ""},
 		{"val_price_loss", "{min: 0.1, max: 1}", ""},
 		{"val_loss", "1", ""},
-		{"val_loss", "{min: 0.1, max: 1}", "trials with other losses can't be compared by val_loss"},
+		{"val_loss", "{min: 0.1, max: 1}", "trials with different losses cannot be compared by val_loss"},
 		{"val_accuracy", "1", "loss, price_loss, kind_loss or kind_accuracy"},
 	} {
 		text := strings.NewReplacer("WEIGHT", c.weight, "OBJECTIVE", c.objective).Replace(severalOutputs)

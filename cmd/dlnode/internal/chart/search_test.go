@@ -47,7 +47,7 @@ func TestTheTrialsOfASearchAreDrawn(t *testing.T) {
 		t.Fatal(err)
 	}
 	words := map[string][]string{
-		"trials.svg":     {">40 trials, the best: val loss ", ">best so far<", ">stopped early<", ">failed, or worse than the axis<", ">epoch<"},
+		"trials.svg":     {">40 trials, best val loss: ", ">best so far<", ">stopped early<", ">failed or out of range<", ">epoch<"},
 		"parameters.svg": {">rate: ", ">units: ", ">momentum: ", ">adam<", ">0.01<"},
 		"parallel.svg":   {">optimizer<", ">momentum<", ">absent<", ">sgd<", ">val loss<"},
 	}
