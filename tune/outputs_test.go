@@ -43,7 +43,7 @@ func TestAnOutputMayBeTheObjective(t *testing.T) {
 			t.Errorf("%s: %v", c.objective, err)
 		}
 		shape.Labels[1].Classes = 4
-		if err := s.Fit(shape); err == nil || !strings.Contains(err.Error(), "4 classes but 3 units") {
+		if err := s.Fit(shape); err == nil || !strings.Contains(err.Error(), "4 classes and 3 units") {
 			t.Errorf("%s: a model for fewer classes: %v", c.objective, err)
 		}
 	}
