@@ -3,6 +3,7 @@
 //	cd bench && go build -o /tmp/cluster ./cluster
 //	sudo /tmp/cluster -machines 8 -link 100mbit -latency 10ms JOB.yaml    # the cluster against one machine
 //	sudo /tmp/cluster -python PYTHON JOB.yaml                             # PyTorch on the same machines
+//	/tmp/cluster -until accuracy=0.989 JOB.yaml                           # the steps to a validation score
 //	sudo /tmp/cluster -table                                              # two unscaled nodes, five networks
 //
 // A node is `dlnode run` with one thread, in a network namespace and a cgroup that gives it a share of a CPU. If 0.2 CPUs stand
@@ -32,6 +33,7 @@ type options struct {
 	bench
 	model
 	table
+	until                 target
 	steps                 []uint64
 	python, pythonArgs    string
 	unscaled, keep        bool
@@ -63,6 +65,7 @@ func parseFlags() *options {
 	flag.Var(o.changes, "set", "top-level `fields` that replace those of the job, such as 'sync: {virtual_workers: 8}'; may be repeated")
 	listFlag(&o.steps, "steps", "show the time of the run at these `steps` (default its last)", func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) })
 
+	flag.Var(&o.until, "until", "measure no time: train in this process until a validation `score`, such as accuracy=0.989")
 	flag.BoolVar(&o.doWhole, "whole", false, "measure the whole run, or up to -steps, instead of computing it from a window")
 	flag.BoolVar(&o.doStandby, "standby", false, "let nodes go on standby, and measure the steps after that")
 	flag.BoolVar(&o.doBaseline, "alone", false, "measure only one machine without sync")
@@ -113,14 +116,16 @@ func oneOf(allowed ...string) func(string) (string, error) {
 }
 
 func (o *options) check() error {
-	kinds := slices.DeleteFunc([]bool{o.doTable, o.doWhole, o.doStandby, o.doBaseline, o.python != ""}, func(set bool) bool { return !set })
+	kinds := slices.DeleteFunc([]bool{o.doTable, o.doWhole, o.doStandby, o.doBaseline, o.python != "", o.until.metric != ""}, func(set bool) bool { return !set })
 	switch {
 	case len(kinds) > 1:
-		return errors.New("-table, -whole, -standby, -alone and -python exclude each other")
+		return errors.New("-table, -whole, -standby, -alone, -python and -until exclude each other")
 	case o.doTable && flag.NArg() != 0, !o.doTable && flag.NArg() != 1:
 		return errors.New("want one job file after the flags, or -table")
 	case o.updates < 1 || o.settle < 0 || slices.Contains(o.steps, 0):
 		return errors.New("-updates and -steps must be at least 1, and -settle at least 0")
+	case o.until.metric != "":
+		return nil
 	case os.Geteuid() != 0:
 		return errors.New("namespaces and cgroups need root")
 	case o.doTable:
@@ -132,6 +137,9 @@ func (o *options) check() error {
 func (o *options) run(ctx context.Context) (err error) {
 	if err := o.check(); err != nil {
 		return err
+	}
+	if o.until.metric != "" {
+		return o.runJob(ctx, flag.Arg(0))
 	}
 	if o.dir, err = os.MkdirTemp("", "bench-cluster-"); err != nil {
 		return err
@@ -164,6 +172,9 @@ func (o *options) runJob(ctx context.Context, path string) error {
 		return fmt.Errorf("reading %s: %w", path, err)
 	}
 	maps.Copy(f, o.changes)
+	if o.until.metric != "" {
+		return o.until.count(ctx, f)
+	}
 	if o.python != "" {
 		j, err := f.parse()
 		if err != nil {

@@ -110,6 +110,21 @@ def read_reviews(archive):
     return split(x[order], torch.tensor(labels)[order], 0.2)
 
 
+def read_photos(archive):
+    """Resizes the photos to 150 by 150 pixels. The label of a dog is 1."""
+    from PIL import Image  # only this example needs it
+
+    photos, labels = [], []
+    with tarfile.open(archive) as tar:
+        for member in tar:
+            if found := re.search(r"/(cat|dog)s/.*\.jpg$", member.name):
+                photo = Image.open(tar.extractfile(member)).convert("RGB").resize((150, 150), Image.BILINEAR)
+                photos.append(torch.frombuffer(bytearray(photo.tobytes()), dtype=torch.uint8).view(150, 150, 3))
+                labels.append([float(found[1] == "dog")])
+    order = torch.randperm(len(photos), generator=torch.Generator().manual_seed(0))
+    return split(torch.stack(photos)[order].permute(0, 3, 1, 2) / 255, torch.tensor(labels)[order], 0.2)
+
+
 def read_corpus(path):
     """A training sample begins at any character; validation samples don't overlap."""
     with open(path, "rb") as f:
@@ -149,7 +164,7 @@ class Example:
     model: typing.Callable
     loss: typing.Callable
     random: typing.Callable  # n -> a batch of random samples
-    read: typing.Callable = None  # path -> the training set and the validation set
+    read: typing.Callable  # path -> the training set and the validation set
     score: typing.Callable = accuracy
     optimizer: typing.Callable = adam
     schedule: typing.Callable = lambda step, steps: 1  # the factor of the learning rate
@@ -177,7 +192,7 @@ def bits(n):
 EXAMPLES = {
     "mnist-cnn": Example(mnist_cnn, cross_entropy, lambda n: (images(n, 1, 28, 28), torch.randint(10, (n,))), read_mnist),
     "imdb-lstm": Example(Reviews, F.binary_cross_entropy_with_logits, lambda n: (torch.randint(10000, (n, 200)), bits(n)), read_reviews),
-    "cats-vs-dogs": Example(cats_vs_dogs, F.binary_cross_entropy_with_logits, lambda n: (images(n, 3, 150, 150), bits(n))),
+    "cats-vs-dogs": Example(cats_vs_dogs, F.binary_cross_entropy_with_logits, lambda n: (images(n, 3, 150, 150), bits(n)), read_photos),
     "shakespeare": Example(
         Shakespeare, cross_entropy, lambda n: (torch.randint(65, (n, 64)), torch.randint(65, (n, 64))), read_corpus,
         score=cross_entropy, optimizer=adamw, schedule=cosine, clip_norm=1,

@@ -81,7 +81,7 @@ def train(method, example, args, training, validation):
     """Trains until the target is reached, and returns the number of steps, or None."""
     torch.manual_seed(args.seed)
     trainer = METHODS[method](example, args)
-    for step, (x, y) in zip(range(1, args.steps + 1), batches(*training, args.batch)):
+    for step, (x, y) in zip(range(1, (args.limit or args.steps) + 1), batches(*training, args.batch)):
         for optimizer in trainer.optimizers:
             for group in optimizer.param_groups:
                 group["lr"] = args.rate * example.schedule(step - 1, args.steps)
@@ -96,12 +96,13 @@ def train(method, example, args, training, validation):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("example", choices=[name for name, example in EXAMPLES.items() if example.read])
-    parser.add_argument("data", help="the directory of MNIST's files, the archive of the reviews, or the text")
+    parser.add_argument("example", choices=EXAMPLES)
+    parser.add_argument("data", help="the directory of MNIST's files, the archive of the reviews or of the photos, or the text")
     parser.add_argument("--methods", nargs="+", choices=METHODS, default=list(METHODS))
     parser.add_argument("--batch", type=int, required=True, help="global batch")
     parser.add_argument("--rate", type=float, required=True, help="learning rate")
-    parser.add_argument("--steps", type=int, required=True, help="length of the schedule, and limit of the run")
+    parser.add_argument("--steps", type=int, required=True, help="length of the schedule")
+    parser.add_argument("--limit", type=int, help="steps after which the run ends (default --steps)")
     parser.add_argument("--target", type=float, required=True, help="validation accuracy, or loss for shakespeare")
     parser.add_argument("--workers", type=int, default=8)
     parser.add_argument("--local-steps", type=int, default=25)
