@@ -112,7 +112,7 @@ generate: ## generate code (needs protoc)
 .PHONY: generated
 generated: ## check that the generated code is current (needs protoc)
 	scripts/generate.sh --check
-	cd bench && go test -vet=off -count=1 ./exactness ./cluster # whose programs are generated from the sources
+	cd bench && go test -vet=off -count=1 ./exactness ./cluster ./results # whose programs are generated from the sources
 	@out=$$(mktemp -d); trap 'rm -rf "$$out"' EXIT; \
 	for set in avx2 avx512; do \
 		(cd internal/compute/kernel/gen && go run . -set $$set -out "$$out/$$set.s" -table "$$out/$$set.go" && go vet .) && \
