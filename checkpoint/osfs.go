@@ -44,7 +44,8 @@ func (osFS) MkdirTemp(parent, prefix string) (string, io.Closer, error) {
 
 // fileLock is a locked file that is removed when the lock is released.
 type fileLock struct {
-	file *os.File
+	path string
+	lock io.Closer
 	once sync.Once
 }
 
@@ -55,13 +56,17 @@ func lockNew(path string) (*fileLock, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := files.TryLock(f); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err := f.Close(); err != nil {
+		return nil, err
+	}
+	lock, err := files.LockTemp(path)
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		if errors.Is(err, files.ErrLocked) {
 			err = fs.ErrNotExist
 		}
-		return nil, errors.Join(&fs.PathError{Op: "lock", Path: path, Err: err}, f.Close())
+		return nil, &fs.PathError{Op: "lock", Path: path, Err: err}
 	}
-	return &fileLock{file: f}, nil
+	return &fileLock{path: path, lock: lock}, nil
 }
 
 // Close releases the lock and removes the file. A second call does nothing.
@@ -72,27 +77,27 @@ func (l *fileLock) Close() (err error) {
 
 // remove closes the file first: network file systems keep an open file under another name.
 func (l *fileLock) remove() error {
-	err := l.file.Close()
-	if gone := os.Remove(l.file.Name()); !errors.Is(gone, fs.ErrNotExist) {
+	err := l.lock.Close()
+	if gone := os.Remove(l.path); !errors.Is(gone, fs.ErrNotExist) {
 		err = errors.Join(err, gone)
 	}
 	return err
 }
 
 func (osFS) Abandoned(path string) (bool, error) {
-	f, err := os.OpenFile(filepath.Join(path, holdName), os.O_RDWR, 0)
+	hold := filepath.Join(path, holdName)
+	lock, err := files.LockTemp(hold)
+	free := err == nil
+	if errors.Is(err, errors.ErrUnsupported) {
+		_, err = os.Stat(hold)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}
-	if err != nil {
-		return false, err
-	}
-	err = files.TryLock(f)
-	free := err == nil
-	if errors.Is(err, files.ErrLocked) || errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, files.ErrLocked) {
 		err = nil
 	}
-	return free, errors.Join(err, f.Close())
+	return free, errors.Join(err, lock.Close())
 }
 
 func (osFS) Create(path string) (File, error) {

@@ -80,11 +80,8 @@ func TestHalfAnInflatedFileIsRemovedOnceNobodyWritesIt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	writer, err := os.Open(half)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := files.TryLock(writer); errors.Is(err, errors.ErrUnsupported) {
+	writer, err := files.LockTemp(half)
+	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skip("no locks here")
 	} else if err != nil {
 		t.Fatal(err)
