@@ -10,7 +10,7 @@ DLNODE_TEST_DATA ?= $(if $(wildcard ../shared/data/mnist),$(abspath ../shared/da
 export DLNODE_TEST_DATA
 
 # Packages with goroutines, or called by several. make lint vets, so no other target does.
-RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./dataset ./dataset/archive ./dataset/pack ./dataset/table \
+RACED ?= ./allreduce/rpc ./internal/net/samehost ./infer ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./dataset ./dataset/archive ./dataset/pack ./dataset/table \
 	./internal/node/agent ./internal/node/journal ./internal/engine/... ./observe/samples ./observe/tensorboard ./observe/web ./train \
 	./cmd/dlnode ./cmd/dlnode/internal/bench ./internal/launch/...
 

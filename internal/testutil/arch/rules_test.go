@@ -66,7 +66,7 @@ var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoin
 
 // libraries lists where each outside library may be imported: a pattern of files, or a directory with all below it.
 var libraries = map[string][]string{
-	"github.com/gofrs/flock":           {"internal/node/rundir/", "internal/sys/files/"},
+	"github.com/gofrs/flock":           {"internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},
 	"google.golang.org/grpc":           {"allreduce/rpc/", "internal/net/"},
 	"google.golang.org/protobuf":       {"allreduce/rpc/", "exchange/", "observe/tensorboard/", "internal/net/", "internal/format/"},
@@ -74,7 +74,7 @@ var libraries = map[string][]string{
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
 	"go.yaml.in/yaml/v3":               {"job/", "tune/"},
-	"golang.org/x/sys":                 {"allreduce/rpc/", "chaos/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/", "internal/net/", "internal/sys/", "internal/launch/"},
+	"golang.org/x/sys":                 {"chaos/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/", "internal/net/", "internal/sys/", "internal/launch/"},
 	"gonum.org/v1/gonum":               {"gonumblas/"},
 	"gonum.org/v1/plot":                {"cmd/dlnode/internal/chart/"},
 	"golang.org/x/image":               {"cmd/dlnode/internal/chart/", "dataset/picture/"},
@@ -101,7 +101,7 @@ var pure = []string{
 	"cluster/view/", "allreduce/*.go", "allreduce/exact/", "allreduce/packing/", "shard/", "nn/", "optim/", "tune/", "dataset/augment/",
 	"dataset/picture/jpeg/", "dataset/picture/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",
-	"checkpoint/safetensors/",
+	"checkpoint/safetensors/", "internal/format/safetensors/", "internal/format/dtype/", "internal/net/wire/",
 	"internal/node/replica/[^f]*.go", // finals.go takes calls of other goroutines
 	"internal/engine/step/task.go", "internal/engine/step/identity.go", "internal/engine/step/state.go", "internal/engine/step/checksums.go",
 	"internal/engine/step/snapshot.go", "internal/engine/step/attempt.go", "internal/engine/step/header.go", "internal/engine/step/judge.go",

@@ -45,7 +45,7 @@ var traps = []trap{
 	{"one grid for all losses", "internal/engine/step/judge.go", ", exact.Overflow(a.ScalarExps, vd.scalar):", ":", "./internal/engine/step", "TestSumsOfRawSquaredErrorsAreExact"},
 	{"flushed subnormals", "internal/compute/kernel/kernel.go", "got != 2 {", "got > 2 {", "./internal/compute/kernel", "TestASpoiledFloatingPointUnitIsRefused"},
 	{"rounding towards somewhere", "internal/compute/kernel/kernel.go", "up != 1+0x1p-23 || down != 1", "up < 1 || down > 1", "./internal/compute/kernel", "TestASpoiledFloatingPointUnitIsRefused"},
-	{"training does not look", "internal/engine/step/numerics.go", "\treturn kernel.CheckMode()\n", "\t_ = kernel.CheckMode\n\treturn nil\n", "./internal/engine/step", "TestTrainingRefusesASpoiledFloatingPointUnit"},
+	{"training does not look", "internal/engine/step/numerics.go", "\treturn kernel.CheckMode()\n", "\t_ = kernel.CheckMode\n\treturn nil\n", "./internal/engine/step", "TestTrainingRejectsANonDefaultFloatingPointMode"},
 	{"variance of one sample", "nn/batchnorm.go", "variance[j]/rows-float64", "variance[j]/(rows-1)-float64", "./nn", "TestForwardLossesAndGradientsMatchPyTorch"},
 }
 
