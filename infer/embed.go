@@ -49,12 +49,5 @@ func LoadEncoder(dir string) (*Encoder, error) {
 // Embed returns the embedding of each text, pooled and normalized as sentence-transformers does for the same directory. An
 // embedding doesn't depend on the other texts of the call.
 func (e *Encoder) Embed(ctx context.Context, texts ...string) ([][]float32, error) {
-	embeddings, err := e.encoder.Embed(ctx, texts, runtime.GOMAXPROCS(0))
-	if err == nil {
-		err = ctx.Err() // the encoder leaves out the batches that it has not started
-	}
-	if err != nil {
-		return nil, err
-	}
-	return embeddings, nil
+	return e.encoder.Embed(ctx, texts, runtime.GOMAXPROCS(0))
 }

@@ -186,7 +186,7 @@ func (e *Encoder) Embed(ctx context.Context, texts []string, threads int) ([][]f
 	vectors := make([][]float32, len(texts))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(threads)
-	for len(order) > 0 && ctx.Err() == nil {
+	for len(order) > 0 {
 		length := lengths[order[0]]
 		n := 1
 		for n < len(order) && n < max(1, batchTokens/length) && lengths[order[n]] == length {
@@ -194,9 +194,17 @@ func (e *Encoder) Embed(ctx context.Context, texts []string, threads int) ([][]f
 		}
 		batch := order[:n]
 		order = order[n:]
-		g.Go(func() error { return e.batch(ctx, texts, batch, length, vectors) })
+		g.Go(func() error {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return e.batch(ctx, texts, batch, length, vectors)
+		})
 	}
-	return vectors, g.Wait()
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return vectors, nil
 }
 
 // batch computes the embeddings of one batch.
