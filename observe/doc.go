@@ -1,9 +1,8 @@
-// Package observe shows runs to people and to other programs: as a live page, event files for TensorBoard, metrics for
-// Prometheus, and tables. It reads what nodes report and write, and decides nothing: a run that is watched has the same bits.
+// Package observe monitors training runs: it provides the data for the live page, TensorBoard event files, Prometheus metrics and tables.
+// It only reads what nodes report and write, so monitoring never affects the result of a run.
 //
 //	journals, status of each node ──► Run ──┬─► Update, lines of JSON ──► the page
 //	                                        └─► tables
 //
-// A Run is the same whichever node tells it: what all nodes have in common, such as epochs and steps, has numbers by which a
-// reader finds what it has already.
+// All nodes report the same Run. Shared items such as epochs and steps have numbers or IDs, by which a reader can deduplicate them.
 package observe

@@ -33,8 +33,8 @@ type merged struct {
 	clock clock
 }
 
-// Open reads the journals of a run directory: that of a launch, with a directory for each node, or that of one node. The error is
-// fs.ErrNotExist if there is none, and says so if they are of several runs.
+// Open reads the journals in the run directory of a node, or of a launch with a subdirectory for each node. It fails if they belong to
+// several runs. The error wraps fs.ErrNotExist if there is no journal.
 func Open(dir string) (*History, error) {
 	h := &History{dir: dir, now: time.Now, merger: journal.NewMerger(dir), merged: &merged{}}
 	if err := h.read(); err != nil {
@@ -44,8 +44,7 @@ func Open(dir string) (*History, error) {
 	return h, nil
 }
 
-// Poll reads what the nodes have written since the last call, or since Open, and returns what has changed. See Run for how to
-// merge it.
+// Poll reads what the nodes have written since the last call, or since Open, and returns the changes. See Run for how to merge them.
 func (h *History) Poll() (Run, error) {
 	if err := h.read(); err != nil {
 		return Run{}, err
@@ -77,9 +76,9 @@ type nodeJournal struct {
 	span  *span     // in which the node is running
 	step  time.Time // when the state changed last; zero if the process has not changed it yet
 	world int       // number of nodes in the last step
-	ended bool      // in order; its last process
+	ended bool      // its last process exited cleanly
 
-	first int     // microbatch of the last step that the node has computed: the greater, the higher its rank
+	first int     // its first microbatch in the last step, which increases with its rank
 	work  float64 // microbatches that it computes in a step, as a moving average
 }
 

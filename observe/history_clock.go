@@ -7,11 +7,10 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// span is a time in which a node was running.
+// span is an interval in which a node was running.
 type span struct{ begin, end time.Time }
 
-// minPause is how long no node must have been running for a pause. After a shorter time, the start is that of a node that was
-// started again.
+// minPause is the shortest gap without a running node that counts as a pause. A shorter gap is a restart of a node.
 const minPause = 10 * time.Second
 
 // measure extends the span of a journal's node, or begins another one.
@@ -29,13 +28,13 @@ func (m *merged) measure(j *nodeJournal, r *train.Record) {
 	}
 }
 
-// clock turns the time of day into the time of a run, which begins at 0 and stands still during pauses.
+// clock converts wall-clock time to run time, which starts at 0 and excludes pauses.
 type clock struct {
 	begin  time.Time
 	pauses []span
 }
 
-// clockOf returns the clock of a run in whose spans at least one node was running.
+// clockOf returns the clock of a run, given the spans in which its nodes were running.
 func clockOf(spans []*span) (c clock) {
 	if len(spans) == 0 {
 		return c
@@ -66,7 +65,7 @@ func (c clock) at(t time.Time) float64 {
 	return max(0, ran).Seconds()
 }
 
-// continues reports whether all times by the old clock hold.
+// continues reports whether all times computed with the old clock remain valid.
 func (c clock) continues(old clock) bool {
 	n := len(old.pauses)
 	return c.begin.Equal(old.begin) && len(c.pauses) >= n && slices.Equal(c.pauses[:n], old.pauses)

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// epochs has each epoch that has ended once, by number.
+// epochs holds each completed epoch once, ordered by number.
 type epochs []*epoch
 
 type epoch struct {
@@ -20,7 +20,7 @@ type epoch struct {
 	changed bool      // since the last Poll
 }
 
-// add adds an epoch. A node that was not there at its end reports it, too, but only when it stops.
+// add adds an epoch. A node that missed its end also reports it, but only when the node stops.
 func (all *epochs) add(r *train.Record, world int) {
 	i, found := slices.BinarySearchFunc(*all, r.Epoch, func(e *epoch, n int) int { return cmp.Compare(e.Epoch, n) })
 	if !found {
@@ -53,7 +53,7 @@ func (all epochs) list(clock clock, wanted func(*epoch) bool) (out []Epoch) {
 	return out
 }
 
-// endOf returns when epoch i ended. If no journal says so, it returns when the next one did.
+// endOf returns when epoch i ended, or when the next one did if no journal records that.
 func (all epochs) endOf(i int) time.Time {
 	at := all[i].at
 	for _, later := range all[i+1:] {
@@ -64,7 +64,7 @@ func (all epochs) endOf(i int) time.Time {
 	return at
 }
 
-// scalars returns the names of loss and metrics, without those of the validation.
+// scalars returns the names of the training loss and metrics.
 func (all epochs) scalars() (names []string) {
 	for _, e := range all {
 		for _, v := range e.Values {
@@ -76,16 +76,16 @@ func (all epochs) scalars() (names []string) {
 	return names
 }
 
-// Ended is an epoch that has ended, with what only journals say about it.
+// Ended is a completed epoch, with the details that only journals record.
 type Ended struct {
 	Epoch
-	Time    time.Time // of its end; zero if no node that took part has left a journal
-	Seconds float64   // from its first step, or the end of the epoch before, to its end; 0 if one of these is not known
-	Samples uint64    // that were trained on, by all nodes
-	World   int       // number of nodes in its last step; 0 if it is not known
+	Time    time.Time // when it ended; zero if there is no journal of a node that took part
+	Seconds float64   // duration since its first step or the end of the previous epoch; 0 if unknown
+	Samples uint64    // number of training samples, over all nodes
+	World   int       // number of nodes in its last step; 0 if unknown
 }
 
-// Epochs returns the epochs that have ended.
+// Epochs returns the completed epochs.
 func (h *History) Epochs() (all []Ended) {
 	clock := clockOf(h.spans)
 	before, known := h.steps.begin(clock)

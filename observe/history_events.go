@@ -12,14 +12,14 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// maxCheckpoints is the number of checkpoints among the events of a run: the newest ones.
+// maxCheckpoints is the number of checkpoint events that are kept: the latest ones.
 const maxCheckpoints = 100
 
-// maxEvents is the number of events of any other kind. A model that has become useless may have one at each step.
+// maxEvents limits the events of any other kind. A diverged model can have one at each step.
 const maxEvents = 1000
 
-// NewEvent returns an event that a node reports as a Run has it, without its time. ok is false if a Run doesn't list it. Several
-// nodes can report one event; then it has one ID. vague is true if another node may know better what happened.
+// NewEvent converts an event that a node reported to an Event of a Run, without its time. ok is false if a Run omits such events. Reports
+// of the same event by several nodes get the same ID. vague is true if another node may report a more specific cause.
 func NewEvent(node string, e train.Event) (_ Event, vague, ok bool) {
 	out := Event{Step: e.Step, Kind: e.Kind, Node: e.Node, Text: e.Text}
 	opening, vague := journal.Opening(e.EventKind(), e.Node)
@@ -29,7 +29,7 @@ func NewEvent(node string, e train.Event) (_ Event, vague, ok bool) {
 	case e.EventKind() == report.EventCheckpoint:
 		out.ID = fmt.Sprintf("checkpoint %d", e.Step)
 		out.Text = fmt.Sprintf("checkpoint of step %d", e.Step)
-	case e.EventKind() == report.EventStandby: // the members hear of it in different steps
+	case e.EventKind() == report.EventStandby: // the members learn of it in different steps
 		out.ID = fmt.Sprintf("standby %s %s", e.Node, cmp.Or(e.View, fmt.Sprint(e.Step)))
 	case journal.Shared(e.EventKind()):
 		out.ID = fmt.Sprintf("%s %s %d", e.Kind, e.View, e.Step)
@@ -94,7 +94,7 @@ func (all *events) forget(newest Event) {
 	}
 }
 
-// thin removes the older half of each kind that has too many events. It looks for these now and then.
+// thin periodically removes the older half of each kind that has too many events.
 func (all events) thin() {
 	if len(all)%maxEvents != 0 {
 		return

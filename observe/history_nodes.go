@@ -8,14 +8,14 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Roles of a node that is known by its journal. One that has ended with the run is finished.
+// Roles of a node that is known only from its journal. A node that exited at the end of the run is finished.
 const (
 	worker  = "worker"
 	leaving = "leaving"
 	lost    = "lost"
 )
 
-// computed takes note of what a node has computed of a step.
+// computed records a node's share of a step.
 func (j *nodeJournal) computed(r *train.Record) {
 	n := float64(r.Hi - r.Lo)
 	if j.world == 0 {
@@ -25,15 +25,14 @@ func (j *nodeJournal) computed(r *train.Record) {
 	j.work += (n - j.work) / 16
 }
 
-// nodes lists the nodes that have a journal. Those that train have a rank, a share of the work and a speed, if the journals of all of them
-// are here.
+// nodes lists the nodes that have a journal. Training nodes have a rank, a share of the work and a speed if all their journals are present.
 func (h *History) nodes(state string, p *Progress) []Node {
 	all := make([]Node, len(h.journals))
 	var members []int // of all
 	total := 0.0
 	for i, j := range h.journals {
 		all[i] = Node{Name: j.Node, Role: h.role(j, state), Rank: -1}
-		if all[i].Role == worker && h.newest.Sub(j.step) < 2*time.Second+20*h.steps.stepTime() { // journals are written now and then
+		if all[i].Role == worker && h.newest.Sub(j.step) < 2*time.Second+20*h.steps.stepTime() { // journals are flushed only periodically
 			members = append(members, i)
 			total += j.work
 		}
@@ -50,7 +49,7 @@ func (h *History) nodes(state string, p *Progress) []Node {
 	return all
 }
 
-// role returns what a node does in a run, as far as its journal says.
+// role returns the role of a node according to its journal.
 func (h *History) role(j *nodeJournal, state string) string {
 	switch {
 	case state == finished && j.ended:

@@ -14,8 +14,8 @@ const (
 	finished = "finished"
 )
 
-// Run returns the whole run: its epochs and events once each, whatever failed, some 2,000 points of its steps at most, how far it
-// is, and its nodes. Fields that only the job or a node that is running knows, such as Layers, are not set.
+// Run returns the whole run: each epoch and event once, regardless of failures, its steps downsampled to at most 2,000 points, its progress
+// and its nodes. Fields that only the job or a running node can provide, such as Layers, are not set.
 func (h *History) Run() Run {
 	clock := clockOf(h.spans)
 	r := h.summary(clock)
@@ -51,7 +51,7 @@ func take(flag *bool) bool {
 	return was
 }
 
-// touch makes everything count as changed: the times have.
+// touch marks everything as changed, after the clock has changed.
 func (m *merged) touch() {
 	for _, e := range m.epochs {
 		e.changed = true
@@ -64,7 +64,7 @@ func (m *merged) touch() {
 	}
 }
 
-// summary returns a Run without what it has for each epoch, step or event.
+// summary returns a Run without epochs, steps and events.
 func (h *History) summary(clock clock) Run {
 	r := Run{ID: h.merger.Fingerprint(), Name: runName(h.dir), Job: h.start.Job, State: h.state()}
 	r.Progress = h.progress(clock, r.State)
@@ -84,7 +84,7 @@ func runName(dir string) string {
 	return filepath.Base(dir)
 }
 
-// silence returns how long a node that trains may write nothing. A run whose nodes wait for others counts as stopped after that.
+// silence returns how long a training node may write nothing. After that, a run whose nodes wait for others counts as stopped.
 func (h *History) silence() time.Duration { return time.Minute + 20*h.steps.stepTime() }
 
 func (h *History) state() string {

@@ -10,7 +10,7 @@ import (
 // maxPoints is the largest number of points in the curves of a run.
 const maxPoints = 2000
 
-// curve has the steps of a run, each once, as at most maxPoints points.
+// curve aggregates the steps of a run, each once, into at most maxPoints points.
 type curve struct {
 	width  uint64            // number of steps of a point: a power of two
 	points []point           // point i has the steps from i*width+1 to (i+1)*width
@@ -20,7 +20,7 @@ type curve struct {
 	world  int               // number of nodes in it
 }
 
-// point sums up some steps.
+// point aggregates consecutive steps.
 type point struct {
 	steps   int
 	last    uint64    // number of the last step
@@ -74,7 +74,7 @@ func (c *curve) point(step uint64) *point {
 	return &c.points[i]
 }
 
-// merge makes one point of every two.
+// merge halves the resolution.
 func (c *curve) merge() {
 	c.width *= 2
 	half := c.points[:0]
@@ -101,8 +101,8 @@ func (p point) join(next point) point {
 	return next
 }
 
-// order makes the times of the points ascend: a point is complete no later than the next one. Journals can say otherwise if a
-// node resumed from an earlier checkpoint, or if the clocks of the nodes differ.
+// order makes the times of the points non-decreasing. Journals can violate that if a node resumed from an earlier checkpoint, or if the
+// clocks of the nodes differ.
 func (c *curve) order() {
 	var next time.Time
 	for i := len(c.points) - 1; i >= 0; i-- {
@@ -117,7 +117,7 @@ func (c *curve) order() {
 	}
 }
 
-// columns returns the points that wanted accepts. A point is left out until its last step is there, or the run is at rest.
+// columns returns the points that wanted accepts. An incomplete point is omitted while the run is training.
 func (c *curve) columns(clock clock, resting bool, wanted func(*point) bool) *Steps {
 	s := &Steps{}
 	for i := range c.points {
@@ -154,7 +154,7 @@ func (p *point) rate() float64 {
 	return float64(p.samples) / p.seconds
 }
 
-// recent is the number of points by which the present speed of a run is measured.
+// recent is the number of points over which the current speed of a run is measured.
 const recent = 50
 
 // newest returns the first of the newest points, and their sum.
@@ -178,7 +178,7 @@ func (c *curve) stepTime() time.Duration {
 	return time.Duration(sum.seconds / float64(max(1, sum.steps)) * float64(time.Second))
 }
 
-// left returns the seconds that a number of further steps will take, with all that is done between steps.
+// left estimates the seconds for a number of further steps, including the work between steps.
 func (c *curve) left(clock clock, steps uint64) float64 {
 	first, last := c.newest()
 	if first.last == last.last {

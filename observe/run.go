@@ -2,61 +2,61 @@ package observe
 
 import "github.com/dlnode/dlnode/train"
 
-// Update is a line of the stream that a page reads. The first line has everything, the others what has changed since.
+// Update is one line of the stream that the live page reads. The first line is complete; later lines hold only the changes.
 type Update struct {
 	Runs   []Run   `json:"runs,omitempty"`
-	Search *Search `json:"search,omitempty"` // the whole of it
+	Search *Search `json:"search,omitempty"` // always complete
 
-	// Pages are the addresses of the pages of all nodes, such as http://127.0.0.1:7001, that of this node first. If the stream
-	// ends, the reader goes on with another one.
+	// Pages holds the URLs of the pages of all nodes, such as http://127.0.0.1:7001, starting with this node's. If the stream ends, the
+	// reader fails over to another one.
 	Pages []string `json:"pages,omitempty"`
 }
 
-// Run is a run, or what has changed in it. A reader keeps a field that is absent, and replaces one that is there. But it adds to
-// what it has: Epochs by Epoch.Number, Steps by number, Events by Event.ID, Samples by epoch.
+// Run describes a run, or the changes to it. To merge changes, a reader keeps the fields that are absent and replaces those that are
+// present, except for these, which it merges by key: Epochs by Epoch.Number, Steps by step, Events by Event.ID, Samples by epoch.
 type Run struct {
 	ID   string `json:"id"`             // the same on all nodes
 	Name string `json:"name,omitempty"` // of the run directory, or else of the job
 	Job  string `json:"job,omitempty"`
 
-	State    string         `json:"state,omitempty"` // as in train.Status; for a run that is read from files and does not go on: "finished" or "stopped"
+	State    string         `json:"state,omitempty"` // as in train.Status; "finished" or "stopped" for an inactive run that is read from files
 	Waiting  string         `json:"waiting,omitempty"`
 	Progress *Progress      `json:"progress,omitempty"`
 	Result   *Result        `json:"result,omitempty"`  // once the run is finished
-	Scalars  []string       `json:"scalars,omitempty"` // loss and metrics, without those of the validation: "loss", "accuracy"
+	Scalars  []string       `json:"scalars,omitempty"` // names of the training loss and metrics: "loss", "accuracy"
 	Epochs   []Epoch        `json:"epochs,omitempty"`
 	Steps    *Steps         `json:"steps,omitempty"`
 	Events   []Event        `json:"events,omitempty"`
-	Nodes    []Node         `json:"nodes,omitempty"` // all that are known now
+	Nodes    []Node         `json:"nodes,omitempty"` // all known nodes
 	Speedup  *Speedup       `json:"speedup,omitempty"`
 	Classes  []string       `json:"classes,omitempty"`
-	Confused *Confusion     `json:"confusion,omitempty"` // of the newest epoch that was evaluated
+	Confused *Confusion     `json:"confusion,omitempty"` // confusion matrix of the last evaluated epoch
 	Samples  *Predictions   `json:"predictions,omitempty"`
 	Layers   []Layer        `json:"layers,omitempty"`
-	Settings map[string]any `json:"settings,omitempty"` // hyper-parameters: "batch", "optimizer.learning_rate"
+	Settings map[string]any `json:"settings,omitempty"` // hyperparameters: "batch", "optimizer.learning_rate"
 }
 
-// Progress is how far a run is. Times are seconds since its start, without the pauses in which no node ran.
+// Progress is the progress of a run. Times are in seconds since its start, excluding the pauses in which no node was running.
 type Progress struct {
-	Epoch  int     `json:"epoch"` // the current one, from 1
+	Epoch  int     `json:"epoch"` // current epoch, starting at 1
 	Epochs int     `json:"epochs"`
 	Step   uint64  `json:"step"` // number of completed steps
 	Steps  uint64  `json:"steps"`
-	At     float64 `json:"at"`             // time now
-	Left   float64 `json:"left,omitempty"` // estimated time until the end; 0 if it isn't known
+	At     float64 `json:"at"`             // elapsed time
+	Left   float64 `json:"left,omitempty"` // estimated remaining time; 0 if unknown
 	Rate   float64 `json:"samples_per_second"`
 	World  int     `json:"world"` // number of nodes that train together
 }
 
-// Result is how a run has ended.
+// Result is the outcome of a finished run.
 type Result struct {
 	ModelSHA256 string `json:"model_sha256,omitempty"`
 	BestEpoch   int    `json:"best_epoch,omitempty"`
 }
 
-// Epoch is an epoch that has ended.
+// Epoch holds the results of a completed epoch.
 type Epoch struct {
-	Number int                     `json:"epoch"` // from 1
+	Number int                     `json:"epoch"` // starting at 1
 	Step   uint64                  `json:"step"`
 	At     float64                 `json:"at"`
 	LR     train.Number            `json:"learning_rate"`
@@ -65,21 +65,21 @@ type Epoch struct {
 	WithinRound bool `json:"within_round,omitempty"` // its values are those of a later epoch: see train.Epoch
 }
 
-// Steps are points of the curves within epochs, as columns of equal length. Of a long run there are only some steps, evenly spread.
+// Steps holds the per-step training curves as columns of equal length. A long run is downsampled evenly.
 type Steps struct {
 	Step  []uint64       `json:"step"`
 	At    []float64      `json:"at"`                 // never decreases
-	Loss  []train.Number `json:"loss"`               // mean of the steps since the point before
-	Rate  []float64      `json:"samples_per_second"` // of these steps
+	Loss  []train.Number `json:"loss"`               // mean over the steps since the previous point
+	Rate  []float64      `json:"samples_per_second"` // throughput in these steps
 	World []int          `json:"world"`              // number of nodes in the step
 }
 
-// Event is what happened to the nodes: one that was lost, or a checkpoint.
+// Event is something that happened in a run, such as a node failure or a checkpoint.
 type Event struct {
 	ID   string  `json:"id"` // the same on all nodes that report it
 	At   float64 `json:"at"`
 	Step uint64  `json:"step"`
-	Kind string  `json:"kind"` // as in docs/guides/monitoring.md: "lost", "joined", "left", "view", "checkpoint"
+	Kind string  `json:"kind"` // a report.EventKind, such as "lost", "joined" or "checkpoint"
 	Node string  `json:"node,omitempty"`
 	Text string  `json:"text"`
 }
@@ -92,57 +92,56 @@ type Node struct {
 	Zone   string             `json:"zone,omitempty"`
 	Rank   int                `json:"rank"` // -1 outside the view
 	Speed  float64            `json:"samples_per_second"`
-	Share  float64            `json:"share"`                 // of the work, from 0 to 1
-	Phases *train.PhaseMillis `json:"phases_ms,omitempty"`   // mean of a step
-	Lag    float64            `json:"lag_seconds,omitempty"` // of a node on standby
+	Share  float64            `json:"share"`                 // its fraction of the work, from 0 to 1
+	Phases *train.PhaseMillis `json:"phases_ms,omitempty"`   // mean time per step
+	Lag    float64            `json:"lag_seconds,omitempty"` // age of the state of a standby node
 	Self   bool               `json:"self,omitempty"`        // the node that serves the page
 }
 
-// Speedup says how much faster the nodes are than the fastest one alone, in the sentences of train.Speedup. Both are empty for a
-// single node.
+// Speedup compares the cluster with its fastest node alone, in the sentences of train.Speedup. Both are empty for a single node.
 type Speedup struct {
 	Summary string `json:"summary,omitempty"`
 	Advice  string `json:"advice,omitempty"`
 }
 
-// Confusion counts samples of each class (row) by the predicted class (column).
+// Confusion is a confusion matrix: it counts samples by true class (row) and predicted class (column).
 type Confusion struct {
 	Epoch  int        `json:"epoch"`
 	Counts [][]uint64 `json:"counts"`
-	Part   string     `json:"part,omitempty"` // of the data: Validation, which is the default, or Training
-	Of     int        `json:"of,omitempty"`   // how many samples the part has, if only some of them were counted, from all over it
+	Part   string     `json:"part,omitempty"` // the split: Validation (the default) or Training
+	Of     int        `json:"of,omitempty"`   // size of the split, if only a subsample of it was counted
 }
 
-// Parts of the data.
+// Dataset splits.
 const (
 	Validation = "validation"
-	Training   = "training" // if there is no other
+	Training   = "training" // if there is no validation split
 )
 
-// Predictions are what the model of an epoch says about some samples, the same ones in each epoch.
+// Predictions holds the predictions of one epoch's model for a fixed set of samples.
 type Predictions struct {
 	Epoch   int          `json:"epoch"`
 	Part    string       `json:"part,omitempty"` // as in Confusion
 	Samples []Prediction `json:"samples"`
 
-	// Earlier has what the models of other epochs have said, evenly spread and in order. Their samples are in the same order, and have
-	// only what is not the same in all epochs.
+	// Earlier holds the predictions of other epochs, evenly spaced and in order. Their samples are in the same order, and omit the fields
+	// that are the same in all epochs.
 	Earlier []Predictions `json:"earlier,omitempty"`
 }
 
-// Prediction is what the model says about a sample. If the model has several outputs, it is what the first one says.
+// Prediction is the model's prediction for one sample. For a model with several outputs, it describes the first one.
 type Prediction struct {
-	Sample  string   `json:"sample,omitempty"`  // its name, or its number
-	Picture string   `json:"picture,omitempty"` // a data: URL
-	Text    string   `json:"text,omitempty"`    // the beginning of a text, or the cells of a table's row
+	Sample  string   `json:"sample,omitempty"`  // its name or index
+	Picture string   `json:"picture,omitempty"` // the image, as a data: URL
+	Text    string   `json:"text,omitempty"`    // the start of a text, or the cells of a table row
 	Name    string   `json:"name,omitempty"`    // of the output, if there are several
 	Label   string   `json:"label,omitempty"`   // the true class or value
-	Output  []Choice `json:"output"`            // the likeliest classes, or the predicted values
-	Right   *bool    `json:"right,omitempty"`   // absent if no class is predicted
-	Others  []Answer `json:"others,omitempty"`  // what the other outputs say
+	Output  []Choice `json:"output"`            // the most likely classes, or the predicted values
+	Right   *bool    `json:"right,omitempty"`   // whether the predicted class is correct; absent for regression
+	Others  []Answer `json:"others,omitempty"`  // predictions of the other outputs
 }
 
-// Answer is what one of several outputs says about a sample. The fields are as in Prediction.
+// Answer is the prediction of one of several outputs. The fields are as in Prediction.
 type Answer struct {
 	Name   string   `json:"name"` // of the output
 	Label  string   `json:"label"`
@@ -160,20 +159,20 @@ type Choice struct {
 type Layer struct {
 	Name       string   `json:"name"`
 	Kind       string   `json:"kind"`
-	Shape      []int    `json:"shape"` // of the output of one sample
+	Shape      []int    `json:"shape"` // output shape for one sample
 	Parameters int      `json:"parameters"`
-	Inputs     []string `json:"inputs,omitempty"` // names of the layers that it reads, if not the one before
+	Inputs     []string `json:"inputs,omitempty"` // names of its input layers, unless that is just the previous layer
 	Frozen     bool     `json:"frozen,omitempty"`
 }
 
-// Search is a search for good hyper-parameters.
+// Search describes a hyperparameter search.
 type Search struct {
 	Name       string   `json:"name"`
 	Objective  string   `json:"objective"` // "val_accuracy"
 	Maximize   bool     `json:"maximize,omitempty"`
 	Parameters []string `json:"parameters"`
 	Trials     []Trial  `json:"trials"`
-	Planned    int      `json:"planned"` // number of trials that the search will have
+	Planned    int      `json:"planned"` // total number of trials
 }
 
 // Trial is a trial of a search.

@@ -45,7 +45,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 // report sends the metrics of one scrape.
 type report struct {
 	to        chan<- prometheus.Metric
-	run, node string // labels of each; "" if they aren't known yet
+	run, node string // labels of all metrics; "" if they aren't known yet
 }
 
 func newReport(s *train.Status, to chan<- prometheus.Metric) report {
@@ -56,12 +56,12 @@ func newReport(s *train.Status, to chan<- prometheus.Metric) report {
 	return r
 }
 
-// label returns a text that Prometheus accepts as a label: it refuses bytes that are no UTF-8, with all metrics of the scrape.
+// label makes a text valid UTF-8. Prometheus rejects a whole scrape if a label is not.
 func label(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
-// runName returns the name of a run: that of the job, and the beginning of the run fingerprint, as another run may have the same job.
+// runName returns the job name followed by a prefix of the run fingerprint, since several runs can have the same job.
 func runName(s *train.Status) string {
-	if s.Trajectory == "" { // the node has not got its data
+	if s.Trajectory == "" { // the node has no data yet
 		return s.Job
 	}
 	return s.Job + "-" + s.Trajectory[:min(8, len(s.Trajectory))]
@@ -100,7 +100,7 @@ func (r report) status(s *train.Status) {
 	r.phase(t, "update", t.Update)
 }
 
-// phase reports the time that all steps took for a part of them.
+// phase reports the total time of one phase of all steps.
 func (r report) phase(t train.PhaseTotals, name string, millis float64) {
 	r.to <- prometheus.MustNewConstSummary(stepDuration, t.Steps, millis/1000, nil, r.run, r.node, name)
 }

@@ -1,13 +1,13 @@
-// Package metrics reports a node to Prometheus.
+// Package metrics exports the metrics of a node to Prometheus.
 //
-//	train.Status ──► collector ──► registry ──► /metrics       all of it at a scrape, and nothing between two
+//	train.Status ──► collector ──► registry ──► /metrics       computed at each scrape
 //
-// What a metric is about is in its name:
+// The prefix of a metric gives its scope:
 //
-//   - dlnode_run_* is the same on all nodes of a run, but for the moment in which each was asked: max() or avg() over the nodes,
+//   - dlnode_run_* is the same on all nodes of a run, except for the time of the scrape. Aggregate nodes with max() or avg(),
 //     never sum().
-//   - dlnode_node_* is the node's own. Its counters begin at 0 with each process.
+//   - dlnode_node_* is specific to the node. Its counters start at 0 with each process.
 //
-// Each has the labels run, by which a query finds the nodes that train together, and node_name. Target labels alone would not do:
-// they don't know the run, which changes with the job file.
+// Each metric has the labels run, which identifies the nodes that train together, and node_name. Target labels alone are not enough, since
+// the run changes with the job file.
 package metrics

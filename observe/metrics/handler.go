@@ -13,17 +13,17 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Config says what is reported.
+// Config configures the metrics of a node.
 type Config struct {
-	// Status returns how the node is, or nil as long as it loads its data. It is called at each scrape.
+	// Status returns the node's status, or nil while it loads its data. It is called at each scrape.
 	Status func(context.Context) (*train.Status, error)
 
-	Live, Ready func() bool // the answers to health checks; nil: they are not reported
+	Live, Ready func() bool // results of the health checks; nil omits the metric
 
 	Version string // of the program
-	Kernels string // that compute on this processor
+	Kernels string // the compute kernels in use
 
-	Log *slog.Logger // gets errors of Status; nil is none
+	Log *slog.Logger // receives the errors of Status; optional
 }
 
 // NewHandler returns the handler of /metrics.
@@ -35,7 +35,7 @@ func NewHandler(cfg Config) http.Handler {
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{
-		ErrorHandling: promhttp.ContinueOnError, // the process is worth a look when the node doesn't answer
+		ErrorHandling: promhttp.ContinueOnError, // process metrics are useful even if the node doesn't answer
 		ErrorLog:      slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
 	})
 }
@@ -43,7 +43,7 @@ func NewHandler(cfg Config) http.Handler {
 // buildInfo is 1, with facts about the program as labels.
 func buildInfo(cfg Config) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "dlnode_build_info", Help: "Version of the program, and the kernels that compute on this processor.",
+		Name: "dlnode_build_info", Help: "Version of the program, and the compute kernels in use.",
 		ConstLabels: prometheus.Labels{"version": cfg.Version, "kernels": cfg.Kernels},
 	}, func() float64 { return 1 })
 }

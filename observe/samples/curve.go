@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// lines are the colours of the values of a sequence; of others, nothing is drawn.
+// lines are the colours of the features of a sequence. Further features are not drawn.
 var lines = []color.NRGBA{{0xff, 0xff, 0xff, 0xff}, {0xff, 0x90, 0x40, 0xff}, {0x60, 0xa0, 0xff, 0xff}}
 
-// shortest is the number of steps from which on a sequence is drawn.
+// shortest is the minimum number of time steps for which a sequence is drawn.
 const shortest = 8
 
-// curves draws a sequence: x has several values at each step. The least is at the bottom, the greatest at the top.
+// curves plots a sequence x with several features per time step, scaled from its minimum to its maximum.
 func curves(x []float32, steps int) image.Image {
 	img := image.NewNRGBA(image.Rect(0, 0, pixels, pixels))
 	for i := 3; i < len(img.Pix); i += 4 {

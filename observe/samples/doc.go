@@ -1,9 +1,9 @@
-// Package samples shows what a model has learnt on some samples of the validation: after each epoch a Recorder asks the model of that
-// epoch about the same 16 samples, and counts which classes it confuses.
+// Package samples records example predictions during training. After each epoch, a Recorder runs the model on the same 16 validation
+// samples and computes a confusion matrix.
 //
 //	train.Config.Epoch ─► Recorder ─┬─► Results ─► observe.Run ─► the page
 //	                                └─► samples.json in the run directory ─► Files ─► the page, also after the end
 //
-// The choice of the samples and all that is shown of them are functions of the task, and predictions have the same bits on all nodes. So
-// any node can tell what another one has missed.
+// The choice of samples and their previews depend only on the task, and predictions are bit-identical on all nodes. So any node can supply
+// what another one has missed.
 package samples

@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// FileName is the name of the file with a node's Results in its directory.
+// FileName is the name of the file in a node's directory that stores its Results.
 const FileName = "samples.json"
 
 func write(path string, r Results) error {
@@ -37,7 +37,7 @@ func read(path string) (r Results, err error) {
 	return r, nil
 }
 
-// Files reads the results in a run directory: that of a node, or that of a launch with one for each node.
+// Files reads the results in the run directory of a node, or of a launch with a subdirectory for each node.
 type Files struct {
 	dir   string
 	known map[string]file // by path
@@ -52,8 +52,8 @@ type file struct {
 // NewFiles returns the Files of a run directory.
 func NewFiles(dir string) *Files { return &Files{dir, map[string]file{}} }
 
-// Read returns what the nodes have written until now. It reads only files that are new. The error names those that can't be read; the
-// results are those of the others.
+// Read returns what the nodes have written so far, and rereads only files that have changed. The error names the unreadable files; the
+// results come from the others.
 func (f *Files) Read() (Results, error) {
 	var all Results
 	var bad error

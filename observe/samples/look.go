@@ -11,10 +11,10 @@ import (
 const (
 	mostLetters = 240 // of a text
 	mostCells   = 12  // of a row
-	mostValues  = 8   // of a sample that is neither picture nor text nor row
+	mostValues  = 8   // of a sample that is not an image, a text or a row
 )
 
-// look returns what people see of a sample: a picture, which is "" if it is none, and a text. x is how the model reads it.
+// preview returns an image ("" if the sample is not one) and a text that represent a sample. x is the model's input.
 func look(info dataset.Info, x []float32) (picture, text string) {
 	p := info.Preprocess
 	if shape, ok := pictureIn(info); ok {
@@ -35,7 +35,7 @@ func look(info dataset.Info, x []float32) (picture, text string) {
 	return picture, text
 }
 
-// pictureIn returns the shape of the picture with which a sample begins.
+// imageShape returns the shape of the image at the start of a sample.
 func pictureIn(info dataset.Info) (shape []int, ok bool) {
 	shape, _ = info.Images()
 	p := info.Preprocess
@@ -45,10 +45,10 @@ func pictureIn(info dataset.Info) (shape []int, ok bool) {
 	case len(shape) == 3:
 		return shape, shape[2] == 1 || shape[2] == 3
 	}
-	return shape, len(shape) == 2 && (p != nil || min(shape[0], shape[1]) >= 16) // a sequence has fewer values at a time
+	return shape, len(shape) == 2 && (p != nil || min(shape[0], shape[1]) >= 16) // a sequence has fewer features per time step
 }
 
-// row writes the first cells of a table's row.
+// row formats the first cells of a table row.
 func row(all []dataset.Cell) string {
 	var parts []string
 	for i, c := range all {
@@ -65,7 +65,7 @@ func row(all []dataset.Cell) string {
 	return strings.Join(parts, ", ")
 }
 
-// list writes the first numbers of a sample.
+// list formats the first values of a sample.
 func list(x []float32) string {
 	var parts []string
 	for _, v := range x[:min(len(x), mostValues)] {
@@ -77,8 +77,7 @@ func list(x []float32) string {
 	return strings.Join(parts, ", ")
 }
 
-// short returns the first letters of a text in one line. Signs that can't be seen, or that turn the direction of what follows, are left
-// out.
+// short returns the first characters of a text on one line, without invisible and bidirectional control characters.
 func short(text string, most int) string {
 	var b strings.Builder
 	n, blank := 0, false
@@ -98,7 +97,7 @@ func short(text string, most int) string {
 			b.WriteByte(' ')
 			blank = false
 		}
-		b.WriteRune(r) // of bytes that are no text, the replacement character
+		b.WriteRune(r) // invalid UTF-8 becomes the replacement character
 	}
 	return b.String()
 }

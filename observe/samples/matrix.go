@@ -10,12 +10,12 @@ import (
 
 const (
 	mostCounted   = 1000 // samples in the confusion matrix of a job without that metric
-	fewestCounted = 50   // of a larger data set: fewer say nothing
-	mostConfused  = 100  // classes: with more, nearly all counts of some samples would be 0 or 1
-	dear          = 1e11 // operations that a matrix may cost: some seconds
+	fewestCounted = 50   // of a larger dataset: fewer are not informative
+	mostConfused  = 100  // with more classes, nearly all counts of a subsample would be 0 or 1
+	dear          = 1e11 // operations that a matrix may cost: a few seconds
 )
 
-// countedOf returns the samples of a data set that a confusion matrix counts. A model that takes very many operations for one has none.
+// countedOf returns the samples that the confusion matrix counts. It returns none if the model is too expensive.
 func countedOf(all int, operations int64) []int {
 	n := min(all, mostCounted, int(dear/max(1, operations)))
 	if n < min(all, fewestCounted) {
@@ -24,7 +24,7 @@ func countedOf(all int, operations int64) []int {
 	return scatter(all, n)
 }
 
-// operationsOf returns how many operations a forward for one sample takes.
+// operationsOf returns the number of operations in a forward pass for one sample.
 func operationsOf(t *train.Task) (n int64) {
 	for _, r := range t.Model.Summary() {
 		n += r.FLOPs
@@ -32,7 +32,7 @@ func operationsOf(t *train.Task) (n int64) {
 	return n
 }
 
-// confusion counts how often a model takes one class for another. It returns nil without classes, or if that would cost too much.
+// confusion computes the confusion matrix. It returns nil if the model is not a classifier, or is too expensive.
 func (p *panel) confusion(ctx context.Context, m *train.Predictor, outputs []*output) (*observe.Confusion, []string, error) {
 	i := slices.IndexFunc(outputs, func(o *output) bool { return o.classes > 0 })
 	if i < 0 || outputs[i].classes > mostConfused || len(p.counted) == 0 {

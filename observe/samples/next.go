@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// ending returns the end of a sample of a language model, which is what the next token follows.
+// ending returns the end of a language model's context, which precedes the next token.
 func ending(text *dataset.Windows, x []float32) string {
 	letters := []rune(short(text.Text(x), len(x)*mostLetters))
 	if len(letters) > mostLetters {
@@ -18,7 +18,7 @@ func ending(text *dataset.Windows, x []float32) string {
 	return string(letters)
 }
 
-// next says which tokens a language model expects after a sample. Blanks and line ends are tokens, too, so all are quoted.
+// next returns a language model's most likely next tokens. They are quoted, since whitespace is a token too.
 func next(text *dataset.Windows, out, y []float32) (a observe.Answer) {
 	token := func(id int) string { return strconv.Quote(text.Text([]float32{float32(id)})) }
 	last := out[len(out)/len(y)*(len(y)-1):]

@@ -12,24 +12,24 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// output is an output of a model, with the part of the labels that it learns.
+// output is an output of a model, with its part of the labels.
 type output struct {
 	name    string // of the layer; "" if the model has one output
 	lo, hi  int    // its part of a label
-	classes int    // 0 if it predicts numbers
+	classes int    // 0 for regression
 	names   []string
-	tags    bool             // its values are probabilities that have nothing to do with each other
+	tags    bool             // multi-label: its values are independent probabilities
 	text    *dataset.Windows // of a language model, else nil
 
-	values  func(out []float32) []float32             // its part of what the model returns, which it may change, in the unit of the data
-	choices func(out []float32, k int) []train.Choice // the likeliest classes
-	steps   func(out []float32) []train.Choice        // the likeliest class of each step; nil if a sample has no steps with classes
-	restore func(y []float32)                         // gives a label the unit of the data
+	values  func(out []float32) []float32             // its part of the model's output, in the original units; may modify out
+	choices func(out []float32, k int) []train.Choice // the most likely classes
+	steps   func(out []float32) []train.Choice        // the most likely class of each time step; nil unless the model labels sequences
+	restore func(y []float32)                         // converts a label to the original units
 }
 
 const (
-	mostClasses = 3 // of those that a model finds likely
-	mostNumbers = 4 // that are predicted for a sample
+	mostClasses = 3 // most likely classes to show
+	mostNumbers = 4 // predicted values to show
 )
 
 // outputsOf lists the outputs of a task's model.
@@ -60,7 +60,7 @@ func outputsOf(t *train.Task, p *train.Predictor) (all []*output) {
 	return all
 }
 
-// binary is the loss of outputs that are probabilities, each of its own.
+// binary is the loss of outputs that are independent probabilities.
 const binary = "binary_crossentropy"
 
 func namesOf(parts []dataset.Label) (names []string) {
@@ -76,7 +76,7 @@ func (o *output) measured(width int) *output {
 	return o
 }
 
-// class returns the class that a label names: by its number, or by the greatest of several values.
+// class returns the class of a label, which is an index or a one-hot vector.
 func (o *output) class(y []float32) int {
 	y = y[o.lo:o.hi]
 	if len(y) == 1 {
@@ -85,7 +85,7 @@ func (o *output) class(y []float32) int {
 	return slices.Index(y, slices.Max(y))
 }
 
-// className returns the name of a class or of a value, or its number if it has none that can be seen.
+// className returns the name of a class or value, or its index if the name is not printable.
 func (o *output) className(i int) string {
 	if i < len(o.names) {
 		if name := short(o.names[i], 60); name != "" {
@@ -103,7 +103,7 @@ func (o *output) classNames() (all []string) {
 	return all
 }
 
-// answer compares what the model says about a sample with the label.
+// answer compares the prediction for a sample with its label.
 func (o *output) answer(out, y []float32) observe.Answer {
 	if o.text != nil {
 		return next(o.text, out, y)
@@ -131,10 +131,10 @@ func (o *output) answer(out, y []float32) observe.Answer {
 	return a
 }
 
-// mostSteps is how many steps of a sequence are shown.
+// maxSteps is the number of time steps of a sequence that are shown.
 const mostSteps = 24
 
-// sequence returns the classes of the last steps in a label, and the likeliest ones with the share of all steps where both are equal.
+// sequence returns the true and the predicted classes of the last time steps, with the accuracy over all steps.
 func (o *output) sequence(y []float32, steps []train.Choice) (label string, said []observe.Choice) {
 	var have, want []string
 	right := 0
@@ -149,7 +149,7 @@ func (o *output) sequence(y []float32, steps []train.Choice) (label string, said
 	return strings.Join(want, " "), []observe.Choice{{Class: strings.Join(have, " "), Value: rounded(float32(right) / float32(len(steps)))}}
 }
 
-// label writes a label of numbers, or the names of the tags that it has.
+// label formats a regression target, or the tags of a multi-label target.
 func (o *output) label(y []float32) string {
 	var parts []string
 	for i, v := range y {
@@ -169,7 +169,7 @@ func (o *output) label(y []float32) string {
 	return strings.Join(parts, ", ")
 }
 
-// predicted returns the likeliest tags, or the first numbers.
+// predicted returns the most likely tags, or the first predicted values.
 func (o *output) predicted(values []float32) (all []observe.Choice) {
 	for i, v := range values {
 		c := observe.Choice{Value: rounded(v)}

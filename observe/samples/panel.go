@@ -11,12 +11,12 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// panel is the samples of a task that each model is asked about.
+// panel holds the samples of a task on which the model of each epoch is run.
 type panel struct {
 	task    *train.Task
 	data    dataset.Dataset
 	part    string               // observe.Validation or observe.Training
-	looks   []observe.Prediction // of the samples that are shown: what is the same in all epochs
+	looks   []observe.Prediction // previews of the shown samples, which are the same in all epochs
 	shown   []int                // their indices
 	counted []int                // those in the confusion matrix
 	batch   int                  // samples that are predicted together
@@ -45,7 +45,7 @@ func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error)
 	return p, nil
 }
 
-// ask calls use with a label and with what the model makes of the sample, for each of some samples.
+// ask runs the model on some samples, and calls use with the label and the output of each.
 func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use func(i int, out, y []float32)) error {
 	info, width := p.data.Info(), m.Model.OutputLen()
 	in, label := info.InputLen(), info.Target
@@ -69,7 +69,7 @@ func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use 
 	return nil
 }
 
-// predictions returns what a model says about the samples that are shown.
+// predictions returns a model's predictions for the shown samples.
 func (p *panel) predictions(ctx context.Context, m *train.Predictor, outputs []*output) (*observe.Predictions, error) {
 	all := &observe.Predictions{Part: p.part, Samples: slices.Clone(p.looks)}
 	err := p.ask(ctx, m, p.shown, func(i int, out, y []float32) {

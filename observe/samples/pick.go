@@ -12,11 +12,11 @@ import (
 const (
 	shown  = 16       // samples whose predictions are shown
 	drawn  = 256      // samples among which they are chosen; fewer if these are large
-	memory = 64 << 20 // bytes for samples and what layers make of them
+	memory = 64 << 20 // bytes for samples and activations
 )
 
-// scatter returns n samples of a data set: one at any place in each of n equal parts. Classes are often one after the other, and there are
-// data with a period: in MNIST, each second digit is easier to read.
+// scatter returns n samples of a dataset, one at a pseudo-random position in each of n equal parts. Datasets are often sorted by class, and
+// some are periodic: in MNIST, every second digit is easier to read.
 func scatter(all, n int) []int {
 	n = min(n, all)
 	indices := make([]int, n)
@@ -27,7 +27,7 @@ func scatter(all, n int) []int {
 	return indices
 }
 
-// spread returns n places in a sorted list of values, as far from each other and from the ends as can be.
+// spread returns n positions in a sorted list of values, as far as possible from each other and from the ends.
 func spread(all, n int) []int {
 	n = min(n, all)
 	places := make([]int, n)
@@ -37,7 +37,7 @@ func spread(all, n int) []int {
 	return places
 }
 
-// batchOf returns how many samples are predicted together, so that this takes little memory.
+// batchOf returns a batch size for which inference needs little memory.
 func batchOf(t *train.Task) int {
 	bytes := int64(4 * t.Model.InputLen())
 	for _, r := range t.Model.Summary() {
@@ -71,7 +71,7 @@ func candidates(ctx context.Context, data dataset.Dataset, o *output) (all []can
 	return all, nil
 }
 
-// choose returns the indices of n samples whose classes, or else values, are as different as can be. They are sorted by these.
+// choose returns the indices of n samples whose classes, or else values, are as diverse as possible, sorted by these.
 func choose(all []candidate, n int) (indices []int) {
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(a.class-b.class, slices.Compare(a.y, b.y)) })
 	for _, i := range evenly(all, n) {
@@ -80,7 +80,7 @@ func choose(all []candidate, n int) (indices []int) {
 	return indices
 }
 
-// evenly returns places in a sorted list. Each class gets the same number, as far as it has so many, and its values are spread.
+// evenly returns positions in a sorted list: equally many for each class if possible, spread over its values.
 func evenly(all []candidate, n int) (places []int) {
 	classes := classesIn(all)
 	if len(classes) > n {
@@ -98,7 +98,7 @@ func evenly(all []candidate, n int) (places []int) {
 	return places
 }
 
-// span is a part of a list: n elements from lo on.
+// span is the n elements of a list that start at lo.
 type span struct{ lo, n int }
 
 // classesIn returns where each class is in a sorted list.
@@ -112,7 +112,7 @@ func classesIn(all []candidate) (spans []span) {
 	return spans
 }
 
-// share deals n places to classes, one to each in turn, and returns how many each gets.
+// share distributes n positions over the classes in turn, and returns how many each gets.
 func share(classes []span, n int) []int {
 	room := make([]int, len(classes))
 	for dealt := true; dealt; {

@@ -12,10 +12,10 @@ import (
 
 const (
 	pictureBytes = 2 << 10 // of a file
-	pixels       = 64      // of the longer side of a picture that has to be made smaller
+	pixels       = 64      // length of the longer side of a downscaled image
 )
 
-// encode returns a picture as a data: URL. Small ones are sent as they are, others as a smaller photo.
+// encode returns an image as a data: URL. A small one is lossless; a larger one is downscaled to a JPEG.
 func encode(img image.Image) string {
 	var b bytes.Buffer
 	if size := img.Bounds(); max(size.Dx(), size.Dy()) <= pixels {
@@ -26,14 +26,14 @@ func encode(img image.Image) string {
 	}
 	for side := pixels; ; side = side * 3 / 4 {
 		b.Reset()
-		err := jpeg.Encode(&b, shrink(img, side), &jpeg.Options{Quality: 70}) // nil: a buffer takes everything
+		err := jpeg.Encode(&b, shrink(img, side), &jpeg.Options{Quality: 70}) // writing to a buffer never fails
 		if err != nil || b.Len() <= pictureBytes || side < pixels/2 {
 			return "data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(b.Bytes())
 		}
 	}
 }
 
-// draw draws a picture that is given row by row, by values from 0 to 1. If there are others, the least becomes black and the greatest white.
+// draw renders an image from row-major values in [0, 1]. Values outside that range are rescaled from their minimum and maximum.
 func draw(shape []int, x []float32) image.Image {
 	height, width, channels := shape[0], shape[1], len(x)/(shape[0]*shape[1])
 	low, high := min(0, slices.Min(x)), max(1, slices.Max(x))
@@ -54,7 +54,7 @@ func draw(shape []int, x []float32) image.Image {
 	return img
 }
 
-// shrink returns a picture whose longer side has at most so many pixels. Each is the mean of those that it stands for.
+// shrink downscales an image by area averaging, so that its longer side has at most the given number of pixels.
 func shrink(img image.Image, side int) image.Image {
 	from := img.Bounds()
 	long := max(from.Dx(), from.Dy())
@@ -72,7 +72,7 @@ func shrink(img image.Image, side int) image.Image {
 	return small
 }
 
-// mean returns the mean colour of a part of a picture that has no transparent pixels.
+// mean returns the mean colour of a region of an opaque image.
 func mean(img image.Image, part image.Rectangle) color.NRGBA {
 	var sum [3]uint64
 	for y := part.Min.Y; y < part.Max.Y; y++ {

@@ -12,29 +12,29 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Recorder asks the model of each epoch about some samples, and keeps the answers in the directory of its node.
+// Recorder runs the model of each epoch on some samples, and stores the predictions in the directory of its node.
 type Recorder struct {
 	path string
 	log  *slog.Logger
 
 	panel   *panel    // of the last task; nil before the first epoch
 	written time.Time // when the file was written last
-	failed  bool      // something went wrong, which is in the log
+	failed  bool      // an error was logged
 
-	// Epochs may be short. The last one has both in any case. Together they take at most 1 % of a processor.
+	// Epochs can be short, so both are throttled to 1 % of a processor in total. The last epoch always has both.
 	predictions, matrices turns
 
 	mu      sync.Mutex // protects results
 	results Results
-	unsaved bool // the file lacks some of them
+	unsaved bool // some results are not in the file yet
 }
 
 const (
-	pause    = time.Second // between two writes of the file, at least: epochs may be short
-	patience = time.Minute // for the samples of an epoch, which may have to be fetched from another node
+	pause    = time.Second // minimum time between two writes of the file
+	patience = time.Minute // time limit for the samples of an epoch, which may come from another node
 )
 
-// New returns the Recorder of a node with a run directory. It goes on with the results of an earlier process.
+// New returns a Recorder for the run directory of a node. It loads the results of an earlier process.
 func New(dir string, log *slog.Logger) *Recorder {
 	r := &Recorder{path: filepath.Join(dir, FileName), log: log, predictions: turns{rest: 200}, matrices: turns{rest: 200}}
 	var err error
@@ -44,7 +44,7 @@ func New(dir string, log *slog.Logger) *Recorder {
 	return r
 }
 
-// Watch returns a function for train.Config.Epoch. It gives up when ctx ends.
+// Watch returns a function for train.Config.Epoch. The function stops early when ctx is canceled.
 func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	return func(e train.EpochState) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
@@ -63,17 +63,17 @@ func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	}
 }
 
-// Results returns what is known now.
+// Results returns the current results.
 func (r *Recorder) Results() Results {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.results
 }
 
-// AddTo shows the results in a run.
+// AddTo adds the results to a run.
 func (r *Recorder) AddTo(run *observe.Run) { r.Results().AddTo(run) }
 
-// Inherit takes what another node has shown of epochs that this one was not there for.
+// Inherit adds another node's results for the epochs that this node missed.
 func (r *Recorder) Inherit(run observe.Run) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,10 +81,10 @@ func (r *Recorder) Inherit(run observe.Run) {
 	r.unsaved = r.unsaved || run.Samples != nil
 }
 
-// Close writes what is not in the file yet. It is called after the last epoch.
+// Close writes any unsaved results. Call it after the last epoch.
 func (r *Recorder) Close() { r.save() }
 
-// ask returns what an epoch has. That is the matrix of the evaluation at most if this process does not have the epoch's model.
+// ask returns the results of an epoch. Without the epoch's model, that is at most the confusion matrix of its validation.
 func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, err error) {
 	if e.Confusion != nil {
 		o := output{classes: len(e.Confusion), names: e.Task.ClassNames()}
@@ -115,7 +115,7 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 	return now, err
 }
 
-// addRestored adds what the model of the best epoch says, if the run ends with that one.
+// addRestored adds the predictions of the best epoch's model, if the run restores it.
 func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	m, epoch := e.Restored()
 	if m == nil {
@@ -132,7 +132,7 @@ func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	return nil
 }
 
-// add adds the results of an epoch. If that has just ended, those of later epochs are of a run before, or were undone.
+// add adds the results of an epoch. If it has just ended, results of later epochs belong to an earlier run, or were rolled back.
 func (r *Recorder) add(epoch int, now Results) {
 	if now.Confusion != nil {
 		now.Confusion.Epoch = epoch
@@ -171,6 +171,6 @@ func (r *Recorder) save() {
 func (r *Recorder) warn(err error) {
 	if !r.failed {
 		r.failed = true
-		r.log.Warn(fmt.Sprintf("some predictions for samples of the validation are missing: %v", err))
+		r.log.Warn(fmt.Sprintf("some example predictions for validation samples are missing: %v", err))
 	}
 }

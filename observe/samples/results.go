@@ -7,16 +7,16 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// Results are what the models of a run have said about its samples. They are never changed.
+// Results holds the example predictions and the confusion matrix of a run. It is immutable.
 type Results struct {
-	Classes   []string             `json:"classes,omitempty"` // of the rows of the matrix
+	Classes   []string             `json:"classes,omitempty"` // labels of the rows of the matrix
 	Confusion *observe.Confusion   `json:"confusion,omitempty"`
 	Samples   *observe.Predictions `json:"predictions,omitempty"`
-	Restored  int                  `json:"restored_epoch,omitempty"` // whose model the run ends with, if that is not the last one
+	Restored  int                  `json:"restored_epoch,omitempty"` // the epoch whose weights the run restores at its end, if that is not the last one
 }
 
-// AddTo adds the results to a run, unless they are of an epoch that the run does not have: of one before it in the same directory, or of
-// steps that were undone. It leaves a matrix that is as new.
+// AddTo adds the results to a run, unless they belong to an epoch that the run doesn't have: one of an earlier run in the same directory,
+// or one that was rolled back. It keeps the run's confusion matrix if that is at least as recent.
 func (r Results) AddTo(run *observe.Run) {
 	if len(run.Epochs) == 0 {
 		return
@@ -38,7 +38,7 @@ func (r Results) before(epoch int) Results {
 	if r.Confusion != nil && r.Confusion.Epoch >= epoch {
 		r.Confusion = nil
 	}
-	r.Restored = 0 // the run goes on
+	r.Restored = 0 // the run continues
 	all := epochsOf(r.Samples)
 	i := slices.IndexFunc(all, func(p observe.Predictions) bool { return p.Epoch >= epoch })
 	if i >= 0 {
@@ -47,7 +47,7 @@ func (r Results) before(epoch int) Results {
 	return r
 }
 
-// join returns the results of two nodes as one.
+// join merges the results of two nodes.
 func (r Results) join(other Results) Results {
 	if r.Confusion == nil || other.Confusion != nil && other.Confusion.Epoch > r.Confusion.Epoch {
 		r.Confusion, r.Classes = other.Confusion, other.Classes
@@ -77,8 +77,8 @@ func epochsOf(newest *observe.Predictions) (all []observe.Predictions) {
 	return append(all, last)
 }
 
-// together is the inverse of epochsOf. It leaves out epochs with other samples than the newest one, which are of another run, and some of
-// many, but never the restored one.
+// together is the inverse of epochsOf. It drops epochs whose samples differ from those of the latest one, since they belong to another run,
+// and thins out the rest if there are many, but keeps the restored one.
 func together(all []observe.Predictions, restored int) *observe.Predictions {
 	if len(all) == 0 {
 		return nil
@@ -105,7 +105,7 @@ func sameSample(a, b observe.Prediction) bool {
 // mostEpochs is how many earlier epochs are kept.
 const mostEpochs = 64
 
-// keeps reports whether an earlier epoch is kept: all of them, or else each second one, each fourth, and so on.
+// keeps reports whether an earlier epoch is kept: every one, or else every second, every fourth, and so on.
 func keeps(newest, earlier int) bool {
 	every := 1
 	for newest/every > mostEpochs {

@@ -2,7 +2,7 @@ package samples
 
 import "time"
 
-// turns spaces out work that takes processor time from the training: after each piece, nothing is done for rest times as long.
+// throttle limits work that competes with training for the processor: each piece is followed by a pause rest times as long.
 type turns struct {
 	rest int
 	next time.Time // when the next piece may begin

@@ -14,20 +14,20 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// entry is a histogram or a picture of an epoch.
+// entry is a histogram or an image of an epoch.
 type entry struct {
 	validation bool
 	tag        string
 	value      value
 }
 
-// gradientEnd ends the tags of gradients.
+// gradientEnd is the suffix of the tags of gradients.
 const gradientEnd = "/gradient/histogram"
 
 func (e entry) isGradient() bool { return strings.HasSuffix(e.tag, gradientEnd) }
 
-// Epoch writes the results of an epoch, and its histograms and pictures. If the parameters are not there, these come from other nodes. See
-// train.Config.Epoch.
+// Epoch writes the results, histograms and images of an epoch. If e has no parameters, the histograms and images are copied from other
+// nodes. Use it as train.Config.Epoch.
 func (w *Writer) Epoch(e train.EpochState) {
 	if w.knows(e) {
 		return
@@ -44,7 +44,7 @@ func (w *Writer) Epoch(e train.EpochState) {
 	w.changed()
 }
 
-// knows reports whether the files have all of an epoch.
+// knows reports whether an epoch is already in the files.
 func (w *Writer) knows(e train.EpochState) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -61,16 +61,16 @@ func sameLoss(old float32, e train.EpochState) bool {
 	return math.Float32bits(old) == math.Float32bits(float32(e.Train[0]))
 }
 
-// Limits for the epochs that have histograms and pictures. All nodes choose the same ones, so that each node has all of them. Both take
-// a tenth of a processor's time at most, but in very short runs.
+// Limits on the epochs that have histograms and images. All nodes choose the same epochs, so that each node can have all of them. Except in
+// very short runs, they take at most a tenth of a processor's time.
 const (
 	mostHistograms = 100 // epochs
 	mostPictures   = 20  // epochs; drawing a confusion matrix takes tens of milliseconds, and TensorBoard shows ten by default
-	minSteps       = 10  // from one to the next; a histogram takes as long as a step of a small batch
+	minSteps       = 10  // between two of them; a histogram takes as long as a step with a small batch
 )
 
-// isChosen reports whether an epoch is one of at most so many, evenly spread ones of the run. Of a round of several epochs, only
-// the last has weights, so it stands for the others.
+// isChosen reports whether an epoch is among a limited number of evenly spaced epochs of the run. In a round of several epochs only the
+// last has weights, so it stands for the others.
 func isChosen(e train.EpochState, most int) bool {
 	n, epochs := e.Epoch.Epoch, e.Task.Job.Epochs
 	every := max((epochs+most-1)/most, int((minSteps+e.Task.StepsPerEpoch()-1)/e.Task.StepsPerEpoch()))
@@ -86,7 +86,7 @@ func localSteps(e train.EpochState) int {
 	return 1
 }
 
-// summaries returns the histograms and pictures of an epoch.
+// summaries returns the histograms and images of an epoch.
 func (w *Writer) summaries(e train.EpochState) (all []entry) {
 	hasHistograms, hasPictures := isChosen(e, mostHistograms), w.cfg.Pictures != nil && isChosen(e, mostPictures)
 	isComplete := func(all []entry) bool {
@@ -106,7 +106,7 @@ func (w *Writer) summaries(e train.EpochState) (all []entry) {
 	if hasPictures {
 		pictures, err := w.pictures(e)
 		if err != nil {
-			w.cfg.Log.Warn("an epoch has no pictures in TensorBoard", "epoch", e.Epoch.Epoch, "error", err)
+			w.cfg.Log.Warn("cannot write the TensorBoard images of an epoch", "epoch", e.Epoch.Epoch, "error", err)
 		}
 		all = append(all, pictures...)
 	}
@@ -130,7 +130,7 @@ func (w *Writer) pictures(e train.EpochState) (all []entry, err error) {
 	for _, p := range pictures {
 		var file bytes.Buffer
 		if failed := encoder.Encode(&file, p.Image); failed != nil {
-			err = errors.Join(err, fmt.Errorf("picture %s: %w", p.Tag, failed))
+			err = errors.Join(err, fmt.Errorf("image %s: %w", p.Tag, failed))
 		}
 		size := p.Image.Bounds().Size()
 		all = append(all, entry{p.Validation, p.Tag, picture(p.Tag, size.Y, size.X, file.Bytes())})
@@ -138,11 +138,11 @@ func (w *Writer) pictures(e train.EpochState) (all []entry, err error) {
 	return all, err
 }
 
-// writeEpoch writes an epoch. Its loss comes last: what else a killed process has not written is then written by the next one.
+// writeEpoch writes an epoch. Its loss comes last, so that the next process completes an epoch that a killed one left incomplete.
 func (w *Writer) writeEpoch(e train.EpochState, all []entry) error {
 	number, step := int64(e.Epoch.Epoch), int64(e.Step)
 	if old, ok := w.train.losses[number]; ok && !sameLoss(old, e) {
-		if err := w.open(number, step); err != nil { // after a rollback, the epoch was computed anew
+		if err := w.open(number, step); err != nil { // the epoch was recomputed after a rollback
 			return err
 		}
 	}
@@ -178,7 +178,7 @@ func (w *Writer) writeEpoch(e train.EpochState, all []entry) error {
 	return errors.Join(err, w.train.flush())
 }
 
-// timeOf returns when a step was done, in milliseconds since 1970, or else the time now.
+// timeOf returns the completion time of a step in Unix milliseconds, or the current time if that is unknown.
 func (w *Writer) timeOf(step int64) int64 {
 	if all := w.journal.All; step > 0 && step <= int64(len(all)) && all[step-1].At > 0 {
 		return all[step-1].At

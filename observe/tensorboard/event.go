@@ -15,7 +15,7 @@ import (
 
 const (
 	fileVersion  = "brain.Event:2"
-	sessionStart = 1 // SessionLog.START: all events before it are to be forgotten
+	sessionStart = 1 // SessionLog.START: discards all earlier events
 )
 
 // value is a Summary.Value.
@@ -30,7 +30,7 @@ func scalar(tag string, v float64) value {
 	return protowire.AppendFixed32(protowire.AppendTag(newValue(tag), 2, protowire.Fixed32Type), math.Float32bits(float32(v)))
 }
 
-// picture is a PNG file.
+// pngImage returns the value for a PNG image.
 func picture(tag string, height, width int, png []byte) value {
 	var m []byte
 	m = appendVarint(m, 1, uint64(height))
@@ -66,17 +66,17 @@ func appendEvent(b []byte, at, step int64, values ...value) []byte {
 	return b
 }
 
-// event is an Event as far as it is needed to find out what a file has.
+// event holds the fields of an Event that identify its content.
 type event struct {
 	step    int64
 	value   value   // the first one; a part of the message
 	tag     string  // of the first value; "" if there is none
 	scalar  float32 // of the first value; 0 if it is none
-	summary bool    // the first value is a histogram or a picture
+	summary bool    // the first value is a histogram or an image
 	starts  bool    // it is a SessionLog.START
 }
 
-// parseEvent reads an Event. A message that is no Event gives an event without a tag.
+// parseEvent parses an Event. An invalid message gives an event without a tag.
 func parseEvent(b []byte) (e event) {
 	fields(b, func(field protowire.Number, v uint64, bytes []byte) {
 		switch field {
@@ -112,7 +112,7 @@ func (e *event) parseSummary(b []byte) {
 	})
 }
 
-// fields calls f for each field of a message: with its number, or its bytes. It ends at the first that is invalid.
+// fields calls f with the number or the bytes of each field of a message. It stops at the first invalid field.
 func fields(b []byte, f func(field protowire.Number, v uint64, bytes []byte)) {
 	for len(b) > 0 {
 		field, kind, n := protowire.ConsumeTag(b)

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The messages of the plugin hparams that say with which settings a run was made, and how it ended.
+// The messages of the hparams plugin, which record the hyperparameters and the outcome of a run.
 //
 //	HParamsPluginData  session_start_info 3, session_end_info 4
 //	SessionStartInfo   hparams 1 (a map to google.protobuf.Value), group_name 4, start_time_secs 5

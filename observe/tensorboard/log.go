@@ -15,22 +15,21 @@ import (
 
 // log is the event files of a directory, which TensorBoard shows as one run. An event has one value.
 //
-// Each process writes a file of its own: one that a killed process left can't be continued, since TensorBoard may have read
-// part of its last record. Within a tag, steps only grow, because TensorBoard forgets events when an earlier step comes. If
-// events have to go, the others are written anew into a file that begins with a SessionLog.START, and the old files are
-// removed.
+// Each process writes its own file: that of a killed process can't be appended to, since TensorBoard may have read part of its last record.
+// Within a tag, steps only increase, because TensorBoard discards events when it sees an earlier step. To remove events, the remaining ones
+// are rewritten to a file that starts with a SessionLog.START, and the old files are deleted.
 type log struct {
 	dir    string
 	file   *os.File      // nil before the first event of this process
 	out    *bufio.Writer // of file
 	newest int64         // time in the name of the newest file, in seconds
 	last   map[string]int64
-	losses map[int64]float32 // values of epochLoss, by which an epoch is recognised that has been computed anew
+	losses map[int64]float32 // values of epochLoss, which reveal a recomputed epoch
 
-	event, record []byte // memory
+	event, record []byte // buffers
 }
 
-// checker reports whether an event may stay. It gets all events of a log in their order.
+// checker reports whether to keep an event. It receives all events of a log in order.
 type checker func(event) bool
 
 const (
@@ -38,8 +37,8 @@ const (
 	draftName  = "rewriting"
 )
 
-// openLog reads the event files of a directory, and removes the events that a checker refuses. newChecker is called for each
-// time that they are read.
+// openLog reads the event files of a directory, and removes the events that a checker rejects. newChecker is called for each pass over
+// them.
 func openLog(dir string, newChecker func() checker) (*log, error) {
 	l := &log{dir: dir}
 	files, err := l.current()
@@ -53,8 +52,7 @@ func openLog(dir string, newChecker func() checker) (*log, error) {
 	return l, err
 }
 
-// current returns the event files by age, without those that a later one has replaced. These are removed: a process was killed
-// before it did that.
+// current returns the event files by age. It deletes those that a later file has replaced, which a killed process can leave behind.
 func (l *log) current() ([]string, error) {
 	files, err := filepath.Glob(filepath.Join(l.dir, filePrefix+"*"))
 	if err != nil {
@@ -80,7 +78,7 @@ func (l *log) current() ([]string, error) {
 	return files, nil
 }
 
-// inspect takes note of the events that stay, and reports whether others have to go.
+// inspect records the events to keep, and reports whether any must be removed.
 func (l *log) inspect(files []string, check checker) (refused bool, err error) {
 	l.last, l.losses = map[string]int64{}, map[int64]float32{}
 	for _, f := range files {
@@ -94,7 +92,7 @@ func (l *log) inspect(files []string, check checker) (refused bool, err error) {
 	return refused, nil
 }
 
-// keep reports whether an event stays, and takes note of it if it does.
+// keep reports whether to keep an event, and records it if so.
 func (l *log) keep(e event, check checker) bool {
 	if e.starts || e.tag == "" {
 		return true
@@ -119,7 +117,7 @@ func (l *log) has(tag string, step int64) bool {
 	return ok && step <= last
 }
 
-// rewrite replaces the files by one with the events that stay.
+// rewrite replaces the files by one file with the events to keep.
 func (l *log) rewrite(files []string, check checker) error {
 	draft := filepath.Join(l.dir, draftName)
 	if err := l.create(draft); err != nil {

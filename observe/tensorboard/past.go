@@ -13,10 +13,10 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Nodes send each other the histograms and pictures of epochs that have ended while one of them was away. An answer is a message with the
-// events as they are in the files: those of the run "train" in field 1, those of "validation" in field 2.
+// Nodes send each other the histograms and images of epochs that one of them missed. An answer is a message with the events as they are in
+// the files: those of the run "train" in field 1, those of "validation" in field 2.
 
-// PastName is the name under which nodes ask each other for histograms and pictures: see train.Past.
+// PastName is the name of the payload with histograms and images in a train.Past.
 const PastName = "tensorboard"
 
 const (
@@ -24,13 +24,13 @@ const (
 	validationField = 2
 )
 
-// Limits for questions to other nodes.
+// Time limits for requests to other nodes.
 const (
-	askWithin   = 20 * time.Second // all of them, for an epoch
-	awaitWithin = 5 * time.Second  // until a node that is asked has written the epoch
+	askWithin   = 20 * time.Second // for all requests about one epoch
+	awaitWithin = 5 * time.Second  // for the requested node to write the epoch
 )
 
-// Past returns the histograms and pictures of an epoch and of later ones. It is a train.Teller for PastName.
+// Past returns the histograms and images of an epoch and of later ones. It is the train.Teller for PastName.
 func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, awaitWithin)
 	defer cancel()
@@ -47,7 +47,8 @@ func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
 	}
 }
 
-// tell is Past without waiting. If the epoch is still to be written here, it returns a channel that is closed when that may have changed.
+// encodePast is Past without waiting. If this node has yet to write the epoch, it returns a channel that is closed when that may have
+// changed.
 func (w *Writer) tell(epoch int64) (answer []byte, news <-chan struct{}, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,8 +77,8 @@ func (w *Writer) tell(epoch int64) (answer []byte, news <-chan struct{}, err err
 	return answer, nil, nil
 }
 
-// summaries returns the histograms and pictures of some epochs, each event as a field. If they are many, it returns those of the first
-// epochs, and the last one that is complete.
+// summaries returns the histograms and images of a range of epochs, each event as a field. If they are too large, it returns only the first
+// epochs; last is the last complete one.
 func (l *log) summaries(from, through int64, field protowire.Number) (of map[int64][]byte, last int64, err error) {
 	files, err := filepath.Glob(filepath.Join(l.dir, filePrefix+"*"))
 	if err != nil {
@@ -105,8 +106,8 @@ func (l *log) summaries(from, through int64, field protowire.Number) (of map[int
 	return of, through, nil
 }
 
-// fromOthers returns the histograms and pictures of an epoch that other nodes have. ask says that there should be some: then these nodes are
-// asked until an answer is complete, unless one was before.
+// backfill returns another node's histograms and images of an epoch. If ask is set and no complete answer is cached, it asks the nodes
+// until it has one.
 func (w *Writer) fromOthers(epoch int64, ask bool, isComplete func([]entry) bool) []entry {
 	if ask && !isComplete(w.copied[epoch]) && w.cfg.Ask != nil {
 		w.setAsking(true)
@@ -125,7 +126,7 @@ func (w *Writer) fromOthers(epoch int64, ask bool, isComplete func([]entry) bool
 	return all
 }
 
-// setAsking says whether this node asks others. Meanwhile it lets none wait for what it lacks itself.
+// setAsking records whether this node is backfilling. Meanwhile it doesn't make other nodes wait for epochs that it is missing itself.
 func (w *Writer) setAsking(is bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,7 +134,7 @@ func (w *Writer) setAsking(is bool) {
 	w.changed()
 }
 
-// changed wakes those who wait for an epoch. The caller holds the mutex.
+// changed wakes the goroutines that wait for an epoch. The caller holds the mutex.
 func (w *Writer) changed() {
 	close(w.news)
 	w.news = make(chan struct{})

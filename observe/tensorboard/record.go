@@ -37,8 +37,8 @@ func appendRecord(b, data []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, maskedChecksum(data))
 }
 
-// readRecord returns the next record. The error is io.EOF at the end of the readable part: a killed process leaves an incomplete
-// record, and TensorBoard reads a file up to the first that is damaged. The data are valid until the next call.
+// readRecord returns the next record. The error is io.EOF at the end of the readable part: a killed process leaves an incomplete record,
+// and TensorBoard reads a file up to the first corrupt one. The data is valid until the next call.
 func readRecord(r io.Reader, memory *[]byte) ([]byte, error) {
 	var head [headBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -2,7 +2,7 @@ package tensorboard
 
 import "strings"
 
-// Wrote reports whether an entry of a run directory, by its name, is of a Writer.
+// Wrote reports whether a file or directory name in a run directory is one that a Writer creates.
 func Wrote(name string) bool {
 	return name == trainRun || name == validationRun || strings.HasPrefix(name, filePrefix)
 }
@@ -19,7 +19,7 @@ const (
 
 func epochTag(scalar string) string { return "epoch_" + scalar }
 
-// evaluationTag is that of a figure of the validation samples by step.
+// evaluationTag returns the tag of a validation metric by step.
 func evaluationTag(scalar string) string { return "evaluation_" + scalar + "_vs_iterations" }
 
 func isEvaluation(tag string) bool { return strings.HasPrefix(tag, "evaluation_") }

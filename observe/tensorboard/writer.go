@@ -1,13 +1,13 @@
-// Package tensorboard writes what a node knows of a run as event files for TensorBoard.
+// Package tensorboard writes the losses, metrics, histograms and images of a run as TensorBoard event files.
 //
 //	journal ─► losses of steps ──┐
 //	Config.Epoch ─► EpochState ──┼─► Writer ─► train/, validation/ ─► events.out.tfevents.*
-//	settings, pictures ──────────┘
+//	settings, images ────────────┘
 //
-// The files of a node have each value of the run once, however often processes were killed, whichever steps were computed
-// again, and whenever the node has joined. For this, a Writer takes the losses of steps from the journal alone, in their order:
-// train.Config.AllLosses makes it complete. Histograms and pictures of epochs that ended without this node come from other nodes, before
-// later epochs are written. What a killed process has not written is written by the next one.
+// A node's files contain each value of the run exactly once, regardless of crashes, recomputed steps and the time at which the node joined.
+// To ensure that, a Writer reads per-step losses only from the journal, in order; train.Config.AllLosses makes the journal complete.
+// Histograms and images of epochs that this node missed are copied from other nodes before later epochs are written. The next process
+// writes whatever a killed one did not.
 package tensorboard
 
 import (
@@ -23,33 +23,32 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Config says what a Writer writes.
+// Config configures a Writer.
 type Config struct {
-	Dir string // run directory of a node, with its journal; it also gets the event files
+	Dir string // run directory of a node, which has its journal and receives the event files
 
-	// Name and Settings are for the table of hyper-parameters, in which all nodes of a run are one row. Settings has numbers as
-	// float64, booleans and strings.
+	// Name and Settings are for the hyperparameter table, in which all nodes of a run share one row. The values of Settings must be
+	// float64, bool or string.
 	Name     string
 	Settings map[string]any
 
-	// Pictures returns pictures of an epoch. It is called for twenty epochs of a run, evenly spread, that have ended on this node. nil
-	// is none.
+	// Pictures, if not nil, returns the images of an epoch. It is called for up to twenty evenly spaced epochs that ended on this node.
 	Pictures func(train.EpochState) ([]Picture, error)
 
-	// Ask asks the other nodes for what their Writers return as Past: train.Past.Ask. nil is nobody.
+	// Ask, if not nil, requests the result of Writer.Past from other nodes. Use train.Past.Ask.
 	Ask func(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool))
 
-	Log *slog.Logger // gets the first error, after which nothing more is written; nil is no log
+	Log *slog.Logger // receives the first error, after which nothing more is written; optional
 }
 
-// Picture is a picture of an epoch.
+// Picture is an image that TensorBoard shows for an epoch.
 type Picture struct {
 	Validation bool // it belongs to the run "validation", not to "train"
 	Tag        string
 	Image      image.Image
 }
 
-// Writer writes event files. It begins when the node is ready, and gets all that it needs from these calls:
+// Writer writes event files. It starts when the node is ready. Connect it to a node like this:
 //
 //	cfg.Past = train.NewPast()
 //	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Ask: cfg.Past.Ask})
@@ -67,14 +66,14 @@ type Writer struct {
 	fingerprint string // of the run, in hex
 	train       *log
 	validation  *log
-	session     *log      // hyper-parameters
+	session     *log      // hyperparameters
 	written     time.Time // when the journal was last read
 	err         error     // the first one, after which nothing more is written
 
-	asking bool          // Epoch asks other nodes
+	asking bool          // Epoch is backfilling from other nodes
 	news   chan struct{} // closed and replaced when asking changes, or an epoch was written
 
-	copied map[int64][]entry // what another node has told of epochs that are still to be written; only Epoch uses it
+	copied map[int64][]entry // another node's entries for epochs that are not written yet; only Epoch uses it
 }
 
 // New returns a Writer. It does not touch any file before the node is ready.
@@ -85,10 +84,10 @@ func New(cfg Config) *Writer {
 	return &Writer{cfg: cfg, news: make(chan struct{}), journal: train.NewLosses(filepath.Join(cfg.Dir, train.JournalName))}
 }
 
-// writeEvery is the time between two looks into the journal.
+// writeEvery is the interval at which the journal is read.
 const writeEvery = time.Second
 
-// Line takes a report of the node: see train.Config.Line. About once a second, it writes the losses since.
+// Line receives a report of the node; use it as train.Config.Line. About once a second, it writes the new losses.
 func (w *Writer) Line(l train.Line) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -125,7 +124,7 @@ func (w *Writer) writeLosses() error {
 	for i := w.train.last[batchLoss]; i < int64(len(all)); i++ {
 		l := all[i]
 		if l.At == 0 && uint64(i) >= w.journal.Searched {
-			break // other nodes are still asked for it
+			break // it is still being backfilled
 		}
 		if l.At > 0 {
 			if err := w.train.add(l.At, i+1, batchLoss, scalar(batchLoss, l.Value)); err != nil {
@@ -136,8 +135,8 @@ func (w *Writer) writeLosses() error {
 	return w.train.flush()
 }
 
-// open opens the logs. Values from an epoch on, which ended with a step, are removed, and losses of steps that the journal does
-// not have.
+// open opens the logs. It removes the values from the given epoch on, which ended at the given step, and the losses that are not in the
+// journal.
 func (w *Writer) open(epoch, step int64) (err error) {
 	if err := w.closeLogs(); err != nil {
 		return err
@@ -181,7 +180,7 @@ func (w *Writer) knownLoss() checker {
 	}
 }
 
-// Close writes the rest, once train.Run has returned. finished says whether the run is finished.
+// Close writes the remaining events. Call it after train.Run has returned, with Result.Finished.
 func (w *Writer) Close(finished bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// authority issues the certificates of the pages of a cluster. It follows from the cluster's secret, so all nodes have the same, and
-// a browser or a scraper that trusts it trusts them all. Those of package mutualtls are of no use here: no browser has their kind of key.
+// authority issues the certificates for the pages of a cluster. It is derived from the cluster secret, so a browser or scraper that trusts
+// it trusts all nodes. The certificates of package mutualtls can't be used here: no browser supports their key type.
 type authority struct {
 	key  *ecdsa.PrivateKey
 	cert *x509.Certificate
@@ -48,16 +48,16 @@ func newAuthority(secret []byte) (*authority, error) {
 	return a, err
 }
 
-// Authority returns the certificate, as PEM, by which programs recognize the pages of the cluster with this secret.
+// Authority returns the PEM-encoded CA certificate for the pages of the cluster with this secret.
 func Authority(secret []byte) ([]byte, error) {
 	a, err := newAuthority(secret)
 	if err != nil {
-		return nil, fmt.Errorf("making a certificate: %w", err)
+		return nil, fmt.Errorf("creating a certificate: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw}), nil
 }
 
-// deriveKey returns a key that follows from a secret, for one purpose.
+// deriveKey derives a key for one purpose from a secret.
 func deriveKey(secret []byte, purpose string) *ecdsa.PrivateKey {
 	for { // all but one of 2³² numbers are keys
 		key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), derive(secret, purpose))
@@ -68,14 +68,14 @@ func deriveKey(secret []byte, purpose string) *ecdsa.PrivateKey {
 	}
 }
 
-// issue returns the certificate of a host name or an IP address. It is the same on all nodes and for a whole year, since people who
-// accept it in a browser do so for this certificate alone.
+// issue returns the certificate for a host name or IP address. It is the same on all nodes and for a whole year, since a browser exception
+// applies to one certificate only.
 func (a *authority) issue(host string, now time.Time) (*tls.Certificate, error) {
 	year := time.Date(now.UTC().Year(), 1, 1, 0, 0, 0, 0, time.UTC)
 	serial := sha256.Sum256(fmt.Append(nil, host, year.Year()))
 	template := &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial[:15]), Subject: pkix.Name{CommonName: host},
-		NotBefore: year.AddDate(0, -1, 0), NotAfter: year.AddDate(2, 0, 0), // some systems refuse more than 825 days
+		NotBefore: year.AddDate(0, -1, 0), NotAfter: year.AddDate(2, 0, 0), // some systems reject more than 825 days
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	if ip := net.ParseIP(host); ip != nil {
@@ -96,7 +96,7 @@ func (a *authority) sign(template *x509.Certificate, public *ecdsa.PublicKey) ([
 	return x509.CreateCertificate(nil, template, parent, public, steadySigner{a.key})
 }
 
-// steadySigner makes the same signature each time.
+// deterministicSigner produces deterministic signatures.
 type steadySigner struct{ key *ecdsa.PrivateKey }
 
 func (s steadySigner) Public() crypto.PublicKey { return s.key.Public() }

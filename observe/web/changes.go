@@ -7,21 +7,20 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// line is an observe.Update as it is sent.
+// line is the wire form of an observe.Update.
 type line struct {
 	Runs   []runLine       `json:"runs,omitempty"`
 	Search *observe.Search `json:"search,omitempty"`
 	Pages  []string        `json:"pages,omitempty"`
 }
 
-// runLine is an observe.Run as it is sent. The reader keeps what is absent, so the end of waiting needs an
-// empty text.
+// runLine is the wire form of an observe.Run. The reader keeps absent fields, so the end of waiting is sent as an empty string.
 type runLine struct {
 	observe.Run
 	Waiting *string `json:"waiting,omitempty"`
 }
 
-// changes returns what a reader that knows one Update needs to know another one.
+// changes returns the difference between two Updates.
 func changes(from, to observe.Update) (l line) {
 	known := map[string]observe.Run{}
 	for _, r := range from.Runs {
@@ -72,7 +71,7 @@ func replace[T any](field *T, from, to T) {
 	}
 }
 
-// newEpochs returns the epochs that are new or have got more values since, as those that a journal lacks at first.
+// newEpochs returns the epochs that are new or have gained values, like those that are at first missing from a journal.
 func newEpochs(from, to []observe.Epoch) (added []observe.Epoch) {
 	for _, e := range to {
 		for len(from) > 0 && from[0].Number < e.Number {
@@ -86,13 +85,13 @@ func newEpochs(from, to []observe.Epoch) (added []observe.Epoch) {
 	return added
 }
 
-// sameEpoch compares epochs without their values, which are facts.
+// sameEpoch compares epochs without their values, which never change.
 func sameEpoch(a, b observe.Epoch) bool {
 	return a.Number == b.Number && a.Step == b.Step && a.At == b.At && len(a.Values) == len(b.Values)
 }
 
-// newSteps returns the points that are new, or have another time since a pause was noticed. Those that are no longer there remain with the
-// reader.
+// newSteps returns the points that are new, or whose time changed because a pause was detected. The reader keeps points that have
+// disappeared.
 func newSteps(from, to *observe.Steps) *observe.Steps {
 	if from == nil || to == nil {
 		return to
@@ -117,7 +116,7 @@ func newSteps(from, to *observe.Steps) *observe.Steps {
 	return added
 }
 
-// newEvents returns the events that are new or have another time. They may be anywhere, as the clocks of nodes differ.
+// newEvents returns the events that are new or whose time changed. They can be at any position, since the clocks of nodes differ.
 func newEvents(from, to []observe.Event) (added []observe.Event) {
 	if slices.Equal(from, to) {
 		return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// Layers returns the layers of a model. Those inside others are no rows of their own, and their parameters count for the outer one.
+// Layers lists the top-level layers of a model. The parameters of nested layers are counted in the enclosing layer.
 func Layers(m *nn.Model) (all []observe.Layer) {
-	inside := 0 // parameters of the rows before that of the layer which has them
+	inside := 0 // parameters of the nested layers that precede the enclosing one
 	for _, r := range m.Summary() {
 		if r.Depth > 1 {
 			inside += r.Params
@@ -26,7 +26,7 @@ func Layers(m *nn.Model) (all []observe.Layer) {
 	return all
 }
 
-// isFrozen reports whether a layer has weights that training doesn't change, and no others.
+// isFrozen reports whether a layer has weights, all of which are frozen.
 func isFrozen(m *nn.Model, layer string) (frozen bool) {
 	for _, t := range m.Tensors() {
 		if !strings.HasPrefix(t.Name, layer+"/") {
@@ -40,12 +40,12 @@ func isFrozen(m *nn.Model, layer string) (frozen bool) {
 	return frozen
 }
 
-// notSettings are the sections of a job that are shown elsewhere, or that nobody varies to get a better model.
+// notSettings are the sections of a job that are shown elsewhere, or are not hyperparameters.
 var notSettings = []string{"name", "model", "data", "metrics", "numerics", "on_nonfinite"}
 
-// Settings returns the hyper-parameters in the canonical form of a job (job.Job.Canonical): "epochs", "optimizer", which is the name of its kind,
-// and "optimizer.learning_rate". Those that are switched off are absent. Numbers are float64, and a whole number that this can't hold, such as
-// a large seed, is a string.
+// Settings extracts the hyperparameters from a canonical job (job.Job.Canonical), with keys such as "epochs", "optimizer" (the name of its
+// kind) and "optimizer.learning_rate". Disabled settings are omitted. Numbers are float64, except that an integer too large for that, such
+// as a seed, is a string.
 func Settings(canonical []byte) (map[string]any, error) {
 	var sections map[string]any
 	d := json.NewDecoder(bytes.NewReader(canonical))
@@ -63,7 +63,7 @@ func Settings(canonical []byte) (map[string]any, error) {
 	return all, nil
 }
 
-// addSettings adds a value with those inside it.
+// addSettings adds a value and its nested values.
 func addSettings(all map[string]any, name string, value any) {
 	switch v := value.(type) {
 	case nil:
@@ -86,13 +86,13 @@ func addSettings(all map[string]any, name string, value any) {
 	}
 }
 
-// numberOf returns a number as a float64, or as a string if a browser would round it to another whole number.
+// numberOf returns a number as a float64, or as a string if it is an integer that a browser would round.
 func numberOf(n json.Number) any {
-	const exact = 1 << 53 // below it, each whole number is a float64
+	const exact = 1 << 53 // every smaller integer is exact as a float64
 	if i, ok := new(big.Int).SetString(n.String(), 10); ok && i.CmpAbs(big.NewInt(exact)) > 0 {
 		return n.String()
 	}
-	f, _ := n.Float64() // the job has been read: its numbers are in range
+	f, _ := n.Float64() // the job was validated, so its numbers are in range
 	return f
 }
 

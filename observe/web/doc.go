@@ -1,9 +1,9 @@
-// Package web serves the live page of a run: the page itself, and a stream of what it shows.
+// Package web serves the live page of a run: the HTML page and the stream of its data.
 //
 //	Source ── Update, once an interval ──► feed ── lines of JSON ──► each reader
 //
-// A line is encoded once, however many readers there are, and nothing is read from the Source while there are none. A reader gets
-// everything first, and then what has changed. One that is too slow to keep up gets everything again.
+// Each line is encoded once for all readers, and the Source is not read while there are none. A reader first receives the full state, and
+// then the changes. A reader that can't keep up receives the full state again.
 //
-// The server changes nothing in a run: it answers GET alone. Who may read is in guard.go.
+// The server is read-only: it answers only GET requests. Access control is in guard.go.
 package web

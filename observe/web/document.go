@@ -19,8 +19,8 @@ var (
 	styles  = regexp.MustCompile(`(?s)<style[^>]*>(.*?)</style>`)
 )
 
-// newDocument allows the page the scripts and styles that it has, and nothing from elsewhere. Attributes with code or style are not
-// allowed. It may call other nodes, whose addresses need not be known yet.
+// newDocument sets a policy that allows only the page's own inline scripts and styles, and no code or style in attributes. The page may
+// connect to any node, since their addresses may not be known yet.
 func newDocument(html []byte) document {
 	return document{html, strings.Join([]string{
 		"default-src 'none'",
@@ -32,7 +32,7 @@ func newDocument(html []byte) document {
 	}, "; ")}
 }
 
-// hashes returns the sources of a policy for the elements that a pattern finds.
+// hashes returns the policy sources for the elements that match a pattern.
 func hashes(elements *regexp.Regexp, html []byte) (all string) {
 	for _, found := range elements.FindAllSubmatch(html, -1) {
 		sum := sha256.Sum256(found[1])
@@ -48,5 +48,5 @@ func (d document) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", d.policy)
-	_, _ = w.Write(d.html) // an error means that the caller has gone
+	_, _ = w.Write(d.html) // an error means that the client has disconnected
 }

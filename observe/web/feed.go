@@ -12,37 +12,37 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// Source has what a page shows.
+// Source provides the data that a page shows.
 type Source interface {
-	// Read returns all that is known now, and what it has by then if ctx ends earlier. One goroutine calls it, at most twice a second, and
-	// only while somebody reads. Neither side changes what was returned.
+	// Read returns the current state, or as much as is available when ctx ends. A single goroutine calls it, at most twice a second, and
+	// only while there are readers. Neither side may modify the result.
 	Read(ctx context.Context) observe.Update
 
-	// Knows reports whether an address is, or was, that of the page of a node of this cluster, such as http://127.0.0.1:7001. It is
-	// called by several goroutines.
+	// Knows reports whether a URL, such as http://127.0.0.1:7001, is or was that of the page of a node of this cluster. It must be safe for
+	// concurrent use.
 	Knows(page string) bool
 }
 
 const (
 	interval  = time.Second / 2 // between two reads of the source
 	heartbeat = 2 * time.Second // after which a line is sent although nothing has changed
-	keptLines = 16              // for readers that are late
+	keptLines = 16              // for slow readers
 
-	readTimeout = 50 * time.Millisecond // then the page is drawn without the rest first
-	lastTimeout = time.Second           // for the last time
+	readTimeout = 50 * time.Millisecond // after that, the page is first drawn with partial data
+	lastTimeout = time.Second           // for the final read
 )
 
 // feed has the lines of the stream. The goroutine of run writes them while there are readers.
 type feed struct {
 	source Source
 	log    *slog.Logger
-	wake   chan struct{} // has an element after a reader has come
-	failed sync.Once     // an error of encoding is in the log
+	wake   chan struct{} // signals a new reader
+	failed sync.Once     // an encoding error was logged
 
 	mu      sync.Mutex
 	readers int
-	current bool           // the fields below are of now, and not of a time before somebody read
-	state   observe.Update // what the lines tell
+	current bool           // the fields below are up to date
+	state   observe.Update // the state that the lines describe
 	whole   []byte         // state as a line; nil until a reader needs it
 	lines   [][]byte       // the last ones
 	next    uint64         // number of the line that comes next
@@ -55,7 +55,7 @@ func newFeed(source Source, log *slog.Logger) *feed {
 	return &feed{source: source, log: log, wake: make(chan struct{}, 1), news: make(chan struct{})}
 }
 
-// run reads the source until ctx ends. Then it does so for a last time, and the readers come to the end.
+// run reads the source until ctx ends. It then reads it one last time, and ends the streams.
 func (f *feed) run(ctx context.Context) {
 	for f.awaitReader(ctx) {
 		f.read(ctx, readTimeout)
@@ -74,7 +74,7 @@ func (f *feed) read(ctx context.Context, timeout time.Duration) {
 	f.renew(f.source.Read(ctx), time.Now())
 }
 
-// awaitReader returns when somebody reads. It returns false when ctx ends.
+// awaitReader waits for a reader. It returns false when ctx ends.
 func (f *feed) awaitReader(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		f.mu.Lock()
@@ -100,7 +100,7 @@ func (f *feed) renew(to observe.Update, now time.Time) {
 	}
 	b, err := encode(c)
 	if err != nil {
-		f.failed.Do(func() { f.log.Error("the live page gets no news", "error", err) })
+		f.failed.Do(func() { f.log.Error("cannot update the live page", "error", err) })
 		return
 	}
 	f.mu.Lock()
@@ -149,7 +149,7 @@ func (f *feed) end() {
 	f.changed()
 }
 
-// reader is a place in a feed.
+// reader is a position in a feed.
 type reader struct {
 	feed  *feed
 	begun bool
@@ -174,8 +174,7 @@ func (r *reader) close() {
 	r.feed.readers--
 }
 
-// next waits for the next line. The first one has everything, and so has one after lines that are no longer kept. The error is io.EOF
-// after the last line.
+// next waits for the next line. The first line holds the full state, as does the line after a gap. The error is io.EOF after the last line.
 func (r *reader) next(ctx context.Context) ([]byte, error) {
 	for {
 		b, news, err := r.take()

@@ -9,22 +9,22 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// Files is the Source of runs that are read from their directories, and of a search. It follows those that are in progress.
+// Files is a Source for runs that are read from their directories, and for a hyperparameter search. It follows runs in progress.
 type Files struct {
 	Runs   []*File
-	Search func() (*observe.Search, error) // nil: none
+	Search func() (*observe.Search, error) // optional
 	Log    *slog.Logger
 
 	search *observe.Search
-	failed []string // errors that are in the log
+	failed []string // errors that were logged
 }
 
 // File is a run that is read from its directory.
 type File struct {
-	ID      string      // that no other run of the page has: a job may have been trained twice
-	About   observe.Run // what the journals lack: Layers and Settings, and a Name if that of the directory is not unique
+	ID      string      // unique among the runs of the page, even if a job was trained twice
+	About   observe.Run // what the journals don't record: Layers, Settings, and a Name if the directory's is not unique
 	History History
-	Add     func(*observe.Run) error // adds what other files have; may be nil
+	Add     func(*observe.Run) error // adds data from other files; optional
 
 	run observe.Run
 }
@@ -57,7 +57,7 @@ func (f *Files) warn(err error) {
 	}
 }
 
-// read takes what has been written since the last call.
+// read reads what was written since the last call.
 func (r *File) read() error {
 	news, err := r.History.Poll()
 	if err != nil {

@@ -10,21 +10,20 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// guard decides who may read. On loopback that is every user of this machine, but no page of another server that one of them has
-// open in a browser: the browser names such a page in Origin, or the name under which it reached this server in Host. From elsewhere a
-// token is needed.
+// guard controls access. On loopback, every user of this machine may read, but not a page of another server that is open in their browser:
+// Origin reveals such a page, and Host reveals DNS rebinding. Remote clients need a token.
 type guard struct {
 	name   string // host name under which others reach this server; may be empty
 	tokens tokens
 	source Source
 }
 
-// protect returns a handler that answers only those who may read.
+// protect returns a handler that serves only authorized clients.
 func (g *guard) protect(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch origin := r.Header.Get("Origin"); {
 		case !g.mayRead(origin, r):
-			http.Error(w, "pages of other servers may not read this one", http.StatusForbidden)
+			http.Error(w, "cross-origin requests from this origin are not allowed", http.StatusForbidden)
 			return
 		case origin != "":
 			w.Header().Set("Access-Control-Allow-Origin", origin)
@@ -37,7 +36,7 @@ func (g *guard) protect(h http.Handler) http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 		case !g.tokens.shown(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "this needs the header 'Authorization: Bearer TOKEN'; 'dlnode secret --http-token' prints the token", http.StatusUnauthorized)
+			http.Error(w, "authentication required: send the header 'Authorization: Bearer TOKEN'; 'dlnode secret --http-token' prints the token", http.StatusUnauthorized)
 		default:
 			g.pass(r)
 			h.ServeHTTP(w, r)
@@ -45,7 +44,7 @@ func (g *guard) protect(h http.Handler) http.Handler {
 	})
 }
 
-// pass tells the gate that the caller belongs to those who may read, if a token has shown it.
+// pass marks the connection as authenticated if the request has a valid token.
 func (g *guard) pass(r *http.Request) {
 	if c, ok := r.Context().Value(connKey{}).(*strangers.Conn); ok && len(g.tokens) > 0 {
 		c.Pass()
@@ -67,7 +66,7 @@ func (g *guard) mayRead(origin string, r *http.Request) bool {
 	if !isLoopback(at.Hostname()) {
 		return false
 	}
-	for _, host := range []string{"127.0.0.1", "::1"} { // the node says one of them, and a person may have opened the other
+	for _, host := range []string{"127.0.0.1", "::1"} { // the node reports one of them, and the user may have opened the other
 		if g.source.Knows(at.Scheme + "://" + net.JoinHostPort(host, at.Port())) {
 			return true
 		}
@@ -75,8 +74,7 @@ func (g *guard) mayRead(origin string, r *http.Request) bool {
 	return false
 }
 
-// checkHost refuses callers that have reached this server by a name that isn't its own, as a browser does if the owner of another name
-// makes it lead here.
+// checkHost rejects requests whose Host is not a name of this server, which prevents DNS rebinding.
 func (g *guard) checkHost(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := r.Host
@@ -85,7 +83,7 @@ func (g *guard) checkHost(h http.Handler) http.Handler {
 		}
 		host = strings.Trim(host, "[]")
 		if !isLoopback(host) && !isLocal(host, r) && !strings.EqualFold(host, g.name) {
-			http.Error(w, "this server has another name: use its IP address, or start it with --advertise-http", http.StatusMisdirectedRequest)
+			http.Error(w, "unknown host name: use the server's IP address, or start it with --advertise-http", http.StatusMisdirectedRequest)
 			return
 		}
 		h.ServeHTTP(w, r)

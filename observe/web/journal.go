@@ -10,17 +10,17 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-// History is a run as its journals have it: *observe.History.
+// History is a run as recorded in its journals. *observe.History implements it.
 type History interface {
 	Poll() (observe.Run, error) // what has changed since the last call
-	Run() observe.Run           // everything
+	Run() observe.Run           // the whole run
 }
 
-// follower reads a History on a goroutine of its own, when somebody wants to know: that of a long run takes seconds at first.
+// historyReader reads a History on demand, on a separate goroutine: the first read of a long run takes seconds.
 type follower struct {
-	open   func() (History, error) // the error is fs.ErrNotExist as long as there is nothing
+	open   func() (History, error) // the error wraps fs.ErrNotExist while there is no journal
 	log    *slog.Logger
-	wanted chan struct{} // has an element if somebody waits
+	wanted chan struct{} // signals that a caller is waiting
 
 	// The goroutine alone uses these.
 	history History
@@ -28,14 +28,14 @@ type follower struct {
 
 	mu   sync.Mutex
 	run  observe.Run
-	read chan struct{} // closed when run is of a later time than now
+	read chan struct{} // closed when run is next updated
 }
 
 func newFollower(open func() (History, error), log *slog.Logger) *follower {
 	return &follower{open: open, log: log, wanted: make(chan struct{}, 1), read: make(chan struct{})}
 }
 
-// now returns the run as of now, or what was known before if ctx ends earlier.
+// now returns the current run, or the last known one if ctx ends first.
 func (f *follower) now(ctx context.Context) observe.Run {
 	f.mu.Lock()
 	read := f.read
@@ -53,7 +53,7 @@ func (f *follower) now(ctx context.Context) observe.Run {
 	return f.run
 }
 
-// follow reads when somebody waits, until ctx ends.
+// follow reads the history on demand until ctx ends.
 func (f *follower) follow(ctx context.Context) {
 	for {
 		select {
@@ -64,7 +64,7 @@ func (f *follower) follow(ctx context.Context) {
 		news, err := f.poll()
 		if err != nil && err.Error() != f.failed {
 			f.failed = err.Error()
-			f.log.Warn("the live page lacks curves: the journal can't be read", "error", err)
+			f.log.Warn("the live page has no curves: cannot read the journal", "error", err)
 		}
 		f.mu.Lock()
 		if news {

@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// gated is a listener that bounds the connections of those who have shown no token.
+// gated is a listener that limits the connections of unauthenticated clients.
 type gated struct {
 	net.Listener
 	gate *strangers.Gate

@@ -11,35 +11,35 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Node is the Source of a node that trains. It joins what the node says about itself now, what its journal says about the past, and what
-// other nodes say about themselves. Until it has a Status, there is no run.
+// Node is the Source of a training node. It combines the node's current status, the history in its journal, and the status of the other
+// nodes. It reports no run until it has received a Status.
 type Node struct {
 	cfg     NodeConfig
 	journal *follower
 	peers   *peers
 	status  atomic.Pointer[train.Status]
 	past    atomic.Pointer[past]
-	joined  chan struct{} // has an element if there may be a node to get the past from
-	read    chan struct{} // has an element if the page was read while the node is on standby
+	joined  chan struct{} // signals that there may be a node to backfill from
+	read    chan struct{} // signals that the page was read while the node is on standby
 
 	mu    sync.Mutex
 	about observe.Run // what doesn't change: Job, Layers, Settings
 }
 
-// NodeConfig says where a Node gets to know things.
+// NodeConfig configures the data sources of a Node.
 type NodeConfig struct {
-	Dir     string                                                                                                 // of the node
-	Open    func() (History, error)                                                                                // opens the journal of this node; the error is fs.ErrNotExist before there is one
-	Status  func(ctx context.Context, addr string) (*train.Status, error)                                          // asks the node whose gRPC server has an address
+	Dir     string                                                                                                 // run directory of the node
+	Open    func() (History, error)                                                                                // opens this node's journal; the error wraps fs.ErrNotExist while there is none
+	Status  func(ctx context.Context, addr string) (*train.Status, error)                                          // requests the status of the node with this gRPC address
 	Ask     func(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool)) // train.Past.Ask
-	Samples Samples                                                                                                // nil: none
+	Samples Samples                                                                                                // optional
 	Log     *slog.Logger
 }
 
-// Samples is what the model of each epoch has said about some samples: *samples.Recorder.
+// Samples holds the example predictions of each epoch. *samples.Recorder implements it.
 type Samples interface {
-	AddTo(*observe.Run)  // shows it
-	Inherit(observe.Run) // takes what another node shows
+	AddTo(*observe.Run)  // adds them to a run
+	Inherit(observe.Run) // merges those of another node
 }
 
 // NewNode returns the Source of a node.
@@ -47,20 +47,20 @@ func NewNode(cfg NodeConfig) *Node {
 	n := &Node{cfg: cfg, journal: newFollower(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1), read: make(chan struct{}, 1)}
 	p, err := loadPast(cfg.Dir)
 	if err != nil {
-		cfg.Log.Warn("the live page lacks the beginning of the run", "error", err)
+		cfg.Log.Warn("the live page is missing the start of the run", "error", err)
 	}
 	n.past.Store(p)
 	return n
 }
 
-// Describe says what is the same for the whole run: Job, Layers and Settings.
+// Describe sets the constant fields of the run: Job, Layers and Settings.
 func (n *Node) Describe(about observe.Run) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.about = about
 }
 
-// Report takes the newest Status of this node. It is train.Config.Status, and returns at once.
+// Report receives the latest Status of this node, and never blocks. Use it as train.Config.Status.
 func (n *Node) Report(s *train.Status) {
 	if last := n.status.Swap(s); last == nil || !sameNodes(last, s) {
 		n.peers.changed(s, time.Now())
@@ -71,10 +71,10 @@ func (n *Node) Report(s *train.Status) {
 	}
 }
 
-// Status returns the newest Status, nil if there is none yet. The caller must not change it.
+// Status returns the latest Status, or nil if there is none yet. The caller must not modify it.
 func (n *Node) Status() *train.Status { return n.status.Load() }
 
-// Run learns of other nodes until ctx ends: of each once when it appears, and more only while the page is read.
+// Run polls the other nodes until ctx is canceled: each once when it appears, and repeatedly only while the page is open.
 func (n *Node) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, f := range []func(context.Context){n.peers.run, n.journal.follow, n.backfill} {
@@ -115,7 +115,7 @@ func (n *Node) addSamples(r *observe.Run) {
 	}
 }
 
-// describe sets what a status says about the run. r has what the journal says.
+// describe updates r, which was read from the journal, with a status.
 func describe(r *observe.Run, s *train.Status) {
 	r.ID, r.Name, r.State, r.Waiting, r.Scalars, r.Classes = s.Trajectory, s.Job, s.State, s.Progress.Waiting, s.Scalars, s.ClassNames
 	r.Progress = progressOf(s, r.Progress)
@@ -142,7 +142,7 @@ func describe(r *observe.Run, s *train.Status) {
 	}
 }
 
-// allEpochs adds the epochs that the journal lacks: others have ended them, so their time is not known.
+// allEpochs adds the epochs that are missing from the journal. This node missed them, so their time is unknown.
 func allEpochs(known []observe.Epoch, s *train.Status) (all []observe.Epoch) {
 	of := map[int]observe.Epoch{}
 	for _, e := range known {
@@ -158,7 +158,7 @@ func allEpochs(known []observe.Epoch, s *train.Status) (all []observe.Epoch) {
 	return all
 }
 
-// progressOf returns how far a run is. past has the time that it took until now, if that is known.
+// progressOf returns the progress of a run. past provides the elapsed time, if it is not nil.
 func progressOf(s *train.Status, past *observe.Progress) *observe.Progress {
 	p := s.Progress
 	now := &observe.Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Rate: s.Rate, World: p.World, At: time.Since(s.Since).Seconds()}

@@ -91,7 +91,7 @@ func (n *Node) askForPast(ctx context.Context) (known bool) {
 	n.cfg.Ask(ctx, PastName, 0, func(node string, answer []byte) bool {
 		asked++
 		if err := n.take(ctx, answer); err != nil {
-			n.cfg.Log.Debug("a node doesn't tell the past of the run", "peer", node, "error", err)
+			n.cfg.Log.Debug("a peer sent an invalid history of the run", "peer", node, "error", err)
 		} else {
 			known = true
 		}
@@ -100,14 +100,14 @@ func (n *Node) askForPast(ctx context.Context) (known bool) {
 	return known
 }
 
-// take takes the past from the answer of another node.
+// take merges the answer of another node into the past.
 func (n *Node) take(ctx context.Context, answer []byte) error {
 	p := &past{}
 	if err := json.Unmarshal(answer, &p.Run); err != nil {
 		return err
 	}
 	if p.Run.Progress == nil {
-		return errors.New("it doesn't know the time")
+		return errors.New("it has no elapsed time")
 	}
 	own := n.journal.now(ctx)
 	if known := n.past.Load().with(own); hasBeginning(known.Steps) && !hasBeginning(p.Run.Steps) { // the others were started later
@@ -122,7 +122,7 @@ func (n *Node) take(ctx context.Context, answer []byte) error {
 	}
 	n.past.Store(p)
 	if err := p.save(n.cfg.Dir); err != nil {
-		n.cfg.Log.Warn("the live page will lack the beginning of the run if all nodes are stopped", "error", err)
+		n.cfg.Log.Warn("cannot save the copied history; the live page will lose the start of the run if all nodes are stopped", "error", err)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func loadPast(dir string) (*past, error) {
 	return p, nil
 }
 
-// Past returns what has happened in the run until now, for nodes that join later. It is a train.Teller for PastName.
+// Past returns the history of the run so far, for nodes that join later. It is the train.Teller for PastName.
 func (n *Node) Past(ctx context.Context, _ int64) ([]byte, error) {
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.addSamples(&r)
@@ -160,7 +160,7 @@ func (n *Node) Past(ctx context.Context, _ int64) ([]byte, error) {
 	})
 }
 
-// with returns the past with what this node's journal adds to it. Without a past, the journal has everything.
+// with returns the past extended by this node's journal. Without a past, the journal is complete.
 func (p *past) with(own observe.Run) observe.Run {
 	if p == nil || own.ID != "" && own.ID != p.Run.ID { // of another run in the same directory
 		return own
@@ -188,12 +188,12 @@ func (p *past) with(own observe.Run) observe.Run {
 	return r
 }
 
-// hasBeginning reports whether points begin with the first steps of a run. The first point has at most a thousandth of all steps.
+// hasBeginning reports whether the points include the start of the run. The first point covers at most a thousandth of all steps.
 func hasBeginning(s *observe.Steps) bool {
 	return s != nil && len(s.Step) > 0 && s.Step[0] <= max(1, s.Step[len(s.Step)-1]/1000)
 }
 
-// joinSteps returns the points of the past, and then the later ones of the own journal.
+// joinSteps returns the points of the past, followed by the later ones from this node's journal.
 func joinSteps(old, own *observe.Steps, shift float64) *observe.Steps {
 	if old == nil || own == nil || len(old.Step) == 0 {
 		return cmp.Or(own, old)

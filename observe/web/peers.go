@@ -12,22 +12,22 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// peers is what a node knows of the others beside what they all gossip: the addresses of their pages, and where their time goes. Each
-// one is asked when it appears, so that its page can read this one when it has died. While somebody watches, one node at a time is asked
-// again: that costs the same in a cluster of any size.
+// peers holds what gossip doesn't carry about the other nodes: the URLs of their pages, and their step times by phase. Each node is polled
+// when it appears, so that its page can fail over to this one. While the page is open, the nodes are polled one at a time, which costs the
+// same in a cluster of any size.
 type peers struct {
 	ask  func(ctx context.Context, addr string) (*train.Status, error)
-	news chan struct{} // has an element if there may be somebody to ask
+	news chan struct{} // signals that there may be a node to poll
 
 	mu      sync.Mutex
 	present []train.MemberStatus // the other nodes of the newest Status
 	said    map[uint64]peer      // by incarnation
 	lost    map[string]lostNode  // by name
 	seen    map[string]bool      // addresses of pages, also of nodes that have died
-	watched bool                 // since the last question
+	watched bool                 // the page was read since the last poll
 }
 
-// peer is what a node has said about itself.
+// peer is what a node has reported about itself.
 type peer struct {
 	page   string // "" if it has not answered yet, or has none
 	state  string
@@ -42,7 +42,7 @@ type lostNode struct {
 }
 
 const (
-	askEvery   = 2 * time.Second // the same node, at most
+	askEvery   = 2 * time.Second // minimum interval between two polls of one node
 	askTimeout = 2 * time.Second
 	lostFor    = 10 * time.Minute // after which a lost node is no longer shown
 )
@@ -60,7 +60,7 @@ func sameNodes(a, b *train.Status) bool {
 	return slices.EqualFunc(a.Members, b.Members, same) && slices.EqualFunc(a.Others, b.Others, same)
 }
 
-// changed learns which nodes there are.
+// changed updates the list of nodes.
 func (p *peers) changed(s *train.Status, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,7 +80,7 @@ func (p *peers) changed(s *train.Status, now time.Time) {
 	p.wake()
 }
 
-// refresh says that somebody watches.
+// refresh records that the page is being read.
 func (p *peers) refresh() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,7 +88,7 @@ func (p *peers) refresh() {
 	p.wake()
 }
 
-// wake makes run look for somebody to ask.
+// wake makes run look for a node to poll.
 func (p *peers) wake() {
 	select {
 	case p.news <- struct{}{}:
@@ -116,8 +116,8 @@ func (p *peers) run(ctx context.Context) {
 	}
 }
 
-// next chooses whom to ask now: the one whose answer is the oldest, and without watchers only one that has not answered. unknown says that
-// there are such nodes.
+// next chooses the node with the oldest answer. Unless the page is being read, it chooses only among nodes that have never answered;
+// unknown reports whether there are any.
 func (p *peers) next(now time.Time) (m train.MemberStatus, found, unknown bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,7 +135,7 @@ func (p *peers) next(now time.Time) (m train.MemberStatus, found, unknown bool) 
 	return m, found, unknown
 }
 
-// question asks a node for its status.
+// poll requests the status of a node.
 func (p *peers) question(ctx context.Context, m train.MemberStatus) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -160,7 +160,7 @@ func (p *peers) knows(page string) bool {
 	return page != "" && p.seen[page]
 }
 
-// pages returns the addresses of the pages of all living nodes, that of this one first.
+// pages returns the URLs of the pages of all live nodes, starting with this one.
 func (p *peers) pages(s *train.Status) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

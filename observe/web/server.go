@@ -16,29 +16,29 @@ import (
 	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
-// Config says what a Server shows, and to whom.
+// Config configures a Server.
 type Config struct {
 	Address string // host:port to listen on
 	Page    []byte // HTML document that reads the stream
 	Source  Source
 
-	Live, Ready func() bool  // for /healthz and /readyz; nil: always
-	Metrics     http.Handler // for /metrics; nil: none
+	Live, Ready func() bool  // for /healthz and /readyz; nil means always true
+	Metrics     http.Handler // for /metrics; optional
 
-	// Secrets of the cluster, of which the first one is its own, and the others are accepted, too. Without one, only this machine may
-	// read, unless Insecure is set.
+	// Secrets holds the cluster secrets: the first is the current one, and the others are also accepted. Without a secret, only local
+	// clients may read, unless Insecure is set.
 	Secrets  [][]byte
 	Insecure bool
 
-	// Certificate returns the certificate for callers from other machines. nil: it is made from the secret.
+	// Certificate returns the certificate for remote clients. If it is nil, a certificate is derived from the secret.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 
 	Name string // host name under which other machines reach this one; "" if they use its IP address
 	Log  *slog.Logger
 }
 
-// ErrNoSecret says that other machines could read a page without a token.
-var ErrNoSecret = errors.New("anybody who reaches this address could read the run")
+// ErrNoSecret means that remote clients could read the page without a token.
+var ErrNoSecret = errors.New("anyone who can reach this address could read the run")
 
 // Server serves a page until Close.
 type Server struct {
@@ -53,15 +53,15 @@ type Server struct {
 	work   sync.WaitGroup
 }
 
-// Limits of a caller.
+// Limits per client.
 const (
-	headerTimeout = 5 * time.Second // for the handshake of TLS and for the header of a request
+	headerTimeout = 5 * time.Second // for the TLS handshake and the request header
 	idleTimeout   = 30 * time.Second
-	writeTimeout  = 10 * time.Second // for a line; who takes longer is gone, or too slow
+	writeTimeout  = 10 * time.Second // for one line; a slower client is dropped
 	maxHeader     = 8 << 10          // bytes
 )
 
-// Serve starts to serve a page.
+// Serve starts serving a page in the background.
 func Serve(cfg Config) (*Server, error) {
 	l, err := net.Listen("tcp", cfg.Address)
 	if err != nil {
@@ -87,7 +87,7 @@ func serveOn(l net.Listener, cfg Config) (_ *Server, err error) {
 	return s, nil
 }
 
-// protect makes callers use TLS and a token.
+// protect requires TLS and a token.
 func (s *Server) protect(l net.Listener) (net.Listener, error) {
 	switch {
 	case len(s.cfg.Secrets) > 0:
@@ -100,7 +100,7 @@ func (s *Server) protect(l net.Listener) (net.Listener, error) {
 	if get == nil {
 		a, err := newAuthority(s.cfg.Secrets[0])
 		if err != nil {
-			return l, fmt.Errorf("making a certificate: %w", err)
+			return l, fmt.Errorf("creating a certificate: %w", err)
 		}
 		get = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) { return a.issue(s.nameFor(h), time.Now()) }
 	}
@@ -108,7 +108,8 @@ func (s *Server) protect(l net.Listener) (net.Listener, error) {
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: get}), nil
 }
 
-// nameFor returns the name or address of this server that a caller knows. Others never get into a certificate, as browsers may trust it.
+// nameFor returns the name or address under which a client knows this server. No other name is put into a certificate, since browsers may
+// trust it.
 func (s *Server) nameFor(h *tls.ClientHelloInfo) string {
 	if h.ServerName != "" && (h.ServerName == s.cfg.Name || isLoopback(h.ServerName)) {
 		return h.ServerName
@@ -120,7 +121,7 @@ func (s *Server) nameFor(h *tls.ClientHelloInfo) string {
 	return at.Addr().Unmap().WithZone("").String()
 }
 
-// start begins to answer.
+// start starts serving.
 func (s *Server) start(l net.Listener) {
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
@@ -139,11 +140,10 @@ func (s *Server) start(l net.Listener) {
 // Addr returns the address that the server listens on, host:port.
 func (s *Server) Addr() string { return s.addr }
 
-// URL returns the address of the page without a path: at the address at which others reach it, or else at that of the server, whose host may
-// stand for all addresses of this machine.
+// URL returns the base URL of the page, with the advertised address or else the listen address, whose host can be a wildcard.
 func (s *Server) URL(advertised string) string { return s.scheme + "://" + cmp.Or(advertised, s.addr) }
 
-// Token returns what callers from other machines need, "" if there are none.
+// Token returns the bearer token for remote clients, or "" if none is needed.
 func (s *Server) Token() string {
 	if len(s.guard.tokens) == 0 {
 		return ""
@@ -151,8 +151,8 @@ func (s *Server) Token() string {
 	return s.guard.tokens[0]
 }
 
-// Close sends the readers the last changes, and returns when nothing of the server is left. Readers that don't take them are dropped after
-// a second.
+// Close sends the last changes to the readers, and returns when the server has shut down. It drops readers that don't receive them within a
+// second.
 func (s *Server) Close() error {
 	s.stop()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -180,8 +180,8 @@ func (s *Server) routes() http.Handler {
 	return onlyGet(withHeaders(all))
 }
 
-// stream sends lines until the caller or the server ends. A chunked body that ends without its last chunk, as that of a killed process, is
-// an error to a browser. This one has no length and ends with the connection.
+// stream sends lines until the client disconnects or the server stops. Browsers treat a chunked body without its last chunk, as from a
+// killed process, as an error, so this body has no length and ends with the connection.
 func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("Transfer-Encoding", "identity")
@@ -193,7 +193,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 	for {
 		b, err := lines.next(r.Context())
 		if err != nil {
-			return // the end of the run, or of the caller
+			return // the run has ended, or the client has disconnected
 		}
 		err = out.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if err == nil {
@@ -205,18 +205,18 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// health answers whether the node is well.
+// health serves a health check.
 func health(well func() bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if well != nil && !well() {
 			http.Error(w, "no", http.StatusServiceUnavailable)
 			return
 		}
-		_, _ = w.Write([]byte("ok\n")) // an error means that the caller has gone
+		_, _ = w.Write([]byte("ok\n")) // an error means that the client has disconnected
 	})
 }
 
-// onlyGet refuses what isn't a question.
+// onlyGet rejects methods other than GET, HEAD and OPTIONS.
 func onlyGet(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.Method {
@@ -224,12 +224,12 @@ func onlyGet(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r)
 		default:
 			w.Header().Set("Allow", "GET, HEAD, OPTIONS")
-			http.Error(w, "a page changes nothing", http.StatusMethodNotAllowed)
+			http.Error(w, "method not allowed: the page is read-only", http.StatusMethodNotAllowed)
 		}
 	})
 }
 
-// withHeaders adds what keeps other pages from using an answer.
+// withHeaders adds the security headers that keep other sites from using a response.
 func withHeaders(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{

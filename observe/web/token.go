@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Token returns what a caller from another machine shows to read the pages of a cluster. It follows from the cluster's secret, but not
-// the secret from it, so that it may be given to those who watch and don't take part.
+// Token returns the bearer token with which remote clients read the pages of a cluster. It is derived from the cluster secret but doesn't
+// reveal it, so it can be given to users who only monitor the run.
 func Token(secret []byte) string {
 	return base64.RawURLEncoding.EncodeToString(derive(secret, "dlnode: token of the live page, 1"))
 }
 
-// derive returns 32 bytes that follow from a secret, for one purpose.
+// derive derives 32 bytes for one purpose from a secret.
 func derive(secret []byte, purpose string) []byte {
 	b, err := hkdf.Key(sha256.New, secret, nil, purpose, 32)
 	if err != nil {
@@ -24,7 +24,7 @@ func derive(secret []byte, purpose string) []byte {
 	return b
 }
 
-// tokens are those that are accepted. Without any, a caller needs none.
+// tokens are the accepted tokens. If there are none, no token is required.
 type tokens []string
 
 func tokensOf(secrets [][]byte) (all tokens) {

@@ -10,11 +10,11 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 )
 
-// addresses has the gossip address of each node. They are chosen before the start, so that all nodes
-// can start at the same time and join each other. A node keeps its address when it is started again.
+// addresses holds the gossip address of each node. They are chosen in advance, so that all nodes can start at the same time and join each
+// other. A node keeps its address across restarts.
 //
-// A free port is found by binding and releasing it. It is one that systems don't give to outgoing connections,
-// as those could take it before the node does: the node would end, and get another port at its next start.
+// A free port is found by binding and releasing it. It lies outside the ephemeral range, since an outgoing connection could otherwise take
+// it first; the node would then exit, and get another port at its next start.
 type addresses struct {
 	of   map[string]string
 	any  string                            // an address with port 0, for any free port
@@ -29,7 +29,7 @@ func newAddresses(host string) *addresses {
 	return &addresses{of: map[string]string{}, any: net.JoinHostPort(host, "0"), free: freePort}
 }
 
-// newPages returns addresses for live pages, host:port. If the port is not 0, the nodes get the free ones from there on.
+// newPages returns addresses for live pages, host:port. If the port is not 0, the nodes get the next free ports starting there.
 func newPages(first string) *addresses {
 	a := &addresses{of: map[string]string{}, any: first, free: freePagePort}
 	host, text, _ := net.SplitHostPort(first) // the node reports an error
@@ -78,7 +78,7 @@ func (a *addresses) start(id string) (bind string, join []string) {
 	return a.of[id], join
 }
 
-// Ports from firstPort on, up to lastPort, lie below those that Linux, Windows and macOS choose for connections.
+// Ports from firstPort to lastPort lie below the ephemeral ranges of Linux, Windows and macOS.
 const firstPort, lastPort = 20000, 29999
 
 // freePort returns an address that is free for TCP and UDP, as gossip uses both. Port 0 stands for any even port.

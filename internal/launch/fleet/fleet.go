@@ -1,5 +1,4 @@
-// Package fleet trains a job with several nodes that are processes of this machine, and merges their
-// output.
+// Package fleet trains a job with several nodes as local processes, and merges their output.
 //
 //	node processes ── lines ──┐                ┌─► Output ─► display
 //	supervisor ────── events ─┼─► mail ─► loop ┼─► nodes.json
@@ -44,26 +43,26 @@ type Config struct {
 	ArgsOf  func(id string) []string // more flags for one node
 	Policy  supervise.Policy
 	Display Display
-	// Host is the IP address that the nodes use; empty: loopback. On another one, nodes of other machines can join them by the addresses in
-	// Join and by Label, which both have defaults.
+	// Host is the IP address of the nodes; "" means loopback. On another address, nodes of other machines can join them with the addresses
+	// in Join and with Label, which both have defaults.
 	Host  string
 	Label string
 	Join  []string
-	// HTTP is where the nodes serve their live pages, host:port. The first one gets this port and the others the next free ones; 0 stands
-	// for any. A node that is started again keeps its port. Empty: there are no pages.
+	// HTTP is the host:port of the nodes' live pages. The first node gets this port and the others the next free ones; 0 means any. A node
+	// keeps its port across restarts. "" disables the pages.
 	HTTP string
-	// Machine is the name of this machine, if nodes of others join. Then the cluster knows node-1 as node-1@Machine.
+	// Machine is the name of this machine, if nodes of other machines join. node-1 is then named node-1@Machine in the cluster.
 	Machine string
 	// Ready is called when a node listens. It must not block.
 	Ready func(train.Ready)
-	// Attended says that the caller handles Ctrl-C, and ends ctx.
+	// Attended means that the caller handles Ctrl-C by canceling ctx.
 	Attended bool
 	// Watch is called with each progress that is shown. It may call the methods of Fleet, but must
 	// not block.
 	Watch func(*Fleet, train.Progress)
 }
 
-// Display shows what the nodes report. One is *ui.Display.
+// Display shows what the nodes report. *ui.Display implements it.
 type Display interface {
 	Progress(ui.Progress)
 	EndEpoch(ui.Epoch)
@@ -75,9 +74,9 @@ type Outcome struct {
 	Finished bool         // false if the nodes left before the end of the job
 	Result   train.Result // of all finished nodes; without one, that of the node with the newest state
 	Took     time.Duration
-	Nodes    map[string]*train.Result // that the last process of each node reported, if it did
-	// Unconfirmed says how the finished nodes ended if none of them exited with status 0. A node reports its result before its
-	// last checkpoint is in a bucket; only its exit status confirms that.
+	Nodes    map[string]*train.Result // as reported by the last process of each node, if any
+	// Unconfirmed describes how the finished nodes exited if none did so with status 0. A node reports its result before its last
+	// checkpoint is uploaded; only its exit status confirms the upload.
 	Unconfirmed error
 }
 
@@ -88,7 +87,7 @@ type Fleet struct {
 	initial []string // ids of the nodes that are started first
 	out     *Output
 	roster  Roster
-	settled time.Time // when the first node finished, or failed as all of them do; zero before
+	settled time.Time // when the first node finished, or failed with a fatal error; zero before
 	sup     *supervise.Supervisor
 
 	mu    sync.Mutex // protects addrs and pages
@@ -100,9 +99,8 @@ type Fleet struct {
 	gone  chan struct{} // closed when the loop has ended
 }
 
-// Run starts a fleet and returns when all nodes have ended. Ctrl-C or the end of ctx makes the nodes
-// save their state and leave; the same call resumes the run. The error is a *Failure if no node
-// finished or left in order, or if the results of the nodes differ.
+// Run starts a fleet and returns when all nodes have exited. Ctrl-C or canceling ctx makes the nodes save their state and leave; the same
+// call resumes the run. The error is a *Failure if no node finished or left gracefully, or if the results of the nodes differ.
 func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	begun := time.Now()
 	f, err := start(cfg)
@@ -172,7 +170,7 @@ func (f *Fleet) Add(id, why string) error {
 	return f.sup.Add(id)
 }
 
-// Leave asks a node to leave. It is not started again.
+// Leave asks a node to leave. It is not restarted.
 func (f *Fleet) Leave(id string) error { return f.sup.Leave(id) }
 
 // --- callbacks of the supervisor ---
@@ -211,7 +209,7 @@ func (c Config) cpus(node int) []int {
 	return supervise.CPUs(node, c.Nodes, c.Threads)
 }
 
-// expectFor is how long a node waits for the others before it begins without them. Their addresses are right, so a node that
+// expectFor is how long a node waits for the others before it starts without them. Their addresses are known to be correct, so a node that
 // doesn't answer is dead.
 const expectFor = 10 * time.Second
 
@@ -315,11 +313,11 @@ func (f *Fleet) loop() {
 	}
 }
 
-// finishWithin is how long after the first node the others may finish, or fail. All members of a view do so
-// together; a node that was not in it would train the rest of the job alone.
+// finishWithin is how long after the first node the others may finish or fail. All members of a view do so together; a node outside it
+// would train the rest of the job alone.
 const finishWithin = 3 * time.Second
 
-// stopLate asks the nodes to leave that have not ended in time.
+// stopLate asks the nodes that have not exited in time to leave.
 func (f *Fleet) stopLate(now time.Time) {
 	if f.settled.IsZero() || now.Sub(f.settled) < finishWithin {
 		return
@@ -366,7 +364,7 @@ func (f *Fleet) show() {
 	}
 }
 
-// saveRoster writes nodes.json, by which 'dlnode status' finds the nodes. Training goes on without it.
+// saveRoster writes nodes.json, which 'dlnode status' uses to find the nodes. Training continues if that fails.
 func (f *Fleet) saveRoster() {
 	if err := f.roster.write(f.cfg.Dir); err != nil {
 		f.out.Print("%s: %v", rosterName, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Failure is the error of a fleet that neither finished its job nor left in order.
+// Failure is the error of a fleet that neither finished its job nor left gracefully.
 type Failure struct {
 	Status int // common exit status of all nodes, or 1 if they differ
 	Text   string
@@ -61,7 +61,7 @@ func unconfirmed(reports []supervise.Report, results map[string]*train.Result) e
 		text := endReason(n, r)
 		reasons[text] = append(reasons[text], n.ID)
 	}
-	return errors.New("no finished node exited in order:" + nodesByText(reasons))
+	return errors.New("no finished node exited cleanly:" + nodesByText(reasons))
 }
 
 // nodesByText writes a line for each text with the nodes that have it, most nodes first.
@@ -78,7 +78,7 @@ func nodesByText(nodes map[string][]string) string {
 // fatal is the exit status of a node if the run fails on all nodes.
 const fatal = 5
 
-// failure returns why no node finished, or nil if a node left in order: it has saved the state.
+// failure returns why no node finished, or nil if a node left gracefully and so saved the state.
 func failure(reports []supervise.Report, result func(id string) *train.Result) error {
 	reasons, statuses := map[string][]string{}, map[int]bool{}
 	if i := slices.IndexFunc(reports, func(n supervise.Report) bool { return n.Last.Status == fatal }); i >= 0 {
@@ -128,7 +128,7 @@ func endReason(n supervise.Report, r *train.Result) string {
 	return n.Last.String()
 }
 
-// lastWords returns what the log says about an end, "" after a signal: the process couldn't say anything.
+// lastWords returns the log's message about an exit, or "" if a signal killed the process.
 func lastWords(e supervise.Exit, log string) (string, error) {
 	if e.Signal != "" {
 		return "", nil
@@ -154,5 +154,5 @@ func endOf(log string) string {
 	return lines[len(lines)-1]
 }
 
-// maxLines is the most lines of a log that are shown. An error may list its reasons on several lines.
+// maxLines is the maximum number of log lines shown. An error can list its reasons on several lines.
 const maxLines = 12

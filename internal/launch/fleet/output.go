@@ -37,11 +37,11 @@ type Output struct {
 	opened   map[uint64]bool // generations whose first line was shown
 	held     *train.Event    // a vague opening that is held back
 	heldAt   time.Time
-	leaving  bool // it was shown that the nodes leave
+	leaving  bool // the shutdown message was shown
 	out      []Shown
 }
 
-// Shown is a line of text, a progress or the end of an epoch.
+// Shown is one item of output: a line of text, a progress report or the end of an epoch.
 type Shown struct {
 	Text     string
 	Progress *train.Progress
@@ -152,10 +152,10 @@ func (o *Output) event(now time.Time, id string, e train.Event) {
 		return
 	}
 	o.seen[key] = true
-	if e.EventKind() == report.EventPace { // the shares may change again and again, which is not shown
+	if e.EventKind() == report.EventPace { // shown once, although the shares can keep changing
 		why := "faster nodes get more"
 		if idle.MatchString(e.Text) {
-			why = "a step ends sooner without the nodes that have 0, as on a machine with fewer free CPUs than nodes"
+			why = "steps are faster without the nodes that get 0, as on a machine with fewer free CPUs than nodes"
 		}
 		e.Text += " (for now: " + why + "; the result is the same)"
 	}
@@ -240,8 +240,7 @@ func (o *Output) Process(now time.Time, e supervise.Event) {
 	}
 }
 
-// forget forgets the events of the past if no node is left: those that are started again count their
-// generations from 1.
+// forget discards the past events if no node is left, since restarted nodes count their generations from 1.
 func (o *Output) forget() {
 	for _, n := range o.nodes {
 		if n.alive {

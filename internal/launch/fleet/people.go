@@ -5,7 +5,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// ProgressForPeople converts a node's progress for a display.
+// DisplayProgress converts a node's progress for a display.
 func ProgressForPeople(p *train.Progress) ui.Progress {
 	note := ""
 	if p.Waiting != "" {
@@ -17,7 +17,7 @@ func ProgressForPeople(p *train.Progress) ui.Progress {
 	}
 }
 
-// EpochForPeople converts the end of an epoch for a display.
+// DisplayEpoch converts the end of an epoch for a display.
 func EpochForPeople(e *train.EpochEnd) ui.Epoch {
 	return ui.Epoch{Epoch: e.Epoch, Epochs: e.Epochs, Step: e.Step, Steps: e.Steps, Values: valuesForPeople(e.Values)}
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Summary is what happened in a run and what it cost.
+// Summary describes what happened in a run, and what its failures cost.
 type Summary struct {
 	Fingerprint string
 	Begin, End  time.Time     // of the first and the last record
 	Events      []Event       // by time
 	Changes     []Change      // by time
 	Interval    time.Duration // median time between two state changes
-	Updates     int           // different ones; likewise the next two
+	Updates     int           // number of distinct ones; likewise the next two
 	Checkpoints int
 	Shares      int    // how often the nodes' shares of a step changed
 	LastShares  string // the last ones, "" if they never changed
@@ -36,7 +36,7 @@ type Event struct {
 	Text string
 }
 
-// Change is a change of the nodes that train together. It lies between two state changes.
+// Change is a membership change. It lies between two state changes.
 type Change struct {
 	At         time.Time // of the state change before
 	What       string
@@ -44,17 +44,17 @@ type Change struct {
 	Noticed    time.Duration // from At until the other nodes noticed the loss; 0 if no node was lost
 	Pause      time.Duration // from At until the next state change
 	Idle       time.Duration // part of Pause in which no node ran, or fewer than min_nodes
-	Recomputed int           // state changes that had to be computed again
+	Recomputed int           // state changes that had to be recomputed
 }
 
 // Retries counts the repeated attempts of all state changes, by reason.
 type Retries struct{ Exponents, Nonfinite, Doubted int }
 
-// Node is what a node did.
+// Node summarizes the work of one node.
 type Node struct {
 	Name         string
-	Starts       int // processes that began to train
-	Deaths       int // processes that did not end in order
+	Starts       int // processes that started training
+	Deaths       int // processes that did not exit cleanly
 	Updates      int
 	Microbatches int
 	InSteps      time.Duration // time of its steps
@@ -82,8 +82,8 @@ type process struct {
 	node        string
 	first, last time.Time // of its records
 	step        uint64    // the last one
-	started     bool      // began to train; false if it was refused or could not start
-	ended       bool      // in order
+	started     bool      // started training; false if it was rejected or failed to start
+	ended       bool      // cleanly
 }
 
 // processesOf lists the processes that have written to the journals, by the time of their first
@@ -114,16 +114,15 @@ func (p *process) died(end time.Time) bool { return !p.ended && end.Sub(p.last) 
 // howItEnded describes the end of a process that has no end record.
 func (p *process) howItEnded() string {
 	if !p.started {
-		return p.node + " did not begin to train: see its log"
+		return p.node + " did not start training: see its log"
 	}
 	return fmt.Sprintf("last record of %s, after step %d: the process died", p.node, p.step)
 }
 
-// session is a time in which at least one node was training. Each session counts its generations
-// from 1.
+// session is an interval in which at least one node was training. Each session counts its generations from 1.
 type session struct {
 	begin   time.Time
-	resumes bool // the last process before it had ended in order
+	resumes bool // the last process before it exited cleanly
 }
 
 func sessionsOf(processes []*process) (all []session) {
@@ -157,7 +156,7 @@ type generation struct {
 	number  uint64
 }
 
-// openingsOf returns, for each generation, the event that says best why it began.
+// openingsOf returns, for each generation, the event that best explains why it started.
 func openingsOf(l *Log, sessions []session) map[generation]Record {
 	why := map[generation]Record{}
 	for _, r := range l.Records {
@@ -192,7 +191,7 @@ func keyOf(r Record, g generation) eventKey {
 	if r.EventKind() == report.EventCheckpoint {
 		k.generation.number = 0
 	}
-	if r.EventKind() == report.EventStandby && r.Generation > 0 { // the members hear of it in different steps
+	if r.EventKind() == report.EventStandby && r.Generation > 0 { // the members learn of it in different steps
 		k.step = 0
 	}
 	return k
@@ -339,7 +338,7 @@ func (s *Summary) findChanges(l *Log, sessions []session) {
 	done := map[uint64]generation{} // the last one that made a state version
 	var intervals []time.Duration
 	var last Record
-	var idle time.Time // since when no node runs, or too few do; zero if they train
+	var idle time.Time // since when too few nodes have been running; zero while they train
 	for _, r := range l.Records {
 		if idle.IsZero() && r.EventKind() == report.EventWaiting && strings.Contains(r.Text, "min_nodes") {
 			idle = r.Time
@@ -398,8 +397,8 @@ func (c *Change) describe(why Record, g generation) {
 	}
 }
 
-// Cost returns the number of failures, by how much they delayed the run beyond the usual time
-// between state changes, and how many state changes were computed again. Pauses are not in it.
+// Cost returns the number of failures, the delay that they caused beyond the usual time between state changes, and the number of recomputed
+// state changes. It excludes pauses.
 func (s *Summary) Cost() (failures int, delay time.Duration, recomputed int) {
 	for _, c := range s.Changes {
 		if recomputed += c.Recomputed; c.Failure {
@@ -410,7 +409,7 @@ func (s *Summary) Cost() (failures int, delay time.Duration, recomputed int) {
 	return failures, delay, recomputed
 }
 
-// Pauses returns how often, and for how long, the run waited for people to start nodes.
+// Pauses returns how often, and for how long, the run waited for nodes to be started.
 func (s *Summary) Pauses() (n int, total time.Duration) {
 	for _, c := range s.Changes {
 		if c.Idle > 0 {
@@ -440,9 +439,9 @@ func (s *Summary) writeChanges(w io.Writer) {
 	if len(s.Changes) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "\nchanges of the nodes that train together")
+	fmt.Fprintln(w, "\nmembership changes")
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "AT\tCHANGE\tNOTICED AFTER\tNEXT STEP AFTER\tCOMPUTED AGAIN")
+	fmt.Fprintln(t, "AT\tCHANGE\tNOTICED AFTER\tNEXT STEP AFTER\tRECOMPUTED")
 	for _, c := range s.Changes {
 		noticed, again := "-", "-"
 		if c.Noticed > 0 {
@@ -453,7 +452,7 @@ func (s *Summary) writeChanges(w io.Writer) {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.clock(c.At), c.What, noticed, seconds(c.Pause), again)
 	}
-	t.Flush() // an error of w comes again at the last Flush
+	t.Flush() // the last Flush reports any error of w
 }
 
 func (s *Summary) writeTotals(w io.Writer) {
@@ -468,16 +467,16 @@ func (s *Summary) writeTotals(w io.Writer) {
 		fmt.Fprintf(w, "\nfailures     %d, which delayed the run by %s (%.1f %% of its time)\n", failures, seconds(delay), share)
 	}
 	if n, total := s.Pauses(); n > 0 {
-		fmt.Fprintf(w, "pauses       %d, %s in all, in which no node ran or fewer than min_nodes\n", n, seconds(total))
+		fmt.Fprintf(w, "pauses       %d, %s in total, with no nodes or fewer than min_nodes running\n", n, seconds(total))
 	}
 	grouped := ""
 	if s.Rounds {
 		grouped = " in rounds"
 	}
-	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s computed again after failures\n", s.Updates, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
+	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s recomputed after failures\n", s.Updates, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
 	fmt.Fprintf(w, "retries      %d with larger exponents, %d for results that were not finite, %d for sums that did not match\n", s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
 	if s.Shares > 0 {
-		fmt.Fprintf(w, "shares       changed %s, at last to %s\n", ui.Plural(s.Shares, "time"), strings.TrimPrefix(s.LastShares, "microbatches by speed: "))
+		fmt.Fprintf(w, "shares       changed %s, most recently to %s\n", ui.Plural(s.Shares, "time"), strings.TrimPrefix(s.LastShares, "microbatches by speed: "))
 	}
 	fmt.Fprintf(w, "checkpoints  %d\n\n", s.Checkpoints)
 }
@@ -495,13 +494,13 @@ func (s *Summary) writeNodes(w io.Writer) error {
 	return t.Flush()
 }
 
-// clock writes a time since the begin of the run: "0:01:05.250".
+// clock formats a time since the start of the run: "0:01:05.250".
 func (s *Summary) clock(at time.Time) string {
 	d := at.Sub(s.Begin).Truncate(time.Millisecond)
 	return fmt.Sprintf("%d:%02d:%06.3f", int(d.Hours()), int(d.Minutes())%60, (d % time.Minute).Seconds())
 }
 
-// seconds writes a duration with three significant digits.
+// seconds formats a duration with three significant digits.
 func seconds(d time.Duration) string {
 	switch {
 	case d < time.Second:

@@ -142,8 +142,8 @@ func describe(by map[string][]string) string {
 	return strings.Join(parts, ", ")
 }
 
-// groups sorts the records of a state change by the group of nodes that made it. Several groups can
-// make the same one: in a divided network, or after a restart from an older checkpoint.
+// groups partitions the records of a state change by the group of nodes that computed it. Several groups can compute the same one: in a
+// network partition, or after a restart from an older checkpoint.
 func groups(records []Record) map[string][]Record {
 	by := map[string][]Record{}
 	for _, r := range records {
@@ -156,8 +156,7 @@ func groups(records []Record) map[string][]Record {
 	return by
 }
 
-// partsAddUp reports whether the nodes' parts add up to the recorded gradient, for each group whose
-// journals are all here.
+// partsAddUp reports whether the nodes' parts add up to the recorded gradient, for each group whose journals are all present.
 func partsAddUp(records []Record) bool {
 	for _, group := range groups(records) {
 		if len(group) != group[0].World || group[0].Gradient == "" {
@@ -178,7 +177,7 @@ func partsAddUp(records []Record) bool {
 	return true
 }
 
-// compareParts recomputes each node's part of a gradient and adds to d which parts are wrong.
+// compareParts recomputes each node's part of a gradient, and adds to d which parts are incorrect.
 func (p *Replay) compareParts(ctx context.Context, d *Difference, got train.Recomputed, records []Record) error {
 	all := groups(records)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -206,7 +205,7 @@ func (p *Replay) comparePart(ctx context.Context, d *Difference, got train.Recom
 	where := fmt.Sprintf("    %s, %s [%d, %d)", r.Node, units(got), r.Lo, r.Hi)
 	switch {
 	case r.Lo < 0 || r.Hi < r.Lo || r.Hi > got.Microbatches:
-		d.add("%s: wrong, the step has only %d", where, got.Microbatches)
+		d.add("%s: invalid, the step has only %d", where, got.Microbatches)
 		return nil
 	case r.Own == "":
 		d.add("%s: its journal has no sum of its part", where)
@@ -238,7 +237,7 @@ func (p *Replay) compareState(got train.Recomputed) *Difference {
 	}
 	by := nodesByValue(p.Log.steps[version+1], func(r Record) string { return r.Watch })
 	if watch := p.Run.Watch(); len(by) > 1 || len(by) == 1 && by[watch] == nil {
-		d.add("the state after %s differs, but its gradient does not: the update or the memory was wrong", title(got))
+		d.add("the state after %s differs, but its gradient does not: the update was incorrect, or memory was corrupted", title(got))
 		d.add("  state after   %s; recomputed %s", describe(by), watch)
 		return d
 	}

@@ -30,96 +30,94 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Config says how a node takes part in a run. Only Task determines the trained model.
+// Config configures one node of a cluster. Only Task affects the trained model.
 type Config struct {
 	Task      *step.Task // what to train; nil if FromPeers is set
-	FromPeers *FromPeers // makes the task from the data of other nodes
+	FromPeers *FromPeers // builds the task from data that other nodes serve
 
-	// Gossip has the node's name, its addresses and the nodes to join. If Incarnation is 0, Run chooses a random one.
+	// Gossip holds the node's name, its addresses and the nodes to join. If Incarnation is 0, Run chooses a random one.
 	Gossip        cluster.Config
-	GRPC          string // address on which the server listens; "" is the host of Gossip.Bind and any free port
-	AdvertiseGRPC string // host:port under which other nodes reach the server; "" is the address on which it listens
-	Zone          string // nodes of one zone are neighbours in the all-reduce
+	GRPC          string // listen address of the gRPC server; "" means a free port on the host of Gossip.Bind
+	AdvertiseGRPC string // host:port at which other nodes reach the server; "" means the listen address
+	Zone          string // rack or region; nodes in one zone are neighbours in the all-reduce
 
-	// TLS protects the calls between nodes. It serves both ends, which must check each other. nil: certificates are made from
-	// Gossip.Secret, if there is one. Processes of one user on one machine call each other without TLS.
+	// TLS secures the calls between nodes. It is used for both client and server, and must require mutual authentication. If it is nil,
+	// certificates are derived from Gossip.Secret, if that is set. Processes of the same user on one machine don't use TLS.
 	TLS *tls.Config
 
 	Dir         string // run directory of this node, for its journal; no other process may use it
 	Locked      bool   // the caller has locked Dir
-	Checkpoints string // directory for checkpoints; training resumes from the newest
-	Threads     int    // number of threads that compute; 0 is GOMAXPROCS
-	MinNodes    int    // with fewer nodes, training waits; 0 is the value of the job
+	Checkpoints string // checkpoint directory; training resumes from the latest checkpoint
+	Threads     int    // number of compute threads; 0 means GOMAXPROCS
+	MinNodes    int    // training pauses while there are fewer nodes; 0 means the job's min_nodes
 	Expect      int    // number of nodes to wait for before the first step of the run
 
-	// ExpectFor is how long to wait for Expect nodes, and for one of Gossip.Join to answer, before training begins without
-	// them. 0 is 10 s; but the first step of a run then waits for one of Gossip.Join without a limit, since their addresses
-	// may be wrong.
+	// ExpectFor is how long to wait for Expect nodes, and for an answer from Gossip.Join, before training starts without them. 0 means 10
+	// s, except that the first step of a run then waits indefinitely for Gossip.Join, since the addresses may be incorrect.
 	ExpectFor time.Duration
 
-	// Mirror copies the checkpoints elsewhere, and back to this node if there are newer ones. nil is none. The caller closes it
-	// after Run, which does not wait for the last copy.
+	// Mirror, if not nil, uploads checkpoints to remote storage, and downloads newer ones from there. The caller must close it after Run,
+	// which does not wait for the last upload.
 	Mirror *mirror.Mirror
 
-	// Stay keeps the node up when the run is finished, until the context of Run ends. It gives the final state to nodes that come
-	// later, and answers calls for its Status. Otherwise Run returns when the run is finished.
+	// Stay keeps the node up after the run is finished, until the context of Run is canceled. The node then serves the final state to late
+	// nodes, and answers status requests. Without Stay, Run returns when the run is finished.
 	Stay bool
 
-	// NoStandby makes all nodes train. Otherwise nodes that slow the others down go on standby: they leave the all-reduce, hold a
-	// recent state, and take over when they are needed. A node with NoStandby never goes on standby, and sends no other node there.
+	// NoStandby makes all nodes train. By default, stragglers go on standby: they leave the all-reduce, keep a recent state, and take over
+	// when needed. A node with NoStandby never goes on standby, and never puts another node on standby.
 	NoStandby bool
 
-	Flip *fault.Flip // fault to inject, for tests; nil is none
-	Even bool        // all nodes compute equally many microbatches, for measurements; must be the same on all nodes
+	Flip *fault.Flip // fault to inject, for tests; optional
+	Even bool        // split microbatches evenly regardless of speed, for benchmarks; must be the same on all nodes
 
-	Health *Health // learns how the node is; nil is none
+	Health *Health // receives the node's liveness and readiness; optional
 
-	// AllLosses makes the journal hold the loss of every step of the run. Those of the steps that this node did not take part in, as it
-	// joined late or was away, come from the journals of the other nodes.
+	// AllLosses makes the journal hold the loss of every step of the run. The losses of steps that this node missed, because it joined late
+	// or was offline, are copied from the journals of other nodes.
 	AllLosses bool
 
-	// Epoch gets each epoch of the run that has ended and, if the job validates, was evaluated: on every node and in order, with the
-	// parameters at that moment and the last gradient. Epochs that this process was not there for have their results only, such as
-	// those before a node joined or a run was resumed; so have some epochs that end while Epoch is still busy with others. After a
-	// rollback, an epoch can come again. Calls have a goroutine of their own: training waits for a copy of the parameters, not for
-	// Epoch, and Run returns after the last call. Gradient and copies take 12 bytes for each parameter, and 8 more while Epoch is busy
-	// with another epoch. A panic in Epoch is logged, and training continues. nil is none.
+	// Epoch, if not nil, is called after each epoch and its validation, on every node and in order, with the current parameters and the
+	// last gradient. Only the results are available for epochs that this process missed, such as those before it joined or resumed, and for
+	// some epochs that end while an earlier call is still running. After a rollback, an epoch can be reported again. Calls run on a
+	// separate goroutine: training waits only for a copy of the parameters, and Run returns after the last call. The gradient and the
+	// copies use 12 bytes per parameter, and 8 more while an earlier call is running. A panic in Epoch is logged, and training continues.
 	Epoch func(step.EpochState)
-	// WithoutGradient says that Epoch needs no gradients. Then it takes a third of that memory.
+	// WithoutGradient omits the gradients from the calls of Epoch, which reduces that memory to a third.
 	WithoutGradient bool
 
-	// HTTP is the address of the node's live page, such as http://127.0.0.1:7001, which the node only reports. A host that stands for all
-	// addresses of the machine is replaced by that of the gRPC server.
+	// HTTP is the URL of the node's live page, such as http://127.0.0.1:7001. The node only reports it, and doesn't serve the page. A
+	// wildcard host is replaced by the host of the gRPC server.
 	HTTP string
 
-	// Status gets each new Status, twenty times a second, on the goroutine that trains. It must return at once, and nobody may change
-	// the Status. nil is none.
+	// Status, if not nil, is called with the node's status twenty times a second, on the training goroutine. It must not block or modify
+	// the status.
 	Status func(*report.Status)
 
-	// Past lets the caller tell other nodes, and ask them, what has happened in the run. nil is a new one.
+	// Past lets the caller exchange the history of the run with other nodes. nil means a new Past.
 	Past *Past
 
-	Log  *slog.Logger // nil is no log
-	Line func(Line)   // gets each report, always from the same goroutine; it may block. nil is none
+	Log  *slog.Logger // nil disables logging
+	Line func(Line)   // if not nil, receives each report, always on the same goroutine; it may block
 
 	fs    checkpoint.FS // for tests; nil is the operating system's
 	brake brake.Wait    // for tests; nil is none
-	fork  *joinedFork   // that this node joins after it was started for another run; nil if it does not
+	fork  *joinedFork   // set if this node was started for another run and now joins a fork
 }
 
-// Brake lets a test slow down the node of a Config. It is no method, since programs would get that with train.Config.
+// Brake lets a test slow down a node. It is not a method, which train.Config would export.
 func Brake(cfg *Config, f brake.File) (err error) {
 	cfg.brake, err = f.For(cfg.Dir)
 	return err
 }
 
-// ConfigError says what is wrong with a Config.
+// ConfigError reports an invalid Config.
 type ConfigError struct{ Err error }
 
 func (e *ConfigError) Error() string { return e.Err.Error() }
 func (e *ConfigError) Unwrap() error { return e.Err }
 
-// withDefaults checks a Config and replaces zero values.
+// withDefaults validates a Config and fills in the defaults.
 func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Threads == 0 {
 		cfg.Threads = runtime.GOMAXPROCS(0)
@@ -137,17 +135,17 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.Gossip.Log = cfg.Log
 	cfg.HTTP = cfg.pageOutside()
 	if n := len(cfg.Gossip.Name); n == 0 || n > 64 || strings.ContainsAny(cfg.Gossip.Name, "#/ ") {
-		return cfg, &ConfigError{fmt.Errorf("node name %q: want 1 to 64 characters, without '#', '/' and spaces", cfg.Gossip.Name)}
+		return cfg, &ConfigError{fmt.Errorf("node name %q: must have 1 to 64 characters, and no '#', '/' or spaces", cfg.Gossip.Name)}
 	}
 	if a := cluster.Bracket(cfg.GRPC); a != "" {
 		cfg.GRPC = a
 		if _, _, err := net.SplitHostPort(a); err != nil {
-			return cfg, &ConfigError{fmt.Errorf("address of the gRPC server %q: want host:port", a)}
+			return cfg, &ConfigError{fmt.Errorf("invalid gRPC address %q: expected host:port", a)}
 		}
 	}
 	if a := cfg.AdvertiseGRPC; a != "" {
 		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
-			return cfg, &ConfigError{fmt.Errorf("advertised address of the gRPC server %q: want host:port", a)}
+			return cfg, &ConfigError{fmt.Errorf("invalid advertised gRPC address %q: expected host:port", a)}
 		}
 	}
 	if (cfg.Task == nil) == (cfg.FromPeers == nil) {
@@ -162,12 +160,11 @@ func (cfg Config) withDefaults() (Config, error) {
 	return cfg.protected()
 }
 
-// Run takes part in training until the run is finished, ctx ends (the node leaves after the current step), or this node can't
-// continue, which is the error. The other nodes continue without it.
+// Run trains until the run is finished, ctx is canceled (the node leaves after the current step), or this node fails, which is the error.
+// The other nodes continue without it.
 //
-// If the others expel the node because it computed wrongly, Run starts it again, with a new incarnation and the state of the
-// others. After view.MaxReturns returns it ends with a *replica.ExpelledError. Run also starts a node again that finds a fork of
-// its run: see adoptFork.
+// If the node is expelled for incorrect results, Run restarts it with a new incarnation and the state of the other nodes. After
+// view.MaxReturns restarts it fails with a *replica.ExpelledError. Run also restarts a node that finds a fork of its run: see adoptFork.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
 		return Result{}, err
@@ -214,7 +211,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 type agent struct {
 	cfg     Config
 	log     *slog.Logger
-	task    *step.Task // nil on a node without data until it has found them
+	task    *step.Task // nil on a node without data until it has found the dataset
 	self    view.Fact  // name, incarnation and address; the Host has the rest
 	started time.Time
 	returns int // number of earlier incarnations of this node, all expelled
@@ -234,7 +231,7 @@ type agent struct {
 	progressAt time.Time // of the last Progress line
 
 	gossip     *cluster.Gossip
-	ip         atomic.Pointer[netip.Addr] // under which others reach this machine; nil until that is known
+	ip         atomic.Pointer[netip.Addr] // at which other nodes reach this machine; nil until it is known
 	unanswered string                     // the addresses at which no other node answers; empty if this node doesn't wait for that
 	server     *server
 	client     *rpc.Client
@@ -248,7 +245,7 @@ type agent struct {
 
 	endReported   bool        // see reportEnd
 	faultInjected atomic.Bool // Config.Flip has flipped its bit
-	runData       [32]byte    // fingerprint of the data of the run that openPeerData has found; zero if it has not looked
+	runData       [32]byte    // data fingerprint of the run that openPeerData found; zero if it has not searched
 	lastPeers     []string    // gossip addresses of the other nodes at the end
 	fork          *joinedFork // that this node has to join; nil if there is none
 }
@@ -332,7 +329,7 @@ func (a *agent) tick(now time.Time) {
 	a.host.Tick()
 	a.reportEnd(now)
 	a.updateStatus(now)
-	if a.trained || a.host.Node().Ended() { // before, there may be no other node yet for Config.Epoch to ask
+	if a.trained || a.host.Node().Ended() { // before that, Config.Epoch may have no other node to ask
 		a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
 	}
 	if a.speed.due() {

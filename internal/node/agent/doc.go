@@ -26,9 +26,10 @@
 //	loop, until the Host exits (agent.go)
 //	leave gossip, end calls, group, server, gossip, compute threads, checkpoint writer, reports, journal (stop.go)
 //
-// The server listens before gossip announces its address. At the end, the node leaves gossip first, so the others don't have to
-// wait for a timeout. If the others expelled the node because it computed wrongly, Run starts it again with a new incarnation.
+// The server listens before gossip announces its address. On shutdown the node leaves gossip first, so the others don't have to wait for a
+// timeout. If the node was expelled for incorrect results, Run restarts it with a new incarnation.
 //
-// The other files: peerdata.go reads the data set from other nodes, saver.go writes checkpoints, reporter.go writes log and
-// journal, epochs.go calls Config.Epoch, status.go computes Status and Progress, report.go has their types, health.go answers health checks.
+// Other files: peerdata.go reads the dataset from other nodes, saver.go writes checkpoints, reporter.go writes log and journal, epochs.go
+// calls Config.Epoch, status.go computes the status and the progress, health.go answers health checks, and past.go and losses.go backfill
+// the history of a late node.
 package agent

@@ -8,15 +8,14 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// reportEnd reports once that the run is finished, if the node stays to give the final state to others. Otherwise the result of
-// Run says so.
+// reportEnd reports once that the run is finished, if the node stays up to serve the final state. Otherwise the result of Run reports it.
 func (a *agent) reportEnd(now time.Time) {
 	n := a.host.Node()
 	if a.endReported || a.host.Exit() != nil || !n.Ended() || n.Saving() || !a.cfg.Stay && !n.Views().OthersLack() {
 		return
 	}
 	a.endReported = true
-	until := "until the nodes that lack the final state have copied it"
+	until := "until all other nodes have copied the final state"
 	if a.cfg.Stay {
 		until = "until it is stopped"
 	}

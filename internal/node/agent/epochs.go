@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// epochWatcher calls Config.Epoch with each epoch, in the background. The loop owns it. nil does nothing.
+// epochWatcher calls Config.Epoch in the background. The loop owns it. The methods of a nil epochWatcher do nothing.
 type epochWatcher struct {
 	*background
 	task     *step.Task
@@ -37,7 +37,7 @@ func (a *agent) watchEpochs() func(step.EpochState) {
 	return func(e step.EpochState) { w.ended(e, a.host.Node().State().History) }
 }
 
-// catchUp passes on the results of the epochs that have not been. all lists those of the run so far.
+// catchUp passes on the results of all epochs that were not passed on yet. all lists the completed epochs of the run.
 func (w *epochWatcher) catchUp(all []report.Epoch) {
 	if w == nil {
 		return
@@ -66,18 +66,18 @@ func (w *epochWatcher) ended(e step.EpochState, all []report.Epoch) {
 	}
 }
 
-// call calls Config.Epoch. A panic there must not end the node: all nodes would have it at the same epoch, and again after each restart.
+// call calls Config.Epoch. A panic must not stop the node: it would recur on all nodes at the same epoch, and after each restart.
 func (w *epochWatcher) call(e step.EpochState) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			w.log.Error("Config.Epoch has panicked; training continues", "epoch", e.Epoch.Epoch, "reason", fmt.Sprint(reason), "stack", string(debug.Stack()))
+			w.log.Error("Config.Epoch panicked; training continues", "epoch", e.Epoch.Epoch, "reason", fmt.Sprint(reason), "stack", string(debug.Stack()))
 		}
 	}()
 	w.watch(e)
 }
 
-// settle waits until Config.Epoch has got all epochs so far, but not longer than most.
-func (w *epochWatcher) settle(most time.Duration) {
+// settle waits until Config.Epoch has received all epochs so far, or until the timeout.
+func (w *epochWatcher) settle(timeout time.Duration) {
 	if w == nil {
 		return
 	}
@@ -85,7 +85,7 @@ func (w *epochWatcher) settle(most time.Duration) {
 	w.queue.post(func() { close(done) })
 	select {
 	case <-done:
-	case <-time.After(most):
+	case <-time.After(timeout):
 	}
 }
 

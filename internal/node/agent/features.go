@@ -10,18 +10,18 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 )
 
-// featuresFile is the name under which the server sends the features that this node has computed. Offsets count them.
+// featuresFile is the name under which the server sends this node's cached features. Offsets count samples.
 const featuresFile = "features"
 
-// featuresEvery is how often a node asks the others for features that they have computed since.
+// featuresEvery is the interval at which a node asks the others for new cached features.
 const featuresEvery = 500 * time.Millisecond
 
-// takeFeatures copies what the frozen first layers of the model make of samples from the nodes that have computed it, until ctx
-// ends. Without an answer, this node computes it itself.
+// copyFeatures copies the cached features of the frozen backbone from other nodes until ctx ends. This node computes any that it doesn't
+// receive.
 func (a *agent) takeFeatures(ctx context.Context) {
 	tick := time.NewTicker(featuresEvery)
 	defer tick.Stop()
-	taken := map[view.Node]int64{} // how many a node has sent; -1 for one that computes wrongly
+	taken := map[view.Node]int64{} // how many each node has sent; -1 for a node that sent incorrect ones
 	for {
 		changed := a.peers.change()
 		for _, f := range a.peers.training() {
@@ -38,28 +38,28 @@ func (a *agent) takeFeatures(ctx context.Context) {
 	}
 }
 
-// featuresOf takes the features of a node from a number on, and returns the number of the next one.
+// featuresOf copies the features of a node starting at an offset, and returns the next offset.
 func (a *agent) featuresOf(ctx context.Context, f view.Fact, next int64) int64 {
 	for ctx.Err() == nil {
 		b, err := a.client.Part(ctx, f.Addr, rpc.PartRequest{Name: featuresFile, Offset: next, Length: rpc.MaxPart}, rpc.MaxPart, partSilence)
 		if err != nil {
-			a.log.Debug("a node sends no features", "peer", f.ID, "addr", f.Addr, "error", err)
+			a.log.Debug("copying cached features from a peer failed", "peer", f.ID, "addr", f.Addr, "error", err)
 			return next
 		}
 		n, err := a.task.Backbone.Import(ctx, b)
 		if errors.Is(err, backbone.ErrWrongFeatures) {
-			a.log.Warn("a node has sent wrong features of samples; this node computes them itself", "peer", f.ID, "addr", f.Addr, "error", err)
+			a.log.Warn("a peer sent incorrect cached features; computing them locally", "peer", f.ID, "addr", f.Addr, "error", err)
 			return -1
 		}
 		if err != nil {
-			a.log.Debug("features of a node can't be checked", "peer", f.ID, "error", err)
+			a.log.Debug("cannot verify the cached features of a peer", "peer", f.ID, "error", err)
 			return next
 		}
 		if n == 0 {
 			return next
 		}
 		next += int64(n)
-		a.log.Debug("a node has sent features of samples", "peer", f.ID, "samples", n)
+		a.log.Debug("copied cached features from a peer", "peer", f.ID, "samples", n)
 	}
 	return next
 }

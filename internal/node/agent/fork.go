@@ -16,10 +16,10 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// The starting state of a fork comes from a checkpoint that other machines may not have. A node that was started without it
-// gets the state from the node that it finds, and starts again as a node of the fork.
+// A fork starts from a checkpoint that other machines may not have. A node that was started without it copies the initial state from the
+// first node that it finds, and restarts as a node of the fork.
 
-// forkStart is the name under which the server sends the starting state. Names of data have a slash or an ending.
+// forkStart is the name under which the server sends the initial state. Names of data files contain a slash or an extension.
 const forkStart = "fork-start"
 
 // encodedStart returns the starting state of this node's run for another node.
@@ -38,7 +38,7 @@ type joinedFork struct {
 	run   [32]byte             // fingerprint of the run that this node was started for
 }
 
-// adoptFork gets the starting state of the fork that another node trains, if that is why this node has ended.
+// adoptFork copies the initial state of the fork that another node trains, if that is why this node stopped.
 func (a *agent) adoptFork(ended error) {
 	other := (*replica.StrangerError)(nil)
 	if !errors.As(ended, &other) || !other.Fork {
@@ -54,18 +54,18 @@ func (a *agent) adoptFork(ended error) {
 			return
 		}
 	}
-	a.log.Warn("the starting state of the fork could not be copied; give this node the same checkpoint with --fork", "from", other.Node, "error", err)
+	a.log.Warn("cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork", "from", other.Node, "error", err)
 }
 
-// event says where the starting state comes from. By Run, the journal of the node counts as that of one run.
+// event reports the source of the initial state. Its Run field links the two runs in the node's journal.
 func (f *joinedFork) event() report.Event {
 	return report.Event{
 		Time: time.Now(), Kind: string(report.EventFork), Node: f.node, Run: hex.EncodeToString(f.run[:]),
-		Text: f.node + " trains a fork of a checkpoint; this node takes part with the starting state from there",
+		Text: f.node + " trains a fork of a checkpoint; this node joins it with a copy of its initial state",
 	}
 }
 
-// joining returns the configuration of the same node in a fork.
+// joining returns the configuration with which this node joins a fork.
 func (cfg Config) joining(fork *joinedFork) (Config, error) {
 	cfg.fork = fork
 	if cfg.Task != nil {
@@ -85,7 +85,7 @@ func (cfg Config) joining(fork *joinedFork) (Config, error) {
 	return cfg, nil
 }
 
-// copyStart gets the starting state of a task whose job starts from weights that this machine lacks, from a node of that run.
+// copyStart copies the initial state from a node of the run, for a job whose pretrained weights are not on this machine.
 func (a *agent) copyStart(ctx context.Context, t *step.Task) (started *step.Task, err error) {
 	_, err = a.peers.Whole(ctx, forkStart, maxSharedFile, func(blob []byte) error {
 		start, err := checkpoint.Unmarshal(blob)

@@ -17,23 +17,23 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// FromPeers makes the task of a node that has the job but not the data. The node announces itself without a run fingerprint, so
-// the others don't train with it, until it has found a node with the same job and has opened the data through it.
+// FromPeers builds the task of a node that has the job but not the dataset. The node announces itself without a run fingerprint, so the
+// others don't train with it, until it has found a node with the same job and has opened the dataset through it.
 type FromPeers struct {
 	Job  *job.Job
-	Kept bool // an earlier process has kept all that Open needs, so no other node has to be found first
-	// Open makes the task; others reads the data set from other nodes. It returns when ctx ends.
+	Kept bool // an earlier process has cached everything that Open needs, so no other node has to be found first
+	// Open builds the task; others reads the dataset from other nodes. Open must return when ctx is canceled.
 	Open func(ctx context.Context, others dataset.Source) (*step.Task, error)
-	// Forget deletes what Open has kept, when that is not the data of the run. nil: nothing is kept.
+	// Forget deletes what Open has cached, if that turns out to be a different dataset. It is nil if Open caches nothing.
 	Forget func() error
-	// OwnData says that Open reads data of this machine: only the starting state comes from other nodes.
+	// OwnData means that Open reads a local dataset, and only the initial state comes from other nodes.
 	OwnData bool
 }
 
-// errStopped says that the node was asked to leave while it was looking for data. That is no failure.
+// errStopped means that the node was asked to leave while it was looking for data, which is not a failure.
 var errStopped = errors.New("stopped before the data were found")
 
-// openPeerData finds a node with the data and makes the task.
+// openPeerData finds a node with the dataset and builds the task.
 func (a *agent) openPeerData(ctx context.Context) error {
 	if err := a.listen(); err != nil {
 		return err
@@ -65,20 +65,19 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	return err
 }
 
-// checkData compares the data that were opened with those of the run to which the others belong: a node may have sent the index
-// of other data.
+// checkData compares the opened dataset with that of the run, since a node may have sent the index of a different one.
 func (a *agent) checkData(got [32]byte) error {
 	if a.runData == [32]byte{} || got == a.runData { // there is nothing to compare with if an earlier process has kept the index
 		return nil
 	}
-	err := errors.New("another node sent the index of other data than those of the run: start this node again, to ask anew")
+	err := errors.New("another node sent the index of a different dataset than the run uses; restart this node to retry")
 	if a.cfg.FromPeers.Forget != nil {
 		err = errors.Join(err, a.cfg.FromPeers.Forget())
 	}
 	return err
 }
 
-// findData waits for a node that trains the same job. It fails if all nodes that answer train another one.
+// findData waits for a node that trains the same job. It fails if all nodes that answer train a different job.
 func (a *agent) findData(ctx context.Context) error {
 	begun, reportAfter := time.Now(), 3*time.Second
 	for {
@@ -119,7 +118,7 @@ func (a *agent) findData(ctx context.Context) error {
 	}
 }
 
-// followJob finds another node of the same job when none is left of the run that had the data: its nodes may have joined a fork.
+// followJob switches to another node with the same job when no node of the original run is left; they may have joined a fork.
 func (a *agent) followJob(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := a.peers.change()
@@ -145,12 +144,11 @@ func (a *agent) noDataReason(ctx context.Context) error {
 	if err := a.gossip.Joined(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return errors.New("no node that was found so far has them")
+	return errors.New("none of the nodes found so far has the dataset")
 }
 
-// compareJobs asks the nodes that train for their jobs. It returns a node with the job of this one and
-// the fingerprint of its data; if there is none, an error
-// about a node with another job; and nil if no node answers.
+// compareJobs asks the training nodes for their jobs. It returns a node with the same job and its data fingerprint, or else an error about
+// a node with a different job, or nil if no node answers.
 func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte, different error) {
 	here := step.Identity{Numerics: numerics.Of(a.cfg.FromPeers.Job.Numerics), Job: a.cfg.FromPeers.Job.Canonical()}
 	for _, f := range a.peers.training() {
@@ -160,11 +158,11 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte
 		}
 		var there step.Identity
 		if err := json.Unmarshal(answer, &there); err != nil {
-			a.log.Warn("a node sent an unreadable description of its job", "peer", f.ID, "addr", f.Addr, "error", err)
+			a.log.Warn("a peer sent an invalid job description", "peer", f.ID, "addr", f.Addr, "error", err)
 			continue
 		}
 		if there.Fingerprint() != f.Trajectory {
-			a.log.Debug("a node describes another run than gossip says", "peer", f.ID, "addr", f.Addr) // it may just have changed
+			a.log.Debug("a peer's run differs from the one that it announced", "peer", f.ID, "addr", f.Addr) // it may just have changed
 			continue
 		}
 		if there.Numerics == here.Numerics && bytes.Equal(there.Job, here.Job) {

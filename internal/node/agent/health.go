@@ -11,38 +11,38 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
-// StuckLimit is the time after which a node whose loop does not turn is no longer live. The loop turns twenty times a second; the
-// longest it takes is an update of a large model on a busy machine, seconds.
+// StuckLimit is how long the event loop may stall before the node is no longer live. The loop runs twenty times a second; its longest
+// iteration, an update of a large model on a busy machine, takes seconds.
 const StuckLimit = 30 * time.Second
 
-// Health says whether a node is live and ready, to a supervisor such as Kubernetes that restarts it otherwise. It answers while
-// the node still loads its data, and through all its incarnations. A nil *Health learns nothing.
+// Health reports a node's liveness and readiness to a supervisor such as Kubernetes. It also works while the node loads its data, and
+// across all its incarnations. A node ignores a nil *Health.
 type Health struct {
 	server *rpc.HealthServer
 	addr   string
 	began  time.Time
-	turned atomic.Int64 // when the loop has turned last, as time.Duration since began; 0 while there is no loop
+	turned atomic.Int64 // time of the last loop iteration, as a time.Duration since began; 0 while there is no loop
 	member atomic.Bool  // the node trains with the others, is on standby, or has the final state
 }
 
-// Services of grpc.health.v1. The empty name, which asks for the program as a whole, means ready.
+// Services of grpc.health.v1. The empty name, which stands for the whole program, means ready.
 const (
 	serviceLive  = "live"
 	serviceReady = "ready"
 )
 
-// NewHealth returns a Health for a node whose Config gets it.
+// NewHealth returns a Health for Config.Health.
 func NewHealth() *Health { return &Health{began: time.Now()} }
 
-// ServeHealth answers grpc.health.v1 at addr, host:port, until Close. Its services are live and ready.
+// ServeHealth serves grpc.health.v1 at addr (host:port) until Close. Its services are "live" and "ready".
 func ServeHealth(addr string, log *slog.Logger) (*Health, error) {
 	at, err := anyAddr(cluster.Bracket(addr))
 	if err != nil {
-		return nil, &ConfigError{fmt.Errorf("address for health checks %q: want host:port", addr)}
+		return nil, &ConfigError{fmt.Errorf("invalid address for health checks %q: expected host:port", addr)}
 	}
 	l, err := listenOn(at)
 	if err != nil {
-		return nil, fmt.Errorf("health checks cannot be answered on %s: %w", at, err)
+		return nil, fmt.Errorf("cannot serve health checks on %s: %w", at, err)
 	}
 	h := NewHealth()
 	h.addr = l.Addr().String()
@@ -50,17 +50,17 @@ func ServeHealth(addr string, log *slog.Logger) (*Health, error) {
 	return h, nil
 }
 
-// Addr returns the address at which health checks are answered. It is empty if NewHealth has made h.
+// Addr returns the address at which health checks are served, or "" if h was created by NewHealth.
 func (h *Health) Addr() string { return h.addr }
 
-// Close ends the answers of ServeHealth.
+// Close stops the server that ServeHealth started.
 func (h *Health) Close() {
 	if h.server != nil {
 		h.server.Close()
 	}
 }
 
-// Live reports whether the node's loop turns, or has not begun: loading data may take long.
+// Live reports whether the node's event loop is running or has not started yet: loading data can take long.
 func (h *Health) Live() bool {
 	turned := h.turned.Load()
 	return turned == 0 || time.Since(h.began)-time.Duration(turned) < StuckLimit
@@ -79,8 +79,8 @@ func (h *Health) turn(n *replica.Node) {
 	h.member.Store(state != "waiting" && state != "copying")
 }
 
-// loopEnded is called when the loop has ended, which is not so while a node stays after the end of the run. What follows, such as
-// saving the state, may take long, and the node keeps ready meanwhile.
+// loopEnded is called when the loop has ended; it keeps running while a node stays up after the run. The node remains ready during the
+// shutdown, since saving the state can take long.
 func (h *Health) loopEnded() {
 	if h != nil {
 		h.turned.Store(0)

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// NameTakenError ends a node whose name another one has that was first and answers.
+// NameTakenError reports that a live node already has this node's name.
 type NameTakenError struct {
 	Name string
 	Addr string // of the other node's gRPC server
@@ -19,12 +19,12 @@ func (e *NameTakenError) Error() string {
 	return fmt.Sprintf("the node at %s is called %s, too: give each node a --name of its own", e.Addr, e.Name)
 }
 
-// nameTimeout is how long a node with the same name may take to answer. One that doesn't is an earlier process of this node
-// that died or hangs, and never keeps this one out.
+// nameTimeout is how long a node with the same name may take to answer. One that doesn't answer is a dead or hung earlier process of this
+// node, and never blocks this one.
 const nameTimeout = 2 * time.Second
 
-// checkName returns an error if the name of this node belongs to another one. From then on it belongs to this one. Of two nodes
-// that check at the same time, that with the smaller incarnation gets the name.
+// checkName claims the name of this node, or returns an error if another node has it. If two nodes check at the same time, the one with the
+// smaller incarnation wins.
 func (a *agent) checkName() error {
 	for _, other := range a.peers.training() {
 		if other.ID != a.cfg.Gossip.Name {

@@ -35,15 +35,15 @@ const (
 // NewPast returns a Past for the Config of a node.
 func NewPast() *Past { return &Past{tellers: map[string]Teller{}} }
 
-// Tell sets what answers the other nodes that ask for name.
+// Tell registers the function that serves the named payload to other nodes.
 func (p *Past) Tell(name string, t Teller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tellers[name] = t
 }
 
-// Ask asks the other nodes of the run, those first that have been members for the longest time, until use says that an answer is enough.
-// It returns when there is nobody left to ask, or ctx ends. Before the node has found others, and when it has stopped, there is nobody.
+// Ask requests the named payload from the other nodes of the run, longest-standing members first, until use returns true. It also returns
+// when all nodes were asked or ctx is canceled. It asks no node before this one has found others, or after it has stopped.
 func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool)) {
 	p.mu.Lock()
 	a := p.node
@@ -55,14 +55,14 @@ func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node s
 	defer stop()
 	defer context.AfterFunc(a.ctx, stop)()
 	others := slices.DeleteFunc(a.peers.training(), func(f view.Fact) bool { return f.ID == a.self.ID || f.Trajectory != a.task.Trajectory })
-	slices.SortStableFunc(others, func(a, b view.Fact) int { return cmp.Compare(a.Entry-1, b.Entry-1) }) // 0 is none yet, and becomes the last
+	slices.SortStableFunc(others, func(a, b view.Fact) int { return cmp.Compare(a.Entry-1, b.Entry-1) }) // 0 (not a member yet) sorts last
 	for _, f := range others {
 		if ctx.Err() != nil {
 			return
 		}
 		b, err := a.client.Part(ctx, f.Addr, rpc.PartRequest{Name: pastPrefix + name, Offset: from}, maxAnswer, partTimeout)
 		if err != nil {
-			a.log.Debug("a node does not tell the past", "of", name, "from", from, "peer", f.ID, "addr", f.Addr, "error", err)
+			a.log.Debug("backfilling from a peer failed", "of", name, "from", from, "peer", f.ID, "addr", f.Addr, "error", err)
 			continue
 		}
 		if len(b) > 0 && use(f.ID, b) {
@@ -71,7 +71,7 @@ func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node s
 	}
 }
 
-// answer answers the Ask of another node.
+// answer serves the request of another node.
 func (p *Past) answer(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
 	p.mu.Lock()
 	tell := p.tellers[strings.TrimPrefix(r.Name, pastPrefix)]
@@ -82,7 +82,7 @@ func (p *Past) answer(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
 	return tell(ctx, r.Offset)
 }
 
-// runs sets the node that asks; nil is none.
+// attach sets the running node, or nil.
 func (p *Past) runs(a *agent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,9 +17,9 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// peerData reads the data set from other nodes. It asks one node after another until one gives what passes the caller's check.
-// If none does, it waits and tries again until the caller's context ends, since the node with the data may return. A node that
-// fails or sends damaged data is not asked for a while. Any goroutine may call the methods.
+// peerData reads the dataset from other nodes. It tries one node after another until an answer passes the caller's check. If none does, it
+// retries until the caller's context ends, since the node with the data may return. It backs off from a node that fails or sends corrupt
+// data. It is safe for concurrent use.
 type peerData struct {
 	client *rpc.Client
 	log    *slog.Logger
@@ -37,8 +37,8 @@ var _ dataset.Source = (*peerData)(nil)
 // dataNode is a node that may have data.
 type dataNode struct {
 	view.Fact
-	hits    float64       // moving average: share of the requests for which it had the data
-	retryAt time.Time     // it is not asked before
+	hits    float64       // moving average of the fraction of requests for which it had the data
+	retryAt time.Time     // end of its backoff
 	backoff time.Duration // after the last failure; 0 after a success
 }
 
@@ -77,7 +77,7 @@ func (p *peerData) down(f view.Fact) {
 	p.notify()
 }
 
-// notify wakes all up that wait for a change. The caller holds mu.
+// notify wakes all goroutines that wait for a change. The caller holds mu.
 func (p *peerData) notify() {
 	close(p.changed)
 	p.changed = make(chan struct{})
@@ -217,9 +217,9 @@ func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte,
 	return n, err
 }
 
-var errDamaged = errors.New("damaged data")
+var errDamaged = errors.New("corrupt data")
 
-// damaged returns the error of a check as one that wraps errDamaged.
+// corrupt wraps the error of a check in errCorrupt.
 func damaged(err error) error {
 	if err == nil {
 		return nil
@@ -255,7 +255,7 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 		p.addStuck(added, err.Error())
 		if !warned && time.Since(since) >= warnAfter {
 			warned = true
-			p.log.Warn("waiting for data: no node sends them", "reason", err)
+			p.log.Warn("waiting for data: no node is serving it", "reason", err)
 		}
 		select {
 		case <-changed:
@@ -280,7 +280,7 @@ func (p *peerData) round(ctx context.Context, file string, limit time.Duration, 
 		case err == nil:
 			return nil
 		case errors.Is(err, errDamaged):
-			p.log.Warn("a node sent damaged data; asking another one", "peer", f.ID, "addr", f.Addr, "file", file, "error", err)
+			p.log.Warn("a node sent corrupt data; asking another one", "peer", f.ID, "addr", f.Addr, "file", file, "error", err)
 			last = fmt.Errorf("%s sent %w", f.ID, err)
 		case errors.Is(err, fs.ErrNotExist):
 			last = fmt.Errorf("%s does not have %s", f.ID, file)

@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
 )
 
-// protected returns the configuration with TLS if there is a secret. Without both, only this machine may reach the server.
+// withTLS derives the TLS configuration from the secret, if there is one. Without either, the server must be on loopback.
 func (cfg Config) protected() (Config, error) {
 	if secrets := cfg.Gossip.Secrets(); cfg.TLS == nil && len(secrets) > 0 {
 		var err error
@@ -19,20 +19,20 @@ func (cfg Config) protected() (Config, error) {
 		}
 	}
 	if c := cfg.TLS; c != nil && c.GetConfigForClient == nil && c.ClientAuth < tls.RequireAnyClientCert {
-		return cfg, &ConfigError{errors.New("the TLS configuration lets everybody call this node: set ClientAuth to tls.RequireAndVerifyClientCert")}
+		return cfg, &ConfigError{errors.New("the TLS configuration accepts unauthenticated peers: set ClientAuth to tls.RequireAndVerifyClientCert")}
 	}
 	host, _, err := net.SplitHostPort(cfg.GRPC)
 	if err != nil {
-		return cfg, nil // the address of Gossip.Bind, which is checked
+		return cfg, nil // the server uses Gossip.Bind, which is validated
 	}
 	ip, err := netip.ParseAddr(host)
 	if host == "" || err == nil && !ip.IsLoopback() {
 		return cfg, cfg.mayExpose(cfg.GRPC)
 	}
-	return cfg, nil // the address of a name is known when the server listens
+	return cfg, nil // a host name is checked once the server listens
 }
 
-// mayExpose returns an error if other machines may not reach the server at an address.
+// mayExpose returns an error unless it is acceptable that other machines reach the server at addr.
 func (cfg Config) mayExpose(addr string) error {
 	if cfg.TLS != nil || cfg.Gossip.Insecure {
 		return nil

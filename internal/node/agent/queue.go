@@ -2,8 +2,7 @@ package agent
 
 import "sync"
 
-// queue holds functions for one goroutine that executes them. It has no limit, so callers of post never wait: callbacks of
-// gossip and of groups must not.
+// queue holds functions for one goroutine to execute. It is unbounded, since callbacks of gossip and of groups must never block.
 type queue struct {
 	mu     sync.Mutex
 	todo   []func()
@@ -27,8 +26,7 @@ func (q *queue) post(f func()) {
 	}
 }
 
-// take empties the queue and returns what it held, in order. The queue continues with the memory of last, the result of the
-// call before.
+// take empties the queue and returns its contents in order. It reuses the memory of last, the result of the previous call.
 func (q *queue) take(last []func()) []func() {
 	clear(last)
 	q.mu.Lock()

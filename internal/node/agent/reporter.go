@@ -26,7 +26,7 @@ type reporter struct {
 	journalFailed bool // and the error is in the log
 }
 
-// epochTime is the time that the steps of an epoch took on this node, as far as it took part.
+// epochTime is the time that this node spent on the steps of an epoch.
 type epochTime struct {
 	steps time.Duration
 	input step.Input
@@ -35,7 +35,7 @@ type epochTime struct {
 // maxEvents is the number of events in Status.
 const maxEvents = 200
 
-// event reports an event everywhere. The log has those that recur at debug level only.
+// event sends an event to log, journal, status and parent. Frequent kinds are logged at debug level.
 func (r *reporter) event(e report.Event) {
 	level := slog.LevelInfo
 	switch e.EventKind() {
@@ -51,7 +51,7 @@ func (r *reporter) event(e report.Event) {
 
 // record reports an event in journal and status only.
 func (r *reporter) record(e report.Event) {
-	if e.EventKind() == report.EventPace || e.EventKind() == report.EventStandbySync { // the newest says all, and many would push the other events out
+	if e.EventKind() == report.EventPace || e.EventKind() == report.EventStandbySync { // keep only the latest, or they would displace all other events
 		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old report.Event) bool { return old.Kind == e.Kind })
 	}
 	r.events = append(r.events, e)
@@ -96,8 +96,7 @@ func (t *epochTime) take(n int) epochTime {
 	return part
 }
 
-// epoch writes an epoch that has ended, and the time that its steps took here. It shares that time with so many later epochs of
-// its round.
+// epoch writes a completed epoch and the time of its steps on this node. That time is split evenly with the later epochs of its round.
 func (r *reporter) epoch(now time.Time, t *step.Task, e report.Epoch, later int) {
 	took := r.epochTime.take(1 + later)
 	r.epochs[e.Epoch] = true
@@ -107,7 +106,7 @@ func (r *reporter) epoch(now time.Time, t *step.Task, e report.Epoch, later int)
 	})
 }
 
-// history writes the epochs of the run that this process has not seen end.
+// history writes the epochs that this process has missed.
 func (r *reporter) history(now time.Time, t *step.Task, all []report.Epoch) {
 	for _, e := range all {
 		if !r.epochs[e.Epoch] {

@@ -42,7 +42,7 @@ func newSaver(a *agent) (*saver, error) {
 	return s, err
 }
 
-// restore gets newer checkpoints of the run, or of one that it continues, from Config.Mirror.
+// restore downloads newer checkpoints of the run, or of a run that it continues, from Config.Mirror.
 func (a *agent) restore(ctx context.Context) error {
 	if a.cfg.Mirror == nil {
 		return nil
@@ -50,18 +50,18 @@ func (a *agent) restore(ctx context.Context) error {
 	t := a.task
 	skipped, err := a.cfg.Mirror.Restore(ctx, a.saver.store, t.Trajectory, func(r checkpoint.Run) bool { return t.Earlier(r.ID, r.Job) != nil })
 	for _, s := range skipped {
-		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
+		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a corrupt checkpoint: %s: %s", s.Path, s.Reason)})
 	}
 	return err
 }
 
-// start starts the writer's goroutine. keep is the number of checkpoints that are not deleted.
+// start starts the writer's goroutine. keep is the number of checkpoints to retain.
 func (s *saver) start(keep int) {
 	s.writer = checkpoint.NewWriter(checkpoint.WriterConfig{Store: s.store, Keep: keep, Done: s.written})
 }
 
-// save writes a snapshot after the journal's lines about the steps in it, so a checkpoint never has steps that the journal
-// lacks, even if the process is killed.
+// save writes a snapshot after the journal records of its steps, so a checkpoint never has steps that are missing from the journal, even if
+// the process is killed.
 func (s *saver) save(snap *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	s.done = done
 	s.journal.Then(func() {

@@ -29,7 +29,7 @@ type server struct {
 	data   sharedData
 }
 
-// pong is what pings are answered with, as of the last event.
+// pong is the answer to pings, as of the last event.
 type pong struct {
 	view.Pong
 	group *rpc.Group // of the running view, whose progress belongs to the answer; nil if there is none
@@ -59,7 +59,7 @@ func (s *server) running() error {
 	return nil
 }
 
-// generation is sent with each refusal.
+// generation is sent with each rejection.
 func (s *server) generation() uint64 {
 	if p := s.pong.Load(); p != nil {
 		return p.Generation
@@ -137,8 +137,8 @@ func (s *server) onFollow(ctx context.Context, r rpc.FollowRequest) (rpc.Piece, 
 // maxSharedFile limits the size in bytes of a file that is sent whole, such as the index of a data set.
 const maxSharedFile = 1 << 30
 
-// onPart gives a node without data a part of a file of the data set, or the whole file if Length is 0. The starting state of a
-// fork, the checkpoints and what a Past tells are such files, too.
+// onPart serves a part of a dataset file, or the whole file if Length is 0. It also serves the initial state of a fork, checkpoints, cached
+// features and the payloads of Past.
 func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
 	if err := s.running(); err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// load opens the directory for checkpoints and returns the newest valid state, or the starting state of the task.
+// load opens the checkpoint directory and returns the latest valid state, or the initial state of the task.
 func (a *agent) load(ctx context.Context) (*step.State, error) {
 	saver, err := newSaver(a)
 	if err != nil {
@@ -51,13 +51,13 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	})
 	if start := a.task.ForkStart(); start != nil && err == nil {
 		if err := saver.store.KeepStart(start); err != nil {
-			a.log.Warn("the starting state of the fork could not be written; to resume, repeat --fork", "error", err)
+			a.log.Warn("the initial state of the fork could not be written; to resume, repeat --fork", "error", err)
 		}
 	}
 	return state, err
 }
 
-// resumeNumerics gives the task the numerics version of a run in the directory, if it is the same run but for that.
+// resumeNumerics switches the task to the numerics version of a run in the directory that differs in nothing else.
 func (a *agent) resumeNumerics() error {
 	runs, err := a.saver.store.Trajectories()
 	if err != nil || slices.ContainsFunc(runs, func(r checkpoint.Run) bool { return r.ID == a.task.Trajectory }) {
@@ -76,7 +76,7 @@ func (a *agent) resumeNumerics() error {
 	return nil
 }
 
-// start begins to take part in the cluster with state s. After an error the caller calls stop.
+// start joins the cluster with state s. After an error the caller must call stop.
 func (a *agent) start(s *step.State) error {
 	if err := a.listen(); err != nil {
 		return err
@@ -117,8 +117,8 @@ func (a *agent) start(s *step.State) error {
 	return nil
 }
 
-// waitsForOthers reports whether the first step waits until another node has answered, however long that takes: a run that has
-// not begun would otherwise be trained alone from its start because of a wrong address.
+// waitsForOthers reports whether the first step waits indefinitely for another node. Otherwise a mistyped address would make a node train a
+// new run alone.
 func (a *agent) waitsForOthers(s *step.State) bool {
 	return len(a.cfg.Gossip.Join) > 0 && a.cfg.ExpectFor == 0 && s.Transition == 0
 }
@@ -147,7 +147,7 @@ func (a *agent) listen() error {
 	return nil
 }
 
-// listenOn is net.Listen, which however listens on 0.0.0.0 for [::], and so not at all on a machine with IPv6 alone.
+// listenOn is like net.Listen, which maps [::] to 0.0.0.0 and so fails on an IPv6-only machine.
 func listenOn(addr string) (net.Listener, error) {
 	if at, err := netip.ParseAddrPort(addr); err == nil {
 		return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at))
@@ -164,7 +164,7 @@ func (a *agent) serverAddr() (string, error) {
 	return anyAddr(a.cfg.GRPC)
 }
 
-// anyAddr replaces an empty or unspecified host by the one that stands for all addresses of this machine.
+// anyAddr replaces an empty or unspecified host by this machine's wildcard address.
 func anyAddr(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
@@ -199,7 +199,7 @@ func (a *agent) advertisedAddr() string {
 	return net.JoinHostPort(host, port)
 }
 
-// reached is called by gossip when it knows under which address others reach this node. It returns that of the server.
+// reached is called by gossip with the IP address at which other nodes reach this one. It returns the server's address.
 func (a *agent) reached(ip netip.Addr) string {
 	a.ip.Store(&ip)
 	addr := a.advertisedAddr()
@@ -263,7 +263,7 @@ func (a *agent) awaitJoined() {
 				a.queue.post(func() { a.host.Abort(err) })
 				return
 			}
-			a.losses.miss(allSteps) // that others have done before
+			a.losses.miss(allSteps) // which the other nodes completed earlier
 			a.queue.post(func() {
 				a.unanswered = ""
 				a.host.Joined()
@@ -277,7 +277,7 @@ func (a *agent) awaitJoined() {
 	}
 }
 
-// hopeless reports whether another try to join would fail in the same way.
+// isPermanent reports whether another attempt to join would fail in the same way.
 func hopeless(err error) bool {
 	return errors.Is(err, cluster.ErrSecret) || errors.Is(err, cluster.ErrLoopback)
 }
@@ -296,22 +296,22 @@ func (a *agent) reportUnanswered(err error) {
 	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
 }
 
-// unansweredText says which addresses were tried, and what a node does that trains already, or that waits without a limit, or until there are
-// minNodes.
+// unansweredText lists the addresses that were tried and says what happens next: the node is already training, waits indefinitely, or waits
+// for minNodes nodes.
 func unansweredText(failed *cluster.JoinError, trains, waits bool, minNodes int) string {
 	waiting := "waiting for another node, since none answers at the addresses of --join: " + failed.Tried() + ". "
 	switch {
 	case trains:
 		return "no other node answers at the addresses of --join: " + failed.Tried() + ". This node trains without them; they can join it later"
 	case !waits && minNodes > 1:
-		return waiting + fmt.Sprintf("Training goes on when there are %d nodes (min_nodes). If the others have finished the run, start this node with "+
+		return waiting + fmt.Sprintf("Training resumes when there are %d nodes (min_nodes). If the others have finished the run, start this node with "+
 			"--min-nodes 1: it computes the rest alone, and the model is the same", minNodes)
 	case !waits:
 		return waiting + "After --expect-for, this node trains without them; they can join it later"
 	case failed.FoundItself():
-		return waiting + "Training begins without them soon, since others can find this node there; they join it later"
+		return waiting + "Training starts without them soon, since others can find this node there; they join it later"
 	}
-	return waiting + "Training begins when one does; to train alone, leave --join out"
+	return waiting + "Training starts when one answers; to train alone, omit --join"
 }
 
 // sendReady sends the addresses of this node to the parent process.
@@ -328,7 +328,7 @@ func (a *agent) ready() report.Ready {
 	return r
 }
 
-// pageAddr returns the address of the live page for others. If it stands for all addresses, they reach it at that of the gRPC server.
+// pageAddr returns the URL of the live page, with a wildcard host replaced by the host of the gRPC server.
 func pageAddr(page, grpc string) string {
 	host, _, err := net.SplitHostPort(grpc)
 	if err != nil {
@@ -337,7 +337,7 @@ func pageAddr(page, grpc string) string {
 	return pageAt(page, func() string { return host })
 }
 
-// pageAt replaces a host that stands for all addresses.
+// pageAt replaces a wildcard host in a URL.
 func pageAt(page string, host func() string) string {
 	at, err := url.Parse(page)
 	if err != nil {
@@ -349,7 +349,7 @@ func pageAt(page string, host func() string) string {
 	return at.String()
 }
 
-// pageOutside returns Config.HTTP, with the address of this machine if the page is for others and the nodes call each other on loopback.
+// pageOutside returns Config.HTTP. If the nodes communicate on loopback, it replaces a wildcard host by this machine's external address.
 func (cfg Config) pageOutside() string {
 	if ip, err := cfg.Gossip.BindIP(); err != nil || !ip.IsLoopback() {
 		return cfg.HTTP

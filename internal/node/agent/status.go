@@ -26,7 +26,7 @@ const (
 func (a *agent) updateStatus(now time.Time) {
 	s, events := a.host.Node().State(), a.report.events
 	a.speed.measure(now, samplesTrained(s))
-	if a.host.Node().OnStandby() { // it sees the steps in leaps
+	if a.host.Node().OnStandby() { // it sees only occasional states
 		a.speed.skip()
 		a.speed.rate = 0
 		for _, f := range a.host.Node().Views().Peers() {
@@ -113,7 +113,7 @@ func currentValues(t *step.Task, s *step.State) (all []report.Value) {
 	return all
 }
 
-// epochValues gives the figures of an epoch their names.
+// epochValues names the loss and the metrics of an epoch.
 func epochValues(t *step.Task, e report.Epoch) (all []report.Value) {
 	for i, v := range e.Train {
 		all = append(all, report.Value{Name: t.Scalars()[i], Value: v})
@@ -214,7 +214,7 @@ func phaseMeans(t report.PhaseTotals) report.PhaseMillis {
 	}
 }
 
-// speed measures samples per second: of the run, for people, and of this node, by which the microbatches are divided.
+// speed measures samples per second: of the run, for display, and of this node, for load balancing.
 type speed struct {
 	points []ratePoint // of the last rateWindow
 	rate   float64     // of the run
@@ -242,10 +242,10 @@ func (s *speed) measure(now time.Time, samples uint64) {
 	}
 }
 
-// skip leaves out the samples since the last call of measure: the node has not seen how they were trained, but copied the state after them.
+// skip excludes the samples since the last call of measure, after the node has copied a later state.
 func (s *speed) skip() { s.points = nil }
 
-// due reports whether the last call of ofNode was a second ago.
+// due reports whether a second has passed since the last call of ofNode.
 func (s *speed) due() bool { return time.Since(s.measuredAt) >= time.Second }
 
 // ofNode returns the samples per second that this node has computed since the last call. All units of work of an update

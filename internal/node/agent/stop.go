@@ -45,7 +45,7 @@ func (a *agent) end() (Result, error) {
 	return r, exit.Err
 }
 
-// reportExpelled reports why the other nodes expelled this one, and whether it returns. The error it returns says so in Final.
+// reportExpelled reports why this node was expelled. Final in the result is set if the node will not rejoin.
 func (a *agent) reportExpelled(err *replica.ExpelledError) error {
 	e := *err
 	e.Final = !replica.Returns(err, a.returns)
@@ -73,14 +73,14 @@ func (a *agent) result(exit replica.Exit) Result {
 	return r
 }
 
-// stop ends all that start and listen have begun, whether they succeeded or not. An operation that hangs in the operating
-// system can't be interrupted; stop gives up waiting for it after replica.HangLimit.
+// stop shuts down whatever start and listen have started, even if they failed. A hung system call can't be interrupted, so stop waits at
+// most replica.HangLimit for each part.
 func (a *agent) stop() {
 	a.cfg.Past.runs(nil)
 	if a.gossip != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		if err := a.gossip.Leave(ctx); err != nil {
-			a.log.Debug("no node has confirmed that this one leaves", "error", err)
+			a.log.Debug("no peer acknowledged that this node is leaving", "error", err)
 		}
 		cancel()
 	}
@@ -106,7 +106,7 @@ func (a *agent) stop() {
 	a.queue.close()
 }
 
-// await calls wait and returns when wait does, but after replica.HangLimit in any case.
+// await calls wait, and returns when it does or after replica.HangLimit.
 func (a *agent) await(what string, wait func()) {
 	done := make(chan struct{})
 	go func() {
@@ -116,6 +116,6 @@ func (a *agent) await(what string, wait func()) {
 	select {
 	case <-done:
 	case <-time.After(replica.HangLimit):
-		a.log.Error("stopping without waiting any longer for "+what+": reading data or a disk hangs", "waited", replica.HangLimit)
+		a.log.Error("shutdown timed out waiting for "+what+": a data read or a disk is not responding", "waited", replica.HangLimit)
 	}
 }

@@ -16,8 +16,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// The methods of replica.World, which the Host calls from the loop. What takes time runs on another goroutine and puts its
-// result into the queue.
+// The methods of replica.World, which the Host calls from the loop. Slow work runs on another goroutine and posts its result to the queue.
 var _ replica.World = (*agent)(nil)
 
 // Now implements World.
@@ -157,7 +156,7 @@ func (a *agent) Committed(c replica.Committed) {
 	}
 }
 
-// catchUpOnStandby reports the epochs that a newly copied state has, and gets the losses of its steps.
+// catchUpOnStandby reports the new epochs of a copied state, and schedules a backfill of its losses.
 func (a *agent) catchUpOnStandby(now time.Time) {
 	s := a.host.Node().State()
 	for _, e := range step.CompleteEpochs(s) {
@@ -169,7 +168,7 @@ func (a *agent) catchUpOnStandby(now time.Time) {
 	a.losses.miss(s.Step)
 }
 
-// reportEpoch reports an epoch that is complete. So many later ones have ended with the same round.
+// reportEpoch reports a completed epoch. later is the number of later epochs that ended in the same round.
 func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, later int) {
 	a.report.epoch(now, a.task, e, later)
 	values := epochValues(a.task, e)

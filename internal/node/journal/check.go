@@ -7,14 +7,14 @@ type checker struct {
 	path   string
 	last   seal  // of the line before
 	sealed bool  // a line before has a checksum
-	broken []int // lines that are no records, not yet known to be torn or flawed
+	broken []int // unparsable lines, not yet classified as torn or flawed
 
 	flaws []Flaw
 	torn  []int
-	old   int // number of lines of versions without checksums
+	old   int // number of lines that old versions wrote without a checksum
 }
 
-// check reads a line into r. It returns false if the line is empty or no record.
+// check parses a line into r. It returns false if the line is empty or not a record.
 func (c *checker) check(number int, line []byte, r *Record) bool {
 	if len(line) == 0 {
 		return false
@@ -51,11 +51,11 @@ func (c *checker) follows(line int, body []byte, number uint64, sum [8]byte) boo
 	case want == seal{number, sum}:
 		return true
 	case number > want.number:
-		c.flaw(line, fmt.Sprintf("line number %d, want %d: lines before it are missing, or this one was moved", number, want.number))
+		c.flaw(line, fmt.Sprintf("line number %d, expected %d: lines before it are missing, or this one was moved", number, want.number))
 	case number < want.number:
-		c.flaw(line, fmt.Sprintf("line number %d, want %d: this line was inserted or moved", number, want.number))
+		c.flaw(line, fmt.Sprintf("line number %d, expected %d: this line was inserted or moved", number, want.number))
 	default:
-		c.flaw(line, fmt.Sprintf("checksum %x, want %x: this line or the one before it was changed after it was written", sum, want.sum))
+		c.flaw(line, fmt.Sprintf("checksum %x, expected %x: this line or the one before it was changed after it was written", sum, want.sum))
 	}
 	return false
 }

@@ -99,7 +99,7 @@ func (l *lineage) RolledBack(r *Record) bool {
 }
 
 // ErrSeveralRuns means that a directory has journals of more than one run.
-var ErrSeveralRuns = errors.New("the journals are of several runs")
+var ErrSeveralRuns = errors.New("the journals belong to several runs")
 
 // CheckOneRun returns an error that wraps ErrSeveralRuns if the journals belong to runs that don't continue each other.
 func (m *Merger) CheckOneRun() error {
@@ -107,5 +107,5 @@ func (m *Merger) CheckOneRun() error {
 		return nil
 	}
 	in := slices.Compact(slices.Sorted(maps.Values(m.dirs)))
-	return fmt.Errorf("%s: %w (in %s): name the directory of one run", m.dir, ErrSeveralRuns, strings.Join(in, ", "))
+	return fmt.Errorf("%s: %w (in %s): specify the directory of one run", m.dir, ErrSeveralRuns, strings.Join(in, ", "))
 }

@@ -10,25 +10,25 @@ import (
 
 // Loss is the mean loss of a step.
 type Loss struct {
-	At    int64 // when the step was done, in milliseconds since 1970; 0 if that is not known, and negative if the step was skipped and has no loss
+	At    int64 // completion time in Unix milliseconds; 0 if the loss is unknown, negative if the step was skipped
 	Value float64
 }
 
-// Losses reads the loss of each step from a journal, also while that is being written.
+// Losses reads the loss of each step from a journal, even while the journal is being written.
 type Losses struct {
-	All      []Loss // by step: the first is that of step 1
-	Searched uint64 // what is missing up to this step remains unknown: no other node had it either
-	Changes  int    // goes up when All has changed before its end: after a rollback, and when a loss that was given up is found
+	All      []Loss // All[i] is the loss of step i+1
+	Searched uint64 // losses that are missing up to this step are unavailable: no other node had them either
+	Changes  int    // incremented when an earlier part of All changes: after a rollback, or when an unavailable loss is found
 
 	tail     *Tail
-	start    uint64 // step of the state with which the node last began to train
-	expelled bool   // the last event is that the others go on without this node
+	start    uint64 // step from which the node last started training
+	expelled bool   // the last event was this node's expulsion
 }
 
-// NewLosses returns an empty Losses of the journal at path. Update reads it.
+// NewLosses returns an empty Losses for the journal at path. Call Update to read it.
 func NewLosses(path string) *Losses { return &Losses{tail: NewTail(path)} }
 
-// Update reads the lines that are new. It is no error if there is no journal yet.
+// Update reads the new lines of the journal. A journal that doesn't exist yet is not an error.
 func (l *Losses) Update() error {
 	if err := l.tail.Next(l.take); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -59,7 +59,7 @@ func (l *Losses) take(r *Record) {
 		l.undo(r.Step)
 	case r.T == "event":
 		l.expelled = r.EventKind() == report.EventExpelled && r.About == r.Node
-	case r.T == "end" && l.expelled: // it has computed wrongly, and does not know since when
+	case r.T == "end" && l.expelled: // any of its results since the start may be incorrect
 		l.undo(l.start)
 	}
 }
@@ -73,10 +73,10 @@ func (l *Losses) undo(step uint64) {
 	}
 }
 
-// maxLosses limits the memory that a damaged line can make Losses take.
+// maxLosses limits the memory that a corrupt line can make Losses allocate.
 const maxLosses = 1 << 30
 
-// set sets the loss of a step unless it is known: a step that was computed again has the same one.
+// set sets the loss of a step unless it is known: a recomputed step has the same loss.
 func (l *Losses) set(step uint64, loss Loss) {
 	if step == 0 || step > maxLosses {
 		return

@@ -7,26 +7,25 @@ import (
 	"os"
 )
 
-// File is the content of a journal. Lines that were damaged are listed, and the others can be used.
+// File is the content of a journal. Corrupt lines are listed; the other records remain usable.
 type File struct {
 	Path    string
 	Records []Record
 	Flaws   []Flaw // lines that were changed, removed, inserted or moved
-	Torn    []int  // incomplete lines, which killed processes have left
-	Old     int    // lines of versions without checksums
+	Torn    []int  // numbers of the lines that killed processes left incomplete
+	Old     int    // number of lines that old versions wrote without a checksum
 }
 
-// Flaw says what is wrong with a line of a journal.
+// Flaw describes a corrupt line of a journal.
 type Flaw struct {
 	Path   string
-	Line   int // from 1
+	Line   int // starting at 1
 	Reason string
 }
 
 func (f Flaw) String() string { return fmt.Sprintf("%s:%d: %s", f.Path, f.Line, f.Reason) }
 
-// Read reads a journal and checks its checksums. It returns an error if the file can't be read or is
-// no journal.
+// Read reads a journal and verifies its checksums. It fails if the file can't be read or is not a journal.
 func Read(path string) (*File, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package journal writes and reads a node's journal.jsonl: what the node did, one JSON object per
-// line. Everything that depends on time and place stands there, and only there; checkpoints are
-// functions of the run and the step. docs/reference/journal.md describes the format.
+// Package journal writes, reads and merges the nodes' journal.jsonl files, which record what each node did as one JSON object per line.
+// Everything that depends on time and machine is stored only there, so that checkpoints depend only on the run and the step.
+// docs/reference/journal.md describes the format.
 package journal
 
 import (
@@ -15,13 +15,13 @@ import (
 // FileName is the name of the journal in a node's directory.
 const FileName = "journal.jsonl"
 
-// MaxLine is the largest length of a line, in bytes.
+// MaxLine is the maximum length of a line, in bytes.
 const MaxLine = 1 << 20
 
-// Record is a line of a journal. T says what it records, and which fields are used:
+// Record is a line of a journal. T is its type, which determines the fields that are set:
 //
 //	open   a process opened the journal: its first line
-//	start  it begins to train: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps
+//	start  it starts training: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps
 //	event  Kind, Text, About, Generation, View, Step, Millis; Run before a start that continues or replaces another run
 //	step   the state changed: Transition, Kind, Step, Generation, World, Lo, Hi, Repeat, Nonfinite, Doubted,
 //	       Samples, Millis, Waited, Read, Loss, Watch; for an update also Gradient and Own
@@ -29,7 +29,7 @@ const MaxLine = 1 << 20
 //	       losses: all nodes were asked for those up to Step
 //	epoch  an epoch ended, with its evaluation: Epoch, Step, Samples, LR, Values; Millis, Waited and
 //	       Read of the steps of it that this node took part in
-//	end    the process ended in order: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
+//	end    the process exited cleanly: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
 //	       the weights of the best one
 type Record struct {
 	T           string          `json:"t"`
@@ -37,44 +37,44 @@ type Record struct {
 	Node        string          `json:"node,omitempty"`
 	Incarnation uint64          `json:"incarnation,omitempty"`
 	Kind        string          `json:"kind,omitempty"`
-	About       string          `json:"about,omitempty"` // another node
+	About       string          `json:"about,omitempty"` // the node that an event concerns
 	Text        string          `json:"text,omitempty"`
 	Generation  uint64          `json:"generation,omitempty"`
-	View        string          `json:"view,omitempty"` // its name: two parts of a cut network may have views of one generation
-	Run         string          `json:"run,omitempty"`  // fingerprint of a run that the next start continues with another end, or replaces by a fork
+	View        string          `json:"view,omitempty"` // name of the view; the two sides of a network partition can have the same generation
+	Run         string          `json:"run,omitempty"`  // fingerprint of the run that the next start extends, or replaces by a fork
 	World       int             `json:"world,omitempty"`
 	Transition  uint64          `json:"transition"` // state version after the change
 	Step        uint64          `json:"step"`
 	Round       uint64          `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
 	Lo          int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
 	Hi          int             `json:"hi"`
-	Repeat      int             `json:"repeat,omitempty"`    // attempts before the successful one
-	Nonfinite   int             `json:"nonfinite,omitempty"` // of these: with a result that was not finite
-	Doubted     int             `json:"doubted,omitempty"`   // of these: with a suspected hardware fault
+	Repeat      int             `json:"repeat,omitempty"`    // failed attempts before the successful one
+	Nonfinite   int             `json:"nonfinite,omitempty"` // those with a NaN or infinite result
+	Doubted     int             `json:"doubted,omitempty"`   // those with a suspected hardware fault
 	Samples     uint64          `json:"samples,omitempty"`   // of all nodes
-	Millis      float64         `json:"ms,omitempty"`        // duration
+	Millis      float64         `json:"ms,omitempty"`        // duration in milliseconds
 	Waited      float64         `json:"data_ms,omitempty"`   // part of Millis spent waiting for samples
 	Read        float64         `json:"read_ms,omitempty"`   // time spent loading samples, also in the background
-	Loss        *report.Number  `json:"loss,omitempty"`      // mean of the step
-	Watch       string          `json:"watch,omitempty"`     // step.WatchSum of the state before
-	Gradient    string          `json:"gradient,omitempty"`  // sum of the gradient's integers over all nodes, mod 2^64
+	Loss        *report.Number  `json:"loss,omitempty"`      // mean loss of the step
+	Watch       string          `json:"watch,omitempty"`     // checksum of one block of the previous state
+	Gradient    string          `json:"gradient,omitempty"`  // sum of the fixed-point gradient over all elements and nodes, mod 2^64
 	Own         string          `json:"own,omitempty"`       // this node's part of it
 	Losses      []report.Number `json:"losses,omitempty"`
-	Times       []int64         `json:"times,omitempty"`         // of the steps, in milliseconds since 1970
-	Epoch       int             `json:"epoch,omitempty"`         // from 1
-	WithinRound bool            `json:"within_round,omitempty"`  // see step.Epoch
+	Times       []int64         `json:"times,omitempty"`         // completion times of the steps, in Unix milliseconds
+	Epoch       int             `json:"epoch,omitempty"`         // starting at 1
+	WithinRound bool            `json:"within_round,omitempty"`  // see report.Epoch
 	LR          *report.Number  `json:"learning_rate,omitempty"` // of the epoch's last step
 	Values      []report.Value  `json:"values,omitempty"`        // with names as in job files: "loss", "val_accuracy"
 
 	Job    string `json:"job,omitempty"`          // name of the job
 	Epochs int    `json:"epochs,omitempty"`       // of the job
 	Steps  uint64 `json:"steps,omitempty"`        // of the job, if it doesn't stop early
-	Model  string `json:"model_sha256,omitempty"` // of the final model.safetensors
+	Model  string `json:"model_sha256,omitempty"` // SHA-256 of the final model.safetensors
 
-	Number uint64 `json:"n,omitempty"`   // of the line, from 1; see seal
-	Sum    string `json:"sum,omitempty"` // see seal; always the last field
+	Number uint64 `json:"n,omitempty"`   // sequence number, starting at 1
+	Sum    string `json:"sum,omitempty"` // checksum, chained to that of the previous line; always the last field
 
-	Line   int  `json:"-"` // of the file, from 1
+	Line   int  `json:"-"` // line number in the file, starting at 1
 	Flawed bool `json:"-"` // the checksum doesn't match
 }
 
@@ -88,8 +88,8 @@ func (r *Record) UpdateSteps() uint64 { return min(max(r.Round, 1), r.Step, maxR
 //
 //	SHA-256(sum of the line before, 8 bytes │ the line up to its own sum)
 //
-// so that lines that were changed, removed, inserted or moved are found. It is no signature: a
-// forger can compute new sums for the whole file, which dlnode replay finds by recomputing the run.
+// which detects lines that were changed, removed, inserted or moved. It is not a signature: anyone can recompute the checksums of the whole
+// file. dlnode replay detects that by recomputing the run.
 type seal struct {
 	number uint64
 	sum    [8]byte

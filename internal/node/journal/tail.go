@@ -9,7 +9,7 @@ import (
 	"os"
 )
 
-// Tail reads a journal from its beginning, and then what has been appended. It keeps no records.
+// Tail reads a journal incrementally, like tail -f from the start of the file. It keeps no records.
 type Tail struct {
 	path    string
 	offset  int64 // of the first line that it has not read
@@ -18,14 +18,14 @@ type Tail struct {
 	checker
 }
 
-// ErrReplaced is the error for a journal that has become shorter: it is another file now.
+// ErrReplaced means that a journal has become shorter, so it is a different file.
 var ErrReplaced = errors.New("the journal was replaced by another one")
 
 // NewTail returns a Tail at the beginning of the journal at path.
 func NewTail(path string) *Tail { return &Tail{path: path, checker: checker{path: path}} }
 
-// Next calls each for the records that were appended since the last call. The record is valid during the call. Flawed ones
-// are among them. The error is ErrReplaced, or says that the file can't be read or is no journal.
+// Next calls each for the records appended since the last call, including flawed ones. A record is valid only during the call. Next fails
+// with ErrReplaced, or if the file can't be read or is not a journal.
 func (t *Tail) Next(each func(*Record)) error { return t.next(false, each) }
 
 func (t *Tail) next(final bool, each func(*Record)) error {
@@ -52,8 +52,7 @@ func (t *Tail) next(final bool, each func(*Record)) error {
 	return t.scan(bufio.NewReaderSize(io.LimitReader(f, size), int(min(size+1, MaxLine))), final, each)
 }
 
-// Torn counts the lines that killed processes have left incomplete. The last line of the file may be one that is just being
-// written.
+// Torn counts the lines that killed processes left incomplete. It can include a last line that is still being written.
 func (t *Tail) Torn() int {
 	n := len(t.torn) + len(t.broken)
 	if t.partial {
@@ -73,7 +72,7 @@ func (t *Tail) scan(in *bufio.Reader, final bool, each func(*Record)) error {
 		ended = errors.Is(err, io.EOF)
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
-			return fmt.Errorf("%s is no journal: line %d has more than %d bytes", t.path, t.lines+1, MaxLine)
+			return fmt.Errorf("%s is not a journal: line %d has more than %d bytes", t.path, t.lines+1, MaxLine)
 		case err != nil && !ended:
 			return fmt.Errorf("%s: %w", t.path, err)
 		case ended && !final:

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// Writer appends records to a journal, in a goroutine of its own: the disk may be behind a network
-// and take any time. Steps are written in groups, all other records at once.
+// Writer appends records to a journal on a separate goroutine, since a network disk can be arbitrarily slow. Step records are batched; all
+// others are written immediately.
 type Writer struct {
 	file *os.File
-	wake chan struct{} // has a value if the goroutine has something to do
+	wake chan struct{} // signals work to the goroutine
 	done chan struct{} // closed when the goroutine has ended
 
 	last seal   // of the last line; used by the goroutine alone, as is text
@@ -32,13 +32,13 @@ type Writer struct {
 }
 
 const (
-	maxSteps   = 200     // waiting records from which on steps are written without Flush
-	maxRecords = 100_000 // waiting records at which the disk is considered dead
+	maxSteps   = 200     // step records are written without Flush once more than this many are pending
+	maxRecords = 100_000 // number of pending records at which the disk is considered dead
 )
 
-var errStuck = fmt.Errorf("the disk does not respond: %d lines wait for it, and further lines are lost", maxRecords)
+var errStuck = fmt.Errorf("the disk is not responding: %d lines are pending, and further lines are dropped", maxRecords)
 
-// Open continues the journal in a directory, or begins one.
+// Open opens the journal in dir for appending, and creates it if necessary.
 func Open(dir string) (*Writer, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
@@ -166,7 +166,7 @@ func (w *Writer) Flush() error {
 	return w.err
 }
 
-// Then calls f, from another goroutine, when all records so far are written or have failed to be.
+// Then calls f on another goroutine once all records so far are written, or writing has failed.
 func (w *Writer) Then(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,7 +184,7 @@ func (w *Writer) Close() error {
 	select {
 	case <-w.done:
 	case <-time.After(w.closeLimit):
-		return fmt.Errorf("journal: the disk did not take the last lines of %s within %s", w.file.Name(), w.closeLimit)
+		return fmt.Errorf("journal: writing the last lines of %s timed out after %s", w.file.Name(), w.closeLimit)
 	}
 	if w.err != nil { // the goroutine has ended
 		return fmt.Errorf("journal: %w", w.err)

@@ -1,5 +1,5 @@
-// Package pull copies checkpoints from a running node to another machine. Both ends are here: the node answers requests with
-// [Answer], and [Newest] reads its checkpoints as if they were on a disk, and verifies them in the same way.
+// Package pull copies checkpoints from a running node to another machine. The node serves requests with [Answer]; [Newest] reads and
+// verifies its checkpoints as if they were on a local disk.
 package pull
 
 import (
@@ -19,11 +19,11 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 )
 
-// Requests are for parts of files, as those for data. The name of a directory ends in a slash, and the answer has the names in it,
-// each on a line. A request for no bytes of a file is answered with its size.
+// Requests are for parts of files, like those for data. A directory name ends in a slash, and the answer lists its entries, one per line. A
+// request for zero bytes of a file returns its size.
 const prefix = "checkpoints/"
 
-// served matches what a node gives away: the directory of its checkpoints, a run in it, a checkpoint, and the files of one.
+// served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, and its files.
 var served = regexp.MustCompile(`^([0-9a-f]{16}/([0-9]{12}/([a-z]+\.(json|safetensors))?)?)?$`)
 
 // Answer answers a request for checkpoints in dir. ok is false if the request is for something else.
@@ -33,7 +33,7 @@ func Answer(dir string, r rpc.PartRequest) (blob []byte, ok bool, err error) {
 		return nil, false, nil
 	}
 	if !served.MatchString(path) {
-		return nil, true, fmt.Errorf("%q is no part of a checkpoint", path)
+		return nil, true, fmt.Errorf("%q is not part of a checkpoint", path)
 	}
 	name := filepath.Join(dir, filepath.FromSlash(path))
 	if path == "" || strings.HasSuffix(path, "/") {
@@ -73,8 +73,8 @@ func read(name string, offset int64, length int) ([]byte, error) {
 	return blob[:n], err
 }
 
-// Newest returns the newest undamaged state that the node at addr has on its disk for the run with a fingerprint, and the damaged
-// ones that it skipped. The error wraps checkpoint.ErrNone if there is none.
+// Newest returns the latest valid state of a run that the node at addr has on disk, and the corrupt checkpoints that it skipped. The error
+// wraps checkpoint.ErrNone if there is none.
 func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [32]byte) (*checkpoint.Snapshot, []checkpoint.Skipped, error) {
 	n := &node{ctx: ctx, client: client, addr: addr}
 	store, err := checkpoint.Open(n, ".")
@@ -82,19 +82,19 @@ func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [3
 		return nil, nil, err
 	}
 	snap, skipped, err := store.Latest(fingerprint)
-	if n.failed != nil { // the store takes a broken connection for damage, and would return an older state
+	if n.failed != nil { // the store would mistake a broken connection for corruption, and return an older state
 		return nil, nil, n.failed
 	}
 	return snap, skipped, err
 }
 
-// node is the disk of a node as a file system that can only be read.
+// node is a read-only file system on the disk of another node.
 type node struct {
 	checkpoint.FS // nil: a store that is only read calls no other method
 	ctx           context.Context
 	client        *rpc.Client
 	addr          string
-	failed        error // the first call that failed for another reason than a missing file
+	failed        error // the first error other than a missing file
 }
 
 const (
@@ -138,7 +138,7 @@ type file struct {
 	node       *node
 	path       string
 	size, read int64
-	part       []byte // what has come and is not read yet
+	part       []byte // received but not read yet
 }
 
 func (f *file) Read(b []byte) (int, error) {

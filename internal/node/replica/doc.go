@@ -37,14 +37,14 @@
 //	How does a node join?                     learner.go and transfer.go; donor.go and partial.go on the other side
 //	Which nodes train, and how fast?          measure.go, with package speedup
 //	What does a node on standby do?           standby.go; standby_donor.go on the other side
-//	How is a wrong state or gradient found?   proof.go, with step.Judge
+//	How is a corrupt state or gradient found? proof.go, with step.Judge
 //	What happens to a faulty node?            expel.go, which also has the rollback
 //	When is a checkpoint written?             snapshots.go; load.go reads it at the start
 //	What happens after the end of the run?    end.go
 //	What is reported about a new view?        viewchange.go
 //	What do other nodes ask this one?         requests.go
 //
-// A state has two levels of trust. It is compared if the headers of all ranks had the same checksums of all of it. It is
-// sound if, in addition, spot checks have confirmed the gradients since the last sound state. Only sound states are
-// written to disk, given to learners, and used for a rollback.
+// A state has two levels of trust. It is compared if the headers of all ranks had equal checksums of the whole state. It is sound if, in
+// addition, spot checks have confirmed the gradients since the last sound state. Only sound states are written to disk, served to learners,
+// and used for a rollback.
 package replica

@@ -43,9 +43,9 @@ func (l DonorLimits) withDefaults(s *step.State) DonorLimits {
 //	           │◄──────── limit ────────►│
 //	copy of S(m)   entry m   entry m+1  …   entry t-1     the state S(t)
 //
-// A learner copies the state from one member and each log entry from several. So all of these keep log entries, and one
-// of them keeps a state. Learners ask for piece after piece, and the member waits for none of them. Only a sound state is
-// given away. What all learners have, or too much, or none asks for any more, is deleted.
+// A learner copies the state from one member and each log entry from several. So all of these members keep log entries, and one keeps a
+// state. Learners request piece after piece, and the member never waits for them. Only a sound state is served. Data is deleted when all
+// learners have it, when it exceeds the limit, or when no learner asks for it any more.
 type serving struct {
 	copyWanted bool          // a learner needs a new copy of the state
 	draft      *step.State   // the copy before it is known to be sound
@@ -71,7 +71,7 @@ type learnerProgress struct {
 	askedAt time.Time
 }
 
-// forgetAfter is how long a learner may be silent before nothing is kept for it any more.
+// forgetAfter is how long a learner may be silent before the data kept for it is deleted.
 const forgetAfter = 10 * time.Second
 
 var (
@@ -186,7 +186,7 @@ func (n *Node) offerState() {
 	s.copyWanted, s.draft = false, nil
 }
 
-// hasFreshCopy reports whether a learner can begin with the copy. Too many log entries since would be deleted before the
+// hasFreshCopy reports whether a learner can start from the copy. If too many log entries follow it, they would be deleted before the
 // learner has copied them.
 func (s *serving) hasFreshCopy() bool {
 	since := 0
@@ -242,8 +242,8 @@ func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, header
 	s.enforceLimit()
 }
 
-// alignTo deletes everything if the log entries don't end at this version. That is so after the node itself has copied a
-// state: a learner would take the missing log entries for steps without a gradient.
+// alignTo deletes everything unless the log entries end at this version. They don't after the node itself has copied a state, and a learner
+// would mistake the missing entries for steps without a gradient.
 func (s *serving) alignTo(version uint64) {
 	if version != s.first+uint64(len(s.entries)) {
 		s.delete(len(s.entries))
@@ -290,7 +290,7 @@ func (s *serving) deleteServed() {
 	}
 }
 
-// forgetSilent forgets learners that have not asked for long, and reports whether any are left.
+// forgetSilent forgets learners that have timed out, and reports whether any are left.
 func (s *serving) forgetSilent(now time.Time) bool {
 	for id, l := range s.learners {
 		if now.Sub(l.askedAt) > forgetAfter {

@@ -33,9 +33,9 @@ type (
 		Attempt *step.Attempt
 		Range   shard.Range // of microbatches
 		Params  []float32   // only valid until the answer
-		Open    bool        // the all-reduce has started and takes parts of the sum as they are complete
+		Open    bool        // the all-reduce has started and accepts parts of the sum as they are complete
 	}
-	// CancelCompute makes a Compute end early. It is answered all the same.
+	// CancelCompute makes a Compute end early. Computed still answers it.
 	CancelCompute struct{ View view.Name }
 	// Reduce starts an all-reduce. Reduced or GroupDown answers it.
 	Reduce struct {
@@ -90,9 +90,9 @@ type (
 	Exit struct {
 		Err      error
 		Finished bool   // the state is final
-		Reason   string // in words
+		Reason   string // human-readable
 	}
 )
 
-// Millis returns a duration in milliseconds, as Event has it.
+// Millis converts a duration to milliseconds, for report.Event.
 func Millis(t time.Duration) float64 { return float64(t.Microseconds()) / 1000 }

@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
-// ended is the time of a node after the end of the run. It has the final state, which is confirmed, and is in no view any more.
-// It writes the state, gives it to nodes that lack it, and exits when no other node needs it.
+// ended is the state of a node after the end of the run. The node has the confirmed final state and is in no view. It saves the state,
+// serves it to nodes that are missing it, and exits when no other node needs it.
 //
 //	the members confirm the state ──┐
 //	its own checkpoint has it ──────┼─► end ─► Save ─► others copy it ─► Exit
@@ -21,21 +21,21 @@ type ended struct {
 	began   time.Time
 	asked   time.Time     // when another node last asked for the state; first, when the run ended
 	item    *catchup.Item // the state, for these nodes; nil before they ask
-	checked time.Time     // when item was last right
+	checked time.Time     // when item was last verified
 }
 
-// How long a node waits at its end for others that lack the final state, unless it stays in any case.
+// How long a node waits for others that are missing the final state, unless HostConfig.Stay is set.
 const (
 	searchAtEnd = time.Second      // until gossip has found other nodes, if this one has never been in a view
 	awaitAsking = 5 * time.Second  // from one request to the next
 	serveAtMost = 10 * time.Minute // for all of them
 )
 
-// checkFinal is how long a node gives its final state away before it compares the checksum again. A node that got a part with a
-// flipped bit finds the copy wrong, and soon asks again.
+// checkFinal is how long a node serves its final state before it verifies the checksum again. A node that received a flipped bit rejects
+// its copy and soon asks again.
 const checkFinal = time.Second
 
-// end is called once, when the node has the final state and knows that it is right.
+// end is called once, when the node has the confirmed final state.
 func (n *Node) end(now time.Time) {
 	n.ended = &ended{began: now, asked: now}
 	n.views.End(now, n.stateVersion())
@@ -43,16 +43,16 @@ func (n *Node) end(now time.Time) {
 	n.drain(now)
 }
 
-// endWith is end for a final state that was not confirmed in a view of this node. sums are those of the right state.
+// endWith is end for a final state that was not confirmed in a view of this node. sums are its expected checksums.
 func (n *Node) endWith(now time.Time, sums step.Checksums) {
 	n.proof.compared, n.proof.sound, n.proof.proved, n.proof.sums = n.state.Transition, n.state.Transition, n.state.Transition, sums
-	// If the state comes from this node's disk, the process that wrote it may have died before the file name was durable. Saving
-	// it again makes sure.
+	// If the state comes from this node's disk, the process that wrote it may have died before the file name was durable, so it is saved
+	// again.
 	n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: true})
 	n.end(now)
 }
 
-// Ended reports whether the node has the final state, and may only wait for others that lack it.
+// Ended reports whether the node has the final state, and at most waits for others to copy it.
 func (n *Node) Ended() bool { return n.ended != nil }
 
 // exitOnceSaved ends the node as soon as its state is on disk, if it should be there.
@@ -76,7 +76,7 @@ func (n *Node) tryExit(now time.Time) {
 	n.exit(*n.exiting)
 }
 
-// isNeeded reports whether a node that has ended waits for others that lack the final state.
+// isNeeded reports whether a finished node waits for others that are missing the final state.
 func (n *Node) isNeeded(now time.Time) bool {
 	e := n.ended
 	switch {
@@ -93,7 +93,7 @@ func (n *Node) isNeeded(now time.Time) bool {
 // serveFinal answers a node that copies the final state.
 func (n *Node) serveFinal(now time.Time, r rpc.FollowRequest, p rpc.Piece) (rpc.Piece, error) {
 	n.ended.asked = now
-	p.First = n.state.Transition // it gives no log entries; 0 would say that those asked for have no gradient
+	p.First = n.state.Transition // it serves no log entries; 0 would mean that the requested ones have no gradient
 	if !r.State || !r.Begin && r.Transition != n.state.Transition {
 		return p, errNotYet // it learns from a member of the last view; gossip will report that the run is finished
 	}
@@ -109,8 +109,8 @@ func (n *Node) serveFinal(now time.Time, r rpc.FollowRequest, p rpc.Piece) (rpc.
 	return p, readItem(n.ended.item, &p, r)
 }
 
-// finalItem returns the final state for others. A node may stay for weeks, in which a bit of its memory can flip; so it looks which
-// of its two copies is still right. It returns nil if none is.
+// finalItem returns the final state for other nodes. A node can stay up for weeks, long enough for a bit flip, so it returns whichever of
+// its two copies still matches the checksum, or nil.
 func (n *Node) finalItem() *catchup.Item {
 	for _, s := range []*step.State{n.state, n.snapshots.spare} {
 		if s.Transition == n.state.Transition && step.ChecksumsOf(s, n.parallel) == n.proof.sums {

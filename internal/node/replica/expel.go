@@ -11,12 +11,12 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// ExpelledError ends a node that was proved to be faulty. The others continue without it. Its process may start the node
-// again with a new incarnation, see Returns.
+// ExpelledError reports that a node was expelled for computing incorrect results. The other nodes continue without it. Its process may
+// restart the node with a new incarnation: see Returns.
 type ExpelledError struct {
 	Node     string
 	Evidence string
-	Final    bool // it may not return
+	Final    bool // the node may not rejoin
 }
 
 func (e *ExpelledError) Error() string {
@@ -26,7 +26,7 @@ func (e *ExpelledError) Error() string {
 	return fmt.Sprintf("%s was expelled: %s", e.Node, e.Evidence)
 }
 
-// Returns reports whether a node that ended with err may start again after so many returns before.
+// Returns reports whether a node that stopped with err may restart, given the number of its earlier restarts.
 func Returns(err error, before int) bool {
 	e := (*ExpelledError)(nil)
 	return errors.As(err, &e) && !e.Final && before < view.MaxReturns
@@ -55,8 +55,8 @@ func (n *Node) accuse(now time.Time, vd *step.Verdict) {
 	n.beginClosing(now, vd)
 }
 
-// expel removes the faulty members after the end of their group, and rolls back if a gradient was wrong. It reports
-// whether this node is one of them; then the node has ended.
+// expel removes the faulty members after their group has ended, and rolls back if a gradient was incorrect. It reports whether this node is
+// one of them, and so has exited.
 func (n *Node) expel(now time.Time, g *generation) (self bool) {
 	for _, f := range g.faults {
 		if f.Rank == g.rank {

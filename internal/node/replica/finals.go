@@ -7,8 +7,8 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// reportFinals returns an allreduce.Op.Final that also reports the elements to the node. Any goroutine may call it; elements
-// that come while a report is on its way go with that report.
+// reportFinals returns an allreduce.Op.Final that also reports the elements to the node. Any goroutine may call it; elements that arrive
+// while a report is pending are added to that report.
 func (h *Host) reportFinals(v view.Name, seq uint64, also func(lo, hi int)) func(lo, hi int) {
 	var mu sync.Mutex
 	var pending []span

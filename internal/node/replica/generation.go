@@ -31,7 +31,7 @@ type generation struct {
 	seq      uint64        // number of its all-reduce
 	reducing bool          // its all-reduce has started and waits for sums and header
 	begun    time.Time
-	updated  time.Time  // when the state was updated for the step before, and computing began
+	updated  time.Time  // when the previous update was applied, and computing started
 	computed time.Time  // when this rank's share was complete
 	input    step.Input // of this rank's share
 	digests  []uint64   // of its spot checks
@@ -43,11 +43,11 @@ type generation struct {
 	alone         bool         // the only member, and the state has no unconfirmed gradient of others
 	audit         bool         // the headers of this attempt compare the whole state
 	spotCheckedAt uint64       // step at which spot checks last found all gradients correct; noVersion before
-	failedDonors  int          // how many of start.Donors could not give the state
+	failedDonors  int          // how many of start.Donors failed to serve the state
 	stop          bool         // this node wants the view to end after the step
 	fatal         error        // ends the run once all ranks know of it
 	faults        []step.Fault // members to expel when the generation has ended
-	rollback      bool         // a gradient is wrong or disputed: all members roll back when the generation has ended
+	rollback      bool         // a gradient is incorrect or disputed: all members roll back when the generation has ended
 
 	closing  bool // the group is being closed; no attempt begins
 	cause    view.Cause
@@ -57,7 +57,7 @@ type generation struct {
 	lastStep uint64      // the step at the end, before a rollback
 }
 
-// --- the beginning ---
+// --- starting a view ---
 
 // install begins this node's part in a new view. A member that doesn't have the state that the view starts from copies it
 // first, or applies the last log entries if it has followed the others.
@@ -163,7 +163,7 @@ func (n *Node) Computing(now time.Time, v view.Name) {
 	}
 }
 
-// Computed takes this rank's share of the running attempt.
+// Computed receives this rank's share of the running attempt.
 func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err error) {
 	g := n.gen
 	if v == (view.Name{}) && !n.over {
@@ -229,8 +229,8 @@ func (n *Node) startReduce(head []byte, s step.Sums) {
 	n.emit(Reduce{g.name, op, served})
 }
 
-// Reduced takes the headers of all ranks and the total of a complete all-reduce. The mean gradient is in the memory that
-// the op was given. All ranks judge the same headers, so all come to the same decision.
+// Reduced receives the headers of all ranks and the total of a complete all-reduce. The mean gradient is in the memory that the op was
+// given. All ranks judge the same headers, so all reach the same decision.
 func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte, total uint64) {
 	g := n.gen
 	if g == nil || g.name != v || g.seq != seq || g.closing || n.over {
@@ -242,7 +242,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		g.spotCheckedAt = g.attempt.Step
 	}
 	if vd.OutOfSync == nil && g.faults == nil {
-		// If the group breaks before the retry shows which rank was wrong, all members must roll back.
+		// If the group breaks before the retry shows which rank is faulty, all members must roll back.
 		g.rollback = vd.Retry != nil && vd.Retry.Dispute.ProvesFault()
 	}
 	switch {
@@ -268,7 +268,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 	n.drain(now)
 }
 
-// learnPace adjusts the shares of the ranks to the time that each has computed.
+// learnPace rebalances the shares of the ranks by their compute times.
 func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	g := n.gen
 	if n.evenPace || vd.OutOfSync != nil || g.attempt.Kind != step.Update || !g.pace.Observe(g.ranges, vd.Work) {
@@ -283,10 +283,10 @@ func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 
 func (n *Node) retry(now time.Time, vd *step.Verdict) {
 	if vd.Retry.NonfiniteRetries != n.gen.attempt.NonfiniteRetries {
-		n.report(now, report.EventNonfinite, "", fmt.Sprintf("a result of step %d is not finite; it is computed again, by other nodes if there are any", n.state.Step), 0)
+		n.report(now, report.EventNonfinite, "", fmt.Sprintf("a result of step %d is not finite; retrying it, on other nodes if there are any", n.state.Step), 0)
 	}
 	if vd.Retry.FaultRetries != n.gen.attempt.FaultRetries {
-		n.report(now, report.EventSumMismatch, "", fmt.Sprintf("%s at step %d; the step is computed again", vd.RetryReason, n.state.Step), 0)
+		n.report(now, report.EventSumMismatch, "", fmt.Sprintf("%s at step %d; retrying the step", vd.RetryReason, n.state.Step), 0)
 	}
 	n.begin(now, vd.Retry)
 }
@@ -379,7 +379,7 @@ func (n *Node) beginClosing(now time.Time, vd *step.Verdict) {
 	n.begin(now, &step.Attempt{Transition: n.state.Transition, Kind: step.Farewell, Step: n.state.Step})
 }
 
-// noteLeaving keeps the other members whose headers announce their exit.
+// noteLeaving records the other members whose headers announce their exit.
 func (g *generation) noteLeaving(vd *step.Verdict) {
 	for _, rank := range vd.Leave {
 		if member := g.view.Members[rank].Node(); rank != g.rank && !slices.Contains(g.leaving, member) {
@@ -409,8 +409,8 @@ func (n *Node) cancelWork() {
 	}
 }
 
-// GroupDown reports that the group has ended with all its goroutines. The cause is zero if a member closed it in order,
-// which it does only after a complete closing all-reduce.
+// GroupDown reports that the group has ended with all its goroutines. The cause is zero if a member closed it gracefully, which it does
+// only after a complete closing all-reduce.
 func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
 	g := n.gen
 	if g == nil || g.name != v || n.over {

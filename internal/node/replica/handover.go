@@ -7,10 +7,10 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// handover is how the last member leaves while nodes are on standby with an older state. It calls one of them, announces its exit
-// when their view has begun, and so goes after the first step of that view, for which the other node copies the state.
+// handover lets the last member leave while standby nodes have an older state. It calls one of them, announces its exit once their view has
+// started, and leaves after the first step of that view, by which time the other node has copied the state.
 type handover struct {
-	until    time.Time // when it leaves in any case; zero without a handover
+	until    time.Time // deadline for leaving; zero without a handover
 	nextCall time.Time
 }
 
@@ -49,7 +49,7 @@ func (n *Node) isLastMember() bool {
 	return !slices.ContainsFunc(g.view.Members, func(m view.Member) bool { return m.Node() != self.Node() && !n.views.Leaves(m.Node()) })
 }
 
-// handOver does what is due in a handover.
+// handOver advances a handover.
 func (n *Node) handOver(now time.Time) {
 	h, g := &n.handover, n.gen
 	if h.until.IsZero() || n.over {

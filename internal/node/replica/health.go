@@ -13,7 +13,7 @@ import (
 // health is what failure detection remembers between views.
 type health struct {
 	work        ownWork
-	stuck       map[view.Node]bool // members that were given up although they answered pings
+	stuck       map[view.Node]bool // members that were removed although they answered pings
 	falseAlarms int                // how many of them came back; each doubles the time limit
 	stepTime    time.Duration      // moving average; 0 before the first step
 }
@@ -31,13 +31,13 @@ type memberHealth struct {
 // Wire is the state of the connection to one member of the group.
 type Wire struct {
 	Waiting  time.Time // since when the group waits for the member; zero if it doesn't
-	Sending  time.Time // since when the member has not taken a frame; zero if none is waiting
+	Sending  time.Time // since when a frame to the member has been blocked; zero if none is
 	Received uint64    // frames from it
 }
 
-// A member that the group waits for is pinged after usualSteps average steps, at least minPingAfter and at most maxPingAfter.
-// If it doesn't answer, the view machine removes it. If it answers, it is given up only when it makes no progress for
-// stuckLimit, or when frames don't get through for deafLimit.
+// A member that the group waits for is pinged after usualSteps average steps, at least minPingAfter and at most maxPingAfter. If it doesn't
+// answer, the view machine removes it. If it answers, it is removed only when it makes no progress for stuckLimit, or when frames don't get
+// through for deafLimit.
 const (
 	minPingAfter         = 250 * time.Millisecond
 	maxPingAfter         = time.Second
@@ -85,7 +85,7 @@ func (n *Node) checkMember(now time.Time, rank int, w Wire) {
 	}
 }
 
-// answered compares what a member has sent, by its own account, with what arrived.
+// answered compares the number of frames that a member claims to have sent with the number that arrived.
 func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 	m := &g.members[rank]
 	if p.Running == g.name && g.rank < len(p.Sent) && p.Sent[g.rank] <= m.received {
@@ -100,18 +100,18 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 
 // --- this node's own work ---
 
-// Signs is the progress of a node's own work. The numbers grow while it progresses.
+// Signs holds the progress counters of a node's own work.
 type Signs struct {
 	Work  uint64 // operations of the model, samples read, bytes copied
-	Doing string // what it does, if that may take long: "it waits for samples"
+	Doing string // its current activity, if that can be slow: "it waits for samples"
 	Disk  uint64 // file operations of checkpoints
 }
 
 // computing is what a node does if Signs.Doing is empty.
 const computing = "it computes"
 
-// A system call can't be interrupted, and a disk may take any time. So a node that can't stop its work within these limits
-// ends, with a message that says what it was doing.
+// A system call can't be interrupted, and a disk can be arbitrarily slow. So a node that can't stop its work within these limits exits,
+// with a message that names the activity.
 const (
 	HangLimit = 5 * time.Second  // for a computation or a copy that was canceled
 	saveLimit = 30 * time.Second // for a write at the end of the run
@@ -119,14 +119,14 @@ const (
 	maxTick = time.Second
 )
 
-// standstill is how long a number has not changed.
+// standstill measures how long a counter has not changed.
 type standstill struct {
 	number   uint64
 	since    time.Duration
 	reported bool
 }
 
-// update takes the number after some more time.
+// update records the counter after more time has passed.
 func (s *standstill) update(number uint64, passed time.Duration) {
 	if number != s.number {
 		*s = standstill{number: number}
@@ -171,7 +171,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	switch limit := n.stuckLimit(); {
 	case n.leaving && g != nil && !g.closing && o.work.since > HangLimit:
 		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it leaves, and makes no progress: " + doing})
-	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no member can give it up
+	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no other member can remove it
 		n.exit(Exit{Err: fmt.Errorf("no progress for %s: %s; this node ends, so that those on standby take over", o.work.since.Round(time.Second), doing)})
 		return
 	case o.work.since > limit && !o.work.reported:
@@ -187,6 +187,6 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		n.exit(*n.exiting)
 	} else if !o.disk.reported {
 		o.disk.reported = true
-		n.report(now, report.EventCheckpointFailed, "", fmt.Sprintf("a checkpoint is not written yet: the disk has made no progress for %s; training continues", saveLimit), 0)
+		n.report(now, report.EventCheckpointFailed, "", fmt.Sprintf("a checkpoint is still pending: the disk has made no progress for %s; training continues", saveLimit), 0)
 	}
 }

@@ -47,26 +47,26 @@ type Host struct {
 type HostConfig struct {
 	Task      *step.Task
 	Self      view.Fact        // NewHost sets Transition and MayStandBy
-	MinNodes  int              // training waits for so many nodes; 0 means the job's value
+	MinNodes  int              // training pauses while there are fewer nodes; 0 means the job's value
 	Expect    int              // nodes to wait for before the first step
 	ExpectFor time.Duration    // time limit for Expect; 0 means the default of package view
 	Await     bool             // no time limit until Joined
 	Each      step.ParallelFor // runs vector work on several threads; nil means one
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
 	Donor     DonorLimits
-	Even      bool // all ranks compute equally many microbatches, whatever their speed
-	Standby   bool // this node allows that members go on standby if the others are faster without them
-	Stay      bool // when the run is finished, the node stays until Leave, to give the final state to others
+	Even      bool // split microbatches evenly regardless of speed
+	Standby   bool // this node allows stragglers to go on standby
+	Stay      bool // after the run is finished, the node serves the final state until Leave
 
 	// CopyInView makes a joining node copy the state in its first view, while the members wait.
 	CopyInView bool
 
-	// EpochEnded gets the state after each epoch that ends on this node. nil is none.
+	// EpochEnded, if not nil, receives the state after each epoch that ends on this node.
 	EpochEnded      func(step.EpochState)
 	WithoutGradient bool // EpochEnded gets no gradients, which need memory
 }
 
-// Costs is time of the owning goroutine in which training makes no progress.
+// Costs is the time that the owning goroutine spends without training progress.
 type Costs struct {
 	Stall  time.Duration // copies of the state, for checkpoints and learners
 	Copies int
@@ -115,8 +115,8 @@ func (h *Host) Node() *Node { return h.node }
 // Exit returns how the node ended, or nil if it has not.
 func (h *Host) Exit() *Exit { return h.exit }
 
-// Digests returns the SHA-256 of the model and of the whole state. If the state is on disk, these are the digests of what was
-// written, whatever has happened to the memory since.
+// Digests returns the SHA-256 of the model and of the whole state. If the state is on disk, these are the digests of what was written, even
+// if the memory was corrupted since.
 func (h *Host) Digests() (model, state [32]byte) {
 	s := h.node.State()
 	if s.Transition > 0 && h.savedVersion == s.Transition {
@@ -148,7 +148,7 @@ func (h *Host) Costs() Costs { return Costs{h.node.copying, h.node.copies} }
 // Up reports a fact about another node that gossip has received.
 func (h *Host) Up(f view.Fact) { h.event(func(now time.Time) { h.node.Up(now, f) }) }
 
-// Down reports that another node left, or that gossip believes it dead.
+// Down reports that another node left, or that gossip considers it dead.
 func (h *Host) Down(f view.Fact, left bool) {
 	h.event(func(now time.Time) { h.node.Down(now, f, left) })
 }
@@ -156,7 +156,7 @@ func (h *Host) Down(f view.Fact, left bool) {
 // Joined reports that gossip has found the other nodes, or that there are none.
 func (h *Host) Joined() { h.event(h.node.Ready) }
 
-// Readdressed reports that other nodes reach this one at another address than it seemed.
+// Readdressed reports a new address at which other nodes reach this one.
 func (h *Host) Readdressed(addr string) {
 	h.event(func(now time.Time) { h.node.Readdressed(now, addr) })
 }
@@ -172,10 +172,10 @@ func (h *Host) Measured(speed float32) {
 	h.event(func(now time.Time) { h.node.Measured(now, speed) })
 }
 
-// Receive takes a message of another node, which Admit has decoded.
+// Receive handles a message from another node, which Admit has decoded.
 func (h *Host) Receive(m view.Msg) { h.event(func(now time.Time) { h.node.Receive(now, m) }) }
 
-// Tick lets time pass. It is called about twenty times a second.
+// Tick advances the timers. It is called about twenty times a second.
 func (h *Host) Tick() {
 	h.event(func(now time.Time) {
 		var wires []Wire
@@ -314,32 +314,32 @@ func pingReason(err error, timeout time.Duration) string {
 	return err.Error()
 }
 
-// StrangerError reports a node that trains another run.
+// IncompatibleError reports a node whose job, dataset or program differs from this node's.
 type StrangerError struct {
 	Node, Addr  string
 	Differences []string // between the two runs
-	Numerics    int      // version of the other run; 0 if unknown
-	Fork        bool     // the other run is a fork, and this one, which has not begun, differs in nothing else
+	Numerics    int      // numerics version of the other run; 0 if unknown
+	Fork        bool     // the other run is a fork, and this one has not started and differs in nothing else
 }
 
 func (e *StrangerError) Error() string {
 	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
 }
 
-// unanswered is a node of another run that has not said how the runs differ.
+// unanswered is a node of another run that has not described its run yet.
 type unanswered struct {
 	view.Stranger
-	since, next time.Time // of the questions
+	since, next time.Time // times of the first and the next request
 }
 
-// A node of another run is asked again, since it may be starting or about to end: so do nodes that join a fork.
+// A node of another run is asked again, since it may be starting or restarting, as nodes do that join a fork.
 const (
 	askAgain  = 200 * time.Millisecond
 	askWithin = 10 * time.Second
 )
 
-// compareRuns finds out in what a node of another run differs. The junior one of the two can't join: this node ends, or
-// reports the other one. Where a fork meets a run that has not begun and could be the same fork, the latter is the junior.
+// compareRuns finds out how the run of another node differs. The junior of the two nodes can't join: this node exits, or reports the other
+// one. If a fork meets a run that has not started and could be the same fork, the latter is the junior.
 func (h *Host) compareRuns(s unanswered) {
 	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
 		e, adopted := h.stranger(s.Fact, answer, err)
@@ -349,7 +349,7 @@ func (h *Host) compareRuns(s unanswered) {
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
 			case len(e.Differences) == 0: // a process of this run has that address now
-			case adopted && s.Fact.Transition == 0: // that node ends and comes back with the starting state of this run
+			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
 			case s.Senior || e.Fork:
 				h.node.Abort(e)
 			default:
@@ -359,7 +359,7 @@ func (h *Host) compareRuns(s unanswered) {
 	})
 }
 
-// askUnanswered asks the nodes again that live and have not answered.
+// askUnanswered repeats the request to live nodes that have not answered.
 func (h *Host) askUnanswered(now time.Time) {
 	if len(h.unanswered) == 0 {
 		return
@@ -377,8 +377,8 @@ func (h *Host) askUnanswered(now time.Time) {
 	})
 }
 
-// stranger compares this run with that of another node, by its answer to Describe. adopted reports whether the other run could
-// be this one, which is a fork.
+// incompatibility compares this run with that of another node, given its answer to Describe. adopted reports whether the other run could be
+// this one, which is a fork.
 func (h *Host) stranger(f view.Fact, answer []byte, err error) (e *StrangerError, adopted bool) {
 	var other step.Identity
 	if err == nil {

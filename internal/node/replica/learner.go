@@ -21,13 +21,12 @@ import (
 //
 //	state ──► log entries ──► caught up ──► a view with this node ──► last log entry ──► it trains
 //
-// A log entry comes from up to maxDonors members, in pieces: each gives what its network can carry beside the all-reduce. They
-// are asked for the next log entry before it exists, each for the elements that it will have first, and answer as soon as
-// these are complete.
+// A log entry comes in pieces from up to maxDonors members: each sends what its network can carry besides the all-reduce. They are asked
+// for the next log entry before it exists, each for the elements that it will have first, and answer as soon as these are complete.
 //
-// A donor that fails too often, or is silent while others answer, is not asked again. If the state can't be copied that way,
-// the learner starts again with another donor. After maxTries, or if it can't keep up with the members, it asks to be admitted
-// as it is. Then it copies the state inside the view (inView), while the other members wait. So does a member that is behind.
+// A donor that fails too often, or is silent while others answer, is dropped. If the state can't be copied that way, the learner restarts
+// with another donor. After maxTries, or if it can't keep up with the members, it asks to be admitted as it is. It then copies the state
+// inside the view (inView), while the other members wait. So does a member that is behind.
 //
 // A node on standby copies only the state, from time to time (recent): see standby.go.
 type learner struct {
@@ -35,7 +34,7 @@ type learner struct {
 	inView       bool // copies only the state that the view starts from
 	recent       bool // copies only a recent state, for a node on standby
 	donors       []donor
-	stateDonor   int // index of the donor that gives the state
+	stateDonor   int // index of the donor that serves the state
 	timeouts     int // each doubles the time limit of requests
 	requests     map[uint64]request
 	newest       uint64 // newest state version that a donor has reported
@@ -45,7 +44,7 @@ type learner struct {
 	memory    [][]float32 // of log entries that were applied
 
 	began    time.Time
-	headAt   time.Time // when the head of the state came
+	headAt   time.Time // when the head of the state arrived
 	copiedAt time.Time // when the state was complete; zero before
 	behind   uint64    // by how many versions it was then behind the donors
 	entries  int       // log entries applied
@@ -62,13 +61,13 @@ type donor struct {
 	heard       time.Time // last answer
 }
 
-// gone reports that a donor is not asked again.
+// gone reports whether a donor was dropped.
 func (d *donor) gone() bool { return d.failures >= maxFailures }
 
 // request is a pending request to a donor.
 type request struct {
 	donor    int
-	transfer *transfer // nil: the donor shall only keep log entries from now on, and report its version
+	transfer *transfer // nil: only asks the donor to keep log entries from now on, and to report its version
 	span     span
 }
 
@@ -90,9 +89,9 @@ const (
 	catchUpEntries = 4
 )
 
-// --- the course ---
+// --- copying ---
 
-// mayLearn reports whether the node is outside, and may copy while the members train, or after the end of the run.
+// mayLearn reports whether the node is in no view, and may copy while the members train or after the end of the run.
 func (n *Node) mayLearn(now time.Time) bool {
 	return n.gen == nil && (n.views.Fact().Following || n.views.Sources() != nil || n.standby.copyDue(now)) && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
 }
@@ -105,7 +104,7 @@ func (n *Node) mayAdvance() bool {
 	return !n.views.Bound() && !n.leaving && n.exiting == nil
 }
 
-// Learn does the next thing that a learner can do, and reports whether there may be more.
+// Learn performs the learner's next action, and reports whether there may be more.
 func (n *Node) Learn(now time.Time) (more bool) {
 	if n.mayLearn(now) {
 		if l := n.learner; l != nil && !l.final() && n.views.Sources() != nil { // the run has ended meanwhile
@@ -126,7 +125,7 @@ func (n *Node) Learn(now time.Time) (more bool) {
 		n.learningFailed(now, errors.New("no donor has the missing data any more"))
 	case len(l.transfers) > 0 && l.transfers[0].complete() && n.mayAdvance():
 		if err := l.apply(now); err != nil {
-			n.report(now, report.EventCopyInvalid, "", fmt.Sprintf("the data copied from %s are wrong: %v", l.donorNames(), err), 0)
+			n.report(now, report.EventCopyInvalid, "", fmt.Sprintf("the data copied from %s is invalid: %v", l.donorNames(), err), 0)
 			n.learningFailed(now, err)
 		}
 	case l.caughtUp():
@@ -140,7 +139,7 @@ func (n *Node) Learn(now time.Time) (more bool) {
 	return true
 }
 
-// startLearning begins with a member of the newest view, a different one in each try.
+// startLearning starts copying from a member of the latest view, a different one in each attempt.
 func (n *Node) startLearning(now time.Time) {
 	facts := n.possibleDonors()
 	if len(facts) == 0 {
@@ -212,13 +211,13 @@ func (l *learner) fallsBehind(now time.Time) bool {
 		l.entries >= catchUpEntries && l.newest >= l.node.state.Transition+l.behind
 }
 
-// caughtUp reports, once, that the node has all that the donors had.
+// caughtUp reports, once, that the node has reached the donors' version.
 func (l *learner) caughtUp() bool {
 	n := l.node
 	return !l.caughtUpOnce && l.hasState() && n.gen == nil && n.state.Transition >= l.newest
 }
 
-// apply takes over the state that was copied, or applies the next log entry.
+// apply installs the copied state, or applies the next log entry.
 func (l *learner) apply(now time.Time) error {
 	n, t := l.node, l.transfers[0]
 	if !l.inView && !t.isState && t.head.Entry.Attempt.Kind == step.Finish {
@@ -243,13 +242,13 @@ func (l *learner) apply(now time.Time) error {
 		}
 		if l.inView {
 			how = "while the others waited"
-			if n.state.Next == step.Done { // this node's disk still lacks the final state
+			if n.state.Next == step.Done { // the final state is not on this node's disk yet
 				n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: true})
 			}
 		}
 		from := l.donors[l.stateDonor].ID
 		n.report(now, report.EventCopied, from, fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, from, how, l.bytes), now.Sub(l.began))
-		if !l.inView && n.state.Next == step.Done { // only a confirmed state is given away
+		if !l.inView && n.state.Next == step.Done { // only a confirmed state is served
 			n.stopLearning()
 			n.endWith(now, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit})
 			return nil
@@ -276,8 +275,8 @@ func (l *learner) apply(now time.Time) error {
 
 // --- in a view ---
 
-// catchUpInView lets a learner copy the last log entries up to the state that the view starts from. It reports whether a
-// donor has them, and they are less to copy than the state: the other members wait.
+// catchUpInView lets a learner copy the last log entries up to the state that the view starts from. It reports whether a donor has them and
+// they are smaller than the state, which matters because the other members wait.
 func (n *Node) catchUpInView() bool {
 	l, start := n.learner, n.gen.start
 	if l == nil || !l.hasState() || n.state.Transition >= start.Transition { // a learner that is not behind has another state
@@ -328,7 +327,7 @@ func (n *Node) arrive(now time.Time) {
 
 // --- the end ---
 
-// learningFailed ends a try, and starts the next one or joins without.
+// learningFailed ends an attempt, and starts the next one or joins without a copy.
 func (n *Node) learningFailed(now time.Time, err error) {
 	inView, final := n.learner.inView, n.learner.final()
 	n.stopLearning()

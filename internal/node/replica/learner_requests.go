@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// sendRequests asks each donor for as much as it may be asked for at a time, in turns. It reports whether it sent any.
+// sendRequests sends requests to the donors in turn, up to the limit of each. It reports whether it sent any.
 func (l *learner) sendRequests() (sent bool) {
 	for range requestsPerDonor {
 		for i := range l.donors {
@@ -99,7 +99,7 @@ func (l *learner) send(r request) {
 	n.emit(Follow{l.donors[r.donor].Fact, n.learning.requests, q, min(minSilence<<l.timeouts, maxSilence)})
 }
 
-// stalled reports that no donor is left that may have what is needed next.
+// stalled reports whether no remaining donor can have the next item.
 func (l *learner) stalled() bool {
 	for i := range l.donors {
 		if !l.donors[i].gone() && (len(l.transfers) == 0 || l.mayHave(i, l.transfers[0])) {
@@ -138,8 +138,8 @@ func (l *learner) donorNames() string {
 	return strings.Join(names, ", ")
 }
 
-// Followed takes the answer to a Follow. An empty piece says that the donor had nothing new for a while, or no longer has
-// what was asked for.
+// Followed receives the answer to a Follow. An empty piece means that the donor had nothing new for a while, or no longer has the requested
+// item.
 func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
 	l := n.learner
 	if l == nil || n.over {
@@ -167,7 +167,7 @@ func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
 	}
 	r.transfer.release(r.span)
 	if l.final() {
-		n.views.Undelivered(now, d.Node()) // if it is dead, this node has to train on
+		n.views.Undelivered(now, d.Node()) // if it is dead, this node must take over
 	}
 	if rpc.KindOf(err) == rpc.Timeout {
 		l.timeouts = min(l.timeouts+1, 2)
@@ -181,9 +181,8 @@ func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
 	}
 }
 
-// replaceSilent drops a donor that was silent while others answered, and reports whether it did. If no other donor answers,
-// this node itself may have been cut off or suspended. If the silent donor was to give the state, the one that answered last
-// replaces it.
+// replaceSilent drops a donor that was silent while others answered, and reports whether it did. If no other donor answers, this node
+// itself may have been partitioned or suspended. If the silent donor was serving the state, the one that answered last replaces it.
 func (l *learner) replaceSilent(now time.Time, silent int) bool {
 	last := -1
 	for i := range l.donors {
@@ -207,7 +206,7 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 	return true
 }
 
-// use takes a piece. After an error, another donor must give it.
+// use stores a piece. After an error, another donor must send it.
 func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 	n, t := l.node, r.transfer
 	switch {
@@ -242,7 +241,7 @@ func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 	return nil
 }
 
-// useHead takes the head of an item, and makes room for the vectors of a state.
+// useHead stores the head of an item, and allocates the vectors of a state.
 func (l *learner) useHead(now time.Time, t *transfer, p rpc.Piece) error {
 	n := l.node
 	var h catchup.ItemHead

@@ -16,12 +16,12 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// LoadState returns the newest state in the store from which the task's run can go on, or the starting state if the store is
-// empty. That may be a state of an earlier run, which differs in nothing but when it ends. notify takes events about damaged
-// files and about the step to resume from; their Time is zero.
+// LoadState returns the latest state in the store from which the task's run can resume, or the initial state if the store is empty. That
+// can be a state of an earlier run that differs only in when it ends. notify receives events about corrupt files and about the step to
+// resume from; their Time is zero.
 func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event)) (*step.State, error) {
 	if err := store.Sweep(); err != nil {
-		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("old temporary files are not deleted: %v", err)})
+		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("cannot delete old temporary files: %v", err)})
 	}
 	runs, err := store.Trajectories()
 	if err != nil {
@@ -49,7 +49,7 @@ func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event))
 		resumed = report.Event{Kind: string(report.EventResume), Step: l.state.Step, Run: hex.EncodeToString(l.from[:]), Text: fmt.Sprintf(
 			"continues a run of the same job with %s, from the checkpoint of step %d", ending(l.task.Job, l.earlier.Job), l.state.Step)}
 	case !own && errors.Is(l.why, step.ErrWithinRound):
-		notify(report.Event{Kind: string(report.EventResume), Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from the start: the shorter run of this job " +
+		notify(report.Event{Kind: string(report.EventResume), Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from scratch: the shorter run of this job " +
 			"ended within a round of local steps, and has no checkpoint from before that round"})
 	case !own && len(runs) > 0:
 		return nil, l.refuse(runs[0])
@@ -60,11 +60,11 @@ func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event))
 	return l.state, nil
 }
 
-// latestState returns the newest undamaged state of the run in the store, the starting state if there is none.
+// latestState returns the latest valid state of the run in the store, or the initial state if there is none.
 func latestState(t *step.Task, store *checkpoint.Store, notify func(report.Event)) (*step.State, error) {
 	snap, skipped, err := store.Latest(t.Trajectory)
 	for _, s := range skipped {
-		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a damaged checkpoint: %s: %s", s.Path, s.Reason)})
+		notify(report.Event{Kind: string(report.EventCorrupt), Text: fmt.Sprintf("skipped a corrupt checkpoint: %s: %s", s.Path, s.Reason)})
 	}
 	if errors.Is(err, checkpoint.ErrNone) {
 		return t.Start(), nil
@@ -79,19 +79,19 @@ func latestState(t *step.Task, store *checkpoint.Store, notify func(report.Event
 	return s, nil
 }
 
-// longerRun looks for a state of an earlier run from which the task's run can go on.
+// longerRun searches earlier runs for a state from which the task's run can resume.
 type longerRun struct {
 	task    *step.Task
 	store   *checkpoint.Store
 	state   *step.State // the newest so far
-	from    *[32]byte   // the run that it is of; nil for the task's own
+	from    *[32]byte   // the run that it belongs to; nil for the task's own
 	earlier *step.Task  // of that run
 
-	refused *checkpoint.Run // an earlier run without a state to go on from
-	why     error           // why its newest checkpoint is none
+	refused *checkpoint.Run // an earlier run without a state to resume from
+	why     error           // why its latest checkpoint is unusable
 }
 
-// tryRun takes the newest state of a run that the task's run has, too, if it is newer than the present one.
+// tryRun adopts the latest state that a run shares with the task's run, if it is newer than the current one.
 func (l *longerRun) tryRun(r checkpoint.Run) {
 	earlier := l.task.Earlier(r.ID, r.Job)
 	if earlier == nil {
@@ -137,7 +137,7 @@ func ending(now, then *job.Job) string {
 	return strings.Join(parts, " and ")
 }
 
-// refuse returns the error for a store whose runs, other is one of them, can't go on as the task's.
+// reject returns the error for a store none of whose runs can be resumed as the task's. other is one of them.
 func (l *longerRun) refuse(other checkpoint.Run) error {
 	if l.refused == nil {
 		return &OtherTrajectoryError{Dir: l.store.Dir(), Differences: differences(l.task, other)}
@@ -145,29 +145,29 @@ func (l *longerRun) refuse(other checkpoint.Run) error {
 	return &OtherTrajectoryError{Dir: l.store.Dir(), Differences: job.Diff(l.task.Job.Canonical(), l.refused.Job), Reason: l.why.Error()}
 }
 
-// OtherTrajectoryError reports a directory with checkpoints of another run.
+// OtherRunError reports a directory that has checkpoints of a different run.
 type OtherTrajectoryError struct {
 	Dir         string
 	Differences []string // between the two runs
-	Reason      string   // why the run can't go on although the job differs only in when it ends; "" if it differs in more
+	Reason      string   // why the run can't be resumed although the job differs only in when it ends; "" if it differs in more
 }
 
 func (e *OtherTrajectoryError) Error() string {
 	differences := strings.Join(e.Differences, "\n  ")
-	kept := "these weights and the state of the optimizer"
-	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have another one
+	kept := "these weights and the optimizer state"
+	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have a different optimizer state
 		kept = "these weights"
 	}
 	fork := "for a new run with " + kept + ", add --fork " + e.Dir + " and use another directory"
 	if e.Reason != "" {
-		return fmt.Sprintf("the run in %s can't go on with a changed end:\n  %s\nThe reason: %s\nWhat works: another directory, in which the job is trained from the start; or, %s", e.Dir, differences, e.Reason, fork)
+		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\nTo train from scratch, use another directory; %s", e.Dir, differences, e.Reason, fork)
 	}
-	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nA run that has begun can only change epochs and early_stopping.patience. To train from the start, use another directory; %s", e.Dir, differences, fork)
+	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nOnce a run has started, only epochs and early_stopping.patience can change. To train from scratch, use another directory; %s", e.Dir, differences, fork)
 }
 
-// differences lists why the task's run is not one in a store. What a run that has begun may change is no reason.
+// differences lists how the task's run differs from one in a store. It omits the fields that may change after a run has started.
 func differences(t *step.Task, other checkpoint.Run) []string {
-	there := t.Identity() // a store doesn't say on what data a run was begun
+	there := t.Identity() // a store doesn't record the dataset of a run
 	there.Numerics, there.Job = job.NumericsOf(other.Job), other.Job
 	as := *t.Job
 	if as.CanResume(there.Numerics) {
@@ -182,19 +182,19 @@ func differences(t *step.Task, other checkpoint.Run) []string {
 	diff := here.Differences("here", "there", there)
 	for i, d := range diff {
 		if strings.HasPrefix(d, "epochs: ") {
-			diff[i] += " (the learning rate follows the length of the run)"
+			diff[i] += " (the learning rate schedule depends on the length of the run)"
 		}
 	}
 	return diff
 }
 
-// otherInputs says what may have changed if a run in a store has the task's job, but another fingerprint.
+// otherInputs lists what may have changed if a stored run has the task's job but a different fingerprint.
 func otherInputs(t *step.Task) string {
 	switch {
 	case t.Job.Weights != nil:
-		return "the data have changed, or the weights in the file of weights.from"
+		return "the data or the weights in weights.from have changed"
 	case t.ForkStart() != nil:
-		return "the data have changed, or the run there was not started from the checkpoint of --fork"
+		return "the data has changed, or the run there was not started from the checkpoint of --fork"
 	}
-	return "the data have changed, or the run was started with --fork, which has to be repeated"
+	return "the data has changed, or the run was started with --fork, which has to be repeated"
 }

@@ -28,13 +28,13 @@ type meter struct {
 const (
 	windowTime      = time.Second
 	windowUpdates   = 2
-	undoWindows     = 4   // for so long, a view is compared with the one whose members it has sent to standby
-	undoneDecisions = 200 // for the time of so many decisions, a choice that was taken back is not made again
+	undoWindows     = 4   // number of windows in which a view is compared with the one whose members it put on standby
+	undoneDecisions = 200 // a reverted choice is not repeated for the duration of this many decisions
 	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
 )
 
-// timing holds sums over updates. Times are seconds. It keeps sums, not medians, since stalls count for throughput: those of a
-// link whose burst is used up, or of a process whose quota is.
+// timing holds sums over updates, in seconds. It keeps sums, not medians, since stalls reduce throughput: those of a link that has used up
+// its burst, or of a process that has used up its CPU quota.
 type timing struct {
 	updates, steps, samples float64
 	units                   int     // of the largest update
@@ -59,17 +59,17 @@ type measured struct {
 	undone  undoneRest      // the last one of this node as the coordinator
 }
 
-// undoneRest is a choice that was taken back: the members were slower without some nodes.
+// undoneRest is a choice that was reverted because the members were slower without some nodes.
 type undoneRest struct {
 	rested []view.Node
 	price  price     // without them
-	until  time.Time // for so long that counts
+	until  time.Time // when this expires
 }
 
 // Speedup compares the cluster with its fastest node. It returns nil if there is only one node, or nothing is measured yet.
 func (n *Node) Speedup() *report.Speedup { return n.measured.report }
 
-// measure takes the times of a committed attempt, and lets the coordinator choose at the end of a window.
+// measure records the times of a committed attempt, and lets the coordinator choose at the end of a window.
 func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	g, m := n.gen, &n.gen.meter
 	if g.attempt.Kind != step.Update || g.attempt.Retries > 0 {
@@ -97,7 +97,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	n.assess(g)
 }
 
-// assess ends the window, and renews what is reported.
+// assess ends the window and updates the reported speedup.
 func (n *Node) assess(g *generation) {
 	m := &g.meter
 	if m.window.updates == 0 {
@@ -149,7 +149,7 @@ func (n *Node) choose(now time.Time) {
 	case c.Rest != nil && before.Rest != nil:
 		n.views.Rest(now, named(c.Rest), c.Reason)
 	case c.Call != nil && before.Call != nil && !n.views.Joining():
-		// A call costs copies and two changes of views if it is wrong, and is seldom urgent: the longer measurement must agree.
+		// A bad call costs copies and two view changes, and a call is seldom urgent, so the longer measurement must agree.
 		if longer, _ := n.model(n.gen, m.all.stretched(steps)); longer.Choose().Call != nil {
 			n.views.Call(now, named(c.Call), c.Reason)
 			if c.Undo {
@@ -174,7 +174,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 	if world := g.view.World(); world > 1 {
 		link = speedup.LinkOf(exchange, world)
 	} else {
-		m.Update += exchange // making the mean, and passing it on
+		m.Update += exchange // computing and distributing the mean
 	}
 	var longest, slowest float64
 	for _, r := range t.ranks {
@@ -221,8 +221,8 @@ func jobCosts(t *step.Task) speedup.Job {
 	return j
 }
 
-// stepsAhead returns the mean number of steps in the updates from a step on. The first rounds of a run are short, and their exchange
-// weighs more than that of those to come.
+// stepsAhead returns the mean number of steps per update after a step. The first rounds of a run are short, so their exchange weighs more
+// than that of later ones.
 func stepsAhead(t *step.Task, from uint64) float64 {
 	const horizon = 4096 // updates; far more than the short ones
 	at, updates := from, 0
@@ -232,7 +232,7 @@ func stepsAhead(t *step.Task, from uint64) float64 {
 	return float64(at-from) / float64(max(updates, 1))
 }
 
-// stretched returns what would have been measured if the updates had at least so many steps: more computing, and the same exchange.
+// stretched extrapolates the measurement to updates of at least the given number of steps: more computing, and the same exchange.
 func (t *timing) stretched(steps float64) *timing {
 	s, k := *t, max(1, steps*t.updates/max(t.steps, 1))
 	s.steps, s.samples, s.slowest, s.took = k*t.steps, k*t.samples, k*t.slowest, t.took+float64((k-1)*t.slowest)
@@ -243,7 +243,7 @@ func (t *timing) stretched(steps float64) *timing {
 	return &s
 }
 
-// price is the time of an update in seconds, in a form that holds for updates of another length, too.
+// price is the time of an update in seconds, in a form that scales to updates of any length.
 type price struct{ fixed, perSample float64 }
 
 // price returns zero if there was no update.
@@ -263,7 +263,7 @@ func (t *timing) grow(world int) {
 	}
 }
 
-// observe adds what the ranks have computed in an update, with so many samples in a unit.
+// observe adds what the ranks computed in an update, given the number of samples in a unit.
 func (t *timing) observe(ranges []shard.Range, work []shard.Work, unitSamples float64) {
 	slowest := 0.0
 	for rank, w := range work {
@@ -277,7 +277,7 @@ func (t *timing) observe(ranges []shard.Range, work []shard.Work, unitSamples fl
 	t.slowest += slowest
 }
 
-// waves returns the time for so many units on so many threads, as a multiple of shard.Speed.Wave.
+// waves returns the time for the given units and threads, as a multiple of shard.Speed.Wave.
 func waves(units, threads int) float64 { return shard.Speed{Wave: 1, Threads: threads}.Takes(units) }
 
 // add multiplies the sums by a weight, and adds others.

@@ -37,7 +37,7 @@ type Node struct {
 	sums step.Sums // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
 	mean []float32 // mean gradient of the running attempt; memory of the engine
 
-	epochGradient *step.EpochGradient // for EpochEnded; nil if nobody wants that
+	epochGradient *step.EpochGradient // for EpochEnded; nil if that is not used
 
 	parallel step.ParallelFor
 	clock    func(f func()) time.Duration // calls f and measures it
@@ -141,7 +141,7 @@ func (n *Node) Up(now time.Time, f view.Fact) {
 	n.drain(now)
 }
 
-// Down reports that another node left, or that gossip believes it dead.
+// Down reports that another node left, or that gossip considers it dead.
 func (n *Node) Down(now time.Time, gone view.Fact, left bool) {
 	n.views.Down(now, gone, left)
 	if l := n.learner; l != nil {
@@ -152,7 +152,7 @@ func (n *Node) Down(now time.Time, gone view.Fact, left bool) {
 	n.drain(now)
 }
 
-// Receive takes a message of another node.
+// Receive handles a message from another node.
 func (n *Node) Receive(now time.Time, m view.Msg) { n.views.Receive(now, m); n.drain(now) }
 
 // Undelivered reports that a message to another node may be lost.
@@ -161,7 +161,7 @@ func (n *Node) Undelivered(now time.Time, to view.Node) {
 	n.drain(now)
 }
 
-// Ponged takes the answer to a ping.
+// Ponged handles the answer to a ping.
 func (n *Node) Ponged(now time.Time, who view.Node, p view.Pong) {
 	if g := n.gen; g != nil {
 		if rank := g.view.Rank(who); rank >= 0 {
@@ -184,13 +184,13 @@ func (n *Node) Measured(now time.Time, speed float32) { n.views.Measured(speed);
 // Ready reports that gossip has found the other nodes, or that there are none.
 func (n *Node) Ready(now time.Time) { n.views.Ready(now); n.drain(now) }
 
-// Readdressed reports that other nodes reach this one at another address than it seemed.
+// Readdressed reports a new address at which other nodes reach this one.
 func (n *Node) Readdressed(now time.Time, addr string) { n.views.Readdressed(now, addr); n.drain(now) }
 
 // Abort ends the node with an error.
 func (n *Node) Abort(err error) { n.exit(Exit{Err: err}) }
 
-// Tick lets time pass. wires has the connections of the group by rank; it is nil if there is no group.
+// Tick advances the timers. wires holds the connections of the group by rank; it is nil if there is no group.
 func (n *Node) Tick(now time.Time, wires []Wire) {
 	if g := n.gen; g != nil && g.open {
 		for rank, w := range wires {
@@ -283,7 +283,7 @@ func (n *Node) exit(e Exit) {
 	n.emit(e)
 }
 
-// exitCause returns what the other members get to know about an exit. A fatal error ends the run on all of them.
+// exitCause returns the cause that is sent to the other members on an exit. A fatal error ends the run on all of them.
 func (n *Node) exitCause(e Exit) view.Cause {
 	me := n.views.Self()
 	fatal := (*step.FatalError)(nil)
@@ -303,8 +303,8 @@ func (n *Node) stateVersion() view.StateVersion {
 	return view.StateVersion{Transition: n.state.Transition, Digest: n.digest(), Proved: n.proof.proved, Recall: n.proof.rollback}
 }
 
-// replaceState takes over a state that was copied from others. The node's own snapshot stays usable for a rollback if
-// other nodes have confirmed it.
+// replaceState installs a state that was copied from other nodes. The node's own snapshot stays usable for a rollback if other nodes have
+// confirmed it.
 func (n *Node) replaceState(s *step.State) {
 	if n.snapshots.version > min(n.proof.proved, s.Transition) {
 		n.snapshots.version = noVersion

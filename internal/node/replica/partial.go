@@ -22,7 +22,7 @@ type partialGradient struct {
 	id      uint64    // of the attempt; 0 if learners get nothing of it
 	mean    []float32 // where the all-reduce puts the mean gradient
 	have    []span    // complete elements; the spans don't touch each other
-	changes int       // how often have has grown; never reset
+	changes int       // how often the field have has grown; never reset
 }
 
 // attemptID identifies an attempt of a view among all attempts at the same state version.
@@ -84,7 +84,7 @@ func (n *Node) Final(v view.Name, seq uint64, spans []span) {
 	}
 }
 
-// ownChunk returns the elements of a gradient that learners ask this rank for first, so that they ask each rank for others.
+// ownChunk returns the elements of a gradient that learners request from this rank first, which spreads the load over the ranks.
 func (n *Node) ownChunk() (lo, hi uint64) {
 	if n.gen == nil {
 		return 0, 0

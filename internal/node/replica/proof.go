@@ -10,9 +10,8 @@ import (
 
 // proof records which versions of the state were compared between the ranks, and whose gradients were checked.
 //
-// Every header has a checksum of one block of the state, in turn. An audit compares all of it, and adds spot checks: each
-// rank computes a microbatch of its neighbour again. Audits happen before a checkpoint, at the end of a view, and from time
-// to time in between.
+// Every header has a checksum of one block of the state, in rotation. An audit compares the whole state and adds spot checks: each rank
+// recomputes a microbatch of its neighbour. Audits happen before a checkpoint, at the end of a view, and periodically in between.
 type proof struct {
 	sent     step.Checksums // in the last header
 	compared uint64         // version at which the whole state was last equal on all ranks; noVersion before
@@ -29,8 +28,8 @@ type proof struct {
 // noVersion is larger than any state version and any step.
 const noVersion = ^uint64(0)
 
-// compareDone takes note that the headers of all ranks had the same checksums. If these covered the whole state and it is
-// sound, it may be kept, written and given to learners. A state with a flipped bit never gets that far.
+// compareDone records that the headers of all ranks had equal checksums. If these covered the whole state and it is sound, it may be kept,
+// saved and served to learners. A state with a flipped bit never gets that far.
 func (n *Node) compareDone() {
 	g := n.gen
 	if !g.audits() || g.atFault(g.rank) || g.rollback {

@@ -15,7 +15,7 @@ import (
 // holdFor is how long a learner's request for something that doesn't exist yet may wait.
 const holdFor = time.Second
 
-// ErrGone answers requests to a node that has ended, or is about to.
+// ErrGone is the answer of a node that has exited or is exiting.
 var ErrGone = errors.New("this node is exiting")
 
 // waitingLearner is a learner's request for something that doesn't exist yet.
@@ -54,7 +54,7 @@ func (h *Host) serve(w *waitingLearner) {
 	}
 }
 
-// serveWaiting tries the waiting requests again if there is something new for one of them, or its time is over.
+// serveWaiting retries the waiting requests if one of them can make progress or has timed out.
 func (h *Host) serveWaiting() {
 	due := func(w *waitingLearner) bool {
 		return w.version != h.node.state.Transition || w.changes != h.node.donor.partial.changes || !h.world.Now().Before(w.until)

@@ -12,27 +12,27 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// standby is the part of a node that is in no view because the members are faster without it. Log entries would cost its link
-// as much as training, so it is a learner that copies only the state, from time to time:
+// standby is the state of a node that is in no view because the members are faster without it. Log entries would load its link as much as
+// training, so it is a learner that periodically copies only the state:
 //
 //	wait ──► copy a member's state ──► rehearse an update from it ──► adopt the state ──► wait
 //
-// The copy measures its link, and the rehearsal its speed. It announces both, and the coordinator calls it when they promise a gain.
-// The rehearsal is also a spot check of a member that trains alone. Package view says how standby begins and ends.
+// The copy measures its link, and the rehearsal its speed. It announces both, and the coordinator calls it when they promise a gain. The
+// rehearsal is also a spot check of a member that trains alone. Package view describes how standby starts and ends.
 type standby struct {
 	on       bool
 	stateAt  time.Time     // when the members had this node's state
 	nextCopy time.Time     // when it asks for the next one
 	cycle    time.Duration // that the last copy and its rehearsal took
 
-	last, before view.Reserve // its two newest measurements; it announces the worse, so that a lucky one calls no node
+	last, before view.Reserve // its two latest measurements; it announces the worse, so that an outlier doesn't get it called
 
 	rehearsal *rehearsal // nil if there is none
 	computing bool       // a Compute is not answered yet, even if its rehearsal was canceled
 
 	returned bool      // it has ended a standby before
 	failures int       // returns in a row that soon ended on standby again
-	readyAt  time.Time // it is not called before
+	readyAt  time.Time // earliest time at which it can be called
 }
 
 // rehearsal is what a node computes from a copied state: a spot check for its digest, then a share of an update for its time.
@@ -55,8 +55,8 @@ type rehearsal struct {
 }
 
 const (
-	// Between two copies a node waits restFactor times as long as its rehearsal, and a copy for each node on standby, take. So all of
-	// them together use a member's link for a twentieth of the time at most, and each of them its processors.
+	// Between two copies a node waits restFactor times the duration of its rehearsal plus one copy for each standby node. So together they
+	// use a member's link, and each its own processors, for at most a twentieth of the time.
 	restFactor      = 20
 	minCopyInterval = 5 * time.Second
 	retryCopyAfter  = time.Second
@@ -67,8 +67,8 @@ const (
 	// spotCheckRepeats is how often a node computes a spot check that contradicts the donor: the fault may be its own.
 	spotCheckRepeats = 3
 
-	// A return that ends on standby within trialWindows windows has failed. Before the node may be called again, it lets restFactor
-	// times as long pass as a decision takes, and twice as long after each further failure.
+	// A return that ends on standby within trialWindows windows has failed. The node then backs off for restFactor times the duration of a
+	// decision, and twice as long after each further failure.
 	trialWindows = 60
 	maxHold      = time.Hour
 )
@@ -105,8 +105,8 @@ func (n *Node) followStandby(now time.Time) {
 	n.announceReserve(now)
 }
 
-// planFirstCopy gives each rank of the last view a turn of its own: nodes that copy at the same time would each measure a part of the
-// link. It estimates the cycle from that view, and generously, since the exchange says only roughly how fast the link is.
+// planFirstCopy gives each rank of the last view its own turn, since nodes that copy at the same time would each measure only a part of the
+// link. It estimates the cycle generously from that view, whose exchange only approximates the speed of the link.
 func (n *Node) planFirstCopy(now time.Time) {
 	s, rank, world := &n.standby, 0, 1
 	if g := n.previous; g != nil {
@@ -120,7 +120,7 @@ func (n *Node) planFirstCopy(now time.Time) {
 	s.cycle = turn + 4*time.Duration(world)*n.health.stepTime + 2*rehearsalTime
 }
 
-// announceReserve renews what the node says about its standby.
+// announceReserve updates the standby information that the node publishes.
 func (n *Node) announceReserve(now time.Time) {
 	s := &n.standby
 	if !s.on {
@@ -178,7 +178,7 @@ func (n *Node) cancelRehearsal() {
 	}
 }
 
-// rehearsed takes the result of a computation of the rehearsal.
+// rehearsed receives the result of a computation of the rehearsal.
 func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
 	s := &n.standby
 	s.computing = false
@@ -206,7 +206,7 @@ func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
 	n.drain(now)
 }
 
-// compareDigest takes this node's digest of the microbatch that the donor has claimed one for.
+// compareDigest compares this node's digest of a microbatch with the donor's claim.
 func (n *Node) compareDigest(now time.Time, digest uint64) {
 	r, self := n.standby.rehearsal, n.views.Self().ID
 	what := fmt.Sprintf("the gradient of microbatch %d of step %d", r.head.Claim.Microbatch, r.attempt.Step)
@@ -222,10 +222,10 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 	case len(r.digests) < spotCheckRepeats:
 		n.computeRehearsal(now)
 	default:
-		// No state outlives this rollback but those that descend from it, so the next view starts from this node's. Its audits
-		// then show which node is at fault, if the fault lasts and there are enough nodes for a majority.
+		// Only states that descend from this rollback survive it, so the next view starts from this node's. Its audits then identify the
+		// faulty node, if the fault persists and there are enough nodes for a majority.
 		n.standby.rehearsal = nil
-		n.report(now, report.EventFault, r.from, fmt.Sprintf("%s, which trains alone, computed %s with another result (%016x) than %s on standby (%016x): "+
+		n.report(now, report.EventFault, r.from, fmt.Sprintf("%s, which trains alone, computed %s with a different result (%016x) than %s on standby (%016x): "+
 			"the processor or the memory of one of them is at fault", r.from, what, r.head.Claim.Digest, self, digest), 0)
 		n.rollBack(now, view.Rollback{Generation: n.views.Generation(), At: noVersion})
 		n.views.Moved(n.stateVersion())
@@ -233,8 +233,8 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 	}
 }
 
-// timed takes a time of the share, and reports whether it should be computed again. The first time has cold caches, and counts only if
-// it is too long for that to matter.
+// timed records one timing of the share, and reports whether to compute it again. The first run has cold caches, and counts only if it is
+// too long for that to matter.
 func (r *rehearsal) timed(d time.Duration) (again bool) {
 	if r.warm || d >= windowTime {
 		r.took, r.shares = r.took+d, r.shares+1
@@ -243,11 +243,11 @@ func (r *rehearsal) timed(d time.Duration) (again bool) {
 	return r.took < rehearsalTime
 }
 
-// adopt takes over the state of a rehearsal, in which this node has computed so many samples. The state is as sound as after an audit.
+// adopt installs the state of a rehearsal in which this node computed the given number of samples. The state is as sound as after an audit.
 func (n *Node) adopt(now time.Time, threads int, samples uint64) {
 	s, r, k := &n.standby, n.standby.rehearsal, &n.snapshots
 	every := k.policy.EverySteps
-	due := every > 0 && r.state.Step/every > n.state.Step/every && k.policy.Writes(r.head.World) // for want of members that write one
+	due := every > 0 && r.state.Step/every > n.state.Step/every && k.policy.Writes(r.head.World) // if too few members write one
 	n.replaceState(r.state)
 	version := r.state.Transition
 	n.proof.compared, n.proof.sound, n.proof.proved, n.proof.rollback = version, version, version, r.head.Rollback

@@ -13,8 +13,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// recentCopy is what a member keeps for nodes on standby: one sound state, while they copy it, and no log entries. Their requests
-// say so by At == noVersion.
+// recentCopy is what a member keeps for standby nodes: one sound state while they copy it, and no log entries. Their requests have At ==
+// noVersion.
 type recentCopy struct {
 	wanted  bool        // a node waits for a new copy
 	state   *step.State // nil if there is none
@@ -81,7 +81,7 @@ func (n *Node) offerRecent(now time.Time) {
 	n.donor.recent = recentCopy{state: s, head: head, madeAt: now, askedAt: now}
 }
 
-// forgetSilent frees a copy that nobody reads any more.
+// forgetSilent frees a copy that is no longer being read.
 func (c *recentCopy) forgetSilent(now time.Time) {
 	if now.Sub(c.askedAt) > forgetAfter {
 		c.state = nil

@@ -12,13 +12,13 @@ type transfer struct {
 	version       uint64 // of the state, or of the state that the log entry applies to
 	isState       bool
 	headRequested bool
-	head          *catchup.ItemHead // nil until it is here
-	rawHead       []byte             // of a state: the head as it came
+	head          *catchup.ItemHead // nil until it has arrived
+	rawHead       []byte             // of a state: the head as received
 	state         *step.State        // of a state: the copy, whose vectors are body
 	mean          []float32          // of a log entry: memory for its gradient
 	body          [][]float32
 	missing       []span      // elements that no donor is asked for
-	lacking       int         // number of elements that are not here
+	lacking       int         // number of elements that have not arrived
 	early         []earlyPart // elements that came before the head
 }
 
@@ -51,8 +51,8 @@ func (t *transfer) expect(body [][]float32) {
 
 func (t *transfer) complete() bool { return t.head != nil && t.lacking == 0 }
 
-// claim returns what to ask a donor for next: the head, then at most that many of the elements that the donor has before others,
-// then any elements if all of the item is known to exist.
+// claim returns what to request from a donor next: the head, then a limited number of the elements that the donor has first, then any
+// elements if the whole item is known to exist.
 func (t *transfer) claim(most int, own span, all bool) (s span, ok bool) {
 	if !t.headRequested {
 		t.headRequested = true
@@ -85,7 +85,7 @@ func (t *transfer) remove(i int, s span) {
 	}
 }
 
-// release gives back what a donor was asked for in vain.
+// release marks the elements of a failed request as missing again.
 func (t *transfer) release(s span) {
 	switch {
 	case t == nil:
@@ -96,7 +96,7 @@ func (t *transfer) release(s span) {
 	}
 }
 
-// confirm takes the head of a log entry. Elements from attempts other than the committed one must be copied again.
+// confirm receives the head of a log entry. Elements from attempts other than the committed one must be copied again.
 func (t *transfer) confirm(e *catchup.LogEntry) {
 	for _, p := range t.early {
 		if p.attempt != e.ID {

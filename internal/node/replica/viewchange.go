@@ -11,13 +11,13 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// reportView reports the new view, what changed since the previous one, and how long training stood still.
+// reportView reports the new view, what changed since the previous one, and how long training was paused.
 func (n *Node) reportView(now time.Time) {
 	g, old := n.gen, n.previous
 	n.previous = nil
-	nodes, goOn, start := fmt.Sprintf("%d nodes (%s)", g.view.World(), strings.Join(g.view.IDs(), ", ")), "go on", "start"
+	nodes, goOn, start := fmt.Sprintf("%d nodes (%s)", g.view.World(), strings.Join(g.view.IDs(), ", ")), "continue", "start"
 	if g.view.World() == 1 {
-		nodes, goOn, start = "1 node ("+g.view.Members[0].ID+")", "goes on", "starts"
+		nodes, goOn, start = "1 node ("+g.view.Members[0].ID+")", "continues", "starts"
 	}
 	if old == nil {
 		n.report(now, report.EventView, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
@@ -64,7 +64,7 @@ func (c *memberChanges) count(old *generation, next *view.View) {
 	}
 }
 
-// changeTo returns the kind of event, the nodes and the words for the step from this view to the next one.
+// changeTo returns the kind, the affected nodes and the text of the event for the change from this view to the next.
 func (g *generation) changeTo(next *view.View) (kind report.EventKind, about, what string) {
 	gone := func(m view.Member) bool { return next.Rank(m.Node()) < 0 }
 	left := func(m view.Member) bool { return gone(m) && slices.Contains(g.leaving, m.Node()) }
@@ -95,10 +95,10 @@ func (g *generation) changeTo(next *view.View) (kind report.EventKind, about, wh
 	case c.Reason != "":
 		return report.EventLink, "", fmt.Sprintf("the group broke at step %d: %s", g.lastStep, c.Reason)
 	}
-	return report.EventView, "", fmt.Sprintf("generation %d begins at step %d", next.Generation, g.lastStep)
+	return report.EventView, "", fmt.Sprintf("generation %d starts at step %d", next.Generation, g.lastStep)
 }
 
-// namesOf lists the members that match. named also marks the coordinator, for people.
+// namesOf lists the members that match. named also marks the coordinator, for display.
 func namesOf(v *view.View, match func(view.Member) bool) (names, named string) {
 	var ids, marked []string
 	for _, m := range v.Members {

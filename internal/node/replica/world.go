@@ -50,7 +50,7 @@ type World interface {
 	// Save writes a snapshot. The World may read it until done.
 	Save(s *checkpoint.Snapshot, done func(checkpoint.Result))
 
-	// Committed takes each state change, for journal and status.
+	// Committed receives each state change, for journal and status.
 	Committed(c Committed)
 	// Report writes an event to log, journal and status.
 	Report(e report.Event)

@@ -15,18 +15,18 @@ type Choice struct {
 	Reason string
 }
 
-// Shares of an update's time that a change must save. In between, nothing changes, so noise moves no node back and forth.
+// Fractions of the update time that a change must save. The gap between them keeps noise from moving a node back and forth.
 const (
 	restGain = 0.03
 	callGain = 0.10
-	swapGain = 0.25 // if called nodes replace others: an idle node's brief measurement flatters it
+	swapGain = 0.25 // if called nodes replace others: a brief measurement overestimates an idle node
 )
 
 // A cluster that seems less than trialFactor times as fast as its fastest node may well be slower, so that node trains alone once.
 const trialFactor = 1.5
 
-// Choose returns the change that makes updates shortest. Nodes are called before others rest: the next choice then rests on
-// what they measure together.
+// Choose returns the change that minimizes the update time. Nodes are called before others go on standby, so that the next choice is based
+// on their joint measurement.
 func (m *Model) Choose() Choice {
 	training := m.training()
 	wereMembers := slices.DeleteFunc(slices.Clone(m.Nodes), func(n Node) bool { return !n.JustRested })
@@ -66,7 +66,7 @@ func (m *Model) Choose() Choice {
 	return Choice{}
 }
 
-// remedy says what would put all nodes to work again.
+// remedy describes what would make all nodes useful again.
 func (m *Model) remedy(all []Node, now, withFewer cost) string {
 	var text string
 	switch room := float64((1-callGain)*withFewer.total()) - now.compute - now.update; {
@@ -134,7 +134,7 @@ func namesWithout(nodes, others []Node) (names []string) {
 	return names
 }
 
-// --- words ---
+// --- formatting ---
 
 func (m *Model) update() string {
 	if m.Job.LocalSteps > 1 {
@@ -169,7 +169,7 @@ func duration(seconds float64) string {
 	return figure(seconds) + " s"
 }
 
-// figure writes a number with two significant digits, or as an integer.
+// figure formats a number with two significant digits, or as an integer.
 func figure(x float64) string {
 	if x >= 10 {
 		return fmt.Sprintf("%.0f", x)

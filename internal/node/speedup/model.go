@@ -7,8 +7,8 @@
 //	exchange  (n-1)/n of the slowest Link: each node of an all-reduce sends and receives that share of the vector
 //	update    the same on any number of nodes
 //
-// A node computes faster alone than its share in a group suggests, above all if members share processors. So a close case is decided by
-// a trial, and a change that turns out slower is taken back.
+// A node computes faster alone than its share in a group suggests, especially if members share processors. So a close case is decided by a
+// trial, and a change that turns out slower is reverted.
 package speedup
 
 import (
@@ -36,7 +36,7 @@ type Node struct {
 	Speed      shard.Speed // Wave in seconds
 	Link       float64     // time of the exchange over its link, in a very large group; 0 if it trains alone
 	Alone      float64     // time of an update when it last trained alone; 0 if it has not
-	Without    float64     // time of an update without it, if it was lately called back because that was slower; else 0
+	Without    float64     // time of an update without it, if it was recently called back because that was slower; else 0
 	Standby    bool        // it does not train now
 	Ready      bool        // on standby: its measurements may put it to work
 	JustRested bool        // on standby: it trained in the updates of Model.Before
@@ -55,7 +55,7 @@ const (
 	quantizedBytes = 1.34
 )
 
-// LinkTime returns Node.Link for a link that carries so many bytes a second.
+// LinkTime returns Node.Link for a link with the given rate in bytes per second.
 func (j Job) LinkTime(rate float64) float64 {
 	if j.LocalSteps > 0 {
 		return quantizedBytes * float64(j.Params) / rate
@@ -87,8 +87,8 @@ func (m *Model) cost(nodes []Node) cost {
 	return c
 }
 
-// aloneShare returns what is left of a member's time for a unit when it trains alone, and whether a member has measured that. It then
-// neither packs sums while it computes, nor returns to cold caches after waiting, nor shares processors with other members.
+// aloneShare returns the ratio of a member's time per unit alone to that in a group, and whether a member has measured it. Alone, a node
+// doesn't pack sums while it computes, return to cold caches after waiting, or share processors with other members.
 func (m *Model) aloneShare() (share float64, measured bool) {
 	for _, n := range m.Nodes {
 		if n.Alone > 0 {
@@ -98,7 +98,7 @@ func (m *Model) aloneShare() (share float64, measured bool) {
 	return 0.85, false
 }
 
-// makespan returns the time in which some nodes compute so many units.
+// makespan returns the time that the nodes need for the given number of units.
 func makespan(units int, nodes []Node) (t float64) {
 	speeds := make([]shard.Speed, len(nodes))
 	for i, n := range nodes {
@@ -110,7 +110,7 @@ func makespan(units int, nodes []Node) (t float64) {
 	return t
 }
 
-// takes returns the node's time for so many units.
+// takes returns the node's time for the given number of units.
 func (n Node) takes(units int) float64 { return n.Speed.Takes(units) }
 
 // training returns the nodes that train now.

@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// minLoss is the share of an update's time below which a loss is no bound.
+// minLoss is the fraction of the update time below which an overhead doesn't count as a bottleneck.
 const minLoss = 0.10
 
 // Report compares the nodes that train with the fastest node alone. It returns nil for a cluster of one node.
@@ -30,7 +30,7 @@ func (m *Model) Report() *report.Speedup {
 
 func rounded(x float64) float64 { return math.Round(100*x) / 100 }
 
-// bound returns the largest loss of all nodes together, against equal nodes that divide the work evenly and exchange nothing.
+// bound returns the largest overhead with all nodes training, relative to equal nodes that split the work evenly and exchange nothing.
 func (m *Model) bound() (bound, reason string) {
 	bySpeed, n := m.bySpeed(m.Nodes), len(m.Nodes)
 	fastest, slowest := bySpeed[0], bySpeed[n-1]
@@ -64,8 +64,8 @@ const (
 	minSyncGain  = 1.2  // below it, sync is not worth its effect on the model
 )
 
-// adviseSync returns a sync section that makes the exchange of some nodes cheap, and by what factor they would then beat updates
-// that take so long. It returns "" if that is not worth it.
+// adviseSync returns a sync section that makes the exchange between nodes cheap, and the expected speedup over updates that last took
+// seconds. It returns "" if the gain is too small.
 func (m *Model) adviseSync(nodes []Node, took float64) (line string, gain float64) {
 	c, steps := m.cost(nodes), m.Job.nextLocalSteps()
 	if steps == 0 || c.exchange < minLoss*c.total() || m.Steps < float64(m.Job.LocalSteps)/2 { // the first rounds of a run are short

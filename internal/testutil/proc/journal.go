@@ -93,7 +93,7 @@ func incomplete(all []Incarnation, versions uint64) (bad []string) {
 	for _, i := range all {
 		i.Steps(func(r train.Record) {
 			if d, ok := digests[r.Transition]; ok && d != r.Watch {
-				bad = append(bad, fmt.Sprintf("%s has other bits at state version %d", i.Node, r.Transition))
+				bad = append(bad, fmt.Sprintf("%s has a different state at version %d", i.Node, r.Transition))
 			}
 			digests[r.Transition] = r.Watch
 		})
@@ -106,7 +106,7 @@ func incomplete(all []Incarnation, versions uint64) (bad []string) {
 	return bad
 }
 
-// attempt identifies a completed all-reduce. Two halves of a cut network may compute the same step.
+// attempt identifies a completed all-reduce. Both sides of a network partition can compute the same step.
 type attempt struct {
 	version uint64
 	view    string
@@ -184,7 +184,7 @@ type Recovery struct {
 	OK    bool            // a node reported the loss and completed a step
 }
 
-// RecoveryFrom finds how the other nodes went on after victims were killed.
+// RecoveryFrom measures how the other nodes recovered after victims were killed.
 func RecoveryFrom(all []Incarnation, killed time.Time, victims ...string) (rec Recovery) {
 	for _, i := range all {
 		event, known, ok := i.lost(killed, victims)

@@ -22,7 +22,7 @@ import (
 // at a time.
 type Namespaces struct{ nodes int }
 
-// Prefix and the process ID begin the names of namespaces and control groups that a process creates.
+// Prefix and the process ID start the names of the namespaces and control groups that a process creates.
 const Prefix = "dlc"
 
 // Subnet contains the addresses of all nodes.
@@ -89,7 +89,7 @@ func (n *Namespaces) Limit(i int, rate, burst string) error {
 	return nil
 }
 
-// Close deletes the namespaces. Those that were not created are no error.
+// Close deletes the namespaces. It ignores those that were never created.
 func (n *Namespaces) Close() error {
 	names, err := List()
 	errs := []error{err}
@@ -116,7 +116,7 @@ func removeStale() {
 	}
 }
 
-// Alive reports whether a process with this ID exists. Text that is no ID counts as alive.
+// Alive reports whether a process with this ID exists. An invalid ID counts as alive.
 func Alive(pid string) bool {
 	if _, err := strconv.ParseUint(pid, 10, 32); err != nil {
 		return true

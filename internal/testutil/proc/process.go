@@ -187,7 +187,7 @@ func (p *Process) Killed() time.Time {
 	return p.killed
 }
 
-// Signal sends a signal. It is no error if the process has ended.
+// Signal sends a signal. A process that has already exited is not an error.
 func (p *Process) Signal(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("signal %v to %s: %w", s, p.ID, err)
