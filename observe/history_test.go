@@ -228,7 +228,7 @@ func TestStepsThatWereUndoneAreLeftOut(t *testing.T) {
 	}
 }
 
-func TestARunThatGoesOnHasAnotherResult(t *testing.T) {
+func TestARunThatIsExtendedHasANewResult(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	finish := func(ms, version int) string {

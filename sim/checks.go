@@ -202,10 +202,10 @@ func (k *checks) computed(p *process, a *step.Attempt, ids []uint64) {
 // committed holds the samples read for a version against those of earlier computations of it.
 func (k *checks) committed(p *process, c replica.Committed) {
 	if k.allEnded {
-		k.fail("late", "%s computes version %d, though all others have the final state", p.name(), c.Transition)
+		k.fail("late", "%s computes version %d, though all others have the final state", p.name(), c.Version)
 	}
-	if c.Transition != p.version+1 {
-		k.fail("regress", "%s completes version %d after %d", p.name(), c.Transition, p.version)
+	if c.Version != p.version+1 {
+		k.fail("regress", "%s completes version %d after %d", p.name(), c.Version, p.version)
 	}
 	p.recovered = p.recovered || p.openedAfterRollback
 	if c.Kind != step.Update && c.Kind != step.Evaluate {
@@ -215,17 +215,17 @@ func (k *checks) committed(p *process, c replica.Committed) {
 		k.usedIDs, k.kinds = map[uint64][]uint64{}, map[uint64]step.Kind{}
 	}
 	v, _ := p.host.Node().View()
-	key := workKey{v.Name().Fence(), c.Transition - 1, c.Repeat}
+	key := workKey{v.Name().Fence(), c.Version - 1, c.Repeat}
 	ids, fresh := k.readIDs[key]
 	if !fresh {
 		return // another member of the group has been checked
 	}
 	delete(k.readIDs, key)
 	slices.Sort(ids)
-	if old, ok := k.usedIDs[c.Transition]; ok && !slices.Equal(old, ids) && k.flipped == nil {
-		k.fail("samples", "%s in generation %d: version %d used %d samples, but %d or other ones before", p.name(), c.Generation, c.Transition, len(ids), len(old))
+	if old, ok := k.usedIDs[c.Version]; ok && !slices.Equal(old, ids) && k.flipped == nil {
+		k.fail("samples", "%s in generation %d: version %d used %d samples, but %d or other ones before", p.name(), c.Generation, c.Version, len(ids), len(old))
 	}
-	k.usedIDs[c.Transition], k.kinds[c.Transition] = ids, c.Kind
+	k.usedIDs[c.Version], k.kinds[c.Version] = ids, c.Kind
 }
 
 func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {

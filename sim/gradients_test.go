@@ -172,7 +172,7 @@ func TestANonFiniteGradientStopsEveryNodeAtTheSameStep(t *testing.T) {
 				t.Fatalf("%s stops at version %d, %s at %d", p.name(), p.version, c.processes[0].name(), c.processes[0].version)
 			}
 		}
-		if count(c.trace.lines, "is computed again, by other nodes") == 0 {
+		if count(c.trace.lines, "retrying it, on other nodes") == 0 {
 			t.Fatal("the gradient was not computed again by other nodes")
 		}
 	}

@@ -27,7 +27,7 @@ func TestTrainingNeedsNoDisk(t *testing.T) {
 						}
 					}
 					c.observe(func(p *process, e any) {
-						if v, ok := e.(replica.Committed); ok && v.Transition == final {
+						if v, ok := e.(replica.Committed); ok && v.Version == final {
 							done++
 						}
 					})

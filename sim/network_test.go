@@ -65,8 +65,8 @@ func (c *Cluster) killAfterCommit(who int, how killMode) {
 			return
 		}
 		died = true
-		if n := queued(); n == 0 || n >= sent || done.Transition != before+1 || b.version > before {
-			c.failf("A completes version %d, B has %d of %d frames and is at %d", done.Transition, sent-n, sent, b.version)
+		if n := queued(); n == 0 || n >= sent || done.Version != before+1 || b.version > before {
+			c.failf("A completes version %d, B has %d of %d frames and is at %d", done.Version, sent-n, sent, b.version)
 		}
 		a.kill(how)
 	})

@@ -518,8 +518,8 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 }
 
 func (p *process) Committed(c replica.Committed) {
-	p.logf("completes version %d (%s, step %d)", c.Transition, c.Kind, c.Step)
-	p.c.addToHistory(c.Transition)
+	p.logf("completes version %d (%s, step %d)", c.Version, c.Kind, c.Step)
+	p.c.addToHistory(c.Version)
 	p.c.addToHistory(c.Digest)
 	p.c.checks.committed(p, c)
 	p.emit(c)

@@ -236,7 +236,7 @@ func TestACopyOfTheFinalStateIsEnoughToFinish(t *testing.T) {
 			last := uint64(0)
 			c.observe(func(p *process, x any) {
 				if k, is := x.(replica.Committed); is && k.Kind == step.Finish && first == nil {
-					first, last = p, k.Transition
+					first, last = p, k.Version
 					c.resetStreams()
 				}
 			})

@@ -264,7 +264,7 @@ func TestLagAndTrafficOfStandbyAreBounded(t *testing.T) {
 		c.observe(func(p *process, e any) {
 			switch e := e.(type) {
 			case replica.Committed:
-				committedAt[e.Transition] = c.now
+				committedAt[e.Version] = c.now
 			case rpc.FollowRequest:
 				elements += e.Hi - e.Lo
 				if !e.State {

@@ -23,7 +23,7 @@ func watched(o Options, hook func(p *process, e any)) (r *Result, c *Cluster) {
 }
 
 const (
-	doubted = "the step is computed again"
+	doubted = "retrying the step"
 	atFault = "memory, processor or network card of one of "
 )
 

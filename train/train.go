@@ -165,11 +165,11 @@ type (
 	// ExpelledError ends a node that was proved faulty. The others go on.
 	ExpelledError = replica.ExpelledError
 	// StrangerError says in what another node's job, data or program differs from this one's.
-	StrangerError = replica.StrangerError
+	StrangerError = replica.IncompatibleError
 	// NameTakenError says that another node has the name of this one, and lives.
 	NameTakenError = agent.NameTakenError
 	// OtherTrajectoryError says that a directory has checkpoints of another run.
-	OtherTrajectoryError = replica.OtherTrajectoryError
+	OtherTrajectoryError = replica.OtherRunError
 )
 
 // JournalName is the name of the journal in a node's directory.

@@ -77,9 +77,9 @@ func (c *console) line(l train.Line) {
 	case c.display == nil:
 		c.encode(l)
 	case l.Progress != nil:
-		c.display.Progress(fleet.ProgressForPeople(l.Progress))
+		c.display.Progress(fleet.DisplayProgress(l.Progress))
 	case l.Epoch != nil:
-		c.display.EndEpoch(fleet.EpochForPeople(l.Epoch))
+		c.display.EndEpoch(fleet.DisplayEpoch(l.Epoch))
 	}
 }
 

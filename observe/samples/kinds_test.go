@@ -29,7 +29,7 @@ func table() string {
 	return b.String()
 }
 
-// photo returns a picture file with one bright column.
+// photo returns an image file with one bright column.
 func photo(t *testing.T, at int) string {
 	img := image.NewGray(image.Rect(0, 0, 12, 12))
 	for y := range 12 {
@@ -100,7 +100,7 @@ func record(t *testing.T, dir string, task *train.Task) Results {
 const settings = "batch: {global: 10, microbatch: 5}\nepochs: 2\n"
 
 // The samples of each kind of data are shown as people know them.
-func TestSamplesAreShownAsPeopleKnowThem(t *testing.T) {
+func TestSamplesAreShownInReadableForm(t *testing.T) {
 	t.Parallel()
 	photos, texts := map[string]string{}, map[string]string{}
 	for i := range 12 {
@@ -114,10 +114,10 @@ func TestSamplesAreShownAsPeopleKnowThem(t *testing.T) {
 		want  string // of the first sample
 		part  string
 	}{
-		"pictures": {photos, `
+		"images": {photos, `
 data: {image_folder: {path: ., size: [12, 12], color: gray}}
 model: [flatten, {dense: {units: 2, activation: softmax}}]
-loss: sparse_categorical_crossentropy`, `picture "" is 7: 2 classes`, observe.Training},
+loss: sparse_categorical_crossentropy`, `image "" is 7: 2 classes`, observe.Training},
 		"texts": {texts, `
 data: {text_folder: {path: ., num_words: 20, maxlen: 6}}
 model: [{embedding: {input_dim: 20, output_dim: 4}}, flatten, {dense: {units: 1, activation: sigmoid}}]
@@ -165,16 +165,16 @@ func describe(p observe.Prediction) string {
 		text = fmt.Sprintf("%d numbers", strings.Count(p.Text, ", "))
 	}
 	if strings.HasPrefix(p.Picture, "data:image/png;base64,") {
-		text = "picture " + text
+		text = "image " + text
 	}
-	text += " is " + said(p.Label, p.Output, p.Right)
+	text += " is " + predicted(p.Label, p.Output, p.Right)
 	for _, o := range p.Others {
-		text += "; " + o.Name + " " + said(o.Label, o.Output, o.Right)
+		text += "; " + o.Name + " " + predicted(o.Label, o.Output, o.Right)
 	}
 	return text
 }
 
-func said(label string, output []observe.Choice, right *bool) string {
+func predicted(label string, output []observe.Choice, right *bool) string {
 	if right == nil {
 		return fmt.Sprintf("%s: %d value", label, len(output))
 	}

@@ -28,8 +28,8 @@ type output struct {
 }
 
 const (
-	mostClasses = 3 // most likely classes to show
-	mostNumbers = 4 // predicted values to show
+	maxClasses = 3 // most likely classes to show
+	maxNumbers = 4 // predicted values to show
 )
 
 // outputsOf lists the outputs of a task's model.
@@ -123,7 +123,7 @@ func (o *output) answer(out, y []float32) observe.Answer {
 	}
 	class := o.class(y)
 	a.Label = o.className(class)
-	for _, c := range o.choices(out, mostClasses) {
+	for _, c := range o.choices(out, maxClasses) {
 		a.Output = append(a.Output, observe.Choice{Class: o.className(c.Class), Value: rounded(c.Probability)})
 	}
 	right := o.choices(out, 1)[0].Class == class
@@ -132,17 +132,17 @@ func (o *output) answer(out, y []float32) observe.Answer {
 }
 
 // maxSteps is the number of time steps of a sequence that are shown.
-const mostSteps = 24
+const maxSteps = 24
 
 // sequence returns the true and the predicted classes of the last time steps, with the accuracy over all steps.
-func (o *output) sequence(y []float32, steps []train.Choice) (label string, said []observe.Choice) {
+func (o *output) sequence(y []float32, steps []train.Choice) (label string, predicted []observe.Choice) {
 	var have, want []string
 	right := 0
 	for i, c := range steps {
 		if c.Class == int(y[i]) {
 			right++
 		}
-		if i >= len(steps)-mostSteps {
+		if i >= len(steps)-maxSteps {
 			want, have = append(want, o.className(int(y[i]))), append(have, o.className(c.Class))
 		}
 	}
@@ -159,7 +159,7 @@ func (o *output) label(y []float32) string {
 		case o.tags:
 		case len(y) == 1:
 			return column.Decimal(float64(v))
-		case i < mostNumbers:
+		case i < maxNumbers:
 			parts = append(parts, o.className(i)+" "+column.Decimal(float64(v)))
 		}
 	}
@@ -181,7 +181,7 @@ func (o *output) predicted(values []float32) (all []observe.Choice) {
 	if o.tags {
 		slices.SortStableFunc(all, func(a, b observe.Choice) int { return cmp.Compare(b.Value, a.Value) })
 	}
-	return all[:min(len(all), mostNumbers)]
+	return all[:min(len(all), maxNumbers)]
 }
 
 func rounded(v float32) train.Number { return train.Number(column.Rounded(float64(v))) }

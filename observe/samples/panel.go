@@ -13,13 +13,13 @@ import (
 
 // panel holds the samples of a task on which the model of each epoch is run.
 type panel struct {
-	task    *train.Task
-	data    dataset.Dataset
-	part    string               // observe.Validation or observe.Training
-	looks   []observe.Prediction // previews of the shown samples, which are the same in all epochs
-	shown   []int                // their indices
-	counted []int                // those in the confusion matrix
-	batch   int                  // samples that are predicted together
+	task     *train.Task
+	data     dataset.Dataset
+	part     string               // observe.Validation or observe.Training
+	previews []observe.Prediction // previews of the shown samples, which are the same in all epochs
+	shown    []int                // their indices
+	counted  []int                // those in the confusion matrix
+	batch    int                  // samples that are predicted together
 }
 
 func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error) {
@@ -39,8 +39,8 @@ func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error)
 			return nil, err
 		}
 		s := observe.Prediction{Sample: strconv.Itoa(i)}
-		s.Picture, s.Text = look(info, x)
-		p.looks = append(p.looks, s)
+		s.Picture, s.Text = preview(info, x)
+		p.previews = append(p.previews, s)
 	}
 	return p, nil
 }
@@ -71,7 +71,7 @@ func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use 
 
 // predictions returns a model's predictions for the shown samples.
 func (p *panel) predictions(ctx context.Context, m *train.Predictor, outputs []*output) (*observe.Predictions, error) {
-	all := &observe.Predictions{Part: p.part, Samples: slices.Clone(p.looks)}
+	all := &observe.Predictions{Part: p.part, Samples: slices.Clone(p.previews)}
 	err := p.ask(ctx, m, p.shown, func(i int, out, y []float32) {
 		s := &all.Samples[i]
 		first := outputs[0].answer(out, y)

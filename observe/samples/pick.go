@@ -48,7 +48,7 @@ func batchOf(t *train.Task) int {
 
 // candidate is a sample that may be shown.
 type candidate struct {
-	index int // in the data set
+	index int // in the dataset
 	class int // -1 without classes
 	y     []float32
 }

@@ -22,7 +22,7 @@ type Recorder struct {
 	failed  bool      // an error was logged
 
 	// Epochs can be short, so both are throttled to 1 % of a processor in total. The last epoch always has both.
-	predictions, matrices turns
+	predictions, matrices throttle
 
 	mu      sync.Mutex // protects results
 	results Results
@@ -30,13 +30,13 @@ type Recorder struct {
 }
 
 const (
-	pause    = time.Second // minimum time between two writes of the file
-	patience = time.Minute // time limit for the samples of an epoch, which may come from another node
+	pause        = time.Second // minimum time between two writes of the file
+	epochTimeout = time.Minute // time limit for the samples of an epoch, which may come from another node
 )
 
 // New returns a Recorder for the run directory of a node. It loads the results of an earlier process.
 func New(dir string, log *slog.Logger) *Recorder {
-	r := &Recorder{path: filepath.Join(dir, FileName), log: log, predictions: turns{rest: 200}, matrices: turns{rest: 200}}
+	r := &Recorder{path: filepath.Join(dir, FileName), log: log, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
 	var err error
 	if r.results, err = read(r.path); err != nil {
 		r.warn(err)
@@ -47,7 +47,7 @@ func New(dir string, log *slog.Logger) *Recorder {
 // Watch returns a function for train.Config.Epoch. The function stops early when ctx is canceled.
 func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	return func(e train.EpochState) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, epochTimeout)
 		defer cancel()
 		now, err := r.ask(ctx, e)
 		r.add(e.Epoch.Epoch, now)
@@ -121,14 +121,14 @@ func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	if m == nil {
 		return nil
 	}
-	said, err := r.panel.predictions(ctx, m, outputsOf(e.Task, m))
+	predicted, err := r.panel.predictions(ctx, m, outputsOf(e.Task, m))
 	if err != nil {
 		return err
 	}
-	said.Epoch = epoch
+	predicted.Epoch = epoch
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.results, r.unsaved = r.results.join(Results{Samples: said, Restored: epoch}), true
+	r.results, r.unsaved = r.results.join(Results{Samples: predicted, Restored: epoch}), true
 	return nil
 }
 

@@ -102,13 +102,13 @@ func sameSample(a, b observe.Prediction) bool {
 	return a.Sample == b.Sample && a.Picture == b.Picture && a.Text == b.Text && a.Label == b.Label
 }
 
-// mostEpochs is how many earlier epochs are kept.
-const mostEpochs = 64
+// maxEpochs is how many earlier epochs are kept.
+const maxEpochs = 64
 
 // keeps reports whether an earlier epoch is kept: every one, or else every second, every fourth, and so on.
 func keeps(newest, earlier int) bool {
 	every := 1
-	for newest/every > mostEpochs {
+	for newest/every > maxEpochs {
 		every *= 2
 	}
 	return earlier%every == 0 || earlier == 1

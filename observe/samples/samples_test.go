@@ -70,7 +70,7 @@ func TestNoPeriodOfTheDataShows(t *testing.T) {
 	}
 }
 
-func TestNumbersToPredictAreSpread(t *testing.T) {
+func TestRegressionTargetsAreSpread(t *testing.T) {
 	t.Parallel()
 	var all []candidate
 	for i := range 100 {
@@ -132,7 +132,7 @@ func TestShortEpochsAreNotAllShown(t *testing.T) {
 	}
 }
 
-func TestANewProcessGoesOn(t *testing.T) {
+func TestANewProcessResumes(t *testing.T) {
 	t.Parallel()
 	task := taskOf(t, "", small+strings.Replace(settings, "epochs: 2", "epochs: 5", 1))
 	dir := t.TempDir()
@@ -184,7 +184,7 @@ func TestNodesFillTheGapsOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := f.Read(); err == nil || !strings.Contains(err.Error(), filepath.Join(dir, "a", FileName)) || cmp.Diff(of(2, 3, 4, 6), got) != "" {
-		t.Errorf("with a damaged file: %v\n%s", err, cmp.Diff(of(2, 3, 4, 6), got))
+		t.Errorf("with a corrupt file: %v\n%s", err, cmp.Diff(of(2, 3, 4, 6), got))
 	}
 }
 
@@ -217,7 +217,7 @@ func TestLongRunsKeepSomeEpochs(t *testing.T) {
 	}
 }
 
-func TestADamagedFileIsReportedAndReplaced(t *testing.T) {
+func TestACorruptFileIsReportedAndReplaced(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, FileName)
@@ -227,7 +227,7 @@ func TestADamagedFileIsReportedAndReplaced(t *testing.T) {
 	log := &testlog.Text{}
 	r := New(dir, log.Logger())
 	if !strings.Contains(log.String(), path) {
-		t.Errorf("the log lacks the file: %s", log)
+		t.Errorf("the log is missing the file: %s", log)
 	}
 	r.add(1, of(1))
 	r.Close()
@@ -245,11 +245,11 @@ func TestARunShowsItsOwnEpochsOnly(t *testing.T) {
 	}
 	of(1, 2).AddTo(&run)
 	if run.Samples == nil || run.Confused == nil {
-		t.Errorf("a run lacks its predictions: %+v", run)
+		t.Errorf("a run is missing its predictions: %+v", run)
 	}
 }
 
-func TestPicturesAreSmall(t *testing.T) {
+func TestImagesAreSmall(t *testing.T) {
 	t.Parallel()
 	noise := rand.New(rand.NewPCG(3, 4))
 	for _, shape := range [][]int{{28, 28}, {1, 5000}, {64, 64, 1}, {300, 200, 3}, {1000, 7, 3}, {1, 1, 1}} {
@@ -262,7 +262,7 @@ func TestPicturesAreSmall(t *testing.T) {
 			x[i] = noise.Float32()*300 - 20
 		}
 		if url := encode(draw(shape, x)); len(url) > 3000 || !strings.HasPrefix(url, "data:image/") {
-			t.Errorf("a picture of %v has %d bytes: %.40s", shape, len(url), url)
+			t.Errorf("an image of %v has %d bytes: %.40s", shape, len(url), url)
 		}
 	}
 }

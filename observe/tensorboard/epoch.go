@@ -64,16 +64,16 @@ func sameLoss(old float32, e train.EpochState) bool {
 // Limits on the epochs that have histograms and images. All nodes choose the same epochs, so that each node can have all of them. Except in
 // very short runs, they take at most a tenth of a processor's time.
 const (
-	mostHistograms = 100 // epochs
-	mostPictures   = 20  // epochs; drawing a confusion matrix takes tens of milliseconds, and TensorBoard shows ten by default
-	minSteps       = 10  // between two of them; a histogram takes as long as a step with a small batch
+	maxHistograms = 100 // epochs
+	maxImages     = 20  // epochs; drawing a confusion matrix takes tens of milliseconds, and TensorBoard shows ten by default
+	minSteps      = 10  // between two of them; a histogram takes as long as a step with a small batch
 )
 
 // isChosen reports whether an epoch is among a limited number of evenly spaced epochs of the run. In a round of several epochs only the
 // last has weights, so it stands for the others.
-func isChosen(e train.EpochState, most int) bool {
+func isChosen(e train.EpochState, limit int) bool {
 	n, epochs := e.Epoch.Epoch, e.Task.Job.Epochs
-	every := max((epochs+most-1)/most, int((minSteps+e.Task.StepsPerEpoch()-1)/e.Task.StepsPerEpoch()))
+	every := max((epochs+limit-1)/limit, int((minSteps+e.Task.StepsPerEpoch()-1)/e.Task.StepsPerEpoch()))
 	together := max(1, localSteps(e)/int(e.Task.StepsPerEpoch()))
 	return !e.WithinRound && (n <= together || n == epochs || n%every < together)
 }
@@ -88,27 +88,27 @@ func localSteps(e train.EpochState) int {
 
 // summaries returns the histograms and images of an epoch.
 func (w *Writer) summaries(e train.EpochState) (all []entry) {
-	hasHistograms, hasPictures := isChosen(e, mostHistograms), w.cfg.Pictures != nil && isChosen(e, mostPictures)
+	hasHistograms, hasImages := isChosen(e, maxHistograms), w.cfg.Pictures != nil && isChosen(e, maxImages)
 	isComplete := func(all []entry) bool {
 		return slices.ContainsFunc(all, entry.isGradient) || (!hasHistograms || localSteps(e) > 1) && len(all) > 0 // rounds have no gradients
 	}
 	if e.Tensors() == nil {
-		return w.fromOthers(int64(e.Epoch.Epoch), hasHistograms || hasPictures, isComplete)
+		return w.backfill(int64(e.Epoch.Epoch), hasHistograms || hasImages, isComplete)
 	}
 	if hasHistograms {
 		all = histograms(e)
 		if !isComplete(all) { // this node has joined between the last step and the end of the epoch, or that step was skipped
-			if told := w.fromOthers(int64(e.Epoch.Epoch), true, isComplete); isComplete(told) {
-				return told
+			if received := w.backfill(int64(e.Epoch.Epoch), true, isComplete); isComplete(received) {
+				return received
 			}
 		}
 	}
-	if hasPictures {
-		pictures, err := w.pictures(e)
+	if hasImages {
+		images, err := w.images(e)
 		if err != nil {
 			w.cfg.Log.Warn("cannot write the TensorBoard images of an epoch", "epoch", e.Epoch.Epoch, "error", err)
 		}
-		all = append(all, pictures...)
+		all = append(all, images...)
 	}
 	return all
 }
@@ -124,16 +124,16 @@ func histograms(e train.EpochState) (all []entry) {
 	return all
 }
 
-func (w *Writer) pictures(e train.EpochState) (all []entry, err error) {
-	pictures, err := w.cfg.Pictures(e)
+func (w *Writer) images(e train.EpochState) (all []entry, err error) {
+	images, err := w.cfg.Pictures(e)
 	encoder := png.Encoder{CompressionLevel: png.BestSpeed}
-	for _, p := range pictures {
+	for _, p := range images {
 		var file bytes.Buffer
 		if failed := encoder.Encode(&file, p.Image); failed != nil {
 			err = errors.Join(err, fmt.Errorf("image %s: %w", p.Tag, failed))
 		}
 		size := p.Image.Bounds().Size()
-		all = append(all, entry{p.Validation, p.Tag, picture(p.Tag, size.Y, size.X, file.Bytes())})
+		all = append(all, entry{p.Validation, p.Tag, pngImage(p.Tag, size.Y, size.X, file.Bytes())})
 	}
 	return all, err
 }

@@ -31,7 +31,7 @@ func scalar(tag string, v float64) value {
 }
 
 // pngImage returns the value for a PNG image.
-func picture(tag string, height, width int, png []byte) value {
+func pngImage(tag string, height, width int, png []byte) value {
 	var m []byte
 	m = appendVarint(m, 1, uint64(height))
 	m = appendVarint(m, 2, uint64(width))

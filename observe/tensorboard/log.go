@@ -45,8 +45,8 @@ func openLog(dir string, newChecker func() checker) (*log, error) {
 	if err != nil {
 		return nil, err
 	}
-	refused, err := l.inspect(files, newChecker())
-	if err == nil && refused {
+	rejected, err := l.inspect(files, newChecker())
+	if err == nil && rejected {
 		err = l.rewrite(files, newChecker())
 	}
 	return l, err
@@ -79,17 +79,17 @@ func (l *log) current() ([]string, error) {
 }
 
 // inspect records the events to keep, and reports whether any must be removed.
-func (l *log) inspect(files []string, check checker) (refused bool, err error) {
+func (l *log) inspect(files []string, check checker) (rejected bool, err error) {
 	l.last, l.losses = map[string]int64{}, map[int64]float32{}
 	for _, f := range files {
 		if err := readEvents(f, func(e event, _ []byte) error {
-			refused = !l.keep(e, check) || refused
+			rejected = !l.keep(e, check) || rejected
 			return nil
 		}); err != nil {
 			return false, err
 		}
 	}
-	return refused, nil
+	return rejected, nil
 }
 
 // keep reports whether to keep an event, and records it if so.

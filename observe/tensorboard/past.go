@@ -26,16 +26,16 @@ const (
 
 // Time limits for requests to other nodes.
 const (
-	askWithin   = 20 * time.Second // for all requests about one epoch
-	awaitWithin = 5 * time.Second  // for the requested node to write the epoch
+	askTimeout   = 20 * time.Second // for all requests about one epoch
+	awaitTimeout = 5 * time.Second  // for the requested node to write the epoch
 )
 
 // Past returns the histograms and images of an epoch and of later ones. It is the train.Teller for PastName.
 func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, awaitWithin)
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	for {
-		answer, news, err := w.tell(epoch)
+		answer, news, err := w.encodePast(epoch)
 		if news == nil {
 			return answer, err
 		}
@@ -49,10 +49,10 @@ func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
 
 // encodePast is Past without waiting. If this node has yet to write the epoch, it returns a channel that is closed when that may have
 // changed.
-func (w *Writer) tell(epoch int64) (answer []byte, news <-chan struct{}, err error) {
+func (w *Writer) encodePast(epoch int64) (answer []byte, news <-chan struct{}, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.begun || w.err != nil {
+	if !w.started || w.err != nil {
 		return nil, nil, fs.ErrNotExist
 	}
 	if !w.train.has(epochLoss, epoch) && !w.asking {
@@ -108,13 +108,13 @@ func (l *log) summaries(from, through int64, field protowire.Number) (of map[int
 
 // backfill returns another node's histograms and images of an epoch. If ask is set and no complete answer is cached, it asks the nodes
 // until it has one.
-func (w *Writer) fromOthers(epoch int64, ask bool, isComplete func([]entry) bool) []entry {
+func (w *Writer) backfill(epoch int64, ask bool, isComplete func([]entry) bool) []entry {
 	if ask && !isComplete(w.copied[epoch]) && w.cfg.Ask != nil {
 		w.setAsking(true)
-		ctx, cancel := context.WithTimeout(context.Background(), askWithin)
+		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 		w.cfg.Ask(ctx, PastName, epoch, func(_ string, answer []byte) bool {
-			if told := entriesIn(answer); len(told[epoch]) > len(w.copied[epoch]) {
-				w.copied = told
+			if received := entriesIn(answer); len(received[epoch]) > len(w.copied[epoch]) {
+				w.copied = received
 			}
 			return isComplete(w.copied[epoch])
 		})

@@ -14,7 +14,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// summariesOf returns the histograms and pictures of a node, by run, tag and epoch, and fails if one is there twice.
+// summariesOf returns the histograms and images of a node, by run, tag and epoch, and fails if one is there twice.
 func summariesOf(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -37,7 +37,7 @@ func summariesOf(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// A node that was away gets the histograms and pictures of that time from another one, also of an epoch that this one is still writing.
+// A node that was away gets the histograms and images of that time from another one, also of an epoch that this one is still writing.
 func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 	t.Parallel()
 	task := smallTask(t)
@@ -50,20 +50,20 @@ func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 		asked++
 		answer, err := late.events.Past(ctx, from) // a node that asks lets nobody wait for it
 		if err != nil || len(answer) > 0 {
-			t.Errorf("the late node tells %d bytes of epoch %d (%v)", len(answer), from, err)
+			t.Errorf("the late node serves %d bytes of epoch %d (%v)", len(answer), from, err)
 		}
-		told := make(chan []byte)
+		received := make(chan []byte)
 		go func() {
 			answer, err := old.events.Past(ctx, from)
 			if err != nil {
 				t.Error(err)
 			}
-			told <- answer
+			received <- answer
 		}()
 		if from == 3 {
 			old.events.Epoch(epochs[2])
 		}
-		if name != PastName || !use("old", <-told) {
+		if name != PastName || !use("old", <-received) {
 			t.Errorf("the answer about epoch %d is not enough", from)
 		}
 	}
@@ -76,7 +76,7 @@ func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 			for _, e := range epochs {
 				late.events.Epoch(train.EpochState{Epoch: e.Epoch, Task: task})
 			}
-		case 4: // the late node has joined after the last step, and lacks its gradient; its parameters are others so that the test sees whose it writes
+		case 4: // the late node has joined after the last step, and is missing its gradient; its parameters are others so that the test sees whose it writes
 			old.events.Epoch(e)
 			late.events.Epoch(step.NewEpochState(task, e.Epoch, task.Start(), nil))
 		}
@@ -87,7 +87,7 @@ func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 	late.kill()
 	want := summariesOf(t, old.dir)
 	if diff := cmp.Diff(want, summariesOf(t, late.dir)); diff != "" || len(want) < 9 {
-		t.Errorf("%d histograms and pictures, -old +late:\n%s", len(want), diff)
+		t.Errorf("%d histograms and images, -old +late:\n%s", len(want), diff)
 	}
 	if asked != 3 { // for epochs 1, 3 and 4: the second has none
 		t.Errorf("asked %d times", asked)

@@ -62,7 +62,7 @@ type Writer struct {
 	mu          sync.Mutex
 	journal     *train.Losses
 	changes     int    // Losses.Changes, as far as the logs know
-	begun       bool   // the logs are open
+	started     bool   // the logs are open
 	fingerprint string // of the run, in hex
 	train       *log
 	validation  *log
@@ -94,7 +94,7 @@ func (w *Writer) Line(l train.Line) {
 	if l.Ready != nil {
 		w.fingerprint = l.Ready.Trajectory
 	}
-	if l.Ready != nil || w.begun && time.Since(w.written) >= writeEvery {
+	if l.Ready != nil || w.started && time.Since(w.written) >= writeEvery {
 		w.do(w.writeLosses)
 	}
 }
@@ -115,7 +115,7 @@ func (w *Writer) writeLosses() error {
 	if err := w.journal.Update(); err != nil {
 		return err
 	}
-	if !w.begun || w.changes != w.journal.Changes {
+	if !w.started || w.changes != w.journal.Changes {
 		if err := w.open(math.MaxInt64, math.MaxInt64); err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (w *Writer) open(epoch, step int64) (err error) {
 	if w.session, err = openLog(w.cfg.Dir, func() checker { return func(event) bool { return true } }); err != nil {
 		return err
 	}
-	w.begun, w.changes = true, w.journal.Changes
+	w.started, w.changes = true, w.journal.Changes
 	now := time.Now().UnixMilli()
 	return errors.Join(w.session.add(now, 0, startTag, sessionStartInfo(w.cfg.Name+" "+w.fingerprint[:min(len(w.fingerprint), 8)], now, w.cfg.Settings)), w.session.flush())
 }
@@ -184,7 +184,7 @@ func (w *Writer) knownLoss() checker {
 func (w *Writer) Close(finished bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.begun {
+	if !w.started {
 		return
 	}
 	w.do(func() error {

@@ -106,7 +106,7 @@ func read(t *testing.T, dir string) (steps map[string][]int64, values map[string
 	return steps, values
 }
 
-// has fails unless the files have the loss of each step up to last exactly once. Steps after changed were computed anew.
+// has fails unless the files have the loss of each step up to last exactly once. Steps after changed were recomputed.
 func (n *node) has(changed, last int) {
 	n.t.Helper()
 	steps, values := read(n.t, filepath.Join(n.dir, trainRun))
@@ -134,13 +134,13 @@ func TestEachLossIsThereOnceAfterKillsAndRollbacks(t *testing.T) {
 	n.steps(101, 120, 0) // are not in the event files yet
 	n.kill()
 
-	n.begin() // all nodes have died and go on from a checkpoint
+	n.begin() // all nodes have died and resume from a checkpoint
 	n.steps(91, 130, 0)
 	n.look()
 	n.has(1000, 130)
 	n.kill()
 
-	n.begin() // the others went on without this node
+	n.begin() // the others continued without this node
 	n.steps(151, 160, 0)
 	n.look()
 	n.has(1000, 130) // 131 comes first
@@ -166,7 +166,7 @@ func TestEachLossIsThereOnceAfterKillsAndRollbacks(t *testing.T) {
 	n.events.Close(true)
 	n.has(140, 180)
 	if steps, _ := read(t, n.dir); len(steps[startTag]) != 1 || len(steps[endTag]) != 1 {
-		t.Errorf("the hyper-parameters are there %d times, the end %d times", len(steps[startTag]), len(steps[endTag]))
+		t.Errorf("the hyperparameters are there %d times, the end %d times", len(steps[startTag]), len(steps[endTag]))
 	}
 }
 

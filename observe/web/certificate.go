@@ -93,14 +93,14 @@ func (a *authority) sign(template *x509.Certificate, public *ecdsa.PublicKey) ([
 	if parent == nil {
 		parent = template
 	}
-	return x509.CreateCertificate(nil, template, parent, public, steadySigner{a.key})
+	return x509.CreateCertificate(nil, template, parent, public, deterministicSigner{a.key})
 }
 
 // deterministicSigner produces deterministic signatures.
-type steadySigner struct{ key *ecdsa.PrivateKey }
+type deterministicSigner struct{ key *ecdsa.PrivateKey }
 
-func (s steadySigner) Public() crypto.PublicKey { return s.key.Public() }
+func (s deterministicSigner) Public() crypto.PublicKey { return s.key.Public() }
 
-func (s steadySigner) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
+func (s deterministicSigner) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
 	return s.key.Sign(nil, digest, opts)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Browsers read all numbers as float64.
-func TestSettingsKeepWholeNumbers(t *testing.T) {
+func TestSettingsKeepIntegers(t *testing.T) {
 	t.Parallel()
 	got, err := Settings([]byte(`{"name": "x", "seed": 18446744073709551615, "epochs": 9007199254740992, "optimizer": {"sgd": {"learning_rate": 1e-3, "nesterov": false}}, "steps": [1, 2], "clip": null}`))
 	if err != nil {

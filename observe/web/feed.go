@@ -151,9 +151,9 @@ func (f *feed) end() {
 
 // reader is a position in a feed.
 type reader struct {
-	feed  *feed
-	begun bool
-	at    uint64 // number of the next line
+	feed    *feed
+	started bool
+	at      uint64 // number of the next line
 }
 
 // open adds a reader. The caller closes it.
@@ -196,9 +196,9 @@ func (r *reader) take() ([]byte, <-chan struct{}, error) {
 	defer f.mu.Unlock()
 	late := f.next - r.at
 	switch {
-	case f.current && (!r.begun || late > uint64(len(f.lines))):
+	case f.current && (!r.started || late > uint64(len(f.lines))):
 		b, err := f.all()
-		r.begun, r.at = true, f.next
+		r.started, r.at = true, f.next
 		return b, nil, err
 	case f.current && late > 0:
 		r.at++

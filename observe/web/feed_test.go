@@ -23,7 +23,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// play is a Source with a run that goes on by a random amount at each read.
+// play is a Source with a run that advances by a random amount at each read.
 type play struct {
 	mu    sync.Mutex
 	rand  *rand.Rand
@@ -215,12 +215,12 @@ func TestALineComesAlsoWhenNothingHappens(t *testing.T) {
 		r := watch(t, p).open()
 		defer r.close()
 		for i := range 4 {
-			begun := time.Now()
+			started := time.Now()
 			b, err := r.next(t.Context())
 			if err != nil || i > 0 && string(b) != "{}\n" {
 				t.Fatalf("line %d: %s, %v", i, b, err)
 			}
-			if took := time.Since(begun); took > heartbeat+interval {
+			if took := time.Since(started); took > heartbeat+interval {
 				t.Errorf("line %d came after %v", i, took)
 			}
 		}
@@ -270,7 +270,7 @@ func TestAReaderThatIsLateGetsEverythingAgain(t *testing.T) {
 	})
 }
 
-func TestTheLastNewsComeBeforeTheEnd(t *testing.T) {
+func TestTheLastChangesComeBeforeTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlay(1)
 		f := newFeed(p, slog.New(slog.DiscardHandler))

@@ -17,7 +17,7 @@ type History interface {
 }
 
 // historyReader reads a History on demand, on a separate goroutine: the first read of a long run takes seconds.
-type follower struct {
+type historyReader struct {
 	open   func() (History, error) // the error wraps fs.ErrNotExist while there is no journal
 	log    *slog.Logger
 	wanted chan struct{} // signals that a caller is waiting
@@ -31,12 +31,12 @@ type follower struct {
 	read chan struct{} // closed when run is next updated
 }
 
-func newFollower(open func() (History, error), log *slog.Logger) *follower {
-	return &follower{open: open, log: log, wanted: make(chan struct{}, 1), read: make(chan struct{})}
+func newHistoryReader(open func() (History, error), log *slog.Logger) *historyReader {
+	return &historyReader{open: open, log: log, wanted: make(chan struct{}, 1), read: make(chan struct{})}
 }
 
 // now returns the current run, or the last known one if ctx ends first.
-func (f *follower) now(ctx context.Context) observe.Run {
+func (f *historyReader) now(ctx context.Context) observe.Run {
 	f.mu.Lock()
 	read := f.read
 	f.mu.Unlock()
@@ -54,7 +54,7 @@ func (f *follower) now(ctx context.Context) observe.Run {
 }
 
 // follow reads the history on demand until ctx ends.
-func (f *follower) follow(ctx context.Context) {
+func (f *historyReader) follow(ctx context.Context) {
 	for {
 		select {
 		case <-f.wanted:
@@ -77,7 +77,7 @@ func (f *follower) follow(ctx context.Context) {
 }
 
 // poll reports whether something has changed.
-func (f *follower) poll() (news bool, err error) {
+func (f *historyReader) poll() (news bool, err error) {
 	if f.history != nil {
 		changes, err := f.history.Poll()
 		return err == nil && isNews(changes), err

@@ -15,7 +15,7 @@ import (
 // nodes. It reports no run until it has received a Status.
 type Node struct {
 	cfg     NodeConfig
-	journal *follower
+	journal *historyReader
 	peers   *peers
 	status  atomic.Pointer[train.Status]
 	past    atomic.Pointer[past]
@@ -44,7 +44,7 @@ type Samples interface {
 
 // NewNode returns the Source of a node.
 func NewNode(cfg NodeConfig) *Node {
-	n := &Node{cfg: cfg, journal: newFollower(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1), read: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, journal: newHistoryReader(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1), read: make(chan struct{}, 1)}
 	p, err := loadPast(cfg.Dir)
 	if err != nil {
 		cfg.Log.Warn("the live page is missing the start of the run", "error", err)

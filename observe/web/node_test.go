@@ -114,7 +114,7 @@ func TestAPageShowsAllNodesAndWhereElseItIs(t *testing.T) {
 	})
 }
 
-// The page of node-2 goes on with this node, which nobody has watched yet.
+// The page of node-2 fails over to this node, which nobody has watched yet.
 func TestANodeKnowsThePageOfADeadOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, &cluster{}, observe.Run{})
@@ -220,7 +220,7 @@ func stepsAt(at float64, step ...uint64) *observe.Steps {
 }
 
 // All nodes were killed. This one was in the run before, and comes back after the others.
-func TestANodeKeepsAPastThatOthersLack(t *testing.T) {
+func TestANodeKeepsAPastThatOthersAreMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		theirs := observe.Run{Progress: &observe.Progress{At: 4}, Steps: stepsAt(1, 3, 4, 5), Epochs: []observe.Epoch{{Number: 2, At: 2}}}
 		own := observe.Run{Progress: &observe.Progress{At: 14}, Steps: stepsAt(1, 1, 2), Epochs: []observe.Epoch{{Number: 1, At: 2}}}
@@ -254,7 +254,7 @@ func TestANewNodeOfAResumedRunKnowsTheBeginning(t *testing.T) {
 	})
 }
 
-// Its journal lacks the steps between the two.
+// Its journal is missing the steps between the two.
 func TestAJoiningNodeCopiesThePastAtOnceAndAgainAsAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{past: map[string]observe.Run{}}

@@ -19,12 +19,12 @@ type peers struct {
 	ask  func(ctx context.Context, addr string) (*train.Status, error)
 	news chan struct{} // signals that there may be a node to poll
 
-	mu      sync.Mutex
-	present []train.MemberStatus // the other nodes of the newest Status
-	said    map[uint64]peer      // by incarnation
-	lost    map[string]lostNode  // by name
-	seen    map[string]bool      // addresses of pages, also of nodes that have died
-	watched bool                 // the page was read since the last poll
+	mu       sync.Mutex
+	present  []train.MemberStatus // the other nodes of the newest Status
+	reported map[uint64]peer      // by incarnation
+	lost     map[string]lostNode  // by name
+	seen     map[string]bool      // addresses of pages, also of nodes that have died
+	watched  bool                 // the page was read since the last poll
 }
 
 // peer is what a node has reported about itself.
@@ -50,7 +50,7 @@ const (
 func newPeers(ask func(context.Context, string) (*train.Status, error)) *peers {
 	return &peers{
 		ask: ask, news: make(chan struct{}, 1),
-		said: map[uint64]peer{}, lost: map[string]lostNode{}, seen: map[string]bool{},
+		reported: map[uint64]peer{}, lost: map[string]lostNode{}, seen: map[string]bool{},
 	}
 }
 
@@ -70,13 +70,13 @@ func (p *peers) changed(s *train.Status, now time.Time) {
 		}
 	}
 	p.present = slices.DeleteFunc(slices.Concat(s.Members, s.Others), func(m train.MemberStatus) bool { return m.Self })
-	said := map[uint64]peer{}
+	reported := map[uint64]peer{}
 	for _, m := range p.present {
 		delete(p.lost, m.Node)
-		said[m.Incarnation] = p.said[m.Incarnation]
+		reported[m.Incarnation] = p.reported[m.Incarnation]
 	}
 	maps.DeleteFunc(p.lost, func(_ string, l lostNode) bool { return now.Sub(l.since) > lostFor })
-	p.said = said
+	p.reported = reported
 	p.wake()
 }
 
@@ -101,7 +101,7 @@ func (p *peers) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		m, found, unknown := p.next(time.Now())
 		if found {
-			p.question(ctx, m)
+			p.poll(ctx, m)
 			continue
 		}
 		var again <-chan time.Time
@@ -123,33 +123,33 @@ func (p *peers) next(now time.Time) (m train.MemberStatus, found, unknown bool) 
 	defer p.mu.Unlock()
 	oldest := now.Add(-askEvery)
 	for _, other := range p.present {
-		said := p.said[other.Incarnation]
-		unknown = unknown || said.state == ""
-		if (said.state == "" || p.watched) && !said.asked.After(oldest) {
-			m, found, oldest = other, true, said.asked
+		reported := p.reported[other.Incarnation]
+		unknown = unknown || reported.state == ""
+		if (reported.state == "" || p.watched) && !reported.asked.After(oldest) {
+			m, found, oldest = other, true, reported.asked
 		}
 	}
-	if found && p.said[m.Incarnation].state != "" {
+	if found && p.reported[m.Incarnation].state != "" {
 		p.watched = false
 	}
 	return m, found, unknown
 }
 
 // poll requests the status of a node.
-func (p *peers) question(ctx context.Context, m train.MemberStatus) {
+func (p *peers) poll(ctx context.Context, m train.MemberStatus) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s, err := p.ask(ctx, m.Addr)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	said := p.said[m.Incarnation]
-	said.asked = time.Now()
+	reported := p.reported[m.Incarnation]
+	reported.asked = time.Now()
 	if err == nil && s.Incarnation == m.Incarnation { // else it starts, or has just died
-		said.page, said.state, said.phases = s.HTTP, s.State, &s.Phases
+		reported.page, reported.state, reported.phases = s.HTTP, s.State, &s.Phases
 		p.seen[s.HTTP] = true
 	}
 	if slices.ContainsFunc(p.present, func(other train.MemberStatus) bool { return other.Incarnation == m.Incarnation }) {
-		p.said[m.Incarnation] = said
+		p.reported[m.Incarnation] = reported
 	}
 }
 
@@ -166,7 +166,7 @@ func (p *peers) pages(s *train.Status) []string {
 	defer p.mu.Unlock()
 	all := []string{s.HTTP}
 	for _, m := range p.present {
-		if page := p.said[m.Incarnation].page; page != "" {
+		if page := p.reported[m.Incarnation].page; page != "" {
 			all = append(all, page)
 		}
 	}
@@ -183,11 +183,11 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 	}
 	members := slices.SortedFunc(slices.Values(s.Members), func(a, b train.MemberStatus) int { return a.Rank - b.Rank })
 	for _, m := range slices.Concat(members, s.Others) {
-		said := p.said[m.Incarnation]
+		reported := p.reported[m.Incarnation]
 		if m.Self {
-			said.state, said.phases = s.State, &s.Phases
+			reported.state, reported.phases = s.State, &s.Phases
 		}
-		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: said.state, Phases: said.phases, Lag: m.Lag}
+		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: reported.state, Phases: reported.phases, Lag: m.Lag}
 		if m.Rank >= 0 && total > 0 {
 			n.Share = m.Speed / total
 		}

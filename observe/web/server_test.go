@@ -146,7 +146,7 @@ func TestWhoMayReadOnLoopback(t *testing.T) {
 				t.Errorf("status %d, want %d", answer.StatusCode, tt.want)
 			}
 			if got := answer.Header.Get("Access-Control-Allow-Origin"); got != "" && tt.want != 200 {
-				t.Errorf("a browser lets %s read the refusal", got)
+				t.Errorf("a browser lets %s read the rejection", got)
 			}
 		})
 	}

@@ -102,7 +102,7 @@ type Fleet struct {
 // Run starts a fleet and returns when all nodes have exited. Ctrl-C or canceling ctx makes the nodes save their state and leave; the same
 // call resumes the run. The error is a *Failure if no node finished or left gracefully, or if the results of the nodes differ.
 func Run(ctx context.Context, cfg Config) (Outcome, error) {
-	begun := time.Now()
+	started := time.Now()
 	f, err := start(cfg)
 	if err != nil {
 		return Outcome{}, err
@@ -113,7 +113,7 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	defer context.AfterFunc(ctx, f.sup.Interrupt)()
 	reports := f.wait()
 	o, err := f.outcome(reports)
-	o.Took = time.Since(begun)
+	o.Took = time.Since(started)
 	return o, err
 }
 
@@ -270,13 +270,13 @@ func (f *Fleet) event(e supervise.Event) {
 
 // cause returns the first line of what a node reported or logged about its end.
 func (f *Fleet) cause(e supervise.Event) string {
-	said, err := lastWords(e.Exit, f.cfg.Dir.log(e.ID))
+	message, err := lastWords(e.Exit, f.cfg.Dir.log(e.ID))
 	if r := f.out.Result(e.ID); r != nil && r.Error != "" {
-		said = r.Error
+		message = r.Error
 	} else if err != nil {
-		said = err.Error()
+		message = err.Error()
 	}
-	line, _, _ := strings.Cut(said, "\n")
+	line, _, _ := strings.Cut(message, "\n")
 	return strings.TrimSuffix(line, ":")
 }
 
@@ -351,11 +351,11 @@ func (f *Fleet) show() {
 		for _, t := range all {
 			switch {
 			case t.Epoch != nil:
-				f.cfg.Display.EndEpoch(EpochForPeople(t.Epoch))
+				f.cfg.Display.EndEpoch(DisplayEpoch(t.Epoch))
 			case t.Progress == nil:
 				f.cfg.Display.Event(t.Text)
 			default:
-				f.cfg.Display.Progress(ProgressForPeople(t.Progress))
+				f.cfg.Display.Progress(DisplayProgress(t.Progress))
 				if f.cfg.Watch != nil {
 					f.cfg.Watch(f, *t.Progress)
 				}

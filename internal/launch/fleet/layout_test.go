@@ -58,7 +58,7 @@ func TestTheNewestFleetIsFound(t *testing.T) {
 	}
 }
 
-func TestADamagedRosterNamesItsFile(t *testing.T) {
+func TestACorruptRosterNamesItsFile(t *testing.T) {
 	dir := Layout(t.TempDir())
 	if err := os.WriteFile(dir.roster(), []byte("{"), 0o644); err != nil {
 		t.Fatal(err)

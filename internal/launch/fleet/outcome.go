@@ -118,12 +118,12 @@ func endReason(n supervise.Report, r *train.Result) string {
 	if r != nil && r.Error != "" {
 		return r.Error
 	}
-	said, err := lastWords(n.Last, n.Log)
+	message, err := lastWords(n.Last, n.Log)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%v (%v)", n.Last, err)
-	case said != "":
-		return fmt.Sprintf("%v: %s", n.Last, said)
+	case message != "":
+		return fmt.Sprintf("%v: %s", n.Last, message)
 	}
 	return n.Last.String()
 }

@@ -26,7 +26,7 @@ func TestTheResultIsThatOfAllFinishedNodes(t *testing.T) {
 	}
 }
 
-func TestOnlyAFinishedNodeThatExitsInOrderConfirmsTheResult(t *testing.T) {
+func TestOnlyAFinishedNodeThatExitsCleanlyConfirmsTheResult(t *testing.T) {
 	results := map[string]*train.Result{"failed": {Finished: true}, "killed": {Finished: true}, "left": {}, "good": {Finished: true}}
 	reports := []supervise.Report{
 		{ID: "failed", Last: supervise.Exit{Status: 1}, Log: filepath.Join(t.TempDir(), "none.log")},

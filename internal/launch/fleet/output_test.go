@@ -94,7 +94,7 @@ func TestTheFirstSharesOfAGenerationAreShownAndExplained(t *testing.T) {
 	p.event("node-1", "pace", 1, "", "microbatches by speed: node-1 0, node-2 4")
 	p.event("node-2", "pace", 1, "", "microbatches by speed: node-1 0, node-2 4")
 	p.event("node-1", "pace", 1, "", "microbatches by speed: node-1 2, node-2 2")
-	p.shows("microbatches by speed: node-1 0, node-2 4 (for now: a step ends sooner without the nodes that have 0, as on a machine with fewer free CPUs than nodes; the result is the same)")
+	p.shows("microbatches by speed: node-1 0, node-2 4 (for now: steps are faster without the nodes that get 0, as on a machine with fewer free CPUs than nodes; the result is the same)")
 	p.event("node-1", "pace", 2, "", "microbatches by speed: node-1 10, node-2 20")
 	p.shows("microbatches by speed: node-1 10, node-2 20 (for now: faster nodes get more; the result is the same)")
 }
@@ -229,7 +229,7 @@ func TestARestartForgetsTheLastResult(t *testing.T) {
 	}
 }
 
-func TestGenerationsCountAnewAfterTheEndOfAllNodes(t *testing.T) {
+func TestGenerationsRestartAfterTheEndOfAllNodes(t *testing.T) {
 	p := newPlay(t, "node-1", "node-2")
 	p.event("node-1", "view", 1, "", "two start")
 	p.event("node-1", "view", 2, "", "two start again") // held
@@ -243,7 +243,7 @@ func TestGenerationsCountAnewAfterTheEndOfAllNodes(t *testing.T) {
 	p.shows("two start from a checkpoint")
 }
 
-func TestRefusedViewsAreNotShown(t *testing.T) {
+func TestRejectedViewsAreNotShown(t *testing.T) {
 	p := newPlay(t, "node-1")
 	p.event("node-1", "refused", 1, "node-2", "node-2 refused the proposed view")
 	p.shows()

@@ -39,9 +39,9 @@ func writeJournal(t *testing.T, dir, node string, lines ...string) {
 }
 
 // update returns the record of an update, ms milliseconds after the beginning.
-func update(ms, transition, generation, world, lo, hi int, more string) string {
+func update(ms, version, generation, world, lo, hi int, more string) string {
 	return fmt.Sprintf(`{"t":"step","kind":"update",@%d,"transition":%d,"step":%[2]d,"generation":%d,"world":%d,"lo":%d,"hi":%d,"ms":10%s}`,
-		ms, transition, generation, world, lo, hi, more)
+		ms, version, generation, world, lo, hi, more)
 }
 
 func TestASummaryHasTheEventsAndTheCostOfFailures(t *testing.T) {
@@ -53,7 +53,7 @@ func TestASummaryHasTheEventsAndTheCostOfFailures(t *testing.T) {
 		`{"t":"open",@0}`, `{"t":"start",@1,"node":"a","text":"0123456789abcdef"}`,
 		`{"t":"event","kind":"view",@5,"generation":1,"text":"generation 1: 2 nodes (a, b) start with step 0"}`,
 		update(10, 1, 1, 2, 0, 2, ""), update(20, 2, 1, 2, 0, 2, ""),
-		`{"t":"event","kind":"lost",@60,"generation":2,"about":"b","step":2,"ms":25,"text":"b lost at step 2: stream reset; 1 node (a) goes on with step 2 after 25 ms"}`,
+		`{"t":"event","kind":"lost",@60,"generation":2,"about":"b","step":2,"ms":25,"text":"b lost at step 2: stream reset; 1 node (a) continues with step 2 after 25 ms"}`,
 		update(70, 3, 2, 1, 0, 4, ""),
 		`{"t":"event","kind":"checkpoint",@75,"step":3,"text":"here/3"}`,
 		update(80, 4, 2, 1, 0, 4, ""), update(90, 5, 2, 1, 0, 4, ""),
@@ -92,7 +92,7 @@ from 2026-01-02 03:04:05 to 2026-01-02 03:05:05, 1m0s
 0:00:00.003  b starts with the state of step 0
 0:00:00.005  generation 1: 2 nodes (a, b) start with step 0
 0:00:00.021  last record of b, after step 2: the process died
-0:00:00.060  b lost at step 2: stream reset; 1 node (a) goes on with step 2 after 25 ms
+0:00:00.060  b lost at step 2: stream reset; 1 node (a) continues with step 2 after 25 ms
 0:00:00.075  checkpoint of step 3
 0:00:00.090  last record of a, after step 5: the process died
 0:01:00.001  a: resumes from the checkpoint of step 3
@@ -102,16 +102,16 @@ from 2026-01-02 03:04:05 to 2026-01-02 03:05:05, 1m0s
 0:01:00.031  early stopping after epoch 1
 0:01:00.040  a, b ended at step 6: finished
 
-changes of the nodes that train together
-AT           CHANGE                          NOTICED AFTER  NEXT STEP AFTER  COMPUTED AGAIN
+membership changes
+AT           CHANGE                          NOTICED AFTER  NEXT STEP AFTER  RECOMPUTED
 0:00:00.020  b lost                          15 ms          50 ms            -
 0:00:00.090  all nodes were lost; restarted  -              59.92 s          2 state changes
 
 failures     2, which delayed the run by 40 ms (0.1 % of its time)
-pauses       1, 59.92 s in all, in which no node ran or fewer than min_nodes
-steps        6, usually 10 ms apart; 2 state changes computed again after failures
+pauses       1, 59.92 s in total, with no nodes or fewer than min_nodes running
+steps        6, usually 10 ms apart; 2 state changes recomputed after failures
 retries      1 with larger exponents, 1 for results that were not finite, 1 for sums that did not match
-shares       changed 2 times, at last to a 0, b 4
+shares       changed 2 times, most recently to a 0, b 4
 checkpoints  1
 
 NODE  STARTS  DEATHS  STEPS  MICROBATCHES  TIME IN STEPS  WAITED FOR DATA  LAST RECORD
@@ -161,8 +161,8 @@ func TestWaitingForMinNodesIsAPause(t *testing.T) {
 	}
 }
 
-// A launch that is refused, because its job is another one, has not failed while it trained.
-func TestARefusedStartIsNotAFailure(t *testing.T) {
+// A launch that is rejected, because its job is another one, has not failed while it trained.
+func TestARejectedStartIsNotAFailure(t *testing.T) {
 	dir := t.TempDir()
 	writeJournal(t, dir, "a",
 		`{"t":"open",@0}`, `{"t":"start",@1,"node":"a","text":"0123456789abcdef"}`,
@@ -178,14 +178,14 @@ func TestARefusedStartIsNotAFailure(t *testing.T) {
 	if failures, _, _ := s.Cost(); failures != 0 || s.Nodes[0].Starts != 2 || s.Nodes[0].Deaths != 0 {
 		t.Errorf("%d failures, %+v", failures, s.Nodes[0])
 	}
-	refused := func(e Event) bool { return e.Text == "a did not begin to train: see its log" }
-	if !slices.ContainsFunc(s.Events, refused) {
-		t.Errorf("no event says that a start was refused: %v", s.Events)
+	rejected := func(e Event) bool { return e.Text == "a did not start training: see its log" }
+	if !slices.ContainsFunc(s.Events, rejected) {
+		t.Errorf("no event says that a start was rejected: %v", s.Events)
 	}
 }
 
 // Steps of two runs must not be compared with each other, whether their journals are in two directories or in one.
-func TestJournalsOfSeveralRunsAreRefused(t *testing.T) {
+func TestJournalsOfSeveralRunsAreRejected(t *testing.T) {
 	start := func(ms int, run string) string {
 		return fmt.Sprintf(`{"t":"start",@%d,"node":"a","text":"%s"}`, ms, run)
 	}

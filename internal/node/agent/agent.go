@@ -157,7 +157,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if err := cfg.Gossip.Validate(); err != nil {
 		return cfg, &ConfigError{err}
 	}
-	return cfg.protected()
+	return cfg.withTLS()
 }
 
 // Run trains until the run is finished, ctx is canceled (the node leaves after the current step), or this node fails, which is the error.

@@ -128,7 +128,7 @@ func TestThreeNodesEndWithTheStateOfOne(t *testing.T) {
 	}
 }
 
-// Machines without the checkpoint of a fork get its starting state from the others. The first of two that have not begun is by
+// Machines without the checkpoint of a fork get its starting state from the others. The first of two that have not started is by
 // its name the senior one, which must not make the fork give way.
 func TestANodeWithoutTheCheckpointJoinsAFork(t *testing.T) {
 	plain := smallTask(t)
@@ -190,7 +190,7 @@ func TestNodeThatLeftResumesFromItsCheckpoint(t *testing.T) {
 	}
 }
 
-func TestDirectoryOfAnotherRunIsRefused(t *testing.T) {
+func TestDirectoryOfAnotherRunIsRejected(t *testing.T) {
 	task := smallTask(t)
 	f := newCluster(t, task)
 	f.start(context.Background(), f.config("a", "", 0))
@@ -205,7 +205,7 @@ func TestDirectoryOfAnotherRunIsRefused(t *testing.T) {
 	c := f.config("a", "", 0)
 	c.Task = other
 	_, err = Run(context.Background(), c)
-	var e *replica.OtherTrajectoryError
+	var e *replica.OtherRunError
 	if !errors.As(err, &e) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
 		t.Errorf("got %v", err)
 	}
@@ -228,7 +228,7 @@ func TestNodeWithAnotherJobLearnsTheDifference(t *testing.T) {
 	c = f.config("b", seed, 0)
 	c.Task = other
 	_, err = Run(context.Background(), c)
-	var e *replica.StrangerError
+	var e *replica.IncompatibleError
 	if !errors.As(err, &e) || !strings.Contains(err.Error(), fmt.Sprintf("epochs: %d here, %d there", j.Epochs, task.Job.Epochs)) {
 		t.Errorf("got %v", err)
 	}
@@ -258,7 +258,7 @@ func TestPortInUseIsInTheError(t *testing.T) {
 	}
 }
 
-func TestDamagedCheckpointIsSkipped(t *testing.T) {
+func TestCorruptCheckpointIsSkipped(t *testing.T) {
 	task := smallTask(t)
 	want := fitted(t, task)
 	f := newCluster(t, task)
@@ -277,7 +277,7 @@ func TestDamagedCheckpointIsSkipped(t *testing.T) {
 	}
 	b, err := os.ReadFile(filepath.Join(f.dir, "a", "journal.jsonl"))
 	if err != nil || !strings.Contains(string(b), `"kind":"damaged"`) {
-		t.Errorf("the journal has no event about the damaged checkpoint: %v", err)
+		t.Errorf("the journal has no event about the corrupt checkpoint: %v", err)
 	}
 }
 

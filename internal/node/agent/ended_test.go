@@ -16,9 +16,9 @@ func TestANodeThatStaysGivesTheFinalStateToOthers(t *testing.T) {
 	task := smallTask(t)
 	want := fitted(t, task)
 	f := newCluster(t, task)
-	begun, leave := context.WithCancel(context.Background())
+	ctxAway, leave := context.WithCancel(context.Background())
 	leave()
-	f.start(begun, f.config("away", "", 0)) // makes one step at most, and has a checkpoint of it
+	f.start(ctxAway, f.config("away", "", 0)) // makes one step at most, and has a checkpoint of it
 	f.wg.Wait()
 	<-f.seed
 	if o := f.out["away"]; o.err != nil || o.Finished {

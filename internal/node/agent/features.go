@@ -18,7 +18,7 @@ const featuresEvery = 500 * time.Millisecond
 
 // copyFeatures copies the cached features of the frozen backbone from other nodes until ctx ends. This node computes any that it doesn't
 // receive.
-func (a *agent) takeFeatures(ctx context.Context) {
+func (a *agent) copyFeatures(ctx context.Context) {
 	tick := time.NewTicker(featuresEvery)
 	defer tick.Stop()
 	taken := map[view.Node]int64{} // how many each node has sent; -1 for a node that sent incorrect ones

@@ -53,7 +53,7 @@ func TestNodesGetFeaturesFromThoseThatHaveThem(t *testing.T) {
 	f.start(ctx, a)
 	b := f.config("b", <-f.seed, 2)
 	b.Task, b.Stay = frozenTask(t), true
-	got := &signal{text: "a node has sent features of samples", seen: make(chan struct{})}
+	got := &signal{text: "copied cached features from a peer", seen: make(chan struct{})}
 	b.Log = slog.New(slog.NewTextHandler(got, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	f.start(ctx, b)
 	<-got.seen

@@ -40,7 +40,7 @@ type joinedFork struct {
 
 // adoptFork copies the initial state of the fork that another node trains, if that is why this node stopped.
 func (a *agent) adoptFork(ended error) {
-	other := (*replica.StrangerError)(nil)
+	other := (*replica.IncompatibleError)(nil)
 	if !errors.As(ended, &other) || !other.Fork {
 		return
 	}

@@ -79,7 +79,7 @@ func (a *agent) checkData(got [32]byte) error {
 
 // findData waits for a node that trains the same job. It fails if all nodes that answer train a different job.
 func (a *agent) findData(ctx context.Context) error {
-	begun, reportAfter := time.Now(), 3*time.Second
+	started, reportAfter := time.Now(), 3*time.Second
 	for {
 		changed := a.peers.change()
 		same, data, different := a.compareJobs(ctx)
@@ -99,14 +99,14 @@ func (a *agent) findData(ctx context.Context) error {
 			return different
 		}
 		reason := a.noDataReason(ctx)
-		if hopeless(reason) {
+		if isPermanent(reason) {
 			return reason
 		}
 		a.server.status.Store(&report.Status{
 			Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
 			Progress: report.Progress{Node: a.self.ID, Waiting: "data: " + reason.Error()},
 		})
-		if waited := time.Since(begun); waited >= reportAfter {
+		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: fmt.Sprintf("still looking for a node that has the data: %v", reason)})
 		}
@@ -169,7 +169,7 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte
 			return &f, there.Data, nil
 		}
 		here.Data, here.Outline, here.Meaning, here.Start = there.Data, there.Outline, there.Meaning, there.Start // unknown here, so no difference
-		different = &replica.StrangerError{Node: f.ID, Addr: f.Addr, Numerics: there.Numerics, Differences: here.Differences("this node", f.ID, there)}
+		different = &replica.IncompatibleError{Node: f.ID, Addr: f.Addr, Numerics: there.Numerics, Differences: here.Differences("this node", f.ID, there)}
 	}
 	return nil, data, different
 }

@@ -63,7 +63,7 @@ func TestNodesWithoutDataEndWithTheStateOfOne(t *testing.T) {
 	}
 }
 
-func TestDataThatAreNotThoseOfTheRunAreRefused(t *testing.T) {
+func TestDataThatAreNotThoseOfTheRunAreRejected(t *testing.T) {
 	task := smallTask(t)
 	f := newCluster(t, task)
 	ctx, leave := context.WithCancel(context.Background())
@@ -99,8 +99,8 @@ func TestNodeWithAnotherJobGetsNoData(t *testing.T) {
 		return nil, context.Canceled
 	}
 	_, err := Run(context.Background(), c)
-	stranger := (*replica.StrangerError)(nil)
-	if !errors.As(err, &stranger) || !strings.Contains(err.Error(), "seed") {
+	incompatible := (*replica.IncompatibleError)(nil)
+	if !errors.As(err, &incompatible) || !strings.Contains(err.Error(), "seed") {
 		t.Errorf("got %v, want the difference in the seed", err)
 	}
 	leave()
@@ -127,13 +127,13 @@ func TestNodesWithoutTheWeightsGetTheStartingState(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.Weights = &job.Weights{From: "w"}
-	lacking, err := step.NewTask(j, train, test)
+	unloaded, err := step.NewTask(j, train, test)
 	if err != nil {
 		t.Fatal(err)
 	}
-	from := lacking.Start()
+	from := unloaded.Start()
 	from.Params()[0]++
-	loaded, err := lacking.WithStart(step.Snapshot(lacking, from))
+	loaded, err := unloaded.WithStart(step.Snapshot(unloaded, from))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestNodesWithoutTheWeightsGetTheStartingState(t *testing.T) {
 	f.start(context.Background(), f.config("a", "", 3))
 	seed := <-f.seed
 	b := f.config("b", seed, 3)
-	b.Task, b.FromPeers = nil, &FromPeers{Job: j, OwnData: true, Open: func(context.Context, dataset.Source) (*step.Task, error) { return lacking, nil }}
+	b.Task, b.FromPeers = nil, &FromPeers{Job: j, OwnData: true, Open: func(context.Context, dataset.Source) (*step.Task, error) { return unloaded, nil }}
 	f.start(context.Background(), b)
 	f.start(context.Background(), f.fromPeers("c", seed, 3, j))
 	f.wg.Wait()
@@ -152,7 +152,7 @@ func TestNodesWithoutTheWeightsGetTheStartingState(t *testing.T) {
 		}
 	}
 	alone := f.config("d", "", 0)
-	alone.Task = lacking
+	alone.Task = unloaded
 	if _, err := Run(context.Background(), alone); !errors.Is(err, step.ErrNoWeights) {
 		t.Errorf("a node without its starting state ends with %v", err)
 	}

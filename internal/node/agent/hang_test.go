@@ -68,14 +68,14 @@ func (d *hangingDisk) Create(path string) (checkpoint.File, error) {
 // ends waits until a node has ended and returns how.
 func (f *testCluster) ends(t *testing.T, name string, limit time.Duration) outcome {
 	t.Helper()
-	for begun := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	for started := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		f.mu.Lock()
 		o, over := f.out[name]
 		f.mu.Unlock()
 		if over {
 			return o
 		}
-		if time.Since(begun) > limit {
+		if time.Since(started) > limit {
 			t.Fatalf("%s has not ended within %s", name, limit)
 		}
 	}
@@ -157,7 +157,7 @@ func TestTrainingContinuesWhenTheDiskHangs(t *testing.T) {
 	c.fs = disk
 	defer func() { // the writer continues and deletes its temporary directory
 		close(disk.resume)
-		for begun := time.Now(); time.Since(begun) < busy; time.Sleep(10 * time.Millisecond) {
+		for started := time.Now(); time.Since(started) < busy; time.Sleep(10 * time.Millisecond) {
 			if left, _ := filepath.Glob(filepath.Join(c.Checkpoints, "*", ".tmp-*")); len(left) == 0 {
 				return
 			}

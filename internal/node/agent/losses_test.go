@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"path/filepath"
 	"slices"
@@ -78,5 +79,25 @@ func TestAStepDoesNotWaitForThoseWhoReadLosses(t *testing.T) {
 	})
 	if err != nil || l.missing != 4 {
 		t.Errorf("losses are missing up to step %d, want 4 (%v)", l.missing, err)
+	}
+}
+
+func TestGapsInTheLossesAreFoundInOrder(t *testing.T) {
+	dir := t.TempDir()
+	j, err := journal.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.Close()
+	l := newLosses(filepath.Join(dir, journal.FileName), j)
+	l.write("b", 3, bytes.Repeat([]byte{1}, 2500*lossBytes)) // steps 3 to 2502, in several records
+	l.write("b", 2510, bytes.Repeat([]byte{1}, lossBytes))
+	for _, c := range []struct{ after, upTo, lo, hi uint64 }{
+		{0, 1, 0, 1}, {0, 3000, 0, 2}, {2, 2502, 2502, 2502}, {2, 2505, 2502, 2505}, {2, 3000, 2502, 2509},
+		{2509, 2510, 2510, 2510}, {2509, allSteps, 2510, allSteps}, {2600, 3000, 2600, 3000},
+	} {
+		if lo, hi, err := l.nextGap(t.Context(), c.after, c.upTo); lo != c.lo || hi != c.hi || err != nil {
+			t.Errorf("the first gap in (%d, %d] is (%d, %d], want (%d, %d] (%v)", c.after, c.upTo, lo, hi, c.lo, c.hi, err)
+		}
 	}
 }

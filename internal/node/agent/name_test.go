@@ -12,7 +12,7 @@ import (
 )
 
 // A name belongs to the node that had it first. The other one ends, and the run is not disturbed.
-func TestASecondNodeOfTheSameNameIsRefused(t *testing.T) {
+func TestASecondNodeOfTheSameNameIsRejected(t *testing.T) {
 	t.Parallel()
 	task := smallTask(t)
 	want := fitted(t, task)

@@ -74,16 +74,16 @@ func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node s
 // answer serves the request of another node.
 func (p *Past) answer(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
 	p.mu.Lock()
-	tell := p.tellers[strings.TrimPrefix(r.Name, pastPrefix)]
+	teller := p.tellers[strings.TrimPrefix(r.Name, pastPrefix)]
 	p.mu.Unlock()
-	if tell == nil {
+	if teller == nil {
 		return nil, fs.ErrNotExist
 	}
-	return tell(ctx, r.Offset)
+	return teller(ctx, r.Offset)
 }
 
 // attach sets the running node, or nil.
-func (p *Past) runs(a *agent) {
+func (p *Past) attach(a *agent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.node = a

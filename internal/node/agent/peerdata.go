@@ -195,7 +195,7 @@ func (p *peerData) Whole(ctx context.Context, name string, limit int64, check fu
 			return err
 		}
 		text = got
-		return damaged(check(got))
+		return corrupt(check(got))
 	})
 	return text, err
 }
@@ -212,19 +212,19 @@ func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte,
 			return err
 		}
 		n = copy(dst, got)
-		return damaged(check(n))
+		return corrupt(check(n))
 	})
 	return n, err
 }
 
-var errDamaged = errors.New("corrupt data")
+var errCorrupt = errors.New("corrupt data")
 
 // corrupt wraps the error of a check in errCorrupt.
-func damaged(err error) error {
+func corrupt(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", errDamaged, err)
+	return fmt.Errorf("%w: %w", errCorrupt, err)
 }
 
 // read calls get with the address of one node after another until it succeeds or ctx ends. limit is the timeout of each call.
@@ -279,7 +279,7 @@ func (p *peerData) round(ctx context.Context, file string, limit time.Duration, 
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, errDamaged):
+		case errors.Is(err, errCorrupt):
 			p.log.Warn("a node sent corrupt data; asking another one", "peer", f.ID, "addr", f.Addr, "file", file, "error", err)
 			last = fmt.Errorf("%s sent %w", f.ID, err)
 		case errors.Is(err, fs.ErrNotExist):

@@ -120,10 +120,10 @@ func TestNodeWithoutUsableDataIsSkipped(t *testing.T) {
 		part func(context.Context, rpc.PartRequest) ([]byte, error)
 		log  string
 	}{
-		"damaged":  {func(context.Context, rpc.PartRequest) ([]byte, error) { return make([]byte, 8), nil }, "a node sent damaged data"},
+		"corrupt":  {func(context.Context, rpc.PartRequest) ([]byte, error) { return make([]byte, 8), nil }, "a node sent corrupt data"},
 		"too much": {func(context.Context, rpc.PartRequest) ([]byte, error) { return make([]byte, 9), nil }, ""},
 		"nothing":  {func(context.Context, rpc.PartRequest) ([]byte, error) { return nil, fs.ErrNotExist }, ""},
-		"refusal":  {func(context.Context, rpc.PartRequest) ([]byte, error) { return nil, errStarting }, ""},
+		"rejected": {func(context.Context, rpc.PartRequest) ([]byte, error) { return nil, errStarting }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -150,9 +150,9 @@ func TestNodeThatDoesNotAnswerIsSkippedAfterATimeout(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- get(t.Context(), p, 7) }()
 	p.up(dataServer(t, "good", good))
-	begun := time.Now()
-	if err := <-done; err != nil || time.Since(begun) > 2*partSilence {
-		t.Errorf("%v after %v", err, time.Since(begun))
+	started := time.Now()
+	if err := <-done; err != nil || time.Since(started) > 2*partSilence {
+		t.Errorf("%v after %v", err, time.Since(started))
 	}
 }
 

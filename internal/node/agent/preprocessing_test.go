@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
-// withClassNames gives a data set names for its classes.
+// withClassNames gives a dataset names for its classes.
 type withClassNames struct{ dataset.Dataset }
 
 func (n withClassNames) Info() dataset.Info {

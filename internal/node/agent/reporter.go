@@ -66,7 +66,7 @@ func (r *reporter) record(e report.Event) {
 
 func (r *reporter) committed(now time.Time, c replica.Committed) {
 	line := journal.Record{
-		T: "step", Time: now, Transition: c.Transition, Kind: string(c.Kind), Step: c.Step, Generation: c.Generation, World: c.World,
+		T: "step", Time: now, Transition: c.Version, Kind: string(c.Kind), Step: c.Step, Generation: c.Generation, World: c.World,
 		Lo: c.Range.Lo, Hi: c.Range.Hi, Repeat: c.Repeat, Nonfinite: c.Nonfinite, Doubted: c.Doubted, Samples: c.Samples,
 		Millis: replica.Millis(c.Took), Watch: fmt.Sprintf("%016x", c.Digest),
 		Waited: replica.Millis(c.Input.Waited), Read: replica.Millis(c.Input.Read),

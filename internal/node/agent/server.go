@@ -134,7 +134,7 @@ func (s *server) onFollow(ctx context.Context, r rpc.FollowRequest) (rpc.Piece, 
 	}
 }
 
-// maxSharedFile limits the size in bytes of a file that is sent whole, such as the index of a data set.
+// maxSharedFile limits the size in bytes of a file that is sent whole, such as the index of a dataset.
 const maxSharedFile = 1 << 30
 
 // onPart serves a part of a dataset file, or the whole file if Length is 0. It also serves the initial state of a fork, checkpoints, cached
@@ -170,7 +170,7 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	return blob[:n], err
 }
 
-// sharedData is this node's data set in the form in which other nodes read it. The first request prepares it, which may read
+// sharedData is this node's dataset in the form in which other nodes read it. The first request prepares it, which may read
 // all of the data once. After an error, the next request tries again.
 type sharedData struct {
 	open func() (*dataset.Share, error)

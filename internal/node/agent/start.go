@@ -101,13 +101,13 @@ func (a *agent) start(s *step.State) error {
 		return err
 	}
 	a.updateStatus(time.Now())
-	a.cfg.Past.runs(a)
+	a.cfg.Past.attach(a)
 	a.calls.Go(a.awaitJoined)
 	if a.cfg.AllLosses {
 		a.calls.Go(func() { a.keepBackfilling(a.ctx) })
 	}
 	if a.task.Backbone != nil {
-		a.calls.Go(func() { a.takeFeatures(a.ctx) })
+		a.calls.Go(func() { a.copyFeatures(a.ctx) })
 	}
 	a.report.journal.Write(journal.Record{
 		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
@@ -269,7 +269,7 @@ func (a *agent) awaitJoined() {
 				a.host.Joined()
 			})
 			return
-		case hopeless(err):
+		case isPermanent(err):
 			a.queue.post(func() { a.host.Abort(err) })
 			return
 		}
@@ -278,7 +278,7 @@ func (a *agent) awaitJoined() {
 }
 
 // isPermanent reports whether another attempt to join would fail in the same way.
-func hopeless(err error) bool {
+func isPermanent(err error) bool {
 	return errors.Is(err, cluster.ErrSecret) || errors.Is(err, cluster.ErrLoopback)
 }
 

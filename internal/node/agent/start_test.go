@@ -10,14 +10,14 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
-func TestOnlyARunThatHasNotBegunWaitsForOthersWithoutALimit(t *testing.T) {
+func TestOnlyARunThatHasNotStartedWaitsForOthersWithoutALimit(t *testing.T) {
 	t.Parallel()
 	join := cluster.Config{Join: []string{"10.0.0.1"}}
 	for _, c := range []struct {
-		what  string
-		cfg   Config
-		begun uint64 // state version
-		want  bool
+		what    string
+		cfg     Config
+		version uint64 // state version
+		want    bool
 	}{
 		{"a new run", Config{Gossip: join}, 0, true},
 		{"no other node is named", Config{}, 0, false},
@@ -25,7 +25,7 @@ func TestOnlyARunThatHasNotBegunWaitsForOthersWithoutALimit(t *testing.T) {
 		{"a limit", Config{Gossip: join, ExpectFor: time.Second}, 0, false},
 	} {
 		a, state := agent{cfg: c.cfg}, step.State{}
-		state.Transition = c.begun
+		state.Transition = c.version
 		if got := a.waitsForOthers(&state); got != c.want {
 			t.Errorf("%s: %v", c.what, got)
 		}
@@ -40,9 +40,9 @@ func TestANodeWithoutAnswersSaysWhatItDoes(t *testing.T) {
 		minNodes      int
 		want          string
 	}{
-		{false, true, 1, "Training begins when one does"},
+		{false, true, 1, "Training starts when one answers"},
 		{false, false, 1, "After --expect-for, this node trains without them"},
-		{false, false, 2, "Training goes on when there are 2 nodes (min_nodes). If the others have finished the run, start this node with --min-nodes 1"},
+		{false, false, 2, "Training resumes when there are 2 nodes (min_nodes). If the others have finished the run, start this node with --min-nodes 1"},
 		{true, false, 2, "This node trains without them"},
 		{true, true, 1, "This node trains without them"},
 	} {

@@ -76,7 +76,7 @@ func (a *agent) result(exit replica.Exit) Result {
 // stop shuts down whatever start and listen have started, even if they failed. A hung system call can't be interrupted, so stop waits at
 // most replica.HangLimit for each part.
 func (a *agent) stop() {
-	a.cfg.Past.runs(nil)
+	a.cfg.Past.attach(nil)
 	if a.gossip != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		if err := a.gossip.Leave(ctx); err != nil {

@@ -77,7 +77,7 @@ func TestLossesReadWhatTheWriterWrites(t *testing.T) {
 	}
 }
 
-func TestLossesIgnoreADamagedStep(t *testing.T) {
+func TestLossesIgnoreACorruptStep(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, FileName)
@@ -96,9 +96,9 @@ func TestLossesIgnoreADamagedStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	damaged := bytes.Replace(text, []byte(`"step":2,`), []byte(`"step":900000000,`), 1)
-	if err := os.WriteFile(path, damaged, 0o644); err != nil || len(damaged) == len(text) {
-		t.Fatalf("no line was damaged (%v)", err)
+	corrupt := bytes.Replace(text, []byte(`"step":2,`), []byte(`"step":900000000,`), 1)
+	if err := os.WriteFile(path, corrupt, 0o644); err != nil || len(corrupt) == len(text) {
+		t.Fatalf("no line was corrupted (%v)", err)
 	}
 	l := NewLosses(path)
 	if err := l.Update(); err != nil || !slices.Equal(l.All, []Loss{{10, 1}, {}, {10, 1}}) {

@@ -35,19 +35,19 @@ func TestWriterOnADiskThatDoesNotRespond(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.closeLimit = 100 * time.Millisecond
-	begun := time.Now()
+	started := time.Now()
 	for range 2 * maxRecords {
 		j.Write(Record{T: "step"})
 	}
 	if err := j.Flush(); err != errStuck {
 		t.Errorf("after %d records: %v", 2*maxRecords, err)
 	}
-	if took := time.Since(begun); took > busy {
+	if took := time.Since(started); took > busy {
 		t.Errorf("writing took %v", took)
 	}
-	begun = time.Now()
-	if err := j.Close(); err == nil || time.Since(begun) < j.closeLimit || time.Since(begun) > busy {
-		t.Errorf("closed after %v: %v", time.Since(begun), err)
+	started = time.Now()
+	if err := j.Close(); err == nil || time.Since(started) < j.closeLimit || time.Since(started) > busy {
+		t.Errorf("closed after %v: %v", time.Since(started), err)
 	}
 	go func() {
 		b := make([]byte, 1<<20)

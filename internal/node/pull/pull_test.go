@@ -46,7 +46,7 @@ func state(version uint64) *checkpoint.Snapshot {
 	}
 }
 
-func TestTheNewestUndamagedCheckpointIsCopied(t *testing.T) {
+func TestTheNewestValidCheckpointIsCopied(t *testing.T) {
 	dir := t.TempDir()
 	store, err := checkpoint.Open(checkpoint.OS(), dir)
 	if err != nil {
@@ -82,11 +82,11 @@ func TestTheNewestUndamagedCheckpointIsCopied(t *testing.T) {
 	}
 	got, skipped, err := Newest(t.Context(), c, addr, [32]byte{7})
 	if err != nil || got.Transition != 3 || len(skipped) != 1 {
-		t.Errorf("with a damaged checkpoint: got %v, skipped %v, error %v", got, skipped, err)
+		t.Errorf("with a corrupt checkpoint: got %v, skipped %v, error %v", got, skipped, err)
 	}
 }
 
-func TestOnlyCheckpointsAreGivenAway(t *testing.T) {
+func TestOnlyCheckpointsAreServed(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte("x"), 0o600); err != nil {
 		t.Fatal(err)

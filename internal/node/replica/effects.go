@@ -62,7 +62,7 @@ type (
 	Save struct{ Snapshot *checkpoint.Snapshot }
 	// Committed reports a state change.
 	Committed struct {
-		Transition uint64 // version of the state after it
+		Version    uint64 // version of the state after it
 		Kind       step.Kind
 		Step       uint64 // after it
 		Steps      uint64 // of an update: 1, or those of a round; 0 for other kinds

@@ -30,7 +30,7 @@ type generation struct {
 	ranges   []shard.Range // microbatches by rank; nil if there are none to compute
 	seq      uint64        // number of its all-reduce
 	reducing bool          // its all-reduce has started and waits for sums and header
-	begun    time.Time
+	started  time.Time
 	updated  time.Time  // when the previous update was applied, and computing started
 	computed time.Time  // when this rank's share was complete
 	input    step.Input // of this rank's share
@@ -118,7 +118,7 @@ func (n *Node) enter(now time.Time) {
 func (n *Node) begin(now time.Time, a *step.Attempt) {
 	g := n.gen
 	n.donor.partial.end()
-	g.attempt, g.begun, g.updated, g.ranges = a, now, now, nil
+	g.attempt, g.started, g.updated, g.ranges = a, now, now, nil
 	a.SpotChecks, a.Alone = nil, g.view.World() == 1
 	if g.wantsSpotChecks(a) {
 		a.SpotChecks = g.drawSpotChecks(n.task, a)
@@ -334,10 +334,10 @@ func (n *Node) learnStepTime(now time.Time) {
 	n.phases.Steps += step.UpdateSteps(n.task, g.attempt.Step)
 	n.phases.Input.Waited += min(g.input.Waited, computed)
 	n.phases.Input.Read += g.input.Read
-	n.phases.Update += g.updated.Sub(g.begun)
+	n.phases.Update += g.updated.Sub(g.started)
 	n.phases.Compute += computed
 	n.phases.Reduce += now.Sub(g.computed)
-	took := now.Sub(g.begun)
+	took := now.Sub(g.started)
 	if n.health.stepTime == 0 {
 		n.health.stepTime = took
 	}
@@ -347,8 +347,8 @@ func (n *Node) learnStepTime(now time.Time) {
 func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 	g, a, s := n.gen, n.gen.attempt, n.state
 	c := Committed{
-		Transition: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(),
-		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.begun), Input: g.input, Digest: n.proof.sent.Watch,
+		Version: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(),
+		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.started), Input: g.input, Digest: n.proof.sent.Watch,
 		Nonfinite: a.NonfiniteRetries, Doubted: a.FaultRetries, Applied: a.Kind == step.Update && !vd.Skip, Total: vd.GradSum, Own: own,
 		Epoch: step.EpochEnded(s, a.Kind), Virtual: a.Kind == step.Update && n.task.Job.Sync != nil,
 	}

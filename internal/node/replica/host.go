@@ -96,9 +96,9 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 		n.epochGradient = &step.EpochGradient{Off: cfg.WithoutGradient}
 	}
 	n.clock = func(f func()) time.Duration {
-		begun := w.Now()
+		started := w.Now()
 		f()
-		return w.Now().Sub(begun)
+		return w.Now().Sub(started)
 	}
 	return &Host{
 		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded,
@@ -315,14 +315,14 @@ func pingReason(err error, timeout time.Duration) string {
 }
 
 // IncompatibleError reports a node whose job, dataset or program differs from this node's.
-type StrangerError struct {
+type IncompatibleError struct {
 	Node, Addr  string
 	Differences []string // between the two runs
 	Numerics    int      // numerics version of the other run; 0 if unknown
 	Fork        bool     // the other run is a fork, and this one has not started and differs in nothing else
 }
 
-func (e *StrangerError) Error() string {
+func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("%s (%s) belongs to another run: %s", e.Node, e.Addr, strings.Join(e.Differences, "; "))
 }
 
@@ -334,18 +334,18 @@ type unanswered struct {
 
 // A node of another run is asked again, since it may be starting or restarting, as nodes do that join a fork.
 const (
-	askAgain  = 200 * time.Millisecond
-	askWithin = 10 * time.Second
+	askAgain   = 200 * time.Millisecond
+	askTimeout = 10 * time.Second
 )
 
 // compareRuns finds out how the run of another node differs. The junior of the two nodes can't join: this node exits, or reports the other
 // one. If a fork meets a run that has not started and could be the same fork, the latter is the junior.
 func (h *Host) compareRuns(s unanswered) {
 	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
-		e, adopted := h.stranger(s.Fact, answer, err)
+		e, adopted := h.incompatibility(s.Fact, answer, err)
 		h.event(func(now time.Time) {
 			switch {
-			case err != nil && now.Sub(s.since) < askWithin:
+			case err != nil && now.Sub(s.since) < askTimeout:
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
 			case len(e.Differences) == 0: // a process of this run has that address now
@@ -379,12 +379,12 @@ func (h *Host) askUnanswered(now time.Time) {
 
 // incompatibility compares this run with that of another node, given its answer to Describe. adopted reports whether the other run could be
 // this one, which is a fork.
-func (h *Host) stranger(f view.Fact, answer []byte, err error) (e *StrangerError, adopted bool) {
+func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *IncompatibleError, adopted bool) {
 	var other step.Identity
 	if err == nil {
 		err = json.Unmarshal(answer, &other)
 	}
-	e = &StrangerError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not answer how they differ"}}
+	e = &IncompatibleError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not answer how they differ"}}
 	if err == nil {
 		here := h.task.Identity()
 		e.Numerics, e.Differences = other.Numerics, here.Differences("this node", f.ID, other)

@@ -184,7 +184,7 @@ func (w *stageWorld) Record(report.Event)   {}
 // end ends the last group of a host.
 func (w *stageWorld) end(note allreduce.ClosingNote) { w.groups[len(w.groups)-1].Down(note) }
 
-func TestAMessageOfAnotherRunIsRefused(t *testing.T) {
+func TestAMessageOfAnotherRunIsRejected(t *testing.T) {
 	task := simTask(t)
 	m := view.Msg{From: view.Fact{ID: "b", Incarnation: 2, Addr: "x"}, Hello: &view.Hello{}}
 	e := rpc.Envelope{Trajectory: task.Trajectory, Payload: m.Encode()}

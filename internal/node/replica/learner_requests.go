@@ -237,7 +237,7 @@ func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 	if p.Attempt != 0 && t.head == nil {
 		t.early = append(t.early, earlyPart{r.span, p.Attempt})
 	}
-	t.lacking -= len(v)
+	t.remaining -= len(v)
 	return nil
 }
 

@@ -49,10 +49,10 @@ func LoadState(t *step.Task, store *checkpoint.Store, notify func(report.Event))
 		resumed = report.Event{Kind: string(report.EventResume), Step: l.state.Step, Run: hex.EncodeToString(l.from[:]), Text: fmt.Sprintf(
 			"continues a run of the same job with %s, from the checkpoint of step %d", ending(l.task.Job, l.earlier.Job), l.state.Step)}
 	case !own && errors.Is(l.why, step.ErrWithinRound):
-		notify(report.Event{Kind: string(report.EventResume), Run: hex.EncodeToString(l.refused.ID[:]), Text: "trains from scratch: the shorter run of this job " +
+		notify(report.Event{Kind: string(report.EventResume), Run: hex.EncodeToString(l.rejected.ID[:]), Text: "trains from scratch: the shorter run of this job " +
 			"ended within a round of local steps, and has no checkpoint from before that round"})
 	case !own && len(runs) > 0:
-		return nil, l.refuse(runs[0])
+		return nil, l.reject(runs[0])
 	}
 	if l.state.Transition > 0 {
 		notify(resumed)
@@ -87,8 +87,8 @@ type longerRun struct {
 	from    *[32]byte   // the run that it belongs to; nil for the task's own
 	earlier *step.Task  // of that run
 
-	refused *checkpoint.Run // an earlier run without a state to resume from
-	why     error           // why its latest checkpoint is unusable
+	rejected *checkpoint.Run // an earlier run without a state to resume from
+	why      error           // why its latest checkpoint is unusable
 }
 
 // tryRun adopts the latest state that a run shares with the task's run, if it is newer than the current one.
@@ -113,7 +113,7 @@ func (l *longerRun) tryRun(r checkpoint.Run) {
 		return
 	}
 	if why != nil { // else another process has removed the checkpoints meanwhile
-		l.refused, l.why = &r, why
+		l.rejected, l.why = &r, why
 	}
 }
 
@@ -138,21 +138,21 @@ func ending(now, then *job.Job) string {
 }
 
 // reject returns the error for a store none of whose runs can be resumed as the task's. other is one of them.
-func (l *longerRun) refuse(other checkpoint.Run) error {
-	if l.refused == nil {
-		return &OtherTrajectoryError{Dir: l.store.Dir(), Differences: differences(l.task, other)}
+func (l *longerRun) reject(other checkpoint.Run) error {
+	if l.rejected == nil {
+		return &OtherRunError{Dir: l.store.Dir(), Differences: differences(l.task, other)}
 	}
-	return &OtherTrajectoryError{Dir: l.store.Dir(), Differences: job.Diff(l.task.Job.Canonical(), l.refused.Job), Reason: l.why.Error()}
+	return &OtherRunError{Dir: l.store.Dir(), Differences: job.Diff(l.task.Job.Canonical(), l.rejected.Job), Reason: l.why.Error()}
 }
 
 // OtherRunError reports a directory that has checkpoints of a different run.
-type OtherTrajectoryError struct {
+type OtherRunError struct {
 	Dir         string
 	Differences []string // between the two runs
 	Reason      string   // why the run can't be resumed although the job differs only in when it ends; "" if it differs in more
 }
 
-func (e *OtherTrajectoryError) Error() string {
+func (e *OtherRunError) Error() string {
 	differences := strings.Join(e.Differences, "\n  ")
 	kept := "these weights and the optimizer state"
 	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have a different optimizer state

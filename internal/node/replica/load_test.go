@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-func TestWhatARunMayChangeIsNoReasonToRefuseIt(t *testing.T) {
+func TestWhatARunMayChangeIsNoReasonToRejectIt(t *testing.T) {
 	t.Parallel()
 	cosine, err := job.Parse("job.yaml", []byte("data: mnist\nmodel: [{dense: {units: 1}}]\nloss: mse\noptimizer: {adam: {learning_rate: {schedule: cosine, initial: 0.1}}}\n"))
 	if err != nil {
@@ -20,11 +20,11 @@ func TestWhatARunMayChangeIsNoReasonToRefuseIt(t *testing.T) {
 		change func(there *job.Job)
 		want   string
 	}{
-		"other data":              {func(*job.Job) {}, "the data have changed, or the run was started with --fork, which has to be repeated"},
-		"other data and numerics": {func(there *job.Job) { there.Numerics = numerics.Newest }, "the data have changed, or the run was started with --fork, which has to be repeated"},
+		"other data":              {func(*job.Job) {}, "the data has changed, or the run was started with --fork, which has to be repeated"},
+		"other data and numerics": {func(there *job.Job) { there.Numerics = numerics.Newest }, "the data has changed, or the run was started with --fork, which has to be repeated"},
 		"another seed":            {func(there *job.Job) { there.Seed = 8 }, "seed: 7 here, 8 there"},
 		"a rate that follows the run": {func(there *job.Job) { there.Optimizer = cosine.Optimizer },
-			"epochs: 14 here, 15 there (the learning rate follows the length of the run)\noptimizer.adam.learning_rate: 0.001 here, "},
+			"epochs: 14 here, 15 there (the learning rate schedule depends on the length of the run)\noptimizer.adam.learning_rate: 0.001 here, "},
 	} {
 		there, stopping := *task.Job, *task.Job.EarlyStopping
 		there.Epochs++

@@ -130,7 +130,7 @@ func TestLogEntriesLeadToTheSameStates(t *testing.T) {
 	}
 }
 
-func TestAWrongLogEntryChangesNothing(t *testing.T) {
+func TestAnInvalidLogEntryChangesNothing(t *testing.T) {
 	t.Parallel()
 	task := simTask(t)
 	f := newFitter(t.Context(), task, 1, nil)
@@ -155,32 +155,32 @@ func TestAWrongLogEntryChangesNothing(t *testing.T) {
 	mean := func(i int) []float32 { return append([]float32(nil), entries[i].mean...) }
 	s := r.state
 	before := step.Digest(task, s)
-	refused := func(what string, err error) {
+	rejected := func(what string, err error) {
 		t.Helper()
 		if err == nil || step.Digest(task, s) != before {
 			t.Errorf("%s: error %v, the state has changed: %v", what, err, step.Digest(task, s) != before)
 		}
 	}
-	refused("a missing log entry", catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential))
+	rejected("a missing log entry", catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential))
 	spoiled := mean(0)
 	spoiled[7] += 1
-	refused("a changed gradient", catchup.Replay(task, s, entries[0].head, spoiled, step.Sequential))
+	rejected("a changed gradient", catchup.Replay(task, s, entries[0].head, spoiled, step.Sequential))
 	short := *entries[0].head
 	short.Elements--
-	refused("a short gradient", catchup.Replay(task, s, &short, mean(0), step.Sequential))
+	rejected("a short gradient", catchup.Replay(task, s, &short, mean(0), step.Sequential))
 	short = *entries[0].head
 	short.Headers = nil
-	refused("no headers", catchup.Replay(task, s, &short, mean(0), step.Sequential))
+	rejected("no headers", catchup.Replay(task, s, &short, mean(0), step.Sequential))
 	was := s.Params()[3]
 	s.Params()[3] += 1
 	before = step.Digest(task, s)
-	refused("another state", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
+	rejected("another state", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
 	s.Params()[3] = was
 	if err := catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential); err != nil {
 		t.Fatal(err)
 	}
 	before = step.Digest(task, s)
-	refused("the same log entry again", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
+	rejected("the same log entry again", catchup.Replay(task, s, entries[0].head, mean(0), step.Sequential))
 	if err := catchup.Replay(task, s, entries[1].head, mean(1), step.Sequential); err != nil {
 		t.Fatal(err)
 	}

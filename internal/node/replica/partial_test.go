@@ -87,13 +87,13 @@ func copyPiece(t *testing.T, n *Node, from *fitter, c *transfer, s span) {
 // finish copies the missing piece, applies the log entry and compares the states.
 func finish(t *testing.T, n *Node, from *fitter, c *transfer, missing span) {
 	t.Helper()
-	if len(c.missing) != 1 || c.missing[0] != missing || c.lacking != missing.hi-missing.lo {
-		t.Fatalf("%d elements are lacking, missing are %v; want %v", c.lacking, c.missing, missing)
+	if len(c.missing) != 1 || c.missing[0] != missing || c.remaining != missing.hi-missing.lo {
+		t.Fatalf("%d elements remain, missing are %v; want %v", c.remaining, c.missing, missing)
 	}
 	s, _ := c.claim(missing.hi-missing.lo, span{}, true)
 	copyPiece(t, n, from, c, s)
 	if !c.complete() {
-		t.Fatalf("%d elements are still lacking", c.lacking)
+		t.Fatalf("%d elements still remain", c.remaining)
 	}
 	if err := catchup.Replay(n.task, n.state, c.head.Entry, c.mean, step.Sequential); err != nil {
 		t.Fatal(err)
@@ -154,8 +154,8 @@ func TestPiecesOfTwoViewsAreNotMixed(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyPiece(t, n, here, c, span{p.span.hi, len(c.mean)})
-	if c.complete() || c.lacking != 0 {
-		t.Fatalf("%d elements are lacking before the head is here", c.lacking)
+	if c.complete() || c.remaining != 0 {
+		t.Fatalf("%d elements remain before the head is here", c.remaining)
 	}
 	copyPiece(t, n, here, c, span{})
 	finish(t, n, here, c, p.span)
@@ -204,7 +204,7 @@ func TestAMemberThatCopiedAStateHasNoOlderLogEntries(t *testing.T) {
 	if err != nil || p.First != copied.Transition || len(p.Bytes) != 0 {
 		t.Fatalf("%d bytes of version 0, log entries from %d on: %v", len(p.Bytes), p.First, err)
 	}
-	if err := n.learner.use(time.Now(), request{transfer: c, span: span{0, 10}}, p); err != nil || len(c.missing) != 1 || c.lacking != len(c.mean) {
-		t.Errorf("%d elements are lacking, missing are %v: %v", c.lacking, c.missing, err)
+	if err := n.learner.use(time.Now(), request{transfer: c, span: span{0, 10}}, p); err != nil || len(c.missing) != 1 || c.remaining != len(c.mean) {
+		t.Errorf("%d elements remain, missing are %v: %v", c.remaining, c.missing, err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 func TestPartsOfAStepAddUpToIt(t *testing.T) {
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	n := &Node{task: simTask(t), gen: &generation{
-		attempt: &step.Attempt{Kind: step.Update}, begun: at(0), updated: at(1), computed: at(4),
+		attempt: &step.Attempt{Kind: step.Update}, started: at(0), updated: at(1), computed: at(4),
 		input: step.Input{Waited: 5 * time.Millisecond, Read: 7 * time.Millisecond},
 	}}
 	n.learnStepTime(at(10))

@@ -13,12 +13,12 @@ type transfer struct {
 	isState       bool
 	headRequested bool
 	head          *catchup.ItemHead // nil until it has arrived
-	rawHead       []byte             // of a state: the head as received
-	state         *step.State        // of a state: the copy, whose vectors are body
-	mean          []float32          // of a log entry: memory for its gradient
+	rawHead       []byte            // of a state: the head as received
+	state         *step.State       // of a state: the copy, whose vectors are body
+	mean          []float32         // of a log entry: memory for its gradient
 	body          [][]float32
 	missing       []span      // elements that no donor is asked for
-	lacking       int         // number of elements that have not arrived
+	remaining     int         // number of elements that have not arrived
 	early         []earlyPart // elements that came before the head
 }
 
@@ -39,7 +39,7 @@ func entryTransfer(version uint64, mean []float32) *transfer {
 
 // expect sets the vectors to copy; nil for a log entry without a gradient.
 func (t *transfer) expect(body [][]float32) {
-	t.body, t.missing, t.lacking, t.early = body, nil, catchup.Elements(body), nil
+	t.body, t.missing, t.remaining, t.early = body, nil, catchup.Elements(body), nil
 	end := 0
 	for _, v := range body {
 		if len(v) > 0 {
@@ -49,7 +49,7 @@ func (t *transfer) expect(body [][]float32) {
 	}
 }
 
-func (t *transfer) complete() bool { return t.head != nil && t.lacking == 0 }
+func (t *transfer) complete() bool { return t.head != nil && t.remaining == 0 }
 
 // claim returns what to request from a donor next: the head, then a limited number of the elements that the donor has first, then any
 // elements if the whole item is known to exist.
@@ -91,7 +91,7 @@ func (t *transfer) release(s span) {
 	case t == nil:
 	case s == span{}:
 		t.headRequested = false
-	case t.lacking > 0: // else the log entry has turned out to have no gradient
+	case t.remaining > 0: // else the log entry has turned out to have no gradient
 		t.missing = append(t.missing, s)
 	}
 }
@@ -100,7 +100,7 @@ func (t *transfer) release(s span) {
 func (t *transfer) confirm(e *catchup.LogEntry) {
 	for _, p := range t.early {
 		if p.attempt != e.ID {
-			t.lacking += p.hi - p.lo
+			t.remaining += p.hi - p.lo
 			t.missing = append(t.missing, p.span)
 		}
 	}

@@ -28,7 +28,7 @@ func with(n Node, change func(*Node)) Node {
 	return n
 }
 
-// tried returns a node that took so many milliseconds for an update alone.
+// tried returns a node that took the given number of milliseconds for an update alone.
 func tried(n Node, alone float64) Node {
 	n.Alone = alone * ms
 	return n

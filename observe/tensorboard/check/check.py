@@ -1,7 +1,7 @@
 """Checks event files with TensorBoard's own readers: python check.py DLNODE
 
 Three nodes train. One after another is killed, then all at once; a second launch goes on with one node more. After that, each
-node's directory must have every scalar of the run exactly once, with the value that the journals have, and every histogram and picture
+node's directory must have every scalar of the run exactly once, with the value that the journals have, and every histogram and image
 of the run exactly once, the same on all nodes.
 """
 
@@ -140,7 +140,7 @@ def raw(directory):
 
 
 def summaries(directory):
-    """The histograms and pictures in the files: a checksum of each by run, tag and epoch, and their number."""
+    """The histograms and images in the files: a checksum of each by run, tag and epoch, and their number."""
     found, number = {}, 0
     for d in ("train", "validation"):
         for path in sorted((directory / d).glob("*tfevents*")):
@@ -163,7 +163,7 @@ def check_summaries(run):
         first = first or found
         missing = (histograms | pictures) - found.keys()
         others = sum(found[key] != first.get(key) for key in found)
-        print(f"{node.name}: {number} histograms and pictures")
+        print(f"{node.name}: {number} histograms and images")
         if number != len(found) or missing or others:
             bad += 1
             print(f"{node.name}: {number - len(found)} are there again, {others} differ, {len(missing)} are missing: {sorted(missing)[:5]}")
@@ -174,7 +174,7 @@ def check(run):
     want = scalars_of_journals(run)
     steps = want["train", "batch_loss"]
     if sorted(steps) != list(range(1, len(steps) + 1)):
-        sys.exit("the journals lack steps")
+        sys.exit("the journals are missing steps")
     bad = 0
     for node in sorted(run.glob("node-*")):
         for read in accumulated, raw:
@@ -197,7 +197,7 @@ def main():
         train(dlnode, run, job)
         if check(run) + check_summaries(run):
             sys.exit("FAILED: the event files differ from the journals, or from one another")
-    print("each scalar, histogram and picture is there exactly once")
+    print("each scalar, histogram and image is there exactly once")
 
 
 if __name__ == "__main__":

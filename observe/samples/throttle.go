@@ -3,14 +3,14 @@ package samples
 import "time"
 
 // throttle limits work that competes with training for the processor: each piece is followed by a pause rest times as long.
-type turns struct {
+type throttle struct {
 	rest int
 	next time.Time // when the next piece may begin
 }
 
-func (t *turns) due() bool { return !time.Now().Before(t.next) }
+func (t *throttle) due() bool { return !time.Now().Before(t.next) }
 
-func (t *turns) take(work func() error) error {
+func (t *throttle) take(work func() error) error {
 	began := time.Now()
 	err := work()
 	t.next = time.Now().Add(time.Duration(t.rest) * time.Since(began))

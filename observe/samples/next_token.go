@@ -11,9 +11,9 @@ import (
 
 // ending returns the end of a language model's context, which precedes the next token.
 func ending(text *dataset.Windows, x []float32) string {
-	letters := []rune(short(text.Text(x), len(x)*mostLetters))
-	if len(letters) > mostLetters {
-		return "…" + string(letters[len(letters)-mostLetters:])
+	letters := []rune(short(text.Text(x), len(x)*maxLetters))
+	if len(letters) > maxLetters {
+		return "…" + string(letters[len(letters)-maxLetters:])
 	}
 	return string(letters)
 }
@@ -22,12 +22,12 @@ func ending(text *dataset.Windows, x []float32) string {
 func next(text *dataset.Windows, out, y []float32) (a observe.Answer) {
 	token := func(id int) string { return strconv.Quote(text.Text([]float32{float32(id)})) }
 	last := out[len(out)/len(y)*(len(y)-1):]
-	likely := make([]int, 0, mostClasses+1)
+	likely := make([]int, 0, maxClasses+1)
 	for id := range last {
 		at, _ := slices.BinarySearchFunc(likely, id, func(a, b int) int { return cmp.Or(cmp.Compare(last[b], last[a]), a-b) })
-		if at < mostClasses {
+		if at < maxClasses {
 			likely = slices.Insert(likely, at, id)
-			likely = likely[:min(len(likely), mostClasses)]
+			likely = likely[:min(len(likely), maxClasses)]
 		}
 	}
 	for _, id := range likely {

@@ -108,7 +108,7 @@ func TestTrafficWithASecretShowsNoNameAndNoNumber(t *testing.T) {
 	}
 }
 
-func TestStrangersAreRefusedByANodeThatTrains(t *testing.T) {
+func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 	t.Parallel()
 	task := smallTask(t)
 	want := fitted(t, task)
@@ -136,8 +136,8 @@ func TestStrangersAreRefusedByANodeThatTrains(t *testing.T) {
 		}
 		c.Close()
 	}
-	for begun := time.Now(); !f.reported("the run is finished"); time.Sleep(10 * time.Millisecond) {
-		if time.Since(begun) > time.Minute {
+	for started := time.Now(); !f.reported("the run is finished"); time.Sleep(10 * time.Millisecond) {
+		if time.Since(started) > time.Minute {
 			t.Fatal("the run does not end")
 		}
 	}

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	mostCounted   = 1000 // samples in the confusion matrix of a job without that metric
-	fewestCounted = 50   // of a larger dataset: fewer are not informative
-	mostConfused  = 100  // with more classes, nearly all counts of a subsample would be 0 or 1
-	dear          = 1e11 // operations that a matrix may cost: a few seconds
+	maxCounted    = 1000 // samples in the confusion matrix of a job without that metric
+	minCounted    = 50   // of a larger dataset: fewer are not informative
+	maxConfused   = 100  // with more classes, nearly all counts of a subsample would be 0 or 1
+	maxOperations = 1e11 // operations that a matrix may cost: a few seconds
 )
 
 // countedOf returns the samples that the confusion matrix counts. It returns none if the model is too expensive.
 func countedOf(all int, operations int64) []int {
-	n := min(all, mostCounted, int(dear/max(1, operations)))
-	if n < min(all, fewestCounted) {
+	n := min(all, maxCounted, int(maxOperations/max(1, operations)))
+	if n < min(all, minCounted) {
 		return nil
 	}
 	return scatter(all, n)
@@ -35,7 +35,7 @@ func operationsOf(t *train.Task) (n int64) {
 // confusion computes the confusion matrix. It returns nil if the model is not a classifier, or is too expensive.
 func (p *panel) confusion(ctx context.Context, m *train.Predictor, outputs []*output) (*observe.Confusion, []string, error) {
 	i := slices.IndexFunc(outputs, func(o *output) bool { return o.classes > 0 })
-	if i < 0 || outputs[i].classes > mostConfused || len(p.counted) == 0 {
+	if i < 0 || outputs[i].classes > maxConfused || len(p.counted) == 0 {
 		return nil, nil, nil
 	}
 	o := outputs[i]

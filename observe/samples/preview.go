@@ -9,34 +9,34 @@ import (
 )
 
 const (
-	mostLetters = 240 // of a text
-	mostCells   = 12  // of a row
-	mostValues  = 8   // of a sample that is not an image, a text or a row
+	maxLetters = 240 // of a text
+	maxCells   = 12  // of a row
+	maxValues  = 8   // of a sample that is not an image, a text or a row
 )
 
 // preview returns an image ("" if the sample is not one) and a text that represent a sample. x is the model's input.
-func look(info dataset.Info, x []float32) (picture, text string) {
+func preview(info dataset.Info, x []float32) (imageURL, text string) {
 	p := info.Preprocess
-	if shape, ok := pictureIn(info); ok {
-		picture = encode(draw(shape, x[:dataset.Info{Input: shape}.InputLen()]))
+	if shape, ok := imageShape(info); ok {
+		imageURL = encode(draw(shape, x[:dataset.Info{Input: shape}.InputLen()]))
 	} else if p == nil && len(info.Input) == 2 && info.Input[0] >= shortest {
-		picture = encode(curves(x, info.Input[0]))
+		imageURL = encode(curves(x, info.Input[0]))
 	}
 	switch {
 	case p != nil && p.Text != nil:
-		text = short(dataset.PreprocessingOf(info).Words(x), mostLetters)
+		text = short(dataset.PreprocessingOf(info).Words(x), maxLetters)
 	case p != nil && p.Windows != nil:
 		text = ending(p.Windows, x)
 	case p != nil && p.Table != nil:
 		text = row(p.Table.Cells(x))
-	case picture == "":
+	case imageURL == "":
 		text = list(x)
 	}
-	return picture, text
+	return imageURL, text
 }
 
 // imageShape returns the shape of the image at the start of a sample.
-func pictureIn(info dataset.Info) (shape []int, ok bool) {
+func imageShape(info dataset.Info) (shape []int, ok bool) {
 	shape, _ = info.Images()
 	p := info.Preprocess
 	switch {
@@ -52,7 +52,7 @@ func pictureIn(info dataset.Info) (shape []int, ok bool) {
 func row(all []dataset.Cell) string {
 	var parts []string
 	for i, c := range all {
-		if i == mostCells {
+		if i == maxCells {
 			parts = append(parts, "…")
 			break
 		}
@@ -68,10 +68,10 @@ func row(all []dataset.Cell) string {
 // list formats the first values of a sample.
 func list(x []float32) string {
 	var parts []string
-	for _, v := range x[:min(len(x), mostValues)] {
+	for _, v := range x[:min(len(x), maxValues)] {
 		parts = append(parts, column.Decimal(float64(v)))
 	}
-	if len(x) > mostValues {
+	if len(x) > maxValues {
 		parts = append(parts, "…")
 	}
 	return strings.Join(parts, ", ")

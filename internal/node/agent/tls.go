@@ -11,7 +11,7 @@ import (
 )
 
 // withTLS derives the TLS configuration from the secret, if there is one. Without either, the server must be on loopback.
-func (cfg Config) protected() (Config, error) {
+func (cfg Config) withTLS() (Config, error) {
 	if secrets := cfg.Gossip.Secrets(); cfg.TLS == nil && len(secrets) > 0 {
 		var err error
 		if cfg.TLS, err = mutualtls.Config(secrets...); err != nil {

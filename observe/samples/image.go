@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	pictureBytes = 2 << 10 // of a file
-	pixels       = 64      // length of the longer side of a downscaled image
+	maxImageBytes = 2 << 10 // of a file
+	pixels        = 64      // length of the longer side of a downscaled image
 )
 
 // encode returns an image as a data: URL. A small one is lossless; a larger one is downscaled to a JPEG.
@@ -20,14 +20,14 @@ func encode(img image.Image) string {
 	var b bytes.Buffer
 	if size := img.Bounds(); max(size.Dx(), size.Dy()) <= pixels {
 		e := png.Encoder{CompressionLevel: png.BestCompression}
-		if e.Encode(&b, img) == nil && b.Len() <= pictureBytes { // a buffer has no errors
+		if e.Encode(&b, img) == nil && b.Len() <= maxImageBytes { // a buffer has no errors
 			return "data:image/png;base64," + base64.StdEncoding.EncodeToString(b.Bytes())
 		}
 	}
 	for side := pixels; ; side = side * 3 / 4 {
 		b.Reset()
 		err := jpeg.Encode(&b, shrink(img, side), &jpeg.Options{Quality: 70}) // writing to a buffer never fails
-		if err != nil || b.Len() <= pictureBytes || side < pixels/2 {
+		if err != nil || b.Len() <= maxImageBytes || side < pixels/2 {
 			return "data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(b.Bytes())
 		}
 	}
