@@ -89,10 +89,10 @@ func TestFlawsNameTheLineAndTheChange(t *testing.T) {
 			l[2] = bytes.Replace(l[2], []byte("a1"), []byte("a2"), 1)
 			return l
 		}, []string{"3: was changed after it was written"}, nil},
-		{"removed", func(l [][]byte) [][]byte { return slices.Delete(l, 2, 4) }, []string{"3: line number 5, want 3: lines before it are missing"}, nil},
+		{"removed", func(l [][]byte) [][]byte { return slices.Delete(l, 2, 4) }, []string{"3: line number 5, expected 3: lines before it are missing"}, nil},
 		{"first line removed", func(l [][]byte) [][]byte { return l[1:] }, []string{"1: line number 2"}, nil},
 		{"moved", func(l [][]byte) [][]byte { l[2], l[3] = l[3], l[2]; return l }, []string{"3: line number 4", "4: line number 3", "5: line number 5"}, nil},
-		{"repeated", func(l [][]byte) [][]byte { return slices.Insert(l, 2, l[1]) }, []string{"3: line number 2, want 3: this line was inserted"}, nil},
+		{"repeated", func(l [][]byte) [][]byte { return slices.Insert(l, 2, l[1]) }, []string{"3: line number 2, expected 3: this line was inserted"}, nil},
 		{"inserted", func(l [][]byte) [][]byte { return slices.Insert(l, 2, []byte("{\"t\":\"step\"}\n")) }, []string{"3: no checksum"}, nil},
 		{"made invalid", func(l [][]byte) [][]byte { l[2] = append([]byte("x"), l[2]...); return l }, []string{"3: not a record"}, nil},
 		{"cut off by a crash", func(l [][]byte) [][]byte { n := len(l) - 1; l[n] = l[n][:len(l[n])/2]; return l }, nil, []int{6}},

@@ -34,7 +34,7 @@ func TestCheckReportsWhatIsWrong(t *testing.T) {
 		want  string
 	}{
 		{func(all []Incarnation) { all[0].Records[3].Transition = 1 }, "node-1 went back from state version 1 to 1"},
-		{func(all []Incarnation) { all[1].Records[3].Watch = "v" }, "other bits at state version 2"},
+		{func(all []Incarnation) { all[1].Records[3].Watch = "v" }, "a different state at version 2"},
 		{func(all []Incarnation) { all[0].Records, all[1].Records = all[0].Records[:4], all[1].Records[:4] }, "state version 3 is in no journal"},
 		{func(all []Incarnation) { all[1].Records[1].Lo = 1 }, "state version 1, view a: microbatches computed twice"},
 		{func(all []Incarnation) { all[1].Records[2].View = "b" }, "state version 2, view b: microbatches computed twice"},
