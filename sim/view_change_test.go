@@ -122,7 +122,7 @@ func courseOf(t *testing.T, ch change, victim string) (course []string) {
 	}
 	switch {
 	case victim == "node-4":
-		kinds = append(kinds, "rpc.FollowRequest", "Ack")
+		kinds = append(kinds, "wire.FollowRequest", "Ack")
 	case victim == "node-2" && ch.name == "join":
 		kinds = append(kinds, "sim.pieceServed")
 	case ch.after > 0 && victim != "node-3": // the coordinator
