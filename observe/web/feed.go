@@ -161,10 +161,7 @@ func (f *feed) open() *reader {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.readers++
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	signal(f.wake)
 	return &reader{feed: f}
 }
 

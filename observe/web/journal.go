@@ -40,10 +40,7 @@ func (f *historyReader) now(ctx context.Context) observe.Run {
 	f.mu.Lock()
 	read := f.read
 	f.mu.Unlock()
-	select {
-	case f.wanted <- struct{}{}:
-	default:
-	}
+	signal(f.wanted)
 	select {
 	case <-read:
 	case <-ctx.Done():

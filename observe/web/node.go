@@ -64,10 +64,7 @@ func (n *Node) Describe(about observe.Run) {
 func (n *Node) Report(s *train.Status) {
 	if last := n.status.Swap(s); last == nil || !sameNodes(last, s) {
 		n.peers.changed(s, time.Now())
-		select {
-		case n.joined <- struct{}{}:
-		default:
-		}
+		signal(n.joined)
 	}
 }
 
@@ -94,10 +91,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	}
 	n.peers.refresh()
 	if s.State == "standby" {
-		select {
-		case n.read <- struct{}{}:
-		default:
-		}
+		signal(n.read)
 	}
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.mu.Lock()

@@ -77,7 +77,7 @@ func (p *peers) changed(s *train.Status, now time.Time) {
 	}
 	maps.DeleteFunc(p.lost, func(_ string, l lostNode) bool { return now.Sub(l.since) > lostFor })
 	p.reported = reported
-	p.wake()
+	signal(p.news)
 }
 
 // refresh records that the page is being read.
@@ -85,13 +85,13 @@ func (p *peers) refresh() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.watched = true
-	p.wake()
+	signal(p.news)
 }
 
-// wake makes run look for a node to poll.
-func (p *peers) wake() {
+// signal wakes the receiver of a buffered channel, without blocking.
+func signal(c chan<- struct{}) {
 	select {
-	case p.news <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
