@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // transport is memberlist's network transport with some additions: it reports at which address the first other node reaches
@@ -35,8 +35,8 @@ type transport struct {
 	ended    sync.Once
 	relays   sync.WaitGroup
 	label    string // of this node
-	gate     *strangers.Gate
-	rejected *strangers.Log
+	gate     *gate.Gate
+	rejected *gate.Log
 
 	mu    sync.Mutex
 	ready map[string]net.Conn // opened before memberlist asks for them, by address
@@ -58,7 +58,7 @@ func listen(ctx context.Context, cfg Config, at netip.AddrPort, log *logBridge, 
 				NetTransport: inner, ctx: ctx, cut: cfg.Cut, contact: contact,
 				bound:   netip.AddrPortFrom(at.Addr(), uint16(inner.GetAutoBindPort())),
 				streams: make(chan net.Conn), started: make(chan struct{}), down: make(chan struct{}), ready: map[string]net.Conn{},
-				label: wireLabel(cfg.Label), gate: strangers.NewGate(), rejected: log.rejected,
+				label: wireLabel(cfg.Label), gate: gate.NewGate(), rejected: log.rejected,
 			}, nil
 		}
 		if at.Port() != 0 || !is(err, syscall.EADDRINUSE) {
@@ -109,7 +109,7 @@ func (t *transport) relayStreams() {
 
 // receiveFirst passes on a connection once its first byte has arrived. A load balancer's probe or a port scanner sends nothing,
 // and does not count as a node.
-func (t *transport) receiveFirst(conn *strangers.Conn) {
+func (t *transport) receiveFirst(conn *gate.Conn) {
 	release := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
 	defer release()
 	_ = conn.SetReadDeadline(time.Now().Add(firstByteTimeout)) // an error appears in Read
@@ -277,7 +277,7 @@ func (s *stream) Close() error {
 // labeledStream is a connection whose label has been read. memberlist keeps what it receives until a message is complete, and only then
 // sees whether its sender has the secret.
 type labeledStream struct {
-	*strangers.Conn
+	*gate.Conn
 	first []byte
 }
 

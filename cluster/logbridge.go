@@ -9,19 +9,19 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // logBridge turns the lines that memberlist writes, "[WARN] memberlist: text", into records of a *slog.Logger.
 type logBridge struct {
 	to       *slog.Logger
-	rejected *strangers.Log // rejections of known senders
-	warned   *strangers.Log // other warnings, rate-limited separately so that rejections cannot hide them
-	silent   atomic.Bool    // set by Close, since memberlist logs errors about the sockets that it closes
+	rejected *gate.Log   // rejections of known senders
+	warned   *gate.Log   // other warnings, rate-limited separately so that rejections cannot hide them
+	silent   atomic.Bool // set by Close, since memberlist logs errors about the sockets that it closes
 }
 
 func newLogBridge(to *slog.Logger) *logBridge {
-	return &logBridge{to: to, rejected: strangers.NewLog(to), warned: strangers.NewLog(to)}
+	return &logBridge{to: to, rejected: gate.NewLog(to), warned: gate.NewLog(to)}
 }
 
 // The prefixes of memberlist's lines. Its errors are about single packets and nodes and are harmless, so they are warnings

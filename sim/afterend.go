@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // afterEnd is the third phase of a schedule whose nodes stay: all have the final state. A node with an empty disk comes, and
@@ -47,7 +47,7 @@ func (c *Cluster) hasEnded() bool {
 }
 
 // servesState is called when a donor is asked for a part of its state. A node that has that state already must not copy it.
-func (k *checks) servesState(p, donor *process, r rpc.FollowRequest) {
+func (k *checks) servesState(p, donor *process, r wire.FollowRequest) {
 	begins := !r.Begin && r.Lo == r.Hi // a copy in a view
 	if begins && k.c.flipDonor {
 		k.c.flipIn(donor)

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
@@ -170,7 +170,7 @@ func TestABitFlipInADonorReachesNoOtherNode(t *testing.T) {
 								if inView && e.donor != nil && e.donor.version == e.version {
 									donor = e.donor
 								}
-							case rpc.FollowRequest:
+							case wire.FollowRequest:
 								if !inView && e.Begin && p.id == "late" {
 									donor = c.process(fmt.Sprintf("node-%d", 1+p.incarnation%3)) // as the learner chooses it
 								}

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // Time limits of the product's client and server.
@@ -100,13 +100,13 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 			p.handle(func() { done(b, err) })
 		}
 	}
-	fail := func(kind rpc.Kind, why string) func() {
-		return func() { finish(nil, &rpc.Error{Op: op, Addr: addr, Kind: kind, Message: why}) }
+	fail := func(kind wire.Kind, why string) func() {
+		return func() { finish(nil, &wire.Error{Op: op, Addr: addr, Kind: kind, Message: why}) }
 	}
-	c.after(timeout, fail(rpc.Timeout, "no answer"))
+	c.after(timeout, fail(wire.Timeout, "no answer"))
 	lost, halfDone := !c.healed && c.chance(c.opt.Faults.Drop), !c.healed && c.chance(c.opt.Faults.HalfDone)
 	if lost {
-		c.after(c.between(0, timeout), fail(rpc.Unreachable, "connection reset"))
+		c.after(c.between(0, timeout), fail(wire.Unreachable, "connection reset"))
 		return
 	}
 	fresh := c.chance(0.2) // a new connection needs both directions
@@ -122,7 +122,7 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 			return
 		}
 		if to == nil {
-			c.after(c.latency(), fail(rpc.Unreachable, "connection refused"))
+			c.after(c.latency(), fail(wire.Unreachable, "connection refused"))
 			return
 		}
 		answered := false
@@ -132,17 +132,17 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 					return
 				}
 				answered = true
-				if err != nil && rpc.KindOf(err) == 0 {
-					err = &rpc.Error{Op: op, Addr: addr, Kind: rpc.Rejected, Message: err.Error()}
+				if err != nil && wire.KindOf(err) == 0 {
+					err = &wire.Error{Op: op, Addr: addr, Kind: wire.Rejected, Message: err.Error()}
 				}
 				if halfDone {
-					b, err = nil, &rpc.Error{Op: op, Addr: addr, Kind: rpc.Unreachable, Message: "connection reset"}
+					b, err = nil, &wire.Error{Op: op, Addr: addr, Kind: wire.Unreachable, Message: "connection reset"}
 				}
 				c.reply(to, p, func() { finish(b, err) })
 			})
 		})
 		if !to.alive && !answered || to.alive && (op == "fetch" || op == "follow") {
-			c.resetOnDeath(to, func() bool { return over }, fail(rpc.Unreachable, "connection reset"))
+			c.resetOnDeath(to, func() bool { return over }, fail(wire.Unreachable, "connection reset"))
 		}
 	}
 	c.after(c.latency(), arrive)

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
@@ -308,7 +308,7 @@ func (p *process) emit(e any) bool {
 	return p.alive
 }
 
-func (p *process) Deliver(addr string, e rpc.Envelope, failed func(error)) {
+func (p *process) Deliver(addr string, e wire.Envelope, failed func(error)) {
 	if p.c.trace.on || p.c.hook != nil {
 		m, err := view.DecodeMsg(e.Payload)
 		if err != nil {
@@ -341,7 +341,7 @@ func (p *process) Ping(addr string, incarnation uint64, timeout time.Duration, d
 		return
 	}
 	p.call("ping", addr, timeout, func(to *process, answer func([]byte, error)) {
-		var link rpc.GroupProgress
+		var link wire.GroupProgress
 		if g := to.currentGroup(); g != nil {
 			link = g.Progress()
 		}
@@ -354,7 +354,7 @@ func (p *process) Describe(addr string, done func([]byte, error)) {
 }
 
 // Follow requests a piece of a state or log entries from a donor.
-func (p *process) Follow(addr string, r rpc.FollowRequest, silence time.Duration, done func(rpc.Piece, error)) (cancel func()) {
+func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duration, done func(wire.Piece, error)) (cancel func()) {
 	if !p.emit(r) {
 		return func() {}
 	}
@@ -367,12 +367,12 @@ func (p *process) Follow(addr string, r rpc.FollowRequest, silence time.Duration
 	}
 	r.Packed = p.c.chance(0.5)
 	over := false
-	var piece rpc.Piece
+	var piece wire.Piece
 	p.call("follow", addr, silence, func(to *process, answer func([]byte, error)) {
 		if r.State && !over {
 			p.c.checks.servesState(p, to, r)
 		}
-		to.host.ServeLearner(r, expectOneAnswer(to, func(got rpc.Piece, err error) {
+		to.host.ServeLearner(r, expectOneAnswer(to, func(got wire.Piece, err error) {
 			if err != nil {
 				answer(nil, err)
 				return
@@ -403,7 +403,7 @@ func (p *process) Follow(addr string, r rpc.FollowRequest, silence time.Duration
 			over = true
 			p.pieceRequests--
 			if err != nil { // the answer was lost
-				piece = rpc.Piece{}
+				piece = wire.Piece{}
 			}
 			p.donorVersion = max(p.donorVersion, piece.Newest)
 			done(piece, err)

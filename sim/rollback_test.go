@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
@@ -208,7 +208,7 @@ func TestAJoiningNodeIsNotAtFaultForACopiedState(t *testing.T) {
 			bad := c.process("node-4")
 			var late *process
 			c.observe(func(p *process, x any) {
-				if r, is := x.(rpc.FollowRequest); is && p == late && !r.State && r.Transition != ^uint64(0) && c.checks.flipped == nil {
+				if r, is := x.(wire.FollowRequest); is && p == late && !r.State && r.Transition != ^uint64(0) && c.checks.flipped == nil {
 					c.startWrongGradients(bad)
 				}
 			})

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
 )
@@ -265,7 +265,7 @@ func TestLagAndTrafficOfStandbyAreBounded(t *testing.T) {
 			switch e := e.(type) {
 			case replica.Committed:
 				committedAt[e.Version] = c.now
-			case rpc.FollowRequest:
+			case wire.FollowRequest:
 				elements += e.Hi - e.Lo
 				if !e.State {
 					c.failf("%s asks for log entries", p.name())

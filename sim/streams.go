@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -207,19 +207,19 @@ func (g *group) Close(ending allreduce.Ending, blame, reason string) {
 	g.m.Close(ending, blame, reason)
 }
 
-func (g *group) Progress() rpc.GroupProgress {
+func (g *group) Progress() wire.GroupProgress {
 	at := func(d time.Duration) time.Time {
 		if d == 0 {
 			return time.Time{}
 		}
 		return g.p.now().Add(-(g.p.c.now - d))
 	}
-	progress := rpc.GroupProgress{Op: g.seq, Computing: g.m.Computing(), Peers: make([]rpc.LinkProgress, len(g.pipes))}
+	progress := wire.GroupProgress{Op: g.seq, Computing: g.m.Computing(), Peers: make([]wire.LinkProgress, len(g.pipes))}
 	for rank, out := range g.pipes {
 		if out == nil {
 			continue
 		}
-		progress.Peers[rank] = rpc.LinkProgress{Linked: true, Up: g.m.Up(rank), FramesIn: out.framesIn, FramesOut: out.framesOut, SendingSince: at(out.blockedSince)}
+		progress.Peers[rank] = wire.LinkProgress{Linked: true, Up: g.m.Up(rank), FramesIn: out.framesIn, FramesOut: out.framesOut, SendingSince: at(out.blockedSince)}
 		progress.FramesIn += out.framesIn
 		progress.FramesOut += out.framesOut
 		progress.BytesIn += out.bytesIn

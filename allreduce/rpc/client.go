@@ -14,7 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // ClientConfig configures a Client. The zero value is usable.
@@ -46,7 +46,7 @@ type FetchRequest struct {
 // every error is an *Error.
 type Client struct {
 	cfg      ClientConfig
-	rejected *strangers.Log
+	rejected *gate.Log
 
 	received atomic.Uint64 // blob bytes
 
@@ -83,7 +83,7 @@ func NewClient(cfg ClientConfig) *Client {
 	cfg.MaxBlobBytes = cmp.Or(cfg.MaxBlobBytes, 16<<30)
 	c := &Client{cfg: cfg, conns: map[connKey]*pooledConn{}}
 	if cfg.Log != nil {
-		c.rejected = strangers.NewLog(cfg.Log)
+		c.rejected = gate.NewLog(cfg.Log)
 	}
 	return c
 }

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // Reasons for an authentication failure. With TLS, both ends detect and log it.
@@ -82,7 +82,7 @@ func (c *dialedConn) Read(b []byte) (int, error) {
 		c.answered.Store(true)
 	}
 	switch {
-	case !c.encrypted && bytes.HasPrefix(b[:n], strangers.TLSRequired[:2]):
+	case !c.encrypted && bytes.HasPrefix(b[:n], gate.TLSRequired[:2]):
 		c.failed(errSecretRequired)
 		return 0, errSecretRequired
 	case err != nil && isAlert(err):
@@ -97,7 +97,7 @@ func (c *dialedConn) Read(b []byte) (int, error) {
 func (c *dialedConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if err != nil && !c.answered.Load() && c.SetReadDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = c.Read(make([]byte, len(strangers.TLSRequired)))
+		_, _ = c.Read(make([]byte, len(gate.TLSRequired)))
 	}
 	return n, err
 }

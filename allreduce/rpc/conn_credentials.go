@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	grpcpeer "google.golang.org/grpc/peer"
 
+	"github.com/dlnode/dlnode/internal/net/gate"
 	"github.com/dlnode/dlnode/internal/net/samehost"
-	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // connInfo gives a stream access to its connection.
@@ -148,7 +148,7 @@ func (a acceptCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.
 	arrived := context.AfterFunc(a.server.open, func() { raw.Close() })
 	time.AfterFunc(a.server.cfg.ConnectTimeout, func() { arrived() }) // by then the handshake is over, or gRPC has closed the connection
 	conn, info, err := a.TransportCredentials.ServerHandshake(raw)
-	caller, counted := raw.(*strangers.TLSConn)
+	caller, counted := raw.(*gate.TLSConn)
 	if err != nil && a.server.cfg.TLS != nil {
 		if why := explainClientError(err); why != nil {
 			a.server.rejected.Add("rejected a connection", raw.RemoteAddr().String(), why)

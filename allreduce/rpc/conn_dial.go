@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/experimental"
 
+	"github.com/dlnode/dlnode/internal/net/gate"
 	"github.com/dlnode/dlnode/internal/net/samehost"
-	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // Sizes for links and bulk connections. Windows are static: gRPC's estimate starts at 64 KiB and grows by pings, which would
@@ -35,8 +35,8 @@ type connConfig struct {
 	bulk    bool      // use large buffers
 	local   Transport // fastest transport allowed for a node on this host
 
-	trustUser bool           // see ClientConfig
-	log       *strangers.Log // receives authentication failures; may be nil
+	trustUser bool      // see ClientConfig
+	log       *gate.Log // receives authentication failures; may be nil
 }
 
 // clientConn is a client connection that records why connecting failed, and can be closed immediately.

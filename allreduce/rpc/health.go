@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // HealthServer serves grpc.health.v1 on a separate port, so that a supervisor such as Kubernetes can probe it without a secret.
@@ -43,7 +43,7 @@ func ServeHealth(l net.Listener, serving map[string]func() bool, log *slog.Logge
 	healthpb.RegisterHealthServer(s.grpc, s)
 	go func() {
 		defer close(s.done)
-		if err := s.grpc.Serve(strangers.LimitListener(l, healthConns)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+		if err := s.grpc.Serve(gate.LimitListener(l, healthConns)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			log.Error("no longer answering health checks", "addr", l.Addr(), "err", err)
 		}
 	}()

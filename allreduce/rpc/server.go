@@ -15,8 +15,8 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/gate"
 	"github.com/dlnode/dlnode/internal/net/samehost"
-	"github.com/dlnode/dlnode/internal/net/strangers"
 )
 
 // Handlers serve calls, each on its own goroutine. ctx is canceled when the caller gives up. A returned error reaches the
@@ -54,11 +54,11 @@ type Server struct {
 	grpc     *grpc.Server
 	groups   registry
 	parts    *dataCalls // calls for data
-	rejected *strangers.Log
+	rejected *gate.Log
 	open     context.Context // ended by shut, before gRPC stops
 	shut     context.CancelFunc
-	screen   *strangers.TLSListener // nil without TLS
-	serving  sync.WaitGroup         // goroutines that accept connections
+	screen   *gate.TLSListener // nil without TLS
+	serving  sync.WaitGroup    // goroutines that accept connections
 	once     sync.Once
 }
 
@@ -72,7 +72,7 @@ func Serve(cfg ServerConfig) *Server {
 	cfg.AnswerTimeout = cmp.Or(cfg.AnswerTimeout, 10*time.Second)
 	cfg.PingIdle = cmp.Or(cfg.PingIdle, time.Minute)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s := &Server{cfg: cfg, groups: newRegistry(), parts: newDataCalls(partCalls, partGrace), rejected: strangers.NewLog(cfg.Log)}
+	s := &Server{cfg: cfg, groups: newRegistry(), parts: newDataCalls(partCalls, partGrace), rejected: gate.NewLog(cfg.Log)}
 	s.open, s.shut = context.WithCancel(context.Background())
 	answers := &service{server: s}
 	s.grpc = grpc.NewServer(append(answers.limits(),
@@ -92,7 +92,7 @@ func Serve(cfg ServerConfig) *Server {
 	}
 	callers := cfg.Listener
 	if cfg.TLS != nil {
-		s.screen = strangers.NewTLSListener(cfg.Listener, s.rejected, min(cfg.ConnectTimeout, firstByteTimeout))
+		s.screen = gate.NewTLSListener(cfg.Listener, s.rejected, min(cfg.ConnectTimeout, firstByteTimeout))
 		callers = s.screen
 	}
 	s.serving.Go(func() { s.serve(callers) })

@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -154,10 +155,10 @@ func (m *Main) statusCaller(f accessFlags) (statusCall, error) {
 		client := rpc.NewClient(config)
 		defer client.Close()
 		b, err := client.Status(ctx, addr)
-		if rpc.KindOf(err) == rpc.Refused {
+		if wire.KindOf(err) == rpc.Refused {
 			return nil, exit(codeForeign, fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err))
 		}
-		if rpc.KindOf(err) == rpc.Unreachable {
+		if wire.KindOf(err) == wire.Unreachable {
 			return nil, fmt.Errorf("%w (want the port of --grpc, which a node logs as grpc=, not that of --bind)", err)
 		}
 		if err != nil {

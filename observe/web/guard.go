@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // guard controls access. On loopback, every user of this machine may read, but not a page of another server that is open in their browser:
@@ -46,7 +46,7 @@ func (g *guard) protect(h http.Handler) http.Handler {
 
 // pass marks the connection as authenticated if the request has a valid token.
 func (g *guard) pass(r *http.Request) {
-	if c, ok := r.Context().Value(connKey{}).(*strangers.Conn); ok && len(g.tokens) > 0 {
+	if c, ok := r.Context().Value(connKey{}).(*gate.Conn); ok && len(g.tokens) > 0 {
 		c.Pass()
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"crypto/tls"
 	"net"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // gated is a listener that limits the connections of unauthenticated clients.
 type gated struct {
 	net.Listener
-	gate *strangers.Gate
+	gate *gate.Gate
 }
 
 // Accept implements net.Listener.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/net/strangers"
+	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
 // Config configures a Server.
@@ -45,7 +45,7 @@ type Server struct {
 	cfg    Config
 	guard  *guard
 	feed   *feed
-	gate   *strangers.Gate
+	gate   *gate.Gate
 	http   *http.Server
 	addr   string
 	scheme string
@@ -75,7 +75,7 @@ func serveOn(l net.Listener, cfg Config) (_ *Server, err error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	s := &Server{
 		cfg: cfg, guard: &guard{name: cfg.Name, source: cfg.Source}, feed: newFeed(cfg.Source, cfg.Log),
-		gate: strangers.NewGate(), addr: l.Addr().String(), scheme: "http",
+		gate: gate.NewGate(), addr: l.Addr().String(), scheme: "http",
 	}
 	l = &gated{l, s.gate}
 	if at, ok := l.Addr().(*net.TCPAddr); !ok || !at.IP.IsLoopback() {

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/train/report"
@@ -67,7 +68,7 @@ func (s *server) generation() uint64 {
 	return 0
 }
 
-func (s *server) onDeliver(_ context.Context, e rpc.Envelope) ([]byte, error) {
+func (s *server) onDeliver(_ context.Context, e wire.Envelope) ([]byte, error) {
 	if err := s.running(); err != nil {
 		return nil, err
 	}
@@ -87,7 +88,7 @@ func (s *server) onPing(_ context.Context, incarnation uint64) ([]byte, error) {
 	case s.exited.Load():
 		return nil, replica.ErrGone
 	}
-	var link rpc.GroupProgress
+	var link wire.GroupProgress
 	if p.group != nil {
 		link = p.group.Progress()
 	}
@@ -112,25 +113,25 @@ func (s *server) onStatus(context.Context) ([]byte, error) {
 }
 
 // onFollow gives a learner a piece of the state. The Host may answer later, when there is something new.
-func (s *server) onFollow(ctx context.Context, r rpc.FollowRequest) (rpc.Piece, error) {
+func (s *server) onFollow(ctx context.Context, r wire.FollowRequest) (wire.Piece, error) {
 	if err := s.running(); err != nil {
-		return rpc.Piece{}, err
+		return wire.Piece{}, err
 	}
 	type reply struct {
-		piece rpc.Piece
+		piece wire.Piece
 		err   error
 	}
 	replies := make(chan reply, 1)
 	s.agent.queue.post(func() {
-		s.agent.host.ServeLearner(r, func(p rpc.Piece, err error) { replies <- reply{p, err} })
+		s.agent.host.ServeLearner(r, func(p wire.Piece, err error) { replies <- reply{p, err} })
 	})
 	select {
 	case r := <-replies:
 		return r.piece, r.err
 	case <-ctx.Done():
-		return rpc.Piece{}, context.Cause(ctx)
+		return wire.Piece{}, context.Cause(ctx)
 	case <-s.agent.ctx.Done():
-		return rpc.Piece{}, replica.ErrGone
+		return wire.Piece{}, replica.ErrGone
 	}
 }
 

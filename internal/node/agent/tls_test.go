@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // recorder passes TCP connections on and keeps what they carry.
@@ -131,7 +132,7 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 		}
 		c := rpc.NewClient(cfg)
 		page, err := c.Status(t.Context(), grpc)
-		if rpc.KindOf(err) != rpc.Refused {
+		if wire.KindOf(err) != rpc.Refused {
 			t.Errorf("secret %q: status %q, %v", secret, page, err)
 		}
 		c.Close()

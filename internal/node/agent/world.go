@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
@@ -39,7 +40,7 @@ func (a *agent) Announce(f view.Fact) { a.gossip.Update(f) }
 func (a *agent) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) { a.saver.save(s, done) }
 
 // Deliver implements World.
-func (a *agent) Deliver(addr string, e rpc.Envelope, failed func(error)) {
+func (a *agent) Deliver(addr string, e wire.Envelope, failed func(error)) {
 	a.calls.Go(func() {
 		if _, err := a.client.Deliver(a.ctx, addr, e); err != nil && a.ctx.Err() == nil {
 			a.log.Debug("a message was not delivered", "to", addr, "error", err)
@@ -63,9 +64,9 @@ func (a *agent) Describe(addr string, done func([]byte, error)) {
 }
 
 // Follow implements World.
-func (a *agent) Follow(addr string, r rpc.FollowRequest, silence time.Duration, done func(rpc.Piece, error)) func() {
+func (a *agent) Follow(addr string, r wire.FollowRequest, silence time.Duration, done func(wire.Piece, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
-	call(a, done, func() (rpc.Piece, error) {
+	call(a, done, func() (wire.Piece, error) {
 		defer cancel()
 		return a.client.Follow(ctx, addr, r, silence)
 	})

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // donation is what a member keeps for nodes that copy the state.
@@ -81,8 +81,8 @@ var (
 
 // ServeLearner returns a piece for a node that copies the state, and errNotYet if it must wait. An empty piece says that the
 // log entry is not kept any more.
-func (n *Node) ServeLearner(now time.Time, r rpc.FollowRequest) (rpc.Piece, error) {
-	p := rpc.Piece{Newest: n.state.Transition, Transition: r.Transition}
+func (n *Node) ServeLearner(now time.Time, r wire.FollowRequest) (wire.Piece, error) {
+	p := wire.Piece{Newest: n.state.Transition, Transition: r.Transition}
 	s := n.donor.serving
 	switch {
 	case r.Trajectory != n.task.Trajectory:
@@ -142,7 +142,7 @@ func stateItem(s *step.State, c step.Checksums) *catchup.Item {
 }
 
 // readItem puts the requested part of an item into a piece.
-func readItem(it *catchup.Item, p *rpc.Piece, r rpc.FollowRequest) error {
+func readItem(it *catchup.Item, p *wire.Piece, r wire.FollowRequest) error {
 	p.Elements = uint64(catchup.Elements(it.Body))
 	if r.Lo == r.Hi {
 		p.Bytes = it.Head

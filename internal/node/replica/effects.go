@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -53,7 +53,7 @@ type (
 	Follow struct {
 		Donor   view.Fact
 		Number  uint64
-		Request rpc.FollowRequest
+		Request wire.FollowRequest
 		Silence time.Duration // time limit between two packets of the answer
 	}
 	// CancelFollow cancels a Follow.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // ended is the state of a node after the end of the run. The node has the confirmed final state and is in no view. It saves the state,
@@ -91,7 +91,7 @@ func (n *Node) isNeeded(now time.Time) bool {
 }
 
 // serveFinal answers a node that copies the final state.
-func (n *Node) serveFinal(now time.Time, r rpc.FollowRequest, p rpc.Piece) (rpc.Piece, error) {
+func (n *Node) serveFinal(now time.Time, r wire.FollowRequest, p wire.Piece) (wire.Piece, error) {
 	n.ended.asked = now
 	p.First = n.state.Transition // it serves no log entries; 0 would mean that the requested ones have no gradient
 	if !r.State || !r.Begin && r.Transition != n.state.Transition {

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -72,7 +72,7 @@ type Costs struct {
 	Copies int
 }
 
-func addTraffic(c *report.Counters, p rpc.GroupProgress) {
+func addTraffic(c *report.Counters, p wire.GroupProgress) {
 	c.BytesIn += p.BytesIn
 	c.BytesOut += p.BytesOut
 }
@@ -271,7 +271,7 @@ func (h *Host) do(e Effect) {
 func (h *Host) end(e Exit) {
 	h.exit = &e
 	for _, w := range h.waiting {
-		w.reply(rpc.Piece{}, ErrGone)
+		w.reply(wire.Piece{}, ErrGone)
 	}
 	h.waiting = nil
 	for _, number := range slices.Sorted(maps.Keys(h.cancelPieces)) {
@@ -280,7 +280,7 @@ func (h *Host) end(e Exit) {
 }
 
 func (h *Host) send(e view.Send) {
-	envelope := rpc.Envelope{Trajectory: h.task.Trajectory, From: h.self.String(), Payload: e.Msg.Encode()}
+	envelope := wire.Envelope{Trajectory: h.task.Trajectory, From: h.self.String(), Payload: e.Msg.Encode()}
 	h.world.Deliver(e.Addr, envelope, func(error) {
 		h.event(func(now time.Time) { h.node.Undelivered(now, e.To) })
 	})
@@ -294,7 +294,7 @@ func (h *Host) ping(e view.Ping) {
 		}
 		h.event(func(now time.Time) {
 			if err != nil {
-				h.node.PingFailed(now, e, rpc.KindOf(err) != rpc.Timeout, pingReason(err, e.Timeout))
+				h.node.PingFailed(now, e, wire.KindOf(err) != wire.Timeout, pingReason(err, e.Timeout))
 				return
 			}
 			h.node.Ponged(now, e.To, p)
@@ -303,12 +303,12 @@ func (h *Host) ping(e view.Ping) {
 }
 
 func pingReason(err error, timeout time.Duration) string {
-	switch rpc.KindOf(err) {
-	case rpc.Timeout:
+	switch wire.KindOf(err) {
+	case wire.Timeout:
 		return fmt.Sprintf("no answer for %s", timeout)
-	case rpc.Unreachable:
+	case wire.Unreachable:
 		return "connection refused"
-	case rpc.Rejected:
+	case wire.Rejected:
 		return "another process has its address now"
 	}
 	return err.Error()
@@ -406,7 +406,7 @@ func (h *Host) compute(e Compute) {
 }
 
 func (h *Host) follow(e Follow) {
-	h.cancelPieces[e.Number] = h.world.Follow(e.Donor.Addr, e.Request, e.Silence, func(p rpc.Piece, err error) {
+	h.cancelPieces[e.Number] = h.world.Follow(e.Donor.Addr, e.Request, e.Silence, func(p wire.Piece, err error) {
 		delete(h.cancelPieces, e.Number)
 		h.event(func(now time.Time) { h.node.Followed(now, e.Number, p, err) })
 	})

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -121,7 +121,7 @@ func (w *stageWorld) Now() time.Time { return w.now }
 
 func (w *stageWorld) Signs() Signs { return Signs{} }
 
-func (w *stageWorld) Deliver(addr string, e rpc.Envelope, failed func(error)) {
+func (w *stageWorld) Deliver(addr string, e wire.Envelope, failed func(error)) {
 	w.later(func() {
 		m, err := Admit(w.task, e)
 		if err != nil {
@@ -134,14 +134,14 @@ func (w *stageWorld) Deliver(addr string, e rpc.Envelope, failed func(error)) {
 
 func (w *stageWorld) Ping(addr string, incarnation uint64, _ time.Duration, done func([]byte, error)) {
 	w.pinged = append(w.pinged, addr)
-	w.later(func() { done(AnswerPing(w.at(addr).Pong(), incarnation, Signs{}, rpc.GroupProgress{})) })
+	w.later(func() { done(AnswerPing(w.at(addr).Pong(), incarnation, Signs{}, wire.GroupProgress{})) })
 }
 
 func (w *stageWorld) Describe(_ string, done func([]byte, error)) {
 	w.later(func() { done(w.describe()) })
 }
 
-func (w *stageWorld) Follow(string, rpc.FollowRequest, time.Duration, func(rpc.Piece, error)) func() {
+func (w *stageWorld) Follow(string, wire.FollowRequest, time.Duration, func(wire.Piece, error)) func() {
 	return func() {}
 }
 
@@ -168,7 +168,9 @@ func (w *stageWorld) Close(ending allreduce.Ending, blame, reason string) {
 	w.closed = append(w.closed, allreduce.ClosingNote{By: w.cfg.Names[w.cfg.Config.Rank], Blame: blame, Reason: reason, Ending: ending})
 }
 
-func (w *stageWorld) Progress() rpc.GroupProgress { return rpc.GroupProgress{BytesIn: 3, BytesOut: 5} }
+func (w *stageWorld) Progress() wire.GroupProgress {
+	return wire.GroupProgress{BytesIn: 3, BytesOut: 5}
+}
 
 func (w *stageWorld) Compute(_ *step.Attempt, _ shard.Range, _ []float32, _ func(lo, hi int), done func(step.Contribution, error)) func() {
 	return func() { w.later(func() { done(step.Contribution{}, context.Canceled) }) }
@@ -187,7 +189,7 @@ func (w *stageWorld) end(note allreduce.ClosingNote) { w.groups[len(w.groups)-1]
 func TestAMessageOfAnotherRunIsRejected(t *testing.T) {
 	task := simTask(t)
 	m := view.Msg{From: view.Fact{ID: "b", Incarnation: 2, Addr: "x"}, Hello: &view.Hello{}}
-	e := rpc.Envelope{Trajectory: task.Trajectory, Payload: m.Encode()}
+	e := wire.Envelope{Trajectory: task.Trajectory, Payload: m.Encode()}
 	if got, err := Admit(task, e); err != nil || got.From != m.From || got.Hello == nil {
 		t.Errorf("this run: %+v, %v", got, err)
 	}
@@ -195,14 +197,14 @@ func TestAMessageOfAnotherRunIsRejected(t *testing.T) {
 	if _, err := Admit(task, e); err == nil || !strings.Contains(err.Error(), "run fingerprint") {
 		t.Errorf("another run: %v", err)
 	}
-	if _, err := Admit(task, rpc.Envelope{Trajectory: task.Trajectory, Payload: []byte("{}")}); err == nil {
+	if _, err := Admit(task, wire.Envelope{Trajectory: task.Trajectory, Payload: []byte("{}")}); err == nil {
 		t.Error("an empty message was accepted")
 	}
 }
 
 func TestAPingIsForOneIncarnation(t *testing.T) {
 	p := view.Pong{Fact: view.Fact{ID: "a", Incarnation: 7}, Generation: 4}
-	link := rpc.GroupProgress{FramesOut: 3, Peers: []rpc.LinkProgress{{FramesOut: 1}, {FramesOut: 2}}}
+	link := wire.GroupProgress{FramesOut: 3, Peers: []wire.LinkProgress{{FramesOut: 1}, {FramesOut: 2}}}
 	for _, asked := range []uint64{0, 7} {
 		b, err := AnswerPing(p, asked, Signs{Work: 10}, link)
 		var got view.Pong
@@ -228,7 +230,7 @@ func TestAWaitingRequestIsAnsweredWhenTheNodeEnds(t *testing.T) {
 	}
 	ask := func() *reply {
 		var r reply
-		s.hosts[0].ServeLearner(rpc.FollowRequest{Trajectory: s.task.Trajectory, From: "b#2", Begin: true}, func(_ rpc.Piece, err error) { r.times, r.err = r.times+1, err })
+		s.hosts[0].ServeLearner(wire.FollowRequest{Trajectory: s.task.Trajectory, From: "b#2", Begin: true}, func(_ wire.Piece, err error) { r.times, r.err = r.times+1, err })
 		return &r
 	}
 	before := ask()

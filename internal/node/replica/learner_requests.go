@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -78,7 +78,7 @@ func (l *learner) expectEntry() bool {
 
 func (l *learner) send(r request) {
 	n := l.node
-	q := rpc.FollowRequest{
+	q := wire.FollowRequest{
 		Trajectory: n.task.Trajectory, From: n.views.Self().String(), At: n.state.Transition,
 		Transition: ^uint64(0), Lo: uint64(r.span.lo), Hi: uint64(r.span.hi),
 	}
@@ -140,7 +140,7 @@ func (l *learner) donorNames() string {
 
 // Followed receives the answer to a Follow. An empty piece means that the donor had nothing new for a while, or no longer has the requested
 // item.
-func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
+func (n *Node) Followed(now time.Time, number uint64, p wire.Piece, err error) {
 	l := n.learner
 	if l == nil || n.over {
 		return
@@ -169,7 +169,7 @@ func (n *Node) Followed(now time.Time, number uint64, p rpc.Piece, err error) {
 	if l.final() {
 		n.views.Undelivered(now, d.Node()) // if it is dead, this node must take over
 	}
-	if rpc.KindOf(err) == rpc.Timeout {
+	if wire.KindOf(err) == wire.Timeout {
 		l.timeouts = min(l.timeouts+1, 2)
 		if l.replaceSilent(now, r.donor) {
 			return
@@ -207,7 +207,7 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 }
 
 // use stores a piece. After an error, another donor must send it.
-func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
+func (l *learner) use(now time.Time, r request, p wire.Piece) error {
 	n, t := l.node, r.transfer
 	switch {
 	case t == nil || !slices.Contains(l.transfers, t):
@@ -242,7 +242,7 @@ func (l *learner) use(now time.Time, r request, p rpc.Piece) error {
 }
 
 // useHead stores the head of an item, and allocates the vectors of a state.
-func (l *learner) useHead(now time.Time, t *transfer, p rpc.Piece) error {
+func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 	n := l.node
 	var h catchup.ItemHead
 	if err := json.Unmarshal(p.Bytes, &h); err != nil {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // If another donor answers, it gives the state or the log entry instead. Otherwise the silent one is asked again, with a
@@ -49,9 +49,9 @@ func TestASilentDonorIsReplaced(t *testing.T) {
 			}
 			now = now.Add(minSilence)
 			if c.answered {
-				n.Followed(now, asked["answers"][0].Number, rpc.Piece{Newest: 1}, nil)
+				n.Followed(now, asked["answers"][0].Number, wire.Piece{Newest: 1}, nil)
 			}
-			n.Followed(now, first.Number, rpc.Piece{}, &rpc.Error{Kind: rpc.Timeout})
+			n.Followed(now, first.Number, wire.Piece{}, &wire.Error{Kind: wire.Timeout})
 			ask()
 			next := "silent"
 			if c.answered {

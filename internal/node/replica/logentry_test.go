@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // reader copies the state and log entries of a node, without being one itself.
@@ -28,7 +28,7 @@ func newReader(t *testing.T, task *step.Task, piece int, packed bool) *reader {
 	return &reader{t: t, task: task, piece: piece, packed: packed, mean: make([]float32, task.Model.NumParams())}
 }
 
-func (r *reader) ask(n *Node, q rpc.FollowRequest) (rpc.Piece, error) {
+func (r *reader) ask(n *Node, q wire.FollowRequest) (wire.Piece, error) {
 	q.Trajectory, q.From, q.Packed = r.task.Trajectory, "reader", r.packed
 	return n.ServeLearner(time.Now(), q)
 }
@@ -36,28 +36,28 @@ func (r *reader) ask(n *Node, q rpc.FollowRequest) (rpc.Piece, error) {
 // more reads until there is nothing new, and calls whole for each item.
 func (r *reader) more(n *Node, whole func()) error {
 	if r.state == nil {
-		p, err := r.ask(n, rpc.FollowRequest{Begin: true})
+		p, err := r.ask(n, wire.FollowRequest{Begin: true})
 		if err != nil {
 			return err
 		}
 		r.state = r.head(p).State.NewState(r.task)
 		r.at = p.Transition
-		r.vectors(n, rpc.FollowRequest{At: r.at, State: true, Transition: r.at}, step.Vectors(r.state))
+		r.vectors(n, wire.FollowRequest{At: r.at, State: true, Transition: r.at}, step.Vectors(r.state))
 		whole()
 	}
 	for {
-		p, err := r.ask(n, rpc.FollowRequest{At: r.at, Transition: r.at})
+		p, err := r.ask(n, wire.FollowRequest{At: r.at, Transition: r.at})
 		if err != nil {
 			return err
 		}
 		r.entry = r.head(p).Entry
-		r.vectors(n, rpc.FollowRequest{At: r.at, Transition: r.at}, [][]float32{r.mean[:r.entry.Elements]})
+		r.vectors(n, wire.FollowRequest{At: r.at, Transition: r.at}, [][]float32{r.mean[:r.entry.Elements]})
 		r.at++
 		whole()
 	}
 }
 
-func (r *reader) head(p rpc.Piece) (h catchup.ItemHead) {
+func (r *reader) head(p wire.Piece) (h catchup.ItemHead) {
 	if err := json.Unmarshal(p.Bytes, &h); err != nil {
 		r.t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func (r *reader) head(p rpc.Piece) (h catchup.ItemHead) {
 }
 
 // vectors copies all elements, the last ones first.
-func (r *reader) vectors(n *Node, q rpc.FollowRequest, body [][]float32) {
+func (r *reader) vectors(n *Node, q wire.FollowRequest, body [][]float32) {
 	c := transfer{headRequested: true}
 	c.expect(body)
 	var spans []span
@@ -200,8 +200,8 @@ func TestALearnerThatDiedDoesNotDelayTheNext(t *testing.T) {
 		}
 	}
 	now := time.Now()
-	begin := func(who string) (rpc.Piece, error) {
-		return f.node.ServeLearner(now, rpc.FollowRequest{Trajectory: task.Trajectory, From: who, Begin: true})
+	begin := func(who string) (wire.Piece, error) {
+		return f.node.ServeLearner(now, wire.FollowRequest{Trajectory: task.Trajectory, From: who, Begin: true})
 	}
 	turns(2)
 	for _, who := range []string{"dead", "next", "third"} {
@@ -230,23 +230,23 @@ func TestAMemberGetsTheStateAfterALearnerHasIt(t *testing.T) {
 	}
 	// The closing all-reduce compares the last state, so the learner's copy has the version at which the node stays.
 	version, now := f.node.state.Transition, time.Now()
-	ask := func(from string, r rpc.FollowRequest) (rpc.Piece, error) {
+	ask := func(from string, r wire.FollowRequest) (wire.Piece, error) {
 		r.Trajectory, r.From = task.Trajectory, from
 		return f.node.ServeLearner(now, r)
 	}
-	if _, err := ask("learner", rpc.FollowRequest{Begin: true}); !errors.Is(err, errNotYet) {
+	if _, err := ask("learner", wire.FollowRequest{Begin: true}); !errors.Is(err, errNotYet) {
 		t.Fatalf("a learner gets a state that was not compared: %v", err)
 	}
 	for f.node.donor.serving.state == nil {
 		f.turn()
 	}
-	if p, err := ask("learner", rpc.FollowRequest{Begin: true}); err != nil || p.Transition != version {
+	if p, err := ask("learner", wire.FollowRequest{Begin: true}); err != nil || p.Transition != version {
 		t.Fatalf("the learner gets version %d, the node is at %d: %v", p.Transition, version, err)
 	}
-	if _, err := ask("learner", rpc.FollowRequest{At: version, Transition: version}); !errors.Is(err, errNotYet) {
+	if _, err := ask("learner", wire.FollowRequest{At: version, Transition: version}); !errors.Is(err, errNotYet) {
 		t.Fatalf("the learner asks for the next log entry: %v", err)
 	}
-	for _, r := range []rpc.FollowRequest{{}, {Hi: 10}} {
+	for _, r := range []wire.FollowRequest{{}, {Hi: 10}} {
 		r.At, r.State, r.Transition = version, true, version
 		if p, err := ask("member", r); err != nil || len(p.Bytes) == 0 {
 			t.Errorf("elements [%d, %d): a member gets %d bytes: %v", r.Lo, r.Hi, len(p.Bytes), err)
@@ -271,7 +271,7 @@ func TestADonorKeepsWithinItsLimits(t *testing.T) {
 		}
 	}
 	turns(2)
-	begin := rpc.FollowRequest{Trajectory: task.Trajectory, From: "slow", Begin: true}
+	begin := wire.FollowRequest{Trajectory: task.Trajectory, From: "slow", Begin: true}
 	now := time.Now()
 	if p, err := f.node.ServeLearner(now, begin); !errors.Is(err, errNotYet) {
 		t.Fatalf("a learner gets %d bytes of a state that was not compared: %v", len(p.Bytes), err)
@@ -282,7 +282,7 @@ func TestADonorKeepsWithinItsLimits(t *testing.T) {
 		t.Fatalf("%d bytes of version %d: %v", len(p.Bytes), p.Transition, err)
 	}
 	turns(2)
-	next := rpc.FollowRequest{Trajectory: task.Trajectory, From: "slow", At: 3, State: true, Transition: 3, Lo: 0, Hi: 10}
+	next := wire.FollowRequest{Trajectory: task.Trajectory, From: "slow", At: 3, State: true, Transition: 3, Lo: 0, Hi: 10}
 	if p, err := f.node.ServeLearner(now, next); err != nil || len(p.Bytes) != 40 {
 		t.Errorf("%d bytes of ten elements: %v", len(p.Bytes), err)
 	}

@@ -7,10 +7,10 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // partialGradient is the mean gradient of the running attempt, as far as it is complete. Learners may copy complete elements
@@ -59,7 +59,7 @@ func (p *partialGradient) add(s span) {
 }
 
 // read puts the requested elements into a piece if they are complete.
-func (p *partialGradient) read(piece *rpc.Piece, r rpc.FollowRequest) bool {
+func (p *partialGradient) read(piece *wire.Piece, r wire.FollowRequest) bool {
 	if p.id == 0 || r.State || r.Lo == r.Hi {
 		return false
 	}

@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // earlyPiece is a piece of an attempt that was still running.
 type earlyPiece struct {
 	request
-	rpc.Piece
+	wire.Piece
 }
 
 // copyEarly makes the first state change of a node, and copies the first half of the gradient of each attempt while it runs.
@@ -23,8 +23,8 @@ type earlyPiece struct {
 func copyEarly(t *testing.T, f *fitter, attempts int, c *transfer) (pieces []earlyPiece) {
 	t.Helper()
 	half := span{0, f.task.Model.NumParams() / 2}
-	ask := func(s span) (rpc.Piece, error) {
-		return f.node.ServeLearner(time.Now(), rpc.FollowRequest{Trajectory: f.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
+	ask := func(s span) (wire.Piece, error) {
+		return f.node.ServeLearner(time.Now(), wire.FollowRequest{Trajectory: f.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
 	}
 	for f.exit == nil && f.node.state.Transition == 0 {
 		for _, e := range f.node.Take() {
@@ -75,7 +75,7 @@ func newLearnerNode(task *step.Task) (*Node, *transfer) {
 // copyPiece copies a piece from another node.
 func copyPiece(t *testing.T, n *Node, from *fitter, c *transfer, s span) {
 	t.Helper()
-	p, err := from.node.ServeLearner(time.Now(), rpc.FollowRequest{Trajectory: n.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
+	p, err := from.node.ServeLearner(time.Now(), wire.FollowRequest{Trajectory: n.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
 	if err == nil {
 		err = n.learner.use(time.Now(), request{transfer: c, span: s}, p)
 	}
@@ -192,7 +192,7 @@ func TestAMemberThatCopiedAStateHasNoOlderLogEntries(t *testing.T) {
 	for f.node.views.Fact().Entry == 0 {
 		f.turn()
 	}
-	r := rpc.FollowRequest{Trajectory: task.Trajectory, From: "joining", Hi: 10}
+	r := wire.FollowRequest{Trajectory: task.Trajectory, From: "joining", Hi: 10}
 	if _, err := f.node.ServeLearner(time.Now(), r); !errors.Is(err, errNotYet) || f.node.state.Transition != 0 {
 		t.Fatalf("a future log entry, at version %d: %v", f.node.state.Transition, err)
 	}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // holdFor is how long a learner's request for something that doesn't exist yet may wait.
@@ -20,18 +20,18 @@ var ErrGone = errors.New("this node is exiting")
 
 // waitingLearner is a learner's request for something that doesn't exist yet.
 type waitingLearner struct {
-	rpc.FollowRequest
+	wire.FollowRequest
 	version uint64 // of the state when it was last tried
 	changes int    // partialGradient.changes when it was last tried
 	until   time.Time
-	reply   func(rpc.Piece, error)
+	reply   func(wire.Piece, error)
 }
 
 // ServeLearner answers a node that copies the state: at once, or when what it asks for exists, or with an empty piece after
 // holdFor.
-func (h *Host) ServeLearner(r rpc.FollowRequest, reply func(rpc.Piece, error)) {
+func (h *Host) ServeLearner(r wire.FollowRequest, reply func(wire.Piece, error)) {
 	if h.exit != nil {
-		reply(rpc.Piece{}, ErrGone)
+		reply(wire.Piece{}, ErrGone)
 		return
 	}
 	h.serve(&waitingLearner{FollowRequest: r, until: h.world.Now().Add(holdFor), reply: reply})
@@ -71,7 +71,7 @@ func (h *Host) serveWaiting() {
 
 // Admit decodes a message of another node, for Host.Receive. It fails if the sender trains another run. Any goroutine may call
 // it.
-func Admit(t *step.Task, e rpc.Envelope) (view.Msg, error) {
+func Admit(t *step.Task, e wire.Envelope) (view.Msg, error) {
 	if e.Trajectory != t.Trajectory {
 		return view.Msg{}, wrongRun(e.Trajectory, t)
 	}
@@ -84,7 +84,7 @@ func wrongRun(sender [32]byte, t *step.Task) error {
 
 // AnswerPing returns the answer to a ping for one incarnation of this node, or for any if it is 0. p is the newest Host.Pong, s the
 // progress of the node's work, and link that of the running group. Any goroutine may call it.
-func AnswerPing(p view.Pong, incarnation uint64, s Signs, link rpc.GroupProgress) ([]byte, error) {
+func AnswerPing(p view.Pong, incarnation uint64, s Signs, link wire.GroupProgress) ([]byte, error) {
 	if incarnation != 0 && incarnation != p.Fact.Incarnation {
 		return nil, errors.New("another process has this address now")
 	}

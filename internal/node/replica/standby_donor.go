@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -40,7 +40,7 @@ type claim struct {
 }
 
 // serveStandby answers a node on standby. A request that begins a copy has the version of that node's state as its Transition.
-func (n *Node) serveStandby(now time.Time, r rpc.FollowRequest, p rpc.Piece) (rpc.Piece, error) {
+func (n *Node) serveStandby(now time.Time, r wire.FollowRequest, p wire.Piece) (wire.Piece, error) {
 	c := &n.donor.recent
 	switch {
 	case n.views.Fact().Entry == 0 || n.views.Fact().Standby:

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -27,14 +27,14 @@ type World interface {
 	Soon(do func())
 
 	// Deliver sends a message. failed is called if the message was lost, or may have been.
-	Deliver(addr string, e rpc.Envelope, failed func(error))
+	Deliver(addr string, e wire.Envelope, failed func(error))
 	// Ping asks the process with this incarnation for its Pong.
 	Ping(addr string, incarnation uint64, timeout time.Duration, done func(answer []byte, err error))
 	// Describe asks a node for its step.Identity.
 	Describe(addr string, done func(answer []byte, err error))
 	// Follow asks a donor for a piece. silence is the time limit between two packets of the answer. After cancel,
 	// done need not be called.
-	Follow(addr string, r rpc.FollowRequest, silence time.Duration, done func(rpc.Piece, error)) (cancel func())
+	Follow(addr string, r wire.FollowRequest, silence time.Duration, done func(wire.Piece, error)) (cancel func())
 
 	// Announce publishes a fact about this node by gossip.
 	Announce(f view.Fact)
@@ -73,5 +73,5 @@ type Link interface {
 	Ready(lo, hi int)   // for an op that was started Open
 	Head(header []byte) // for an op that was started Open
 	Close(ending allreduce.Ending, blame, reason string)
-	Progress() rpc.GroupProgress
+	Progress() wire.GroupProgress
 }

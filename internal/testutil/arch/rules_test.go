@@ -158,9 +158,10 @@ func importProblems(s source) (bad []string) {
 
 // withoutLibraries lists packages with the libraries that they must not link, by however many imports.
 var withoutLibraries = map[string][]string{
-	"cluster/view":         networkLibraries,
-	"infer":                networkLibraries,
-	"internal/engine/step": networkLibraries,
+	"cluster/view":          networkLibraries,
+	"infer":                 networkLibraries,
+	"internal/engine/step":  networkLibraries,
+	"internal/node/replica": networkLibraries,
 }
 
 var networkLibraries = []string{"google.golang.org/grpc", "github.com/hashicorp/memberlist", "github.com/minio"}

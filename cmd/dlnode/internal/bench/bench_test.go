@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -180,7 +181,7 @@ func TestAConductorThatDisconnectsDoesNotBlockOthers(t *testing.T) {
 	s := Sweep{Worlds: []int{2}, Sizes: []int64{1 << 20}, Kinds: []Kind{Bare}, Time: time.Minute, Rounds: 1, Progress: func(string) {
 		time.AfterFunc(100*time.Millisecond, cancel)
 	}}
-	if _, err := conduct(t, all).Run(ctx, s); rpc.KindOf(err) != rpc.Canceled {
+	if _, err := conduct(t, all).Run(ctx, s); wire.KindOf(err) != rpc.Canceled {
 		t.Errorf("an interrupted run says %v", err)
 	}
 	s.Time, s.Progress = time.Millisecond, func(string) {}
@@ -218,7 +219,7 @@ func TestAWorkerRefusesWhatCannotBe(t *testing.T) {
 		"no fence":          {Open: &openRequest{World: 2}},
 		"a link for a week": {Link: &linkRequest{Addr: all[0].Addr, During: 7 * 24 * time.Hour}},
 	} {
-		if _, err := ask[struct{}](t.Context(), c, 0, r); rpc.KindOf(err) != rpc.Rejected {
+		if _, err := ask[struct{}](t.Context(), c, 0, r); wire.KindOf(err) != wire.Rejected {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -254,17 +255,17 @@ func TestPartsOfStepsDoNotChangeTheSpeed(t *testing.T) {
 }
 
 func TestWhoIsLostIsTheCause(t *testing.T) {
-	failed := func(worker string, kind rpc.Kind, message string) error {
-		return &workerError{worker, &rpc.Error{Op: "deliver", Kind: kind, Message: message}}
+	failed := func(worker string, kind wire.Kind, message string) error {
+		return &workerError{worker, &wire.Error{Op: "deliver", Kind: kind, Message: message}}
 	}
 	lostB := (&lostError{allreduce.ClosingNote{By: rankName(0), Blame: rankName(1), Reason: "stream reset"}}).Error()
 	for _, c := range []struct {
 		errs []error
 		want string
 	}{
-		{[]error{failed("a", rpc.Rejected, lostB), failed("b", rpc.Unreachable, "connection refused"), nil}, "b"},
-		{[]error{failed("a", rpc.Rejected, lostB), failed("b", rpc.Rejected, "context canceled"), failed("c", rpc.Canceled, "")}, "b"},
-		{[]error{failed("a", rpc.Canceled, ""), nil, failed("c", rpc.Rejected, "no memory")}, "c"},
+		{[]error{failed("a", wire.Rejected, lostB), failed("b", wire.Unreachable, "connection refused"), nil}, "b"},
+		{[]error{failed("a", wire.Rejected, lostB), failed("b", wire.Rejected, "context canceled"), failed("c", rpc.Canceled, "")}, "b"},
+		{[]error{failed("a", rpc.Canceled, ""), nil, failed("c", wire.Rejected, "no memory")}, "c"},
 	} {
 		if err := (*workerError)(nil); !errors.As(cause(c.errs), &err) || err.worker != c.want {
 			t.Errorf("of %v it is %v, want that of %s", c.errs, cause(c.errs), c.want)

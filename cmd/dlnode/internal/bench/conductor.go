@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // Worker describes a worker.
@@ -72,7 +73,7 @@ func ask[T any](ctx context.Context, c *Conductor, worker int, r request) (*T, e
 	if err != nil {
 		return nil, err
 	}
-	receipt, err := c.client.Deliver(ctx, w.Addr, rpc.Envelope{From: "bench", Payload: payload})
+	receipt, err := c.client.Deliver(ctx, w.Addr, wire.Envelope{From: "bench", Payload: payload})
 	if err != nil {
 		return nil, &workerError{w.Name, err}
 	}
@@ -90,7 +91,7 @@ type workerError struct {
 }
 
 func (e *workerError) Error() string {
-	if r := (*rpc.Error)(nil); errors.As(e.err, &r) && r.Kind == rpc.Rejected {
+	if r := (*wire.Error)(nil); errors.As(e.err, &r) && r.Kind == wire.Rejected {
 		return e.worker + ": " + r.Message
 	}
 	return e.worker + ": " + e.err.Error()
@@ -120,12 +121,12 @@ func (c *Conductor) all(ctx context.Context, n int, f func(ctx context.Context, 
 // while its neighbours report that they have lost it.
 func cause(errs []error) (first error) {
 	for _, kind := range []func(rank int) bool{
-		func(rank int) bool { return rpc.KindOf(errs[rank]) == rpc.Unreachable },
-		func(rank int) bool { return rpc.KindOf(errs[rank]) == rpc.Timeout },
+		func(rank int) bool { return wire.KindOf(errs[rank]) == wire.Unreachable },
+		func(rank int) bool { return wire.KindOf(errs[rank]) == wire.Timeout },
 		func(rank int) bool {
 			return slices.ContainsFunc(errs, func(err error) bool { return blames(err, rank) })
 		},
-		func(rank int) bool { return rpc.KindOf(errs[rank]) != rpc.Canceled },
+		func(rank int) bool { return wire.KindOf(errs[rank]) != rpc.Canceled },
 		func(int) bool { return true },
 	} {
 		for rank, err := range errs {

@@ -13,6 +13,7 @@ import (
 	"runtime"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // WorkerConfig configures a worker.
@@ -57,7 +58,7 @@ type worker struct {
 }
 
 // deliver answers a request.
-func (w *worker) deliver(ctx context.Context, e rpc.Envelope) ([]byte, error) {
+func (w *worker) deliver(ctx context.Context, e wire.Envelope) ([]byte, error) {
 	var r request
 	if err := json.Unmarshal(e.Payload, &r); err != nil {
 		return nil, fmt.Errorf("reading a conductor's request: %w", err)

@@ -1,5 +1,5 @@
-// Package strangers limits the resources that unauthenticated peers can consume on a node: connections, time, memory and log lines.
-package strangers
+// Package gate limits the resources that unauthenticated peers can consume on a node: connections, time, memory and log lines.
+package gate
 
 import (
 	"cmp"

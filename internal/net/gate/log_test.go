@@ -1,4 +1,4 @@
-package strangers
+package gate
 
 import (
 	"bytes"
