@@ -1,0 +1,88 @@
+// Package npy parses the header of NumPy's .npy format, as described by numpy.lib.format:
+//
+//	"\x93NUMPY"   magic
+//	2 bytes       major and minor version
+//	2 or 4 bytes  length of the dictionary, little-endian; 2 bytes in version 1
+//	dictionary    a Python literal, such as {'descr': '<f4', 'fortran_order': False, 'shape': (3, 4), }
+//
+// The elements follow the header. Callers decide which dtypes and shapes they support.
+package npy
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// Header describes the array in an .npy file.
+type Header struct {
+	Descr     string // dtype as written, such as "<f4"
+	Type      string // dtype without its byte order, such as "f4"
+	BigEndian bool
+	Fortran   bool  // the elements are in column-major order
+	Shape     []int // non-negative; empty for a scalar
+	Size      int64 // bytes read: the offset of the elements or, after an error, of the error
+}
+
+// maxDictionary is the maximum length of the dictionary. It is well above the default limit of NumPy.
+const maxDictionary = 1 << 16
+
+var (
+	descrEntry   = regexp.MustCompile(`'descr':\s*'([<>|=]?)([a-zA-Z]\d*)'`)
+	fortranEntry = regexp.MustCompile(`'fortran_order':\s*(True|False)`)
+	shapeEntry   = regexp.MustCompile(`'shape':\s*\(([\d,\s]*)\)`)
+)
+
+// ReadHeader reads a header and leaves r at the first element. For a truncated header it returns io.EOF or io.ErrUnexpectedEOF.
+// Structured dtypes are an error.
+func ReadHeader(r io.Reader) (h Header, err error) {
+	read := func(b []byte) error {
+		n, err := io.ReadFull(r, b)
+		h.Size += int64(n)
+		return err
+	}
+	var head [8]byte
+	if err := read(head[:]); err != nil {
+		return h, err
+	}
+	if string(head[:6]) != "\x93NUMPY" || head[6] < 1 || head[6] > 3 {
+		return h, fmt.Errorf("the file starts with % x, want \\x93NUMPY and a version from 1 to 3", head)
+	}
+	var length [4]byte
+	if err := read(length[:min(2*head[6], 4)]); err != nil {
+		return h, err
+	}
+	n := binary.LittleEndian.Uint32(length[:])
+	if n > maxDictionary {
+		return h, fmt.Errorf("a header of %d bytes, want at most %d", n, maxDictionary)
+	}
+	text := make([]byte, n)
+	if err := read(text); err != nil {
+		return h, err
+	}
+	err = h.parse(string(text))
+	return h, err
+}
+
+func (h *Header) parse(text string) error {
+	descr, fortran, shape := descrEntry.FindStringSubmatch(text), fortranEntry.FindStringSubmatch(text), shapeEntry.FindStringSubmatch(text)
+	if descr == nil || fortran == nil || shape == nil {
+		return fmt.Errorf("the header is %.200q, expected a plain dtype in 'descr', 'fortran_order' and 'shape'", text)
+	}
+	h.Descr, h.Type, h.BigEndian, h.Fortran = descr[1]+descr[2], descr[2], descr[1] == ">", fortran[1] == "True"
+	sizes := strings.Trim(shape[1], ", \t\r\n\f")
+	if sizes == "" {
+		return nil
+	}
+	for size := range strings.SplitSeq(sizes, ",") {
+		d, err := strconv.Atoi(strings.TrimSpace(size))
+		if err != nil {
+			return fmt.Errorf("invalid shape (%.200s)", shape[1])
+		}
+		h.Shape = append(h.Shape, d)
+	}
+	return nil
+}
