@@ -12,8 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 )
 
-// CIFAR10 is Krizhevsky's data set of small colour photos: 50,000 training and 10,000
-// test images of 32×32×3, ten classes.
+// CIFAR10 is Krizhevsky's dataset of small color images: 50,000 training and 10,000 test images of 32×32×3 in ten classes.
 type CIFAR10 struct{}
 
 // Kind returns "cifar10".
@@ -32,7 +31,7 @@ func (d *CIFAR10) format() cifar {
 		test:  []string{"test_batch.bin"}}
 }
 
-// CIFAR100 is CIFAR-10 with a hundred classes of 600 images each.
+// CIFAR100 is like CIFAR-10, with 100 classes of 600 images each.
 type CIFAR100 struct{}
 
 // Kind returns "cifar100".
@@ -49,11 +48,11 @@ func (d *CIFAR100) format() cifar {
 	return cifar{spec: d, classes: 100, labels: 2, names: "fine_label_names.txt", train: []string{"train.bin"}, test: []string{"test.bin"}}
 }
 
-// cifar10 and cifar100 have the digests of the files on the server in Toronto.
+// cifar10 and cifar100 list the checksums of the files published by the University of Toronto.
 func cifar10() Entry {
 	return Entry{
 		Name:       "cifar10",
-		Title:      "small photos, 50,000 + 10,000 images of 32×32 in colour, 10 classes",
+		Title:      "small photos, 50,000 + 10,000 color images of 32×32, 10 classes",
 		ClassNames: []string{"airplane", "automobile", "bird", "cat", "deer", "dog", "frog", "horse", "ship", "truck"},
 		Files: []File{
 			{"cifar-10-binary.tar.gz", 170052171, "c4a38c50a1bc5f3a1c5537f2155ab9d68f9f25eb1ed8d9ddda3db29a59bca1dd"},
@@ -65,7 +64,7 @@ func cifar10() Entry {
 func cifar100() Entry {
 	return Entry{
 		Name:  "cifar100",
-		Title: "small photos, 50,000 + 10,000 images of 32×32 in colour, 100 classes",
+		Title: "small photos, 50,000 + 10,000 color images of 32×32, 100 classes",
 		Files: []File{
 			{"cifar-100-binary.tar.gz", 168513733, "58a81ae192c23a4be8b1804d68e518ed807d710a4eb253b1f2a199162a40d8ec"},
 		},
@@ -73,14 +72,13 @@ func cifar100() Entry {
 	}
 }
 
-// cifar is the binary format of both: records of one label byte, or of two of which the last
-// is used, and of three planes of 32×32 bytes, red, green and blue. The id of a sample is the
-// number of its record, training records first.
+// cifar is the binary format of both datasets. A record has one or two label bytes, of which the last is used, and three planes of
+// 32×32 bytes: red, green and blue. A sample's ID is its record number, counting training records first.
 type cifar struct {
 	spec        Spec
 	classes     int
-	labels      int    // bytes
-	names       string // the file with the names of the classes, one a line
+	labels      int    // label bytes per record
+	names       string // file with the class names, one per line
 	train, test []string
 }
 
@@ -99,27 +97,16 @@ func (c cifar) open(ctx context.Context, env Env, e Entry) (train, test Dataset,
 	return c.decode(ctx, env, filepath.Join(dir, e.Files[0].Name))
 }
 
-// decode opens an archive.
+// decode opens the dataset in an archive.
 func (c cifar) decode(ctx context.Context, env Env, path string) (train, test Dataset, err error) {
 	src, err := archive.Open(path)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer src.Close() // only read from
-	digest, err := src.Digest(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	return decodeOnce(ctx, env, c.spec, digest, func(ctx context.Context, w *setWriter) error {
-		files, err := src.List(ctx, filepath.Dir(path))
-		if err != nil {
-			return err
-		}
-		return errors.Join(c.fill(ctx, w, files), files.Close())
-	})
+	return decodeArchive(ctx, env, c.spec, src, filepath.Dir(path), c.fill)
 }
 
-// fill writes both parts.
+// fill writes the training and test sets.
 func (c cifar) fill(ctx context.Context, w *setWriter, files *archive.Files) error {
 	title, text, err := c.file(files, c.names)
 	if err != nil {
@@ -127,7 +114,7 @@ func (c cifar) fill(ctx context.Context, w *setWriter, files *archive.Files) err
 	}
 	classes := strings.Fields(string(text))
 	if len(classes) != c.classes {
-		return fmt.Errorf("%s: %d names of classes, want %d", title, len(classes), c.classes)
+		return fmt.Errorf("%s: found %d class names, expected %d", title, len(classes), c.classes)
 	}
 	meta := packMeta{inBytes, Info{
 		Name: c.spec.Kind(), Input: []int{cifarSide, cifarSide, 3}, Target: 1, Classes: len(classes), ClassNames: classes,
@@ -153,21 +140,21 @@ func (c cifar) fill(ctx context.Context, w *setWriter, files *archive.Files) err
 	return nil
 }
 
-// file reads the file of the archive with a name, in any directory.
+// file reads the archive member with the given base name.
 func (c cifar) file(files *archive.Files, name string) (title string, b []byte, err error) {
 	i := slices.IndexFunc(files.Members, func(m archive.Member) bool { return path.Base(m.Name) == name })
 	if i < 0 {
-		return "", nil, fmt.Errorf("%s: there is no %s", files.Path, name)
+		return "", nil, fmt.Errorf("%s: %s is missing", files.Path, name)
 	}
 	b, err = files.Read(files.Members[i], maxCIFARFile)
 	return files.Title(files.Members[i]), b, err
 }
 
-// records adds the records of one file, and returns the id after the last.
+// records adds the records of one file and returns the next ID.
 func (c cifar) records(p *part, b []byte, id uint64) (uint64, error) {
 	size := c.labels + 3*cifarPlane
 	if left := len(b) % size; len(b) == 0 || left != 0 {
-		return id, fmt.Errorf("offset %d: %d bytes are not a record, want %d each", len(b)-left, left, size)
+		return id, fmt.Errorf("offset %d: incomplete record of %d bytes, expected %d", len(b)-left, left, size)
 	}
 	x := make([]byte, 3*cifarPlane)
 	for i := range len(b) / size {

@@ -106,12 +106,12 @@ func TestErrorsInCIFARFilesNameTheFile(t *testing.T) {
 		spoil func(files map[string][]byte)
 		want  string
 	}{
-		"cut record":     {func(f map[string][]byte) { f[dir+"data_batch_2.bin"] = f[dir+"data_batch_2.bin"][:3073+9] }, "data_batch_2.bin: offset 3073: 9 bytes are not a record, want 3073 each"},
-		"empty":          {func(f map[string][]byte) { f[dir+"test_batch.bin"] = nil }, "test_batch.bin: offset 0: 0 bytes are not a record, want 3073 each"},
+		"cut record":     {func(f map[string][]byte) { f[dir+"data_batch_2.bin"] = f[dir+"data_batch_2.bin"][:3073+9] }, "data_batch_2.bin: offset 3073: incomplete record of 9 bytes, expected 3073"},
+		"empty":          {func(f map[string][]byte) { f[dir+"test_batch.bin"] = nil }, "test_batch.bin: offset 0: incomplete record of 0 bytes, expected 3073"},
 		"label":          {func(f map[string][]byte) { f[dir+"data_batch_5.bin"][2*3073] = 10 }, "data_batch_5.bin: record 2 (offset 6146): class id is 10, want an integer from 0 to 9"},
-		"missing batch":  {func(f map[string][]byte) { delete(f, dir+"data_batch_4.bin") }, "cifar.tar.gz: there is no data_batch_4.bin"},
-		"missing names":  {func(f map[string][]byte) { delete(f, dir+"batches.meta.txt") }, "cifar.tar.gz: there is no batches.meta.txt"},
-		"a name too few": {func(f map[string][]byte) { f[dir+"batches.meta.txt"] = []byte("a b c") }, "batches.meta.txt: 3 names of classes, want 10"},
+		"missing batch":  {func(f map[string][]byte) { delete(f, dir+"data_batch_4.bin") }, "cifar.tar.gz: data_batch_4.bin is missing"},
+		"missing names":  {func(f map[string][]byte) { delete(f, dir+"batches.meta.txt") }, "cifar.tar.gz: batches.meta.txt is missing"},
+		"a name too few": {func(f map[string][]byte) { f[dir+"batches.meta.txt"] = []byte("a b c") }, "batches.meta.txt: found 3 class names, expected 10"},
 	} {
 		files := cifarFiles((&CIFAR10{}).format(), n)
 		f.spoil(files)
@@ -122,7 +122,7 @@ func TestErrorsInCIFARFilesNameTheFile(t *testing.T) {
 	}
 }
 
-// Only the published archive is CIFAR-10: another one is refused by its digest, and
+// Only the published archive is CIFAR-10: another one is rejected by its digest, and
 // the cache stays as it was.
 func TestOtherArchivesAreNotCIFAR(t *testing.T) {
 	mine := zipped(t, asTar(t, cifarFiles((&CIFAR10{}).format(), 1)))

@@ -6,195 +6,77 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
+	"time"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Columns are the steps by which the fields of a row become x: one value for a number, and
-// one for each possible name in a column of names.
+// Columns is the fitted preprocessing of a table. It converts a row to the input vector x: one value per numeric column, and a
+// one-hot vector per categorical column.
 type Columns struct {
 	Columns []Column `json:"columns"`
-	Targets []Column `json:"targets,omitempty"` // the columns of numbers to predict; none for classes, nor with numerics version 2
+	Targets []Column `json:"targets,omitempty"` // regression targets; empty for classification and with numerics version 2
 
-	Pictures []PictureColumn `json:"pictures,omitempty"` // the columns that name picture files, whose values come first in x
+	Pictures []PictureColumn `json:"pictures,omitempty"` // image columns, whose values come first in x
 }
 
-// Column is the preprocessing of one column. Several may have the same Name: a date has
-// several parts.
+// Column is the preprocessing of one feature. Several features can have the same Name, such as the parts of a date.
 type Column struct {
 	Name   string          `json:"name"`
-	Names  []string        `json:"names,omitempty"` // the possible names, sorted; none for a column of numbers
-	Center float64         `json:"center"`          // x = (number − Center) / Scale
+	Names  []string        `json:"names,omitempty"` // categories, sorted; empty for a numeric column
+	Center float64         `json:"center"`          // x = (value − Center) / Scale
 	Scale  float64         `json:"scale"`
-	Read   *column.Reading `json:"read,omitempty"` // how fields become numbers; nil: as numerics version 2 reads them
+	Read   *column.Reading `json:"read,omitempty"` // how fields are parsed; nil selects the rules of numerics version 2
 }
 
 // Len returns the length of x.
 func (c *Columns) Len() int {
-	n := c.picturesLen()
+	n := c.imagesLen()
 	for _, col := range c.Columns {
 		n += max(1, len(col.Names))
 	}
 	return n
 }
 
-// Encode fills x [Len] with the field of each column. The names of pictures are relative to the working directory.
+// Encode fills x, of length [Columns.Len], from a row. field returns the row's value in the named column. Image paths are relative
+// to the working directory.
 func (c *Columns) Encode(field func(name string) string, x []float32) error {
-	fields, places := make([][]byte, len(c.Columns)), make([]int, len(c.Columns))
-	for i, col := range c.Columns {
-		fields[i], places[i] = []byte(field(col.Name)), i
+	t := c.transform()
+	var fields [][]byte
+	var places []int
+	for i, name := range t.Names() {
+		fields, places = append(fields, []byte(field(name))), append(places, i)
 	}
-	p := &rowPictures{columns: c.Pictures, room: &pictureRoom{}}
-	for _, col := range c.Pictures {
-		p.places = append(p.places, len(fields))
-		fields = append(fields, []byte(field(col.Name)))
-	}
-	x, err := p.values(context.Background(), "", fields, x)
-	if err != nil {
-		return err
-	}
-	return newColumnCoder(c.Columns, places).encode(fields, x, nil)
+	return t.Encoder(places, &imagefile.Budget{}).Encode(context.Background(), "", fields, x, nil)
 }
 
-// columnCoder converts rows to samples. It may be used by several goroutines.
-type columnCoder struct {
-	columns []Column
-	places  []int                   // of each column's field in a row
-	alike   []func() map[string]int // the names of each column, folded
+// transform converts c to the form that rows are encoded with.
+func (c *Columns) transform() *tabular.Transform {
+	feature := func(c Column) tabular.Column { return tabular.Column(c) }
+	image := func(c PictureColumn) tabular.ImageColumn { return tabular.ImageColumn(c) }
+	return &tabular.Transform{Columns: mapped(c.Columns, feature), Targets: mapped(c.Targets, feature), Images: mapped(c.Pictures, image)}
 }
 
-func newColumnCoder(columns []Column, places []int) *columnCoder {
-	c := &columnCoder{columns, places, make([]func() map[string]int, len(columns))}
-	for k := range columns {
-		c.alike[k] = sync.OnceValue(func() map[string]int { return foldedNames(columns[k].Names) })
-	}
-	return c
+// columnsOf is the inverse of transform.
+func columnsOf(t *tabular.Transform) *Columns {
+	feature := func(c tabular.Column) Column { return Column(c) }
+	image := func(c tabular.ImageColumn) PictureColumn { return PictureColumn(c) }
+	return &Columns{mapped(t.Columns, feature), mapped(t.Targets, feature), mapped(t.Images, image)}
 }
 
-// foldedNames returns the place of each name, folded; -1 if several are alike.
-func foldedNames(names []string) map[string]int {
-	places := make(map[string]int, len(names))
-	for i, name := range names {
-		folded := column.Fold(name)
-		if _, twice := places[folded]; twice {
-			i = -1
-		}
-		places[folded] = i
+// mapped applies f to each element. It returns nil for an empty slice.
+func mapped[A, B any](from []A, f func(A) B) (to []B) {
+	to = slices.Grow(to, len(from))
+	for _, a := range from {
+		to = append(to, f(a))
 	}
-	return places
-}
-
-// encode fills x from the fields of a row. unknown is called for each field that no training row had in a column
-// of names; its inputs are 0.
-func (c *columnCoder) encode(fields [][]byte, x []float32, unknown func(k int, field []byte)) error {
-	for k := range c.columns {
-		col := &c.columns[k]
-		n := max(1, len(col.Names))
-		if err := c.one(k, fields[c.places[k]], x[:n], unknown); err != nil {
-			return fmt.Errorf("column %s: %w", col.Name, err)
-		}
-		x = x[n:]
-	}
-	return nil
-}
-
-func (c *columnCoder) one(k int, field []byte, x []float32, unknown func(k int, field []byte)) error {
-	col := &c.columns[k]
-	switch {
-	case col.Read == nil:
-		return col.encode(strings.TrimSpace(string(field)), x)
-	case len(col.Names) == 0:
-		v, _, err := col.Read.Number(field)
-		if err != nil {
-			return err
-		}
-		x[0], err = col.normal(v, field)
-		return err
-	}
-	clear(x)
-	i, err := c.name(k, column.Trim(field))
-	if err != nil {
-		return err
-	}
-	if i >= 0 {
-		x[i] = 1
-	} else if unknown != nil {
-		unknown(k, field)
-	}
-	return nil
-}
-
-// name returns the index of a name, -1 if it is unknown.
-func (c *columnCoder) name(k int, b []byte) (int, error) {
-	col := &c.columns[k]
-	if len(b) == 0 || col.Read.Marks && column.IsMissing(b) || col.Read.NA.Has(b, col.Read.Comma) {
-		if col.Read.Fill == nil {
-			return 0, column.ErrMissing
-		}
-		b = nil
-	}
-	if i, known := slices.BinarySearchFunc(col.Names, b, func(name string, b []byte) int {
-		switch {
-		case name < string(b):
-			return -1
-		case name > string(b):
-			return 1
-		}
-		return 0
-	}); known {
-		return i, nil
-	}
-	if i, known := c.alike[k]()[column.Fold(string(b))]; known {
-		return i, nil
-	}
-	return -1, nil
-}
-
-// normalize sets Center and Scale by the statistics of the column: how is "standard", "minmax" or "none".
-func (c *Column) normalize(how string, stats *column.Stats) {
-	switch how {
-	case "minmax":
-		c.Center, c.Scale = stats.Low, stats.High-stats.Low
-	case "standard":
-		c.Center, c.Scale = stats.Moments()
-	}
-	if c.Scale == 0 { // all are the same
-		c.Scale = 1
-	}
-}
-
-// normal returns a number of the column as the model reads it.
-func (c *Column) normal(v float64, field []byte) (float32, error) {
-	if math.Abs(v) > math.MaxFloat32 {
-		return 0, fmt.Errorf("%q does not fit into 32 bits", column.Short(field))
-	}
-	x := float32((v - c.Center) / c.Scale)
-	if !(math.Abs(float64(x)) <= math.MaxFloat32) {
-		return 0, fmt.Errorf("%q, less %v and divided by %v, does not fit into 32 bits", column.Short(field), c.Center, c.Scale)
-	}
-	return x, nil
-}
-
-// encode reads as numerics version 2 does.
-func (c *Column) encode(v string, x []float32) error {
-	if len(c.Names) == 0 {
-		f, err := number(v)
-		x[0] = float32((f - c.Center) / c.Scale)
-		if err == nil && !(math.Abs(float64(x[0])) <= math.MaxFloat32) {
-			err = fmt.Errorf("%q, less %v and divided by %v, does not fit into 32 bits", short(v), c.Center, c.Scale)
-		}
-		return err
-	}
-	i, known := slices.BinarySearch(c.Names, v)
-	if !known {
-		return fmt.Errorf("%q is not among the %d names of the training rows", short(v), len(c.Names))
-	}
-	clear(x)
-	x[i] = 1
-	return nil
+	return to
 }
 
 func (c *Columns) validate() error {
@@ -203,33 +85,198 @@ func (c *Columns) validate() error {
 	}
 	for _, p := range c.Pictures {
 		if err := p.Steps.Validate(); err != nil {
-			return fmt.Errorf("column %s: %w", short(p.Name), err)
+			return fmt.Errorf("column %s: %w", diag.Short(p.Name), err)
 		}
 	}
 	for _, col := range slices.Concat(c.Columns, c.Targets) {
 		finite := math.Abs(col.Center) <= math.MaxFloat64 && math.Abs(col.Scale) <= math.MaxFloat64
 		if len(col.Names) == 0 && !(finite && col.Scale != 0) || !slices.IsSorted(col.Names) {
-			return fmt.Errorf("column %s: a centre of %v, a scale of %v and %d names don't make a column", short(col.Name), col.Center, col.Scale, len(col.Names))
+			return fmt.Errorf("column %s: invalid preprocessing (center %v, scale %v, %d categories)", diag.Short(col.Name), col.Center, col.Scale, len(col.Names))
 		}
 		if col.Read != nil {
 			if err := col.Read.Validate(); err != nil {
-				return fmt.Errorf("column %s: %w", short(col.Name), err)
+				return fmt.Errorf("column %s: %w", diag.Short(col.Name), err)
 			}
 		}
 	}
 	return nil
 }
 
-// number parses a number that fits into float32.
-func number(v string) (float64, error) {
-	f, err := strconv.ParseFloat(v, 64)
-	switch {
-	case v == "":
-		return 0, errors.New("the field is empty, want a number")
-	case err != nil && !errors.Is(err, strconv.ErrRange) || math.IsNaN(f):
-		return 0, fmt.Errorf("%q is not a number", short(v))
-	case math.Abs(f) > math.MaxFloat32:
-		return 0, fmt.Errorf("%q does not fit into 32 bits", short(v))
+// PictureColumn is the preprocessing of a table column that contains image paths.
+type PictureColumn struct {
+	Name  string        `json:"name"`
+	Steps picture.Steps `json:"steps"`
+}
+
+// inputs returns the shape of x and its parts. Without images, x is a single input.
+func (c *Columns) inputs() (shape []int, parts []Part) {
+	for _, p := range c.Pictures {
+		parts = append(parts, Part{tabular.InputName(p.Name), []int{p.Steps.Height, p.Steps.Width, p.Steps.Channels()}})
 	}
-	return f, nil
+	if len(parts) == 0 {
+		return []int{c.Len()}, nil
+	}
+	if n := c.Len() - c.imagesLen(); n > 0 {
+		parts = append(parts, Part{tabular.InputTable, []int{n}})
+	}
+	if len(parts) == 1 {
+		return parts[0].Shape, parts
+	}
+	return []int{c.Len()}, parts
+}
+
+// imagesLen returns the number of image values, which come first in x.
+func (c *Columns) imagesLen() (n int) {
+	for _, p := range c.Pictures {
+		n += p.Steps.Len()
+	}
+	return n
+}
+
+// ColumnNamed returns the index of a column in a header, or -1. Without an exact match, case and whitespace are ignored, provided that
+// the match is unique.
+func ColumnNamed(header []string, name string) int { return match.Column(header, name) }
+
+// Input returns a human-readable description of how the column is encoded.
+func (c *Column) Input() string {
+	if len(c.Names) > 0 {
+		shown := slices.Clone(c.Names[:min(len(c.Names), 8)])
+		if shown[0] == "" {
+			shown[0] = "(missing)"
+		}
+		return fmt.Sprintf("one-hot, %d categories: %s", len(c.Names), strings.Join(shown, ", "))
+	}
+	value := "value"
+	switch r := c.Read; {
+	case r == nil:
+	case r.Absent:
+		return "1 if missing, else 0"
+	case r.Truth:
+		value = "1 for yes, 0 for no"
+	case r.Date != "":
+		value = r.Date
+	}
+	return fmt.Sprintf("(%s - %.6g) / %.6g", value, c.Center, c.Scale)
+}
+
+// PredictsAmounts reports whether any regression target is not boolean.
+func (c *Columns) PredictsAmounts() bool {
+	return slices.ContainsFunc(c.Targets, func(t Column) bool { return t.Read == nil || !t.Read.Truth })
+}
+
+// PredictsAmount reports whether the named target is normalized, in which case its predictions are neither class IDs nor
+// probabilities.
+func (c *Columns) PredictsAmount(name string) bool {
+	return slices.ContainsFunc(c.Targets, func(t Column) bool { return t.Name == name && (t.Center != 0 || t.Scale != 1) })
+}
+
+// maxListedColumns is the number of columns of each type that a summary lists.
+const maxListedColumns = 50
+
+// summary describes how the columns are read, with one line per column type.
+func (c *Columns) summary() (lines []string) {
+	var kinds []string
+	columns := map[string][]string{}
+	for i := range c.Columns {
+		kind, name := c.Columns[i].kind()
+		if !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+		if list := columns[kind]; !slices.Contains(list[max(0, len(list)-1):], name) { // a date is several features
+			columns[kind] = append(list, name)
+		}
+	}
+	if len(c.Pictures) > 0 {
+		kinds = append(kinds, "image")
+		for _, p := range c.Pictures {
+			columns["image"] = append(columns["image"], fmt.Sprintf("%s (%d×%d pixels, %s)", p.Name, p.Steps.Height, p.Steps.Width, p.Steps.Color))
+		}
+	}
+	for _, kind := range kinds {
+		list := columns[kind]
+		line := fmt.Sprintf("%s columns: %s", kind, strings.Join(list[:min(len(list), maxListedColumns)], ", "))
+		if n := len(list) - maxListedColumns; n > 0 {
+			line += fmt.Sprintf(" and %d others", n)
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// kind returns the type of the column, and its name with details worth checking.
+func (c *Column) kind() (kind, name string) {
+	switch r := c.Read; {
+	case len(c.Names) > 0:
+		n, missing := len(c.Names), ""
+		if c.Names[0] == "" {
+			n, missing = n-1, " or missing"
+		}
+		return "categorical", fmt.Sprintf("%s (%d%s)", c.Name, n, missing)
+	case r == nil:
+	case r.Absent:
+		return "missing-value indicator", c.Name
+	case r.Truth:
+		return "boolean", c.Name
+	case r.Date != "":
+		return "date", c.Name
+	case r.Comma && !r.Open:
+		return "numeric (decimal comma)", c.Name
+	}
+	return "numeric", c.Name
+}
+
+// Cell is a field of a table row, reconstructed from the model's input.
+type Cell struct {
+	Column string
+	Value  string // empty if the value is missing or is an unseen category
+}
+
+// Cells is the inverse of [Columns.Encode]: it reconstructs the fields of a row from x. Image columns are omitted.
+func (c *Columns) Cells(x []float32) (all []Cell) {
+	x = x[c.imagesLen():]
+	places := map[string]int{}
+	for i := range c.Columns {
+		col := &c.Columns[i]
+		n := max(1, len(col.Names))
+		value, absent := col.field(x[:n])
+		x = x[n:]
+		place, twice := places[col.Name]
+		switch {
+		case !twice:
+			places[col.Name] = len(all)
+			all = append(all, Cell{col.Name, value})
+		case absent:
+			all[place].Value = ""
+		case value != "": // parts of a date
+			all[place].Value += " " + value
+		}
+	}
+	return all
+}
+
+// field reconstructs the field that x encodes. absent reports that a missing-value indicator is set.
+func (c *Column) field(x []float32) (value string, absent bool) {
+	if len(c.Names) > 0 {
+		for i, v := range x {
+			if v == 1 {
+				return c.Names[i], false
+			}
+		}
+		return "", false
+	}
+	v := float64(c.restored(x[0]))
+	switch r := c.Read; {
+	case r == nil:
+	case r.Absent:
+		return "", v == 1
+	case r.Truth && v == 1:
+		return "yes", false
+	case r.Truth && v == 0:
+		return "no", false
+	case r.Date == "days":
+		return time.Unix(int64(column.Rounded(v)*86400), 0).UTC().Format(time.DateOnly), false
+	case r.Date != "":
+		return r.Date + " " + column.Decimal(v), false
+	}
+	return column.Decimal(v), false
 }

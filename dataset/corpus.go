@@ -5,46 +5,46 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/corpus"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Corpus reads texts for a language model, which learns to continue them: a sample is a window of tokens, and
-// its labels are the tokens that follow each of them.
+// Corpus reads text for training a language model by next-token prediction. A sample is a window of tokens, and its labels are the
+// same tokens shifted by one.
 //
-// The files are read in the order of their names, as one text. Validation samples (validation: {split: 0.1}) and those to
-// test come from its end, or from folders and files that are called like parts, such as valid/ or wiki.test.tokens.
+// The files are concatenated in name order. Validation samples (validation: {split: 0.1}) and test samples are taken from the end
+// of the text, or from folders and files named after a split, such as valid/ or wiki.test.tokens.
 //
-// Each pass through the training text cuts it at other places, so that the model sees a token in many contexts.
+// Each epoch cuts the training text at different offsets, so that the model sees each token in many contexts.
 type Corpus struct {
-	Path           string  `yaml:"path" json:"-"`                          // a text file, plain or .gz, a directory or an archive of them, or a pattern such as books/*.txt
-	Test           string  `yaml:"test" json:"-"`                          // likewise, the text of the test set
-	TestSplit      float64 `yaml:"test_split" json:"test_split"`           // share of the text, from its end, that becomes the test set
-	Encoding       string  `yaml:"encoding" json:"encoding"`               // encoding of the files that are no Unicode, such as windows-1252; by default it is found out
-	Tokenizer      string  `yaml:"tokenizer" json:"-"`                     // what the tokens are: "characters" for those of the text, "bytes", or the file of a tokenizer, tokenizer.json or vocab.txt
-	EndToken       string  `yaml:"end_token" json:"end_token"`             // token that is added to the end of each file, such as <|endoftext|>; by default none
-	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"` // tokens of a sample
+	Path           string  `yaml:"path" json:"-"`                          // a text file (plain or .gz), a directory or archive of text files, or a glob pattern such as books/*.txt
+	Test           string  `yaml:"test" json:"-"`                          // the test text, in any form that path accepts
+	TestSplit      float64 `yaml:"test_split" json:"test_split"`           // fraction of the text, taken from its end, to use as the test set
+	Encoding       string  `yaml:"encoding" json:"encoding"`               // encoding of files that are not Unicode, such as windows-1252; detected by default
+	Tokenizer      string  `yaml:"tokenizer" json:"-"`                     // "characters" for a character-level vocabulary built from the text, "bytes", or the path of a tokenizer file (tokenizer.json or vocab.txt)
+	EndToken       string  `yaml:"end_token" json:"end_token"`             // token appended to each file, such as <|endoftext|>; none by default
+	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"` // number of tokens per sample (the context length)
 }
 
 func newCorpus() *Corpus { return &Corpus{Tokenizer: byCharacter, SequenceLength: 128} }
 
-// The values of Corpus.Tokenizer that are no files.
+// The values of Corpus.Tokenizer that are not paths.
 const (
 	byCharacter = "characters"
 	byByte      = "bytes"
 )
 
-// ofModel is Corpus.Tokenizer for texts that are read as those that a model was trained on.
+// ofModel is the value of Corpus.Tokenizer that selects the tokenizer of a trained model. It is part of cache keys.
 const ofModel = "of the model"
 
-// maxSequence is the limit of a sample's tokens.
+// maxSequence is the maximum number of tokens per sample.
 const maxSequence = 1 << 20
 
 // corpusSource describes the path of a corpus for errors.
-const corpusSource = "a text file, a directory or an archive of them, or a pattern such as books/*.txt"
+const corpusSource = "a text file, a directory or archive of text files, or a pattern such as books/*.txt"
 
 // Kind returns "corpus".
 func (*Corpus) Kind() string { return "corpus" }
@@ -57,9 +57,9 @@ func (c *Corpus) Validate() error {
 func (c *Corpus) check() error {
 	return errors.Join(
 		checkSplit(c.TestSplit),
-		field.Check(c.TestSplit == 0 || c.Test == "", "test_split", c.TestSplit, "0, as test names a text"),
+		field.Check(c.TestSplit == 0 || c.Test == "", "test_split", c.TestSplit, "0 when test is set"),
 		checkEncoding(c.Encoding),
-		field.Given("tokenizer", c.Tokenizer, byCharacter+", "+byByte+" or the file of a tokenizer"),
+		field.Given("tokenizer", c.Tokenizer, byCharacter+", "+byByte+" or the path of a tokenizer file"),
 		field.Between("sequence_length", c.SequenceLength, 2, maxSequence))
 }
 
@@ -67,7 +67,7 @@ func (c *Corpus) open(ctx context.Context, env Env) (train, test Dataset, err er
 	return c.openAs(ctx, env, c)
 }
 
-// openAs opens the texts for a spec that has the fields of c.
+// openAs opens the corpus on behalf of a spec that embeds it.
 func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Dataset, err error) {
 	tok, err := c.tokenizer(env)
 	if err != nil {
@@ -76,12 +76,12 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 	return c.decode(ctx, env, spec, tok)
 }
 
-// decode opens the texts, unless their tokens are in the cache, and packs them. tok is nil for the characters of the text.
+// decode tokenizes and packs the text, unless it is cached. A nil tok selects a character-level vocabulary.
 func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.Tokenizer) (train, test Dataset, err error) {
-	var texts []*library
+	var texts []*corpus.Source
 	defer func() {
 		for _, l := range texts {
-			err = errors.Join(err, l.close())
+			err = errors.Join(err, l.Close())
 		}
 	}()
 	h := sha256.New()
@@ -89,12 +89,12 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.
 		if path == "" {
 			continue
 		}
-		l, err := openLibrary(env.at(path))
+		l, err := corpus.Open(env.at(path))
 		if err != nil {
 			return nil, nil, err
 		}
 		texts = append(texts, l)
-		digest, err := l.digest(ctx)
+		digest, err := l.Digest(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -109,24 +109,24 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.
 		}
 		h.Write(file)
 	}
-	cache, err := env.cache()
+	tmp, err := env.decodedDir()
 	if err != nil {
 		return nil, nil, err
 	}
 	return decodeOnce(ctx, env, spec, [sha256.Size]byte(h.Sum(nil)), func(ctx context.Context, w *setWriter) error {
-		f := &corpusWriter{Corpus: c, tok: tok, w: w}
+		f := &corpus.Encoder{Path: c.Path, TestSplit: c.TestSplit, Encoding: c.Encoding, Tokenizer: tok, Log: w.Log}
 		for i, l := range texts {
-			files, err := l.list(ctx, filepath.Join(cache, "decoded"))
+			files, err := l.List(ctx, tmp)
 			if err != nil {
 				return err
 			}
-			f.add(files, i > 0)
-			if n := len(l.others); n > 0 {
-				w.note("files that are not read, since they are not called *%s: %d, such as %s", strings.Join(corpusExtensions, ", *"), n, l.others[0])
+			f.Add(files, i > 0)
+			if n := len(l.Skipped); n > 0 {
+				w.Note("files skipped because they do not match *%s: %d, such as %s", strings.Join(corpus.Extensions, ", *"), n, l.Skipped[0])
 			}
 		}
-		err := f.write(ctx)
-		if errors.Is(err, ErrEncoding) { // it counts pieces of the texts, not files
+		err := c.write(ctx, w, f)
+		if errors.Is(err, ErrEncoding) { // the error counts chunks, not files
 			path := c.Path
 			if c.Test != "" {
 				path += " or " + c.Test
@@ -137,7 +137,7 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.
 	})
 }
 
-// tokenizer returns the tokenizer of the spec, nil for the characters of the text.
+// tokenizer returns the tokenizer of the spec, or nil for a character-level vocabulary.
 func (c *Corpus) tokenizer(env Env) (*tokenizer.Tokenizer, error) {
 	switch c.Tokenizer {
 	case byCharacter:
@@ -146,4 +146,106 @@ func (c *Corpus) tokenizer(env Env) (*tokenizer.Tokenizer, error) {
 		return tokenizer.Bytes(), nil
 	}
 	return tokenizer.Open(env.at(c.Tokenizer))
+}
+
+// write packs the tokens of the training and test sets.
+func (c *Corpus) write(ctx context.Context, w *setWriter, f *corpus.Encoder) error {
+	if err := f.Prepare(ctx); err != nil {
+		return err
+	}
+	text := &Windows{Tokenizer: f.Tokenizer, Length: c.SequenceLength, EndToken: c.EndToken}
+	if err := text.validate(); err != nil {
+		return err
+	}
+	train, err := newStreamWriter(w, text)
+	if err != nil {
+		return err
+	}
+	var test *streamWriter
+	if c.TestSplit > 0 || len(f.Test) > 0 {
+		if test, err = newStreamWriter(w, text); err != nil {
+			return err
+		}
+	}
+	if err := f.Encode(ctx, f.Train, f.TrainBytes, c.EndToken, train.add, test.add); err != nil {
+		return err
+	}
+	trained := train.text.Tokens
+	if err := f.Encode(ctx, f.Validation, 0, c.EndToken, nil, train.add); err != nil {
+		return err
+	}
+	train.text.Held = train.text.Tokens - trained
+	if _, held := train.text.samples(c.SequenceLength); held == 0 && len(f.Validation) > 0 {
+		return fmt.Errorf("validation: %s: %w", f.Validation[0].Name, tooShort(train.text.Held, c.SequenceLength))
+	}
+	if err := f.Encode(ctx, f.Test, 0, c.EndToken, nil, test.add); err != nil {
+		return err
+	}
+	w.Note("texts: %d tokens, vocabulary size %d (tokenizer: %s)", train.text.Tokens, f.Tokenizer.Size(), c.Tokenizer)
+	if err := train.finish(); err != nil {
+		return fmt.Errorf("%s: %w", c.Path, err)
+	}
+	if samples, held := train.text.samples(c.SequenceLength); held > 0 {
+		w.validationFrom = uint64(samples)
+	}
+	if test != nil {
+		if err := test.finish(); err != nil {
+			return fmt.Errorf("the test set: %w", err)
+		}
+	}
+	return nil
+}
+
+// Windows is the preprocessing of a language model: it tokenizes a text and cuts it into fixed-length windows.
+type Windows struct {
+	Tokenizer *tokenizer.Tokenizer `json:"tokenizer"`
+	Length    int                  `json:"length"`              // tokens per sample
+	EndToken  string               `json:"end_token,omitempty"` // appended to each file; may be empty
+}
+
+// End returns the end-of-text token, if there is one.
+func (w *Windows) End() (id int32, ok bool) {
+	if w.EndToken == "" {
+		return 0, false
+	}
+	return w.Tokenizer.ID(w.EndToken)
+}
+
+// MayHave reports whether a token can occur in a text. Only the padding token cannot, unless it is also the end-of-text token.
+func (w *Windows) MayHave(id int32) bool {
+	padding, ok := w.Tokenizer.PaddingID()
+	end, ends := w.End()
+	return !ok || id != padding || ends && id == end
+}
+
+// Read returns a text as the model sees it: tokenized and decoded again, which drops out-of-vocabulary characters.
+func (w *Windows) Read(text string) string {
+	return w.Tokenizer.Decode(w.Tokenizer.Encode(nil, text, false))
+}
+
+// Text decodes the token IDs of a sample.
+func (w *Windows) Text(x []float32) string { return w.Tokenizer.Decode(tokenIDs(x)) }
+
+// Begin returns the tokens of a prompt. An empty prompt becomes the end-of-text token, or else a newline, or else a space.
+func (w *Windows) Begin(text string) []int32 {
+	if text != "" {
+		return w.Tokenizer.Encode(nil, text, false)
+	}
+	if end, ok := w.End(); ok {
+		return []int32{end}
+	}
+	if line := w.Tokenizer.Encode(nil, "\n", false); len(line) > 0 {
+		return line
+	}
+	return w.Tokenizer.Encode(nil, " ", false)
+}
+
+func (w *Windows) validate() error {
+	if w.Tokenizer == nil {
+		return errors.New("windows: the tokenizer is missing")
+	}
+	if _, ok := w.End(); !ok && w.EndToken != "" {
+		return field.Within("windows", field.Check(false, "end_token", w.EndToken, "a token of the tokenizer"))
+	}
+	return field.Within("windows", field.Between("length", w.Length, 1, maxSequence))
 }

@@ -10,10 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
+
+	"github.com/dlnode/dlnode/internal/data/corpus"
 )
 
-// prose is a text of n bytes or a little more, with lines, blanks and characters of several bytes.
+// prose is a text of n bytes or a little more, with lines, spaces and characters of several bytes.
 func prose(seed uint64, n int) string {
 	r := rand.New(rand.NewPCG(seed, 1))
 	words := []string{"to", "be", "or", "not", "Ærø", "naïve", "—", "question", "日本語", "x"}
@@ -69,7 +70,7 @@ func readText(t testing.TB, d Dataset, lo, hi int, read func(i int, x, y []float
 func TestWindowsOfATextAreItsTokensInOrder(t *testing.T) {
 	t.Parallel()
 	const length = 50
-	text := []rune(prose(1, 3*pieceBytes)) // some pieces, many records
+	text := []rune(prose(1, 3*corpus.ChunkBytes)) // some pieces, many records
 	c, env := corpusIn(t, "text.txt", length, map[string]string{"text.txt": string(text)})
 	d, _ := opened(t, c, env)
 	if want := (len(text) - 1) / length; d.Len() != want {
@@ -220,12 +221,12 @@ func TestOtherTextsAreReadWithTheTokensOfTheModel(t *testing.T) {
 	if got, want := readText(t, d, 0, d.Len(), d.Read), []string{"not to be", "e not to "}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if notes := Notes(d); !notes[0].Warning || !strings.HasPrefix(notes[0].Text, "2 characters") {
+	if notes := Notes(d); !notes[0].Warning || !strings.HasPrefix(notes[0].Text, "dropped 2 out-of-vocabulary characters") {
 		t.Errorf("notes %v, want a warning of 2 characters", notes)
 	}
 }
 
-func TestFilesThatAreNoTextsAreListed(t *testing.T) {
+func TestFilesThatAreNotTextsAreListed(t *testing.T) {
 	t.Parallel()
 	c, env := corpusIn(t, "books", 8, map[string]string{"books/a.txt": prose(8, 2000), "books/paper.pdf": "%PDF-1.4"})
 	d, _ := opened(t, c, env)
@@ -234,30 +235,17 @@ func TestFilesThatAreNoTextsAreListed(t *testing.T) {
 	}
 }
 
-// A part may end just behind the beginning of a file.
-func TestNoCharacterIsCutBetweenParts(t *testing.T) {
-	t.Parallel()
-	text := "日本語 and more"
-	for n := range len(text) {
-		p := piece{at: 100, text: []byte(text)}
-		before, after := p.split(100 + n)
-		if !utf8.Valid(before) || !utf8.Valid(after) || string(before)+string(after) != text {
-			t.Errorf("%d bytes: %q and %q", n, before, after)
-		}
-	}
-}
-
 func TestACorpusThatCannotBeUsedSaysWhy(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*Corpus){
 		"no file matches": func(c *Corpus) { c.Path = "*.nothing" },
-		"the text is too short: 2 tokens, want more than the 100 of a sample": func(c *Corpus) { c.Path, c.SequenceLength = "short.txt", 100 },
+		"the text is too short: it has 2 tokens, but needs more than sequence_length (100)": func(c *Corpus) { c.Path, c.SequenceLength = "short.txt", 100 },
 		"not a text":          func(c *Corpus) { c.Path = "binary.txt" },
 		"end_token":           func(c *Corpus) { c.EndToken = "<end>" },
 		"none of its 1 files": func(c *Corpus) { c.Path = "code" },
 		"tokenizer: open":     func(c *Corpus) { c.Tokenizer = "missing.json" },
-		"tiny.valid.txt: the text is too short: 4 tokens, want more than the 16 of a sample": func(c *Corpus) { c.Path = "parts" },
-		"different characters, want": func(c *Corpus) { c.Path = "same.txt" },
+		"tiny.valid.txt: the text is too short: it has 4 tokens, but needs more than sequence_length (16)": func(c *Corpus) { c.Path = "parts" },
+		"distinct characters, expected": func(c *Corpus) { c.Path = "same.txt" },
 	} {
 		c, env := corpusIn(t, "text.txt", 16, map[string]string{
 			"text.txt": prose(7, 1000), "short.txt": "ab", "binary.txt": "a text with a zero\x00in it", "code/main.go": "package main", "same.txt": strings.Repeat("a", 100),

@@ -7,47 +7,47 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// CSV reads a table of numbers and names. Numbers are normalized by the training rows;
-// names become one-hot vectors, and yes or no becomes 1 or 0. If neither Numeric nor
-// Categorical is given, all columns but the target and Ignore are inputs, each read as what
-// most of its training rows hold; columns that can't teach anything, such as row numbers,
-// are left out with a warning.
+// CSV reads a table of numeric and categorical columns. Numeric columns are normalized with statistics of the training rows,
+// categorical columns are one-hot encoded, and boolean columns become 1 or 0. Unless Numeric or Categorical is set, every column
+// except the target and those in Ignore is a feature, and its type is inferred from the training rows. Uninformative columns, such
+// as row IDs, are dropped with a warning.
 //
-// A few fields of a column of numbers may be something else. What stands for a missing
-// value (an empty field, ?, -, NA, NaN, NULL, #DIV/0! and others) is treated as Missing
-// says; other fields make a broken row. Numbers may have thousands separators, a currency
-// or a unit.
+// Numbers may have thousands separators, a currency symbol or a unit. A numeric column may contain a few other values:
+// missing-value markers (an empty field, ?, -, NA, NaN, NULL, #DIV/0! and others) are handled as set by Missing, and any other
+// value makes the row invalid.
 //
-// Columns in Pictures name picture files. Their pictures are inputs of their own, and the other
-// columns together are the input "table": layers name them in their inputs.
+// The columns in Pictures contain paths of image files. Each is a separate model input, and the remaining columns together form
+// the input "table". Layers select them by name in their inputs.
 type CSV struct {
 	Table           `yaml:",inline"`
 	RowOrder        `yaml:",inline"`
-	Target          string   `yaml:"target" json:"target"`                                              // name of the column to predict
-	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of several columns to predict, instead of target; numbers are one output together, and columns of classes need outputs
-	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" or "number"; numbers are numbers in any case if the loss is one for numbers, such as mean_squared_error
-	Numeric         []string `yaml:"numeric" json:"numeric"`                                            // columns of numbers
-	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // columns of names
-	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns of names that look like something else, such as postal codes, while the other columns are read as they look
-	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns that are not inputs
-	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // of numeric columns: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1) or "none"
-	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // as normalize, of the numbers to predict; predictions and the mean errors are in the unit of the column again, the loss is not
-	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // what a missing input does: "error" (the row is broken), "drop" (the row is skipped), or it becomes the "mean" or "median" of its column's training rows, and a name of its own in a column of names
-	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // other fields that stand for a missing value: [-999, unknown], or by column: {age: [99], income: [-1, refused]}
-	Decimal         string   `yaml:"decimal,later=auto" json:"decimal,omitempty"`                       // the sign before decimals: "point", "comma", or "auto" for what the columns show
-	Indicator       bool     `yaml:"indicator,later" json:"indicator,omitempty"`                        // whether another input says where a number was missing, for columns that lack some
-	Dates           string   `yaml:"dates,later=ignore" json:"dates,omitempty"`                         // what columns of dates become: "ignore" (no input), "days" (since 1970) or "parts" (year, month, day, weekday and hour)
-	DateOrder       string   `yaml:"date_order,later=auto" json:"date_order,omitempty"`                 // what is first in dates such as 1/2/2024: "day", "month", or "auto" for what the column shows
+	Target          string   `yaml:"target" json:"target"`                                              // name of the target column
+	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of several target columns, instead of target; numeric targets form a single output, and class targets require outputs
+	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" for classification or "number" for regression; with a regression loss, such as mean_squared_error, a numeric target is always a number
+	Numeric         []string `yaml:"numeric" json:"numeric"`                                            // numeric feature columns; if this or categorical is set, only the listed columns are used
+	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // categorical feature columns; if this or numeric is set, only the listed columns are used
+	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
+	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
+	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1) or "none"
+	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the same options as normalize; predictions and mean errors are reported in the original units, the loss is not
+	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case a missing categorical value is its own category
+	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // additional missing-value markers, for all columns ([-999, unknown]) or per column ({age: [99], income: [-1, declined]})
+	Decimal         string   `yaml:"decimal,later=auto" json:"decimal,omitempty"`                       // decimal separator: "point", "comma", or "auto" to detect it
+	Indicator       bool     `yaml:"indicator,later" json:"indicator,omitempty"`                        // whether to add a missing-value indicator feature for each numeric column that has missing values
+	Dates           string   `yaml:"dates,later=ignore" json:"dates,omitempty"`                         // how to encode date columns: "ignore" (drop them), "days" (days since 1970) or "parts" (year, month, day, weekday and hour)
+	DateOrder       string   `yaml:"date_order,later=auto" json:"date_order,omitempty"`                 // which comes first in dates such as 1/2/2024: "day", "month", or "auto" to detect it
 
-	Pictures  []string `yaml:"pictures,later" json:"pictures,omitempty"`      // columns that name picture files; each becomes an input with the column's name, and the other columns become the input table
-	Directory string   `yaml:"directory,later" json:"-"`                      // what the names of the pictures are relative to; by default the directory of the table
-	Size      []int    `yaml:"size,later=[256 256]" json:"size,omitempty"`    // height and width of the pictures in pixels
-	Filter    string   `yaml:"filter,later=bilinear" json:"filter,omitempty"` // how pictures are resized, as in image_folder
-	Color     string   `yaml:"color,later=rgb" json:"color,omitempty"`        // of the pictures: "rgb" or "gray"
+	Pictures  []string `yaml:"pictures,later" json:"pictures,omitempty"`      // columns that contain paths of image files; each becomes a model input named after the column, and the other columns form the input "table"
+	Directory string   `yaml:"directory,later" json:"-"`                      // base directory of the image paths; by default the directory of the table
+	Size      []int    `yaml:"size,later=[256 256]" json:"size,omitempty"`    // height and width to resize the images to, in pixels
+	Filter    string   `yaml:"filter,later=bilinear" json:"filter,omitempty"` // resampling filter for resizing the images, as in image_folder
+	Color     string   `yaml:"color,later=rgb" json:"color,omitempty"`        // color mode of the images: "rgb" or "gray"
 }
 
 // Kind returns "csv".
@@ -60,20 +60,21 @@ func newCSV() *CSV {
 
 // Validate implements [Spec].
 func (c *CSV) Validate() error {
+	o := c.options(Env{})
 	errs := []error{
 		c.check(),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
-		field.OneOf("normalize_target", c.normalizeTarget(), "standard", "minmax", "none"),
-		field.OneOf("missing", c.missing(), "error", "drop", "mean", "median"),
-		field.OneOf("decimal", c.decimal(), "auto", "point", "comma"),
-		field.OneOf("dates", c.dates(), "ignore", "days", "parts"),
-		field.OneOf("date_order", c.dateOrder(), "auto", "day", "month"),
+		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none"),
+		field.OneOf("missing", o.Missing, "error", "drop", "mean", "median"),
+		field.OneOf("decimal", o.Decimal, "auto", "point", "comma"),
+		field.OneOf("dates", o.Dates, "ignore", "days", "parts"),
+		field.OneOf("date_order", o.DateOrder, "auto", "day", "month"),
 	}
 	if len(c.Pictures) > 0 {
 		errs = append(errs, field.Check(len(c.Size) == 2, "size", c.Size, "height and width, such as [150, 150]"))
 		if len(c.Size) == 2 {
-			errs = append(errs, c.steps().Validate())
+			errs = append(errs, o.ImageSteps.Validate())
 		}
 	}
 	if len(c.Targets) == 0 {
@@ -82,62 +83,107 @@ func (c *CSV) Validate() error {
 		errs = append(errs, field.Check(c.Target == "", "targets", c.Targets, "either target or targets"))
 	}
 	seen := map[string]bool{c.Target: true}
-	for _, list := range append([]columnList{{"targets", c.Targets}}, c.lists()...) {
-		for i, name := range list.columns {
-			errs = append(errs, field.Check(!seen[name], fmt.Sprintf("%s[%d]", list.field, i), name, "each column once, and not the target"))
+	for _, list := range o.Lists() {
+		for i, name := range list.Columns {
+			errs = append(errs, field.Check(!seen[name], fmt.Sprintf("%s[%d]", list.Field, i), name, "each column once, and not the target"))
 			seen[name] = true
 		}
 	}
 	if c.Numeric != nil || c.Categorical != nil {
-		errs = append(errs, field.Check(len(c.Names) == 0, "names", c.Names, "none beside numeric and categorical, which list all inputs"))
+		errs = append(errs, field.Check(len(c.Names) == 0, "names", c.Names, "an empty list when numeric or categorical is set, since they list all features"))
 	}
 	return errors.Join(errs...)
 }
 
-// These return fields with their defaults, which the specs of other programs may lack.
-func (c *CSV) missing() string         { return cmp.Or(c.Missing, "error") }
-func (c *CSV) decimal() string         { return cmp.Or(c.Decimal, "auto") }
-func (c *CSV) dates() string           { return cmp.Or(c.Dates, "ignore") }
-func (c *CSV) dateOrder() string       { return cmp.Or(c.DateOrder, "auto") }
-func (c *CSV) normalizeTarget() string { return cmp.Or(c.NormalizeTarget, "standard") }
-
-// columnList is a field that lists names of columns.
-type columnList struct {
-	field   string
-	columns []string
-}
-
-func (c *CSV) lists() []columnList {
-	return []columnList{{"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"ignore", c.Ignore}}
-}
-
-// ToPredict returns the names of the columns to predict.
-func (c *CSV) ToPredict() []string { return slices.Clone(c.targets()) }
-
-// targets returns the names of the columns to predict.
-func (c *CSV) targets() []string {
-	if len(c.Targets) > 0 {
-		return c.Targets
+// options returns the settings for fitting the preprocessing. It fills in defaults, which a spec built in Go may omit.
+func (c *CSV) options(env Env) tabular.Options {
+	o := tabular.Options{
+		Target: c.Target, Targets: c.Targets, TargetType: c.TargetType, Loss: env.Target, Losses: env.Targets,
+		Numeric: c.Numeric, Categorical: c.Categorical, Names: c.Names, Pictures: c.Pictures, Ignore: c.Ignore,
+		Normalize: c.Normalize, NormalizeTarget: cmp.Or(c.NormalizeTarget, "standard"), Decimal: cmp.Or(c.Decimal, "auto"),
+		Missing: cmp.Or(c.Missing, "error"), Indicator: c.Indicator, NAValues: mapped(c.NAValues, func(v NAValue) tabular.NaValue { return tabular.NaValue(v) }),
+		Dates: cmp.Or(c.Dates, "ignore"), DateOrder: cmp.Or(c.DateOrder, "auto"),
+		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, Numerics: numerics.NewestReading},
 	}
-	return []string{c.Target}
+	if len(c.Size) == 2 {
+		o.ImageSteps.Height, o.ImageSteps.Width = c.Size[0], c.Size[1]
+	}
+	return o
+}
+
+// ToPredict returns the names of the target columns.
+func (c *CSV) ToPredict() []string {
+	o := c.options(Env{})
+	return slices.Clone(o.TargetNames())
 }
 
 func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	if numerics.Of(env.Numerics) == numerics.Released {
 		if len(c.Pictures) > 0 {
-			return nil, nil, fmt.Errorf("pictures: a run with numerics: %d can't read them (want a new run)", numerics.Released)
+			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", numerics.Released)
 		}
-		return c.decode(ctx, env, c, c.fill)
+		return c.decode(ctx, env, c, nil, c.fillNumerics2)
 	}
 	rows := c.Table
 	rows.Shuffle = c.orderKey(c.Shuffle)
-	return rows.decodeWith(ctx, env, c, c.hashPictures(ctx, env, &rows, c.Pictures), func(ctx context.Context, w *setWriter, t *table) error {
-		return (&csvReader{CSV: c, env: env, w: w, grid: t.grid(), drops: failures{skip: true, total: t.bad.total}}).read(ctx)
+	return rows.decode(ctx, env, c, c.hashImages(ctx, env, &rows, c.Pictures), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
+		return c.fill(ctx, env, w, t)
 	})
 }
 
-// listed reports whether the job lists the inputs itself.
-func (c *CSV) listed() bool { return c.Numeric != nil || c.Categorical != nil }
+// fill fits the preprocessing to the training rows, then writes the training and test sets.
+func (c *CSV) fill(ctx context.Context, env Env, w *setWriter, t *tabular.Table) error {
+	r, err := tabular.Fit(ctx, t, c.options(env), &w.budget, w.Log)
+	if err != nil {
+		return err
+	}
+	cols := columnsOf(r.Transform)
+	meta := packMeta{inFloats, Info{Name: "csv", Preprocess: &Preprocess{Table: cols}}}
+	meta.Info.Input, meta.Info.Inputs = cols.inputs()
+	meta.Info.setLabels(r.ClassNames())
+	if len(cols.Pictures) > 0 && cols.Pictures[0].Steps.Levels == 0 {
+		meta.Encoding = inParts
+	}
+	if err := r.Write(ctx, func() (tabular.Sink, error) { return w.part(meta) }, env.bufferBytes, w.progress); err != nil {
+		return err
+	}
+	w.manifest.Skipped, w.manifest.SkippedCount, err = r.Skipped(w.least())
+	return err
+}
 
-// isTarget reports whether a column is one to predict.
-func (c *CSV) isTarget(name string) bool { return slices.Contains(c.targets(), name) }
+// setLabels describes the target columns of a table. A single column is the whole label, and so are several regression targets.
+func (i *Info) setLabels(targets []string, classes [][]string) {
+	i.Target = len(targets)
+	if len(targets) == 1 {
+		i.Classes, i.ClassNames = len(classes[0]), classes[0]
+	} else if slices.ContainsFunc(classes, func(c []string) bool { return c != nil }) {
+		for k, name := range targets {
+			i.Labels = append(i.Labels, Label{Name: name, Len: 1, Classes: len(classes[k]), ClassNames: classes[k]})
+		}
+	}
+}
+
+// NAValues lists missing-value markers in addition to the default ones.
+type NAValues []NAValue
+
+// Strings returns the markers that apply to all columns, and those that apply to each named column. In a job file, only one of the
+// two can be set.
+func (all NAValues) Strings() (list []string, byColumn map[string][]string) {
+	for _, v := range all {
+		if v.Column == "" {
+			list = append(list, v.Value)
+			continue
+		}
+		if byColumn == nil {
+			byColumn = map[string][]string{}
+		}
+		byColumn[v.Column] = append(byColumn[v.Column], v.Value)
+	}
+	return list, byColumn
+}
+
+// NAValue is a missing-value marker.
+type NAValue struct {
+	Column string `json:"column,omitempty"` // empty means every column
+	Value  string `json:"value"`
+}

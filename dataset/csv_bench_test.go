@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -36,18 +35,5 @@ func BenchmarkCSV(b *testing.B) {
 				}
 			}
 		})
-	}
-}
-
-func TestATableThatNeedsTooMuchMemoryIsRefused(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a.csv")
-	if err := os.WriteFile(path, []byte(strings.Repeat("1,2\n", 1000)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := checkMemory(path, 1<<20); err != nil {
-		t.Errorf("a megabyte for a thousand rows: %v", err)
-	}
-	if err := checkMemory(path, 1<<10); err == nil || !strings.Contains(err.Error(), "about 1000 rows and 2 columns take") {
-		t.Errorf("a kilobyte for a thousand rows: %v", err)
 	}
 }

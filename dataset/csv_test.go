@@ -51,7 +51,7 @@ func TestTheLossSaysWhatTheTargetIs(t *testing.T) {
 	for _, c := range []struct{ target, loss, want string }{
 		{"price", "number", "m2; townBonn|Ulm; [40 0 1]→[160.5]; [55 1 0]→[220.5]; [80 0 1]→[310]"},
 		{"price", "", "m2; townBonn|Ulm; [40 0 1]→[160.5]; [55 1 0]→[220.5]; [80 0 1]→[310]"},
-		{"price", "class", `column price has numbers such as "160.5" in line 2, but the loss is one for classes (for numbers: mean_squared_error)`},
+		{"price", "class", `column price has continuous values such as "160.5" in line 2, but the loss is a classification loss (for regression, use mean_squared_error)`},
 		{"m2", "number", "price; townBonn|Ulm; [160.5 0 1]→[40]; [220.5 1 0]→[55]; [310 0 1]→[80]"},
 		{"m2", "class", "price; townBonn|Ulm; [160.5 0 1]→[0]; [220.5 1 0]→[1]; [310 0 1]→[2]"},
 		{"Town ", "class", "m2; price; [40 160.5]→[1]; [55 220.5]→[0]; [80 310]→[1]"},
@@ -61,13 +61,13 @@ func TestTheLossSaysWhatTheTargetIs(t *testing.T) {
 		}
 	}
 	got := inputsOf(t, csvOf(t, "x,kind\n1,a\n2,b\n3,c\n4,a\n", "kind"), "number")
-	if want := `column kind has 3 names, such as "a" in line 2, but the loss is one for numbers`; !strings.Contains(got, want) {
+	if want := `column kind has 3 categories, such as "a" in line 2, but the loss is a regression loss`; !strings.Contains(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
 // Eight rows, of which one has something else than a plain number.
-func TestAColumnOfNumbersStaysOne(t *testing.T) {
+func TestANumericColumnStaysNumeric(t *testing.T) {
 	for field, want := range map[string]string{
 		"82":        "[82]",
 		`"1,234.5"`: "[1234.5]",
@@ -79,7 +79,7 @@ func TestAColumnOfNumbersStaysOne(t *testing.T) {
 		"#DIV/0!":   "a.csv:4: column power: the value is missing",
 		"":          "a.csv:4: column power: the value is missing",
 		"broken":    `a.csv:4: column power: "broken" is not a number`,
-		`"1,234"`:   `column power: "1,234" in line 4 has two readings`,
+		`"1,234"`:   `column power: "1,234" in line 4 is ambiguous`,
 	} {
 		spec := csvOf(t, "power,class\n61,a\n74,b\n"+field+",a\n90,b\n88,a\n102,b\n69,a\n95,b\n", "class")
 		if got := inputsOf(t, spec, "class"); !strings.Contains(got, want) || strings.Contains(got, "power6") {
@@ -96,7 +96,7 @@ func TestDecimalSignsAreThoseOfTheColumnOrTheFile(t *testing.T) {
 		{"1.500", "2.250", "auto", "[1.5 2.25]"},
 		{"1,500", "7", "comma", "[1.5 7]"},
 		{"1,500", "7", "point", "[1500 7]"},
-		{"1,500", "7", "auto", "two readings"},
+		{"1,500", "7", "auto", "is ambiguous"},
 	} {
 		spec := csvOf(t, fmt.Sprintf("a,b,y\n%q,%q,u\n%q,%q,v\n", c.a, c.b, c.a+"1", c.b), "y")
 		spec.Decimal, spec.Numeric = c.decimal, []string{"a", "b"}
@@ -142,16 +142,16 @@ func TestRowsWithoutAClass(t *testing.T) {
 		}
 	}
 	spec := csvOf(t, "x,y\n1,a\n2,b\n3,?\n", "y")
-	if got := inputsOf(t, spec, "class"); !strings.HasSuffix(got, `"?" in line 4 is a class; if it stands for a missing label, missing: drop skips these rows`) {
+	if got := inputsOf(t, spec, "class"); !strings.HasSuffix(got, `"?" in line 4 is treated as a class; if it marks a missing label, set missing: drop to skip these rows`) {
 		t.Errorf("a mark as a class gives %s", got)
 	}
 }
 
-func TestEachSpellingInAColumnOfNamesIsAnInput(t *testing.T) {
+func TestEachSpellingInACategoricalColumnIsAFeature(t *testing.T) {
 	spec := csvOf(t, "on,x,y\nTrue,1,a\n1,2,b\nFalse,4,a\ntrue,5,b\n", "y")
 	spec.Names = []string{"on"}
 	got := inputsOf(t, spec, "class")
-	if want := "[0 0 1 1]→[0]; [1 0 0 2]→[1]; [0 1 0 4]→[0]; [0 0 1 5]→[1]"; !strings.Contains(got, want) || strings.Contains(got, "no training row has") {
+	if want := "[0 0 1 1]→[0]; [1 0 0 2]→[1]; [0 1 0 4]→[0]; [0 0 1 5]→[1]"; !strings.Contains(got, want) || strings.Contains(got, "not seen in training") {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }
@@ -160,10 +160,10 @@ func TestDatesBecomeNumbersIfWanted(t *testing.T) {
 	const table = "sold,x,y\n31.12.2023,1,a\n1.1.2024,2,b\nNA,3,a\n2.1.2024,5,b\n"
 	const slashes = "sold,x,y\n1/2/2024,1,a\n2/2/2024,2,b\n3/2/2024,5,b\n"
 	for _, c := range []struct{ table, dates, order, want string }{
-		{table, "ignore", "auto", `x; [1]→[0]; [2]→[1]; [3]→[0]; [5]→[1]; column sold is no input: it has dates, such as "31.12.2023" in line 2`},
+		{table, "ignore", "auto", `x; [1]→[0]; [2]→[1]; [3]→[0]; [5]→[1]; column sold is not used as a feature: it contains dates, such as "31.12.2023" in line 2`},
 		{table, "days", "auto", "sold; sold; x; [19722 0 1]→[0]; [19723 0 2]→[1]; [19723 1 3]→[0]; [19724 0 5]→[1]"},
 		{table, "parts", "auto", "sold; sold; sold; sold; sold; x; [2023 12 31 7 0 1]→[0]; [2024 1 1 1 0 2]→[1]"},
-		{slashes, "days", "auto", `column sold: "1/2/2024" in line 2 has two readings`},
+		{slashes, "days", "auto", `column sold: the date "1/2/2024" in line 2 is ambiguous`},
 		{slashes, "days", "day", "[19754 1]→[0]; [19755 2]→[1]"},
 		{slashes, "days", "month", "[19724 1]→[0]; [19755 2]→[1]"},
 		{slashes + "13/2/2024,7,a\n", "days", "auto", "[19754 1]→[0]; [19755 2]→[1]"},
@@ -176,15 +176,15 @@ func TestDatesBecomeNumbersIfWanted(t *testing.T) {
 	}
 }
 
-func TestColumnsThatTeachNothingAreLeftOut(t *testing.T) {
+func TestUninformativeColumnsAreDropped(t *testing.T) {
 	table := ",id,always,blank,name,x,Kd-Nr.,y\n"
 	for i := range 30 {
 		table += fmt.Sprintf("%d,%d,7,,person %c,%d,%d,%c\n", i, 100+3*i, 'A'+i, i%5, 7000+11*i, 'a'+i%2)
 	}
 	spec := csvOf(t, table, "y")
 	got := inputsOf(t, spec, "class")
-	for _, want := range []string{"x; [0]→[0]", "column without a name is no input: it numbers the rows", "column id is no input: it numbers the rows",
-		"column always is no input: it is always 7", "column blank is no input: it is empty", "column name is no input: its texts are rarely alike"} {
+	for _, want := range []string{"x; [0]→[0]", "column (unnamed) is not used as a feature: it is a row ID", "column id is not used as a feature: it is a row ID",
+		"column always is not used as a feature: it is always 7", "column blank is not used as a feature: it is empty", "column name is not used as a feature: it contains free text"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -193,7 +193,7 @@ func TestColumnsThatTeachNothingAreLeftOut(t *testing.T) {
 		t.Errorf("a column with equal numbers counts the rows: %s", got)
 	}
 	got = inputsOf(t, csvOf(t, "day,x,y\n1,7,a\n3,7.5,b\n2,9,a\n", "y"), "class")
-	if want := "column day counts the rows; if it is only their number, name it in ignore"; !strings.HasPrefix(got, "day; x; [1 7]→[0]") || !strings.HasSuffix(got, want) {
+	if want := "column day looks like a row index; if it is one, add it to ignore"; !strings.HasPrefix(got, "day; x; [1 7]→[0]") || !strings.HasSuffix(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	spec.Names = []string{"id"}
@@ -202,13 +202,13 @@ func TestColumnsThatTeachNothingAreLeftOut(t *testing.T) {
 	}
 }
 
-func TestAColumnOfManyRareNamesGetsAWarning(t *testing.T) {
+func TestAColumnOfManyRareCategoriesGetsAWarning(t *testing.T) {
 	table := "surname,town,x,y\n"
 	for i := range 180 {
 		table += fmt.Sprintf("S%c%c,T%d,%d,%c\n", 'a'+i%10, 'a'+i%60/10, i%4, i%5, 'a'+i%2)
 	}
 	got := inputsOf(t, csvOf(t, table, "y"), "class")
-	if want := "column surname: 60 names in 180 rows, each of which becomes an input"; !strings.Contains(got, want) || strings.Contains(got, "column town") {
+	if want := "column surname: 60 categories in 180 rows are one-hot encoded"; !strings.Contains(got, want) || strings.Contains(got, "column town") {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -228,7 +228,7 @@ func TestSamplesDontDependOnTheMemory(t *testing.T) {
 	spec.KeepOrder, spec.OnBroken, spec.TestSplit = false, "skip", 0.3
 	var want [2][32]byte
 	for _, together := range []int{0, 100, 5000, 1 << 20} {
-		train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Target: "class", together: together})
+		train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Target: "class", bufferBytes: together})
 		if got := [2][32]byte{train.Fingerprint(), test.Fingerprint()}; together == 0 {
 			want = got
 		} else if got != want {
@@ -268,11 +268,11 @@ func TestVersionTwoReadsTablesAsTheFirstRelease(t *testing.T) {
 }
 
 // Whole prices are not taken for classes, while numbers that were counted may be.
-func TestManyDifferentNumbersAreNoClasses(t *testing.T) {
+func TestManyDifferentNumbersAreNotClasses(t *testing.T) {
 	for _, c := range []struct {
 		factor int
 		want   string
-	}{{1, "40 different numbers are classes"}, {1000, "column y has 40 different numbers, but the loss is one for classes (for numbers: mean_squared_error;"}} {
+	}{{1, "40 distinct numeric values are treated as classes"}, {1000, "column y has 40 distinct numeric values, but the loss is a classification loss (for regression, use mean_squared_error;"}} {
 		text := "x,y\n"
 		for i := range 60 {
 			text += fmt.Sprintf("%d,%d\n", i*i%97, i%40*c.factor)
@@ -315,14 +315,14 @@ func TestClassesOfPartsAreCounted(t *testing.T) {
 }
 
 // The error used to be that single rows have a class that the training rows lack.
-func TestPricesAndFreeTextsAreNoClasses(t *testing.T) {
+func TestPricesAndFreeTextsAreNotClasses(t *testing.T) {
 	b := []byte("size,price,name\n")
 	for i := range 400 {
 		b = fmt.Appendf(b, "%d,%d.25,flat %d at the end of street %d\n", i%7, i%100, i, i*i)
 	}
 	for target, want := range map[string]string{
-		"price": `column price has numbers such as "0.25" in line 2, but the loss is one for classes`,
-		"name":  `column name has 400 different texts in 400 rows, such as "flat 0 at the end of street 0" in line 2: these are no classes`,
+		"price": `column price has continuous values such as "0.25" in line 2, but the loss is a classification loss`,
+		"name":  `column name has 400 distinct values in 400 rows, such as "flat 0 at the end of street 0" in line 2, which is free text rather than class labels`,
 	} {
 		spec := newCSV()
 		spec.Path, spec.Target = tableFiles(t, map[string]string{"a.csv": string(b)})("a.csv"), target

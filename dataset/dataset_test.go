@@ -42,7 +42,7 @@ func readAll(t testing.TB, d Dataset) []sample {
 	return all
 }
 
-// letters is a data set of 6 samples whose ids aren't their places.
+// letters is a dataset of 6 samples whose ids aren't their places.
 func letters(t testing.TB) *Memory {
 	t.Helper()
 	info := Info{Name: "letters", Input: []int{2}, Target: 1, Classes: 3}
@@ -54,13 +54,13 @@ func letters(t testing.TB) *Memory {
 	return m
 }
 
-// pictures is a data set of bytes, 4 images of 2×3.
-func pictures() *images {
+// tinyImages is a dataset of bytes, 4 images of 2×3.
+func tinyImages() *byteImages {
 	pixels := make([]byte, 4*6)
 	for i := range pixels {
 		pixels[i] = byte(i * 11)
 	}
-	return newImages(Info{Name: "pictures", Input: []int{2, 3}, Target: 1, Classes: 3}, pixels, []byte{2, 0, 1, 2})
+	return newByteImages(Info{Name: "images", Input: []int{2, 3}, Target: 1, Classes: 3}, pixels, []byte{2, 0, 1, 2})
 }
 
 func TestReadGivesTheRecordAndItsID(t *testing.T) {
@@ -68,7 +68,7 @@ func TestReadGivesTheRecordAndItsID(t *testing.T) {
 	if diff := cmp.Diff(want, read(t, letters(t), 3)); diff != "" {
 		t.Error(diff)
 	}
-	got := read(t, pictures(), 1)
+	got := read(t, tinyImages(), 1)
 	for j := range 6 {
 		if want := float32((6+j)*11) / 255; got.X[j] != want {
 			t.Errorf("pixel %d is %v, want %v", j, got.X[j], want)
@@ -130,7 +130,7 @@ func TestDifferentDataHaveDifferentFingerprints(t *testing.T) {
 	add("slice", Slice(memory([]int{4}, 2, nil, x, y), 0, 1))
 	add("other slice", Slice(memory([]int{4}, 2, nil, x, y), 1, 2))
 	add("one-hot", OneHot(memory([]int{4}, 2, nil, x, y)))
-	add("pictures", pictures())
+	add("images", tinyImages())
 }
 
 func TestEqualDataHaveEqualFingerprints(t *testing.T) {
@@ -188,7 +188,7 @@ func TestPrefetchReachesTheRecords(t *testing.T) {
 }
 
 func TestConcurrentReadsAgree(t *testing.T) {
-	for _, d := range []Dataset{letters(t), pictures(), OneHot(pictures()), Slice(letters(t), 1, 5)} {
+	for _, d := range []Dataset{letters(t), tinyImages(), OneHot(tinyImages()), Slice(letters(t), 1, 5)} {
 		want, print := readAll(t, d), d.Fingerprint()
 		var wg sync.WaitGroup
 		for range 4 {
@@ -206,7 +206,7 @@ func TestConcurrentReadsAgree(t *testing.T) {
 }
 
 func TestReadAllocatesNothing(t *testing.T) {
-	for _, d := range []Dataset{letters(t), pictures(), OneHot(pictures()), Slice(pictures(), 1, 3)} {
+	for _, d := range []Dataset{letters(t), tinyImages(), OneHot(tinyImages()), Slice(tinyImages(), 1, 3)} {
 		x, y := make([]float32, d.Info().InputLen()), make([]float32, d.Info().Target)
 		n := testing.AllocsPerRun(100, func() {
 			if _, err := d.Read(1, x, y); err != nil {
@@ -233,7 +233,7 @@ func TestNewMemoryChecksLengthsAndValues(t *testing.T) {
 		{"dataset d: record 0: class id is 0.5, want an integer from 0 to 2", classes, nil, []float32{1}, []float32{0.5}},
 		{"dataset d: record 1: input 0 is NaN, want a finite number", classes, nil, []float32{1, nan}, []float32{0, 0}},
 		{"dataset d: record 0: target 0 is +Inf, want a finite number", Info{Name: "d", Input: []int{1}, Target: 1}, nil, []float32{1}, []float32{inf}},
-		{"dataset d: record 2: id 7 is that of record 0, want distinct ids", classes, []uint64{7, 8, 7}, []float32{1, 2, 3}, []float32{0, 0, 0}},
+		{"dataset d: record 2: id 7 is already used by record 0; ids must be distinct", classes, []uint64{7, 8, 7}, []float32{1, 2, 3}, []float32{0, 0, 0}},
 		{"dataset d: zero samples", classes, nil, nil, nil},
 		{"dataset d: 2 samples of 1 inputs and 1 targets need 2 and 2 values, got 3 and 2", classes, nil, []float32{1, 2, 3}, []float32{0, 0}},
 		{"dataset d: 1 samples of 1 inputs and 1 targets need 1 and 1 values, got 2 and 2", classes, []uint64{1}, []float32{1, 2}, []float32{0, 0}},
@@ -336,7 +336,7 @@ func TestWeightsAreInTheFingerprint(t *testing.T) {
 
 func TestErrorsInWeightsNameTheRecord(t *testing.T) {
 	for want, weights := range map[string][]float32{
-		"dataset three: got 2 weights for 3 samples, want equal numbers":              {1, 1},
+		"dataset three: got 2 weights for 3 samples, expected one per sample":         {1, 1},
 		"dataset three: record 1: weight is -1, want a finite number of at least 0":   {1, -1, 1},
 		"dataset three: record 2: weight is NaN, want a finite number of at least 0":  {1, 1, float32(math.NaN())},
 		"dataset three: record 0: weight is +Inf, want a finite number of at least 0": {float32(math.Inf(1)), 1, 1},
@@ -360,10 +360,10 @@ func TestPlacesAreTheMemoryOfSamples(t *testing.T) {
 		}
 	}
 	if places := Places(nil, Slice(struct{ *Memory }{d}, 1, 6), []int{1}); len(places) != 0 {
-		t.Errorf("a data set of unknown kind has %d places", len(places))
+		t.Errorf("a dataset of unknown kind has %d places", len(places))
 	}
 	if places := Places(nil, forwarding{d}, []int{1}); len(places) != 1 {
-		t.Errorf("a data set that names its source has %d places", len(places))
+		t.Errorf("a dataset that names its source has %d places", len(places))
 	}
 }
 

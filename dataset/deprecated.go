@@ -5,12 +5,12 @@ package dataset
 // Deprecated: use Preprocessing.
 type Meaning = Preprocessing
 
-// MeaningOf returns how raw input becomes the inputs of a data set.
+// MeaningOf is the former name of PreprocessingOf.
 //
 // Deprecated: use PreprocessingOf.
 func MeaningOf(info Info) *Preprocessing { return PreprocessingOf(info) }
 
-// DecodeMeaning is the inverse of Encode.
+// DecodeMeaning is the former name of DecodePreprocessing.
 //
 // Deprecated: use DecodePreprocessing.
 func DecodeMeaning(b []byte) (*Preprocessing, error) { return DecodePreprocessing(b) }

@@ -19,6 +19,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // fault is wrong data, with the expected parts of the error: file, place, value seen and
@@ -91,24 +93,24 @@ func TestErrorsInTablesNameFileAndLine(t *testing.T) {
 	flipped := bytes.Clone(gz)
 	flipped[len(gz)-5] ^= 1
 	check(t, []fault{
-		{"ragged", one("a.csv", "a,b\n1,x\n2\n3,y\n4,x,9\n"), csv(nil), []string{"2 of 4 can't be decoded", "DIR/a.csv:3: 1 fields, want 2", "DIR/a.csv:5: 3 fields, want 2"}},
+		{"ragged", one("a.csv", "a,b\n1,x\n2\n3,y\n4,x,9\n"), csv(nil), []string{"2 of 4 samples cannot be decoded", "DIR/a.csv:3: 1 fields, want 2", "DIR/a.csv:5: 3 fields, want 2"}},
 		{"NaN", one("a.csv", "a,b\n1,x\nNaN,y\n2,y\n"), csv(nil), []string{`DIR/a.csv:3: column a: the value is missing`}},
-		{"Inf", one("a.csv", "a,b\n1,x\n-Inf,y\n2,y\n"), csv(nil), []string{`DIR/a.csv:3: column a: "-Inf" does not fit into 32 bits`}},
-		{"too large", one("a.csv", "a,b\n1,x\n1e999,y\n2,y\n"), csv(nil), []string{`DIR/a.csv:3: column a: "1e999" does not fit into 32 bits`}},
+		{"Inf", one("a.csv", "a,b\n1,x\n-Inf,y\n2,y\n"), csv(nil), []string{`DIR/a.csv:3: column a: "-Inf" is out of range for float32`}},
+		{"too large", one("a.csv", "a,b\n1,x\n1e999,y\n2,y\n"), csv(nil), []string{`DIR/a.csv:3: column a: "1e999" is out of range for float32`}},
 		{"far from the others", map[string][]byte{"a.csv": []byte("a,b\n1e-30,x\n2e-30,y\n"), "t.csv": []byte("a,b\n1e30,x\n")},
 			func(at func(string) string) Spec {
 				s := csv(nil)(at).(*CSV)
 				s.Test = at("t.csv")
 				return s
-			}, []string{`DIR/t.csv:2: column a: "1e30", less 1.5000000000000001e-30 and divided by 5e-31, does not fit`}},
-		{"no class", one("a.csv", "a,b\n1,x\n2,\n3,y\n"), csv(nil), []string{`DIR/a.csv:3: column b: the value is missing in the column to predict`}},
+			}, []string{`DIR/t.csv:2: column a: "1e30" is out of range for float32 after normalization (center 1.5000000000000001e-30, scale 5e-31)`}},
+		{"no class", one("a.csv", "a,b\n1,x\n2,\n3,y\n"), csv(nil), []string{`DIR/a.csv:3: column b: the value is missing in the target column`}},
 		{"a byte of Latin-1", one("a.csv", "a,b\n1,caf\xe9\n2,é\n3,ü\n"), csv(nil), []string{`DIR/a.csv:2: field 2 is not UTF-8: "caf\xe9"`}},
-		{"a zero byte", one("a.csv", "a,b\n1,x\n2,y\x00\n3,z\n"), csv(nil), []string{`DIR/a.csv:3: field 2 has a byte 0x00 in it: "y\x00"`}},
-		{"an endless quote", one("a.csv", "a,b\n1,x\n\"2,y\n3,x\n4,y\n"), csv(nil), []string{"DIR/a.csv:3: field 1: the quote that begins it is never closed"}},
-		{"a stray quote", one("a.csv", "a,b\n1,x\n\"2\"0,y\n3,x\n4,y\n"), csv(nil), []string{`DIR/a.csv:3: field 1: "0" stands after the quote that ends it`}},
-		{"two names", one("a.csv", "a,b,a\n1,x,1\n"), csv(nil), []string{`DIR/a.csv:1: two columns, 1 and 3, are called "a"`}},
-		{"a long row", one("a.csv", "a,b\n1,x\n2,\""+strings.Repeat("y\n", maxRow/16)), csv(nil), []string{"DIR/a.csv:3: field 2: the quote that begins it is never closed"}},
-		{"a long line", one("a.tsv", "text\tlabel\na\tx\nb\ty"+strings.Repeat("y", 2*maxRow)), text("a.tsv"), []string{"DIR/a.tsv:3: a row of 33554435 bytes, want at most 16777216"}},
+		{"a zero byte", one("a.csv", "a,b\n1,x\n2,y\x00\n3,z\n"), csv(nil), []string{`DIR/a.csv:3: field 2 contains a NUL byte: "y\x00"`}},
+		{"an endless quote", one("a.csv", "a,b\n1,x\n\"2,y\n3,x\n4,y\n"), csv(nil), []string{"DIR/a.csv:3: field 1: the opening quote is never closed"}},
+		{"a stray quote", one("a.csv", "a,b\n1,x\n\"2\"0,y\n3,x\n4,y\n"), csv(nil), []string{`DIR/a.csv:3: field 1: unexpected "0" after the closing quote`}},
+		{"two names", one("a.csv", "a,b,a\n1,x,1\n"), csv(nil), []string{`DIR/a.csv:1: columns 1 and 3 have the same name "a"`}},
+		{"a long row", one("a.csv", "a,b\n1,x\n2,\""+strings.Repeat("y\n", maxRow/16)), csv(nil), []string{"DIR/a.csv:3: field 2: the opening quote is never closed"}},
+		{"a long line", one("a.tsv", "text\tlabel\na\tx\nb\ty"+strings.Repeat("y", 2*maxRow)), text("a.tsv"), []string{"DIR/a.tsv:3: row has 33554435 bytes, the limit is 16777216"}},
 		{"a long value", one("a.csv", "a,b\n1,x\n2"+strings.Repeat("9", 1<<20)+"z,y\n3,x\n"), csv(func(c *CSV) { c.Numeric = []string{"a"} }), []string{"DIR/a.csv:3: column a: ", "… (1048578 bytes)\" is not a number"}},
 		{"other columns", map[string][]byte{"a.csv": []byte("a,b\n1,x\n2,y\n"), "t.csv": []byte("b,a\nx,1\n")},
 			func(at func(string) string) Spec {
@@ -116,15 +118,15 @@ func TestErrorsInTablesNameFileAndLine(t *testing.T) {
 				s.Test = at("t.csv")
 				return s
 			}, []string{"t.csv:1: columns are b, a, but those of"}},
-		{"gz cut off", map[string][]byte{"a.csv.gz": gz[:len(gz)-9]}, text("a.csv.gz"), []string{"DIR/a.csv.gz: offset", "(unpacked): the file ends too early"}},
-		{"gz checksum", map[string][]byte{"a.csv.gz": flipped}, text("a.csv.gz"), []string{"DIR/a.csv.gz: offset 19 (unpacked): gzip: invalid checksum"}},
+		{"gz cut off", map[string][]byte{"a.csv.gz": gz[:len(gz)-9]}, text("a.csv.gz"), []string{"DIR/a.csv.gz: offset", "(decompressed): the file is truncated"}},
+		{"gz checksum", map[string][]byte{"a.csv.gz": flipped}, text("a.csv.gz"), []string{"DIR/a.csv.gz: offset 19 (decompressed): gzip: invalid checksum"}},
 		{"no file", nil, text("none.csv"), []string{"none.csv: no such file or directory"}},
 		{"a directory", map[string][]byte{"d/x": nil}, text("d"), []string{"d: is a directory"}},
 		{"a label that is none", one("a.csv", "text,label\na,x\nb,y\nc,z\n"), func(at func(string) string) Spec {
 			s := text("a.csv")(at).(*TextCSV)
 			s.Classes = []string{"x", "y"}
 			return s
-		}, []string{`DIR/a.csv:4: column label: "z" is not a class (want one of x, y)`}},
+		}, []string{`DIR/a.csv:4: column label: unknown class "z" (expected one of x, y)`}},
 	})
 }
 
@@ -195,20 +197,20 @@ func TestErrorsInFoldersNameTheFile(t *testing.T) {
 	tar := asTar(t, good)
 	z := zipped(t, tar)
 	check(t, []fault{
-		{"corrupt image", with(map[string][]byte{"b/2.png": append(bytes.Clone(blue[:40]), 1, 2, 3)}), images, []string{"1 of 3 can't be decoded", "DIR/b/2.png: before offset 43 of 43: "}},
-		{"all corrupt, skipped", map[string][]byte{"a/1.png": red[:20], "b/1.png": nil}, skipAll, []string{"2 of 2 can't be decoded (no sample remains)", "DIR/b/1.png: the file is empty"}},
+		{"corrupt image", with(map[string][]byte{"b/2.png": append(bytes.Clone(blue[:40]), 1, 2, 3)}), images, []string{"1 of 3 samples cannot be decoded", "DIR/b/2.png: before offset 43 of 43: "}},
+		{"all corrupt, skipped", map[string][]byte{"a/1.png": red[:20], "b/1.png": nil}, skipAll, []string{"2 of 2 samples cannot be decoded (no samples remain)", "DIR/b/1.png: the file is empty"}},
 		{"empty class", map[string][]byte{"a/1.png": red, "b/1.txt": nil}, images, []string{"class folder b is empty, or has only files with other extensions"}},
-		{"a class of the test set alone", map[string][]byte{"train/a/1.png": red, "train/b/1.png": red, "test/a/1.png": red, "test/b/1.png": red, "test/c/1.png": red}, images, []string{"test/c is not a class of train/ (want one of a, b)"}},
-		{"tar between two members", map[string][]byte{"x": tar[:1024]}, inArchive, []string{"DIR/x: offset 1024: the file ends too early: the blocks of zeros that end a tar are missing"}},
-		{"tar within a member", map[string][]byte{"x": tar[:540]}, inArchive, []string{`DIR/x: offset 512: member "a/1.png" has`, "but 28 are left"}},
-		{"tar.gz cut off", map[string][]byte{"x": z[:len(z)/2]}, inArchive, []string{"DIR/x: offset ", "(unpacked): the file ends too early"}},
-		{"tar.gz checksum", map[string][]byte{"x": flip(bytes.Clone(z), len(z)-6)}, inArchive, []string{"DIR/x: offset 3072 (unpacked): gzip: invalid checksum"}},
-		{"no archive", map[string][]byte{"x": []byte("<html>sign in")}, inArchive, []string{"DIR/x: offset 0: neither tar, tar.gz nor zip: it starts with 3c 68 74 6d"}},
+		{"a class of the test set alone", map[string][]byte{"train/a/1.png": red, "train/b/1.png": red, "test/a/1.png": red, "test/b/1.png": red, "test/c/1.png": red}, images, []string{"test/c is not a class of train/ (expected one of a, b)"}},
+		{"tar between two members", map[string][]byte{"x": tar[:1024]}, inArchive, []string{"DIR/x: offset 1024: the file is truncated: the tar end-of-archive marker is missing"}},
+		{"tar within a member", map[string][]byte{"x": tar[:540]}, inArchive, []string{`DIR/x: offset 512: member "a/1.png" has`, "but only 28 remain"}},
+		{"tar.gz cut off", map[string][]byte{"x": z[:len(z)/2]}, inArchive, []string{"DIR/x: offset ", "(decompressed): the file is truncated"}},
+		{"tar.gz checksum", map[string][]byte{"x": flip(bytes.Clone(z), len(z)-6)}, inArchive, []string{"DIR/x: offset 3072 (decompressed): gzip: invalid checksum"}},
+		{"no archive", map[string][]byte{"x": []byte("<html>sign in")}, inArchive, []string{"DIR/x: offset 0: not a tar, tar.gz or zip file: it starts with 3c 68 74 6d"}},
 		{"leads out", map[string][]byte{"x": asTar(t, map[string][]byte{"../a/1.png": red})}, inArchive, []string{`DIR/x: offset 512: member "../a/1.png" is outside the archive`}},
 		{"absolute", map[string][]byte{"x": asTar(t, map[string][]byte{"/a/1.png": red})}, inArchive, []string{`DIR/x: offset 512: member "/a/1.png" is outside the archive`}},
-		{"a damaged character", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": []byte("é caf\xe9 é")}, texts, []string{"DIR/b/1.txt: offset 6: byte 0xe9 is not UTF-8"}},
-		{"zero byte", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": []byte("ab\x00c")}, texts, []string{"DIR/b/1.txt: ", "this is not a text"}},
-		{"a huge text", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": bytes.Repeat([]byte("a "), maxText)}, texts, []string{"DIR/b/1.txt: 33554432 bytes, want at most 16777216"}},
+		{"a corrupt character", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": []byte("é caf\xe9 é")}, texts, []string{"DIR/b/1.txt: offset 6: byte 0xe9 is not UTF-8"}},
+		{"zero byte", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": []byte("ab\x00c")}, texts, []string{"DIR/b/1.txt: ", "not a text file"}},
+		{"a huge text", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": bytes.Repeat([]byte("a "), maxText)}, texts, []string{"DIR/b/1.txt: size is 33554432 bytes, the limit is 16777216"}},
 	})
 }
 
@@ -220,7 +222,7 @@ func TestLinksThatAreNotFollowedAreErrors(t *testing.T) {
 		}
 	}
 	spec := smallImages(filepath.Join(dir, "set"))
-	if _, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "set: c is a link that is not followed") {
+	if _, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "set: c is a link, which is not followed") {
 		t.Errorf("a link to a folder: %v", err)
 	}
 	if err := os.Remove(filepath.Join(dir, "set/c")); err != nil {
@@ -286,20 +288,20 @@ func TestErrorsInArraysNameFileAndOffset(t *testing.T) {
 	good := set(npy(1, head("'|u1'", "False", "(2, 1)"), 7, 9))["a.npz"]
 	at := bytes.Index(good, []byte("x.npy")) + len("x.npy")
 	check(t, []fault{
-		{"objects", set(npy(1, head("'|O'", "False", "(2, 1)"))), spec, []string{"DIR/a.npz: x: offset", "the array holds texts or objects, want numbers"}},
-		{"records", set(npy(1, head("[('a', '<f4')]", "False", "(2, 1)"))), spec, []string{"want a 'descr' of bool"}},
-		{"complex", set(npy(1, head("'<c8'", "False", "(2, 1)"))), spec, []string{"want a 'descr' of bool"}},
-		{"Fortran", set(npy(3, head("'<f4'", "True", "(2, 2)"))), spec, []string{"DIR/a.npz: x: offset", "Fortran order, want C order"}},
+		{"objects", set(npy(1, head("'|O'", "False", "(2, 1)"))), spec, []string{"DIR/a.npz: x: offset", "the array holds strings or objects, expected numbers"}},
+		{"records", set(npy(1, head("[('a', '<f4')]", "False", "(2, 1)"))), spec, []string{"expected a plain dtype"}},
+		{"complex", set(npy(1, head("'<c8'", "False", "(2, 1)"))), spec, []string{"is not supported, expected bool"}},
+		{"Fortran", set(npy(3, head("'<f4'", "True", "(2, 2)"))), spec, []string{"DIR/a.npz: x: offset", "Fortran order, expected C order"}},
 		{"version 4", set(npy(4, head("'<f4'", "False", "(2, 2)"))), spec, []string{"DIR/a.npz: x: offset 8: the file starts with", "a version from 1 to 3"}},
-		{"no shape", set(npy(2, "{'descr': '<f4', 'fortran_order': False}")), spec, []string{"want 'fortran_order' and 'shape'"}},
-		{"no axis", set(npy(2, head("'<f4'", "False", "()"))), spec, []string{"shape (), want sizes of at least 1"}},
-		{"zero samples", set(npy(2, head("'<f4'", "False", "(0, 1)"))), spec, []string{"shape (0, 1), want sizes of at least 1"}},
+		{"no shape", set(npy(2, "{'descr': '<f4', 'fortran_order': False}")), spec, []string{"'fortran_order' and 'shape'"}},
+		{"no axis", set(npy(2, head("'<f4'", "False", "()"))), spec, []string{"shape [], want sizes of at least 1"}},
+		{"zero samples", set(npy(2, head("'<f4'", "False", "(0, 1)"))), spec, []string{"shape [0 1], want sizes of at least 1"}},
 		{"overflow", set(npy(2, head("'<f4'", "False", "(2, 4294967296, 4294967296)"))), spec, []string{"a sample has more than 268435456 bytes"}},
-		{"larger than an int", set(npy(2, head("'<f4'", "False", "(99999999999999999999, 1)"))), spec, []string{"want sizes of at least 1"}},
+		{"larger than an int", set(npy(2, head("'<f4'", "False", "(99999999999999999999, 1)"))), spec, []string{"invalid shape"}},
 		{"many axes", set(npy(2, head("'<f4'", "False", "("+strings.Repeat("1,", 99)+")"))), spec, []string{"a shape of 99 axes, want at most 32"}},
-		{"a huge header", set(append([]byte("\x93NUMPY\x02\x00\xff\xff\xff\xff"), 'x')), spec, []string{"DIR/a.npz: x: offset 12: a header of more than 65536 bytes"}},
+		{"a huge header", set(append([]byte("\x93NUMPY\x02\x00\xff\xff\xff\xff"), 'x')), spec, []string{"DIR/a.npz: x: offset 12: a header of 4294967295 bytes, want at most 65536"}},
 		{"a long header", set(npy(2, strings.Repeat(" ", 60_000))), spec, []string{"DIR/a.npz: x: offset 60012: the header is"}},
-		{"cut off", set(npy(1, head("'<f4'", "False", "(2, 1)"), 1, 2, 3, 4, 5)), spec, []string{"DIR/a.npz: x: offset", "the file ends too early"}},
+		{"cut off", set(npy(1, head("'<f4'", "False", "(2, 1)"), 1, 2, 3, 4, 5)), spec, []string{"DIR/a.npz: x: offset", "the file is truncated"}},
 		{"trailing", set(npy(1, head("'|u1'", "False", "(2, 1)"), 1, 2, 3)), spec, []string{"trailing bytes after the last sample"}},
 		{"infinite", set(npy(1, head("'>f4'", "False", "(2, 1)"), 0x7f, 0x80, 0, 0, 0, 0, 0, 0)), spec, []string{"DIR/a.npz: x: sample 0: value 0 is +Inf"}},
 		{"labels out of range", labels(npy(1, head("'|u1'", "False", "(2,)"), 0, 2)), spec, []string{"DIR/a.npz: y: sample 1: class id is 2, want an integer from 0 to 1"}},
@@ -353,16 +355,16 @@ func TestFalseSizesAllocateNoMemory(t *testing.T) {
 }
 
 func TestOfManyBrokenRowsTheFirstAreListed(t *testing.T) {
-	at := tableFiles(t, map[string]string{"a.csv": "a,b\n1,x\n2,y\n" + strings.Repeat("3\n", maxListed+5)})
+	at := tableFiles(t, map[string]string{"a.csv": "a,b\n1,x\n2,y\n" + strings.Repeat("3\n", diag.MaxListed+5)})
 	spec := newCSV()
 	spec.Path, spec.Target = at("a.csv"), "b"
 	_, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()})
-	if want := fmt.Sprintf("%d of %d can't be decoded", maxListed+5, maxListed+7); err == nil || !strings.Contains(err.Error(), want) || !strings.HasSuffix(err.Error(), fmt.Sprintf("and %d more", maxListed-5)) {
+	if want := fmt.Sprintf("%d of %d samples cannot be decoded", diag.MaxListed+5, diag.MaxListed+7); err == nil || !strings.Contains(err.Error(), want) || !strings.HasSuffix(err.Error(), fmt.Sprintf("and %d more", diag.MaxListed-5)) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 	spec.OnBroken = "skip"
 	d, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
-	if left := Skipped(d); d.Len() != 2 || len(left) != maxListed+1 || left[maxListed] != "and 5 more" {
+	if left := Skipped(d); d.Len() != 2 || len(left) != diag.MaxListed+1 || left[diag.MaxListed] != "and 5 more" {
 		t.Errorf("%d samples; %d lines, the last %q", d.Len(), len(left), left[len(left)-1])
 	}
 }
@@ -374,7 +376,7 @@ func TestFilesOfAKilledDecoderAreRemoved(t *testing.T) {
 		"decoded/.image_folder-2.7.part/train/00000.shard": nil,
 		"decoded/.image_folder-3.7.part/train/00000.shard": nil,
 	})
-	past := time.Now().Add(-2 * tempLife)
+	past := time.Now().Add(-2 * cachefs.StaleAfter)
 	age := func(names ...string) {
 		for _, name := range names {
 			if err := os.Chtimes(filepath.Join(cache, "decoded", name), past, past); err != nil {
@@ -417,11 +419,11 @@ func TestPackedDataAreCheckedAgainstTheirDescription(t *testing.T) {
 		"half a class":     {packMeta{inBytes, Info{Input: []int{1}, Target: 1, Classes: 2}}, value(0.5), []byte{1}, "record 0: class id is 0.5"},
 		"no target":        {packMeta{inFloats, Info{Input: []int{1}, Target: 1}}, value(nan), value(0), "record 0: target 0 is NaN, want a finite number"},
 		"no input":         {packMeta{inFloats, Info{Input: []int{2}, Target: 1}}, value(1), value(0, nan), "record 0: input 1 is NaN, want a finite number"},
-		"a word too high":  {packMeta{inTokens, Info{Input: []int{2}, Target: 1, Classes: 2, Preprocess: words}}, value(1), ids(1, 3), "record 0: input 1 is 3, want a word id from 0 to 2"},
-		"a negative word":  {packMeta{inTokens, Info{Input: []int{2}, Target: 1, Classes: 2}}, value(1), ids(-1, 3), "record 0: input 0 is -1, want a word id from 0 to"},
+		"a word too high":  {packMeta{inTokens, Info{Input: []int{2}, Target: 1, Classes: 2, Preprocess: words}}, value(1), ids(1, 3), "record 0: input 1 is 3, want a token id from 0 to 2"},
+		"a negative word":  {packMeta{inTokens, Info{Input: []int{2}, Target: 1, Classes: 2}}, value(1), ids(-1, 3), "record 0: input 0 is -1, want a token id from 0 to"},
 	} {
 		dir := t.TempDir()
-		p, err := createPart(dir, c.meta)
+		p, err := createPart(dir, recordMeta{packMeta: c.meta})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -438,7 +440,7 @@ func TestPackedDataAreCheckedAgainstTheirDescription(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := checkPart(r, dir, setPart{Index: sum})
+		d, err := checkPart(r, dir, manifestPart{Index: sum})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -452,7 +454,7 @@ func TestPackedDataAreCheckedAgainstTheirDescription(t *testing.T) {
 	// Preprocessed input must have the length of the samples.
 	words.Text.MaxLen = 3
 	dir := t.TempDir()
-	p, err := createPart(dir, packMeta{inTokens, Info{Input: []int{2}, Target: 1, Preprocess: words}})
+	p, err := createPart(dir, recordMeta{packMeta: packMeta{inTokens, Info{Input: []int{2}, Target: 1, Preprocess: words}}})
 	if err == nil {
 		err = p.w.Add(0, append(value(1), ids(0, 0)...))
 	}
@@ -467,12 +469,12 @@ func TestPackedDataAreCheckedAgainstTheirDescription(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := checkPart(r, dir, setPart{Index: sum}); err == nil || !strings.Contains(err.Error(), "raw input becomes 3 values, but samples of shape [2] have 2") {
+	if _, err := checkPart(r, dir, manifestPart{Index: sum}); err == nil || !strings.Contains(err.Error(), "preprocessing produces 3 values, but samples of shape [2] have 2") {
 		t.Errorf("another length: %v", err)
 	}
 }
 
-// Only damaged data are decoded again.
+// Only corrupt data are decoded again.
 func TestDecodedDataWithoutPermissionAreKept(t *testing.T) {
 	spec := smallImages(writeTree(t, photos(t)))
 	env := Env{CacheDir: t.TempDir()}
@@ -481,11 +483,11 @@ func TestDecodedDataWithoutPermissionAreKept(t *testing.T) {
 	if err != nil || len(made) != 1 {
 		t.Fatal(made, err)
 	}
-	at := filepath.Join(made[0], setName)
+	at := filepath.Join(made[0], manifestName)
 	if err := errors.Join(os.Remove(at), os.Mkdir(at, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := Open(t.Context(), spec, env); err == nil || !strings.Contains(err.Error(), setName) {
+	if _, _, err := Open(t.Context(), spec, env); err == nil || !strings.Contains(err.Error(), manifestName) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(made[0], "train", "00000.shard")); err != nil {
@@ -493,20 +495,20 @@ func TestDecodedDataWithoutPermissionAreKept(t *testing.T) {
 	}
 }
 
-// A large file that is no data set is refused before it is read, which here would fail.
-func TestOtherFilesAreRefusedUnread(t *testing.T) {
+// A large file that is no dataset is rejected before it is read, which here would fail.
+func TestOtherFilesAreRejectedUnread(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zeros")
 	if err := os.WriteFile(path, make([]byte, 1<<20), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	table, pictures := newCSV(), newImageFolder(8, 8)
-	table.Path, table.Target, pictures.Path = path, "y", path
+	table, images := newCSV(), newImageFolder(8, 8)
+	table.Path, table.Target, images.Path = path, "y", path
 	ended, end := context.WithCancel(t.Context())
 	end()
 	for _, c := range []struct {
 		spec Spec
 		want string
-	}{{table, "this is not a text"}, {&pictures, "neither tar"}, {&NPZ{Path: path, X: "x", Y: "y", Scale: 1}, "not a valid zip file"}} {
+	}{{table, "not a text file"}, {&images, "not a tar"}, {&NPZ{Path: path, X: "x", Y: "y", Scale: 1}, "not a valid zip file"}} {
 		if _, _, err := c.spec.(opener).open(ended, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.spec.Kind(), err, c.want)
 		}

@@ -29,7 +29,7 @@ func Example() {
 	// 93 4 true
 }
 
-// A data set of your own, held in memory.
+// A dataset of your own, held in memory.
 func ExampleNewMemory() {
 	info := dataset.Info{Name: "xor", Input: []int{2}, Target: 1, Classes: 2}
 	xor, err := dataset.NewMemory(info, nil,

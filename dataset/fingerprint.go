@@ -9,15 +9,14 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
-// fingerprinter hashes a data set: first the description of the samples, then each record.
+// fingerprinter hashes a dataset: first the description of the samples, then each record.
 // All numbers are little-endian.
 type fingerprinter struct {
 	h   hash.Hash
-	buf []byte // what h has not got yet
+	buf []byte // bytes not yet written to h
 }
 
-// newFingerprinter starts the hash of n samples. The encoding says how the bytes of a record
-// become values, since equal bytes may stand for different ones.
+// newFingerprinter starts the hash of n samples. It includes the encoding, since equal bytes can stand for different values.
 func newFingerprinter(encoding string, info Info, n int) *fingerprinter {
 	f := &fingerprinter{h: sha256.New()}
 	b := append([]byte("dlnode dataset 1\n"), encoding...)
@@ -36,7 +35,7 @@ func newFingerprinter(encoding string, info Info, n int) *fingerprinter {
 	return f
 }
 
-// add takes the buffer with more in it. Hashing much at once is faster.
+// add replaces the buffer by b, which extends it. Hashing in large batches is faster.
 func (f *fingerprinter) add(b []byte) {
 	const enough = 32 << 10
 	if f.buf = b; len(b) >= enough {
@@ -57,7 +56,7 @@ func (f *fingerprinter) floats(id uint64, x, y []float32) {
 	f.add(f.buf)
 }
 
-// values adds numbers. Many of them are hashed where they are, without a copy.
+// values adds numbers. A long slice is hashed in place, without a copy.
 func (f *fingerprinter) values(x []float32) {
 	const many = 256
 	if b, ok := pages.LittleEndian(x); ok && len(x) >= many {
@@ -75,24 +74,16 @@ func (f *fingerprinter) weight(w float32) {
 	f.add(binary.LittleEndian.AppendUint32(f.buf, math.Float32bits(w)))
 }
 
-// bytes adds one record of pixels and its label.
-func (f *fingerprinter) bytes(id uint64, pixels []byte, label byte) {
-	b := binary.LittleEndian.AppendUint64(f.buf, id)
-	b = append(b, label)
-	b = append(b, pixels...)
-	f.add(b)
-}
-
 func (f *fingerprinter) sum() (s [sha256.Size]byte) {
 	f.flush()
 	f.h.Sum(s[:0])
 	return s
 }
 
-// raw adds one record whose values are encoded.
-func (f *fingerprinter) raw(id uint64, x, y []byte) {
+// raw adds one record of encoded values, given in two parts.
+func (f *fingerprinter) raw(id uint64, first, second []byte) {
 	b := binary.LittleEndian.AppendUint64(f.buf, id)
-	b = append(b, x...)
-	b = append(b, y...)
+	b = append(b, first...)
+	b = append(b, second...)
 	f.add(b)
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
-// plain is a PNG file of one colour.
+// plain is a PNG file of one color.
 func plain(t testing.TB, w, h int, c color.Color) []byte {
 	t.Helper()
 	img := image.NewNRGBA(image.Rect(0, 0, w, h))
@@ -138,7 +138,7 @@ func TestTheFingerprintDoesNotDependOnThePath(t *testing.T) {
 			f.Path = filepath.Join(writeTree(t, map[string][]byte{"x.tar": asTar(t, above)}), "x.tar")
 		},
 		"classes by name":  func(f *ImageFolder) { f.Classes = []string{"blue", "red"} },
-		"another filter":   func(f *ImageFolder) { f.Filter = "nearest" }, // of one colour each
+		"another filter":   func(f *ImageFolder) { f.Filter = "nearest" }, // of one color each
 		"broken are fatal": func(f *ImageFolder) { f.OnBroken = "skip" },
 	} {
 		if print(change) != base {
@@ -198,9 +198,9 @@ func TestBrokenImagesAreNamedAndSkippedIfWanted(t *testing.T) {
 	spec := smallImages(writeTree(t, files))
 	env := Env{CacheDir: t.TempDir()}
 	_, _, err := Open(t.Context(), spec, env)
-	want := fmt.Sprintf("dataset image_folder: 2 of 13 can't be decoded (to skip them, set on_broken: skip):\n  %s",
+	want := fmt.Sprintf("dataset image_folder: 2 of 13 samples cannot be decoded (to skip them, set on_broken: skip):\n  %s",
 		filepath.Join(spec.Path, "blue", "x.jpg")+": the file is empty")
-	if err == nil || !strings.Contains(err.Error(), "2 of 13 can't be decoded") ||
+	if err == nil || !strings.Contains(err.Error(), "2 of 13 samples cannot be decoded") ||
 		!strings.Contains(err.Error(), "x.jpg: the file is empty") || !strings.Contains(err.Error(), "1.png: before offset 30 of 30: ") {
 		t.Errorf("got %v\nwant something like %s", err, want)
 	}
@@ -214,20 +214,20 @@ func TestBrokenImagesAreNamedAndSkippedIfWanted(t *testing.T) {
 	}
 }
 
-func TestFoldersThatAreNotADataSetAreErrors(t *testing.T) {
+func TestFoldersThatAreNotADatasetAreErrors(t *testing.T) {
 	good := plain(t, 2, 2, color.White)
 	for name, c := range map[string]struct {
 		files  map[string][]byte
 		change func(*ImageFolder)
 		want   string
 	}{
-		"no images":      {map[string][]byte{"a/x.txt": nil}, nil, "none of its 1 files is called *.jpg, *.jpeg, *.png"},
-		"no folder":      {map[string][]byte{"x.png": good}, nil, `no folder has files: put those of each class into a folder of its own`},
-		"one class":      {map[string][]byte{"a/x.png": good}, nil, `classes ["a"], want a folder for each of at least 2`},
+		"no images":      {map[string][]byte{"a/x.txt": nil}, nil, "none of its 1 files matches *.jpg, *.jpeg, *.png"},
+		"no folder":      {map[string][]byte{"x.png": good}, nil, `no class folders found: put the files of each class into a separate folder`},
+		"one class":      {map[string][]byte{"a/x.png": good}, nil, `classes ["a"], expected at least 2 class folders`},
 		"an empty class": {map[string][]byte{"a/x.png": good, "b/x.txt": nil}, nil, "class folder b is empty, or has only files with other extensions"},
 		"no such class":  {map[string][]byte{"a/x.png": good, "b/x.png": good}, func(f *ImageFolder) { f.Classes = []string{"a", "c"} }, "class folder c is empty"},
-		"two splits":     {map[string][]byte{"train/a/x.png": good, "train/b/x.png": good, "test/a/x.png": good, "test/b/x.png": good}, func(f *ImageFolder) { f.TestSplit = 0.5 }, "there is a test set (want test_split: 0)"},
-		"a small split":  {map[string][]byte{"a/x.png": good, "b/x.png": good}, func(f *ImageFolder) { f.TestSplit = 0.1 }, "test_split: 0.1 leaves 2 of 2 samples to train on"},
+		"two splits":     {map[string][]byte{"train/a/x.png": good, "train/b/x.png": good, "test/a/x.png": good, "test/b/x.png": good}, func(f *ImageFolder) { f.TestSplit = 0.5 }, "already has a test set (set test_split: 0)"},
+		"a small split":  {map[string][]byte{"a/x.png": good, "b/x.png": good}, func(f *ImageFolder) { f.TestSplit = 0.1 }, "test_split: 0.1 leaves 2 of 2 samples for training"},
 	} {
 		spec := smallImages(writeTree(t, c.files))
 		if c.change != nil {
@@ -300,7 +300,7 @@ func TestATextInAWrongEncodingIsAnError(t *testing.T) {
 	}
 }
 
-func TestADamagedCacheIsDecodedAgain(t *testing.T) {
+func TestACorruptCacheIsDecodedAgain(t *testing.T) {
 	spec := smallImages(writeTree(t, photos(t)))
 	env := Env{CacheDir: t.TempDir()}
 	d, _ := opened(t, spec, env)
@@ -319,13 +319,13 @@ func TestADamagedCacheIsDecodedAgain(t *testing.T) {
 	}
 }
 
-// kinds are data sets of every encoding.
+// kinds are datasets of every encoding.
 func everyEncoding(t *testing.T) map[string]Dataset {
 	images, _ := opened(t, smallImages(writeTree(t, photos(t))), Env{CacheDir: t.TempDir()})
 	spec := newIMDb()
 	spec.Path = writeTree(t, reviews())
 	words, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
-	return map[string]Dataset{"images": images, "words": words, "floats": letters(t), "idx": pictures()}
+	return map[string]Dataset{"images": images, "words": words, "floats": letters(t), "idx": tinyImages()}
 }
 
 // given is a spec of data that are there.
@@ -336,7 +336,7 @@ func (given) Validate() error { return nil }
 
 func (g given) open(context.Context, Env) (train, test Dataset, err error) { return g.d, g.d, nil }
 
-func TestAPackedDataSetIsTheSameDataSet(t *testing.T) {
+func TestAPackedDatasetIsTheSameDataset(t *testing.T) {
 	for name, d := range everyEncoding(t) {
 		dir := filepath.Join(t.TempDir(), "out")
 		if err := Pack(t.Context(), given{d}, Env{}, dir); err != nil {
@@ -363,7 +363,7 @@ func TestAPackedDataSetIsTheSameDataSet(t *testing.T) {
 				t.Errorf("%s from %s: %d samples verified, %v", name, path, n, err)
 			}
 		}
-		if err := Pack(t.Context(), given{d}, Env{}, dir); err == nil || !strings.Contains(err.Error(), "is there already") {
+		if err := Pack(t.Context(), given{d}, Env{}, dir); err == nil || !strings.Contains(err.Error(), "already exists") {
 			t.Errorf("over an existing directory: %v", err)
 		}
 	}
@@ -418,13 +418,13 @@ func TestVerifyFindsWhatOpenDoesNot(t *testing.T) {
 		t.Fatal(err)
 	}
 	opened(t, &Packed{Path: dir}, Env{})
-	if _, err := Verify(t.Context(), dir, Env{}); err == nil || !strings.Contains(err.Error(), "00000.shard: offset 64: block 0 (records 0 to 5) is damaged") {
+	if _, err := Verify(t.Context(), dir, Env{}); err == nil || !strings.Contains(err.Error(), "00000.shard: offset 64: block 0 (records 0 to 5) is corrupt") {
 		t.Errorf("a flipped bit: %v", err)
 	}
-	text, err := os.ReadFile(filepath.Join(dir, setName))
+	text, err := os.ReadFile(filepath.Join(dir, manifestName))
 	if err == nil {
 		err = errors.Join(os.WriteFile(shard, flip(b, len(b)-2), 0o644),
-			os.WriteFile(filepath.Join(dir, setName), bytes.ReplaceAll(text, []byte(hexOf(letters(t).Fingerprint())), bytes.Repeat([]byte("00"), 32)), 0o644))
+			os.WriteFile(filepath.Join(dir, manifestName), bytes.ReplaceAll(text, []byte(hexOf(letters(t).Fingerprint())), bytes.Repeat([]byte("00"), 32)), 0o644))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -454,10 +454,10 @@ func TestPackedDataReplaceTheirSources(t *testing.T) {
 		t.Error("another fingerprint")
 	}
 	gone.Size = []int{4, 4}
-	if _, _, err := Open(t.Context(), gone, elsewhere); err == nil || !strings.Contains(err.Error(), `"size":[2,3]`) || !strings.Contains(err.Error(), `want {"classes":null`) {
+	if _, _, err := Open(t.Context(), gone, elsewhere); err == nil || !strings.Contains(err.Error(), `"size":[2,3]`) || !strings.Contains(err.Error(), `expected {"classes":null`) {
 		t.Errorf("another size: %v", err)
 	}
-	if _, _, err := Open(t.Context(), newIMDb(), elsewhere); err == nil || !strings.Contains(err.Error(), "it holds image_folder, want imdb") {
+	if _, _, err := Open(t.Context(), newIMDb(), elsewhere); err == nil || !strings.Contains(err.Error(), "it contains image_folder data, expected imdb") {
 		t.Errorf("another kind: %v", err)
 	}
 }
@@ -480,7 +480,7 @@ func TestReadingPackedDataAllocatesNothing(t *testing.T) {
 func TestAnArchiveOfTheUserIsAdopted(t *testing.T) {
 	archive := filepath.Join(writeTree(t, map[string][]byte{"mine.tar": asTar(t, reviews())}), "mine.tar")
 	env := Env{CacheDir: t.TempDir(), Offline: true}
-	if _, _, err := Open(t.Context(), newIMDb(), env); err == nil || !strings.Contains(err.Error(), "aclImdb_v1.tar.gz could not be fetched") {
+	if _, _, err := Open(t.Context(), newIMDb(), env); err == nil || !strings.Contains(err.Error(), "aclImdb_v1.tar.gz could not be downloaded") {
 		t.Errorf("before: %v", err)
 	}
 	dir, err := Adopt(t.Context(), "imdb", archive, env)
@@ -497,18 +497,18 @@ func TestAnArchiveOfTheUserIsAdopted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := Open(t.Context(), newIMDb(), env); err == nil || !strings.Contains(err.Error(), "own-mine.tar: 99 bytes, want ") {
-		t.Errorf("damaged: %v", err)
+		t.Errorf("corrupt: %v", err)
 	}
 	for from, want := range map[string]string{
-		filepath.Join(writeTree(t, map[string][]byte{"x.tar": asTar(t, photos(t))}), "x.tar"):    "none of its 13 files is called *.txt",
-		filepath.Join(writeTree(t, map[string][]byte{"x": []byte("nothing of that sort")}), "x"): "neither tar, tar.gz nor zip",
-		t.TempDir(): "aclImdb_v1.tar.gz could not be fetched from any source",
+		filepath.Join(writeTree(t, map[string][]byte{"x.tar": asTar(t, photos(t))}), "x.tar"):    "none of its 13 files matches *.txt",
+		filepath.Join(writeTree(t, map[string][]byte{"x": []byte("nothing of that sort")}), "x"): "not a tar, tar.gz or zip file",
+		t.TempDir(): "aclImdb_v1.tar.gz could not be downloaded from any source",
 	} {
 		if _, err := Adopt(t.Context(), "imdb", from, env); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", from, err, want)
 		}
 	}
-	if _, err := Adopt(t.Context(), "mnist", archive, env); err == nil || !strings.Contains(err.Error(), "train-images-idx3-ubyte.gz could not be fetched") {
+	if _, err := Adopt(t.Context(), "mnist", archive, env); err == nil || !strings.Contains(err.Error(), "train-images-idx3-ubyte.gz could not be downloaded") {
 		t.Errorf("no file of MNIST: %v", err)
 	}
 }

@@ -5,25 +5,28 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"image/color"
-	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // filled calls fill with a writer into a directory of the test, and reads back what
 // was written of the parts if it returns nil: each sample must be what Info says.
 func filled(t *testing.T, fill func(*setWriter) error) error {
 	t.Helper()
-	w := &setWriter{dir: t.TempDir(), set: set{Version: setVersion, Kind: "fuzzed", Spec: []byte("{}")}, progress: func(int, int) {}}
+	w := &setWriter{dir: t.TempDir(), manifest: manifest{Version: manifestVersion, Kind: "fuzzed", Spec: []byte("{}")}, progress: func(int, int) {}}
+	w.Log = &w.manifest.Notes
+	if err := os.Mkdir(filepath.Join(w.dir, "decoded"), 0o755); err != nil { // for temporary files
+		t.Fatal(err)
+	}
 	defer func() {
 		for _, p := range w.parts {
 			p.w.Close()
@@ -55,7 +58,7 @@ func filled(t *testing.T, fill func(*setWriter) error) error {
 	return nil
 }
 
-// FuzzCSV checks that any accepted table is a data set.
+// FuzzCSV checks that any accepted table is a dataset.
 func FuzzCSV(f *testing.F) {
 	f.Add([]byte("a,b\n1,x\n2,y\n"), uint8(0))
 	f.Add([]byte("\ufeffa,b\r\n\"1\",x\r\nNaN,y\r\n,x\n"), uint8(1))
@@ -81,7 +84,7 @@ func FuzzCSV(f *testing.F) {
 			spec.TestSplit, spec.Shuffle = 0.4, 3
 		}
 		_ = filled(t, func(w *setWriter) error {
-			return spec.with(t.Context(), Env{}, w.dir, func(tb *table) error { return spec.fill(t.Context(), w, tb) })
+			return spec.with(t.Context(), Env{CacheDir: w.dir}, func(tb *tabular.Table) error { return spec.fillNumerics2(t.Context(), w, tb) })
 		})
 	})
 }
@@ -105,13 +108,13 @@ func FuzzTextCSV(f *testing.F) {
 			spec.NumWords, spec.OOV = 3, "?"
 		}
 		_ = filled(t, func(w *setWriter) error {
-			return spec.with(t.Context(), Env{}, w.dir, func(tb *table) error { return spec.fill(t.Context(), w, tb, false) })
+			return spec.with(t.Context(), Env{CacheDir: w.dir}, func(tb *tabular.Table) error { return spec.fill(t.Context(), w, tb, false) })
 		})
 	})
 }
 
 // fillFolder packs the folder at path.
-func fillFolder(t *testing.T, path string, f *Folder, kind fileKind, fill func(context.Context, *setWriter, *tree) error) error {
+func fillFolder(t *testing.T, path string, f *Folder, kind folder.Kind, fill func(context.Context, *setWriter, *folder.Tree) error) error {
 	t.Helper()
 	src, err := archive.Open(path)
 	if err != nil {
@@ -144,7 +147,7 @@ func FuzzTextFolder(f *testing.F) {
 			spec.OnBroken = "skip"
 		}
 		dir := writeTree(t, map[string][]byte{"x/1.txt": a, "y/1.txt": b, "y/2.txt": []byte("sound")})
-		_ = fillFolder(t, dir, &spec.Folder, textFiles, spec.fill)
+		_ = fillFolder(t, dir, &spec.Folder, folder.Texts, spec.fill)
 	})
 }
 
@@ -163,7 +166,7 @@ func FuzzImageFolder(f *testing.F) {
 			spec.Color, spec.Filter = "gray", "bicubic"
 		}
 		dir := writeTree(t, map[string][]byte{"a/1.png": file, "a/2.png": red, "b/1.png": red})
-		_ = fillFolder(t, dir, &spec.Folder, pictureFiles, spec.fill)
+		_ = fillFolder(t, dir, &spec.Folder, folder.Images, spec.fill)
 	})
 }
 
@@ -178,7 +181,7 @@ func FuzzFolderArchive(f *testing.F) {
 		spec := newTextFolder()
 		spec.OnBroken = "skip"
 		path := filepath.Join(writeFiles(t, map[string][]byte{"x": b}), "x")
-		_ = fillFolder(t, path, &spec.Folder, textFiles, spec.fill)
+		_ = fillFolder(t, path, &spec.Folder, folder.Texts, spec.fill)
 	})
 }
 
@@ -217,7 +220,7 @@ func FuzzSet(f *testing.F) {
 	if err := Pack(f.Context(), &spec, Env{CacheDir: f.TempDir()}, dir); err != nil {
 		f.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(dir, setName))
+	text, err := os.ReadFile(filepath.Join(dir, manifestName))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -234,13 +237,13 @@ func FuzzSet(f *testing.F) {
 			t.Fatal(err)
 		}
 		// The digest that names the index is made to fit, or all would end there.
-		if s, err := decodeSet(text); err == nil {
+		if s, err := decodeManifest(text); err == nil {
 			s.Train.Index = sha256.Sum256(index)
 			if text, err = json.Marshal(s); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := errors.Join(os.WriteFile(filepath.Join(here, setName), text, 0o644), os.WriteFile(filepath.Join(here, "train", "index.json"), index, 0o644)); err != nil {
+		if err := errors.Join(os.WriteFile(filepath.Join(here, manifestName), text, 0o644), os.WriteFile(filepath.Join(here, "train", "index.json"), index, 0o644)); err != nil {
 			t.Fatal(err)
 		}
 		train, test, _, err := openSet(here)
@@ -260,56 +263,4 @@ func FuzzSet(f *testing.F) {
 			}
 		}
 	})
-}
-
-// FuzzResume continues any broken download from a source with any answers. The result is the
-// right file or an error.
-func FuzzResume(f *testing.F) {
-	whole := []byte(strings.Repeat("0123456789abcdef", 20))
-	f.Add(whole[:100], whole[100:], int64(100), true)
-	f.Add(whole[:100], whole, int64(0), true)
-	f.Add([]byte("rotten"), whole[6:], int64(6), true)
-	f.Add(whole, []byte("x"), int64(0), false)
-	f.Add([]byte{}, whole[:7], int64(0), false)
-	f.Fuzz(func(t *testing.T, left, comes []byte, at int64, kept bool) {
-		dir := t.TempDir()
-		sum := sha256.Sum256(whole)
-		file := File{"f", int64(len(whole)), hex.EncodeToString(sum[:])}
-		name := ".f.partial"
-		if !kept { // what a killed process left
-			name = ".f.123.part"
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), left, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		fetch := newFetcher(dir, []source{&sourceOf{comes, at}}, Env{})
-		fetch.keep, fetch.quiet = 10, -1
-		err := fetch.run(t.Context(), []File{file})
-		got, there := os.ReadFile(filepath.Join(dir, "f"))
-		if (err == nil) != (there == nil) || err == nil && !bytes.Equal(got, whole) {
-			t.Fatalf("%v, and the file: %v, %q", err, there, got)
-		}
-		files, err := os.ReadDir(dir)
-		if err != nil || len(files) > 2 {
-			t.Fatalf("%v is left, %v", files, err)
-		}
-	})
-}
-
-// sourceOf gives bytes and says that they begin at an offset; from there on only if
-// it was asked for.
-type sourceOf struct {
-	b  []byte
-	at int64
-}
-
-func (*sourceOf) String() string { return "source" }
-func (*sourceOf) close()         {}
-
-func (s *sourceOf) open(_ context.Context, _ File, from int64) (io.ReadCloser, int64, error) {
-	at := int64(0)
-	if s.at == from {
-		at = from
-	}
-	return io.NopCloser(bytes.NewReader(s.b)), at, nil
 }

@@ -16,7 +16,7 @@ func fortyRows(header, format string) string {
 	return b.String()
 }
 
-func TestATableWithoutNamesOfColumnsIsRecognized(t *testing.T) {
+func TestATableWithoutAHeaderIsRecognized(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"names", fortyRows("p,q,r\n", "%d.5,kind %d,%d"), "header true, auto, target r"},
 		{"no names", fortyRows("", "%d.5,kind %d,%d"), "header false, auto, target 3"},
@@ -24,10 +24,10 @@ func TestATableWithoutNamesOfColumnsIsRecognized(t *testing.T) {
 		{"no names, equal fields", fortyRows("0,2,2\n", "%d,%d,%d"), "header false, auto, target 3"},
 		{"years are names", fortyRows("2019,2020,2021\n", "%d.5,%d,%d"), "header true, auto, target 2021"},
 		{"a missing value", fortyRows("3.5,?,2\n", "%d.5,%d,%d"), "header false, auto, target 3"},
-		{"no names, whole numbers", fortyRows("", "%d,%d,%d") + "2,2,3\n1,2,3\n", "header false, auto, target 3"},
+		{"no names, integers", fortyRows("", "%d,%d,%d") + "2,2,3\n1,2,3\n", "header false, auto, target 3"},
 		{"a column that few rows have", fortyRows("p,q,r\n", "%d.5,kind %d,") + "1,kind 1,a\n2,kind 2,b\n", "header true, auto, target q"},
 		{"numbers beside texts", fortyRows("p,q,r\n", "a text with many words about case %[1]d %[2]d %[3]d,%[2]d,%[1]d.5"), "header true, auto, target r"},
-		{"blanks", fortyRows("", " %d.5  %d   %d"), "header false, blank, target 3"},
+		{"spaces", fortyRows("", " %d.5  %d   %d"), "header false, blank, target 3"},
 	} {
 		path := tableFiles(t, map[string]string{"a.csv": c.text})("a.csv")
 		g, err := GuessSpec(t.Context(), path, Hints{}, Env{CacheDir: t.TempDir()})
@@ -50,13 +50,13 @@ func TestATableWithoutNamesOfColumnsIsRecognized(t *testing.T) {
 }
 
 // The survey counts fields such as 2fm as numbers with a unit, without telling them apart.
-func TestNamesThatLookLikeNumbersAreNotCounted(t *testing.T) {
+func TestCategoriesThatLookLikeNumbersAreNotCounted(t *testing.T) {
 	path := tableFiles(t, map[string]string{"a.csv": "kind,town,price\n" + strings.Repeat("1Fam,Ulm,1\n2fm,Bonn,2\nDuplex,Ulm,3\nTwnhs,Bonn,4\nrow,Ulm,5\n", 8)})("a.csv")
 	g, err := GuessSpec(t.Context(), path, Hints{}, Env{CacheDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(g.Columns); !strings.Contains(got, "kind: names") || !strings.Contains(got, "town: 2 names") {
+	if got := fmt.Sprint(g.Columns); !strings.Contains(got, "kind: categorical") || !strings.Contains(got, "town: 2 categories") {
 		t.Error(got)
 	}
 }

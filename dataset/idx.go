@@ -1,25 +1,88 @@
 package dataset
 
 import (
-	"bufio"
-	"compress/gzip"
-	"encoding/binary"
+	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"os"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// MaxIDXBytes is the limit for the data of an IDX file: 4 GiB, or 1 GiB if an int has 32
-// bits.
-const MaxIDXBytes int64 = min(4<<30, math.MaxInt>>1+1)
+// Files reads images and labels from IDX files, the format of MNIST, plain or gzip-compressed.
+type Files struct {
+	TrainImages string `yaml:"train_images" json:"-"`  // path of the training images
+	TrainLabels string `yaml:"train_labels" json:"-"`  // path of the training labels
+	TestImages  string `yaml:"test_images" json:"-"`   // path of the test images; by default there is no test set
+	TestLabels  string `yaml:"test_labels" json:"-"`   // path of the test labels
+	Classes     int    `yaml:"classes" json:"classes"` // number of classes; labels range from 0 to classes - 1
+}
 
-const (
-	idxUbyte   = 0x08 // the element type of every image data set in this format
-	idxMaxDims = 8    // images have 3, colour images 4
-)
+// Kind returns "idx".
+func (f *Files) Kind() string { return "idx" }
+
+// Validate implements [Spec].
+func (f *Files) Validate() error {
+	const path = "the path of an IDX file"
+	err := errors.Join(field.Given("train_images", f.TrainImages, path), field.Given("train_labels", f.TrainLabels, path))
+	if f.TestImages != "" || f.TestLabels != "" {
+		err = errors.Join(err,
+			field.Given("test_images", f.TestImages, path+", since test_labels is set"),
+			field.Given("test_labels", f.TestLabels, path+", since test_images is set"))
+	}
+	return errors.Join(err, field.Between("classes", f.Classes, 2, 256))
+}
+
+func (f *Files) open(_ context.Context, env Env) (train, test Dataset, err error) {
+	abs := Files{env.at(f.TrainImages), env.at(f.TrainLabels), env.at(f.TestImages), env.at(f.TestLabels), f.Classes}
+	return abs.load("idx", arrays.ReadIDX, nil)
+}
+
+// load reads the training and test sets concurrently. It reads the image files with the given function.
+func (f *Files) load(name string, read func(path string) (*arrays.IDX, error), classNames []string) (train, test Dataset, err error) {
+	var g errgroup.Group
+	part := func(dst *Dataset, images, labels string) {
+		g.Go(func() error {
+			d, err := loadImages(name, read, images, labels, f.Classes, classNames)
+			if err != nil {
+				return err
+			}
+			*dst = d
+			return nil
+		})
+	}
+	part(&train, f.TrainImages, f.TrainLabels)
+	if f.TestImages != "" {
+		part(&test, f.TestImages, f.TestLabels)
+	}
+	if err := g.Wait(); err != nil {
+		return nil, nil, err
+	}
+	return train, test, checkParts(train, test, f)
+}
+
+// checkParts checks that training and test samples have the same shape.
+func checkParts(train, test Dataset, f *Files) error {
+	if test == nil {
+		return nil
+	}
+	a, b := train.Info().Input, test.Info().Input
+	if !slices.Equal(a, b) {
+		return fmt.Errorf("%s: offset 8: images are %v, but those of %s are %v", f.TestImages, b, f.TrainImages, a)
+	}
+	return nil
+}
+
+// MaxIDXBytes is the maximum size of the data in an IDX file: 4 GiB, or 1 GiB on 32-bit platforms.
+const MaxIDXBytes int64 = arrays.MaxIDXBytes
 
 // IDX is a decoded IDX file, the format of MNIST and its successors:
 //
@@ -38,175 +101,95 @@ type IDX struct {
 // Len returns the number of records.
 func (x *IDX) Len() int { return x.Dims[0] }
 
-// RecordLen returns the bytes of one record.
-func (x *IDX) RecordLen() int {
-	n := 1
-	for _, d := range x.Dims[1:] {
-		n *= d
-	}
-	return n
-}
+// RecordLen returns the size of one record in bytes.
+func (x *IDX) RecordLen() int { return Info{Input: x.Dims[1:]}.InputLen() }
 
-// offset returns the offset of record i in the decompressed file.
-func (x *IDX) offset(i int) int64 {
-	return int64(4+4*len(x.Dims)) + int64(i)*int64(x.RecordLen())
-}
-
-// DecodeIDX reads one IDX file of unsigned bytes, plain or gzipped, to its end. Errors name
-// the offset in the decompressed bytes. It allocates at most about four times the data that
-// the file really has, and never more than maxBytes for them.
+// DecodeIDX reads a complete IDX file of unsigned bytes, plain or gzip-compressed. Errors give the offset in the decompressed data.
+// It allocates at most about four times the actual size of the data, and rejects files that declare more than maxBytes.
 func DecodeIDX(r io.Reader, maxBytes int64) (*IDX, error) {
-	plain, err := gunzip(r)
+	x, err := arrays.DecodeIDX(r, maxBytes)
+	return (*IDX)(x), err
+}
+
+// byteImages is an in-memory dataset of 8-bit images with one class ID each. Read converts a byte b to float32(b)/255.
+type byteImages struct {
+	info   Info
+	width  int    // bytes per image
+	pixels []byte // [n, width]
+	labels []byte // [n], each < info.Classes
+	digest func() [sha256.Size]byte
+}
+
+// loadImages reads the image file, with the given function, and the label file of one split. A sample's ID is its record number.
+func loadImages(name string, read func(path string) (*arrays.IDX, error), imagePath, labelPath string, classes int, classNames []string) (*byteImages, error) {
+	pix, err := read(imagePath)
 	if err != nil {
 		return nil, err
 	}
-	in := &countingReader{r: plain}
-	dims, size, err := readIDXHeader(in, maxBytes)
+	lab, err := arrays.ReadIDX(labelPath)
 	if err != nil {
 		return nil, err
 	}
-	data, err := readExactly(in, size)
-	if err != nil {
-		return nil, fmt.Errorf("offset %d: %w after %d of %d bytes of data (dimensions %v)", in.n, err, len(data), size, dims)
+	if len(pix.Dims) < 2 {
+		return nil, fmt.Errorf("%s: offset 3: %d dimension, want at least 2: images × their size", imagePath, len(pix.Dims))
 	}
-	if err := expectEnd(in); err != nil {
+	if err := checkLabels(labelPath, lab, imagePath, pix.Dims[0], classes); err != nil {
 		return nil, err
 	}
-	return &IDX{Dims: dims, Data: data}, nil
+	info := Info{Name: name, Input: pix.Dims[1:], Target: 1, Classes: classes, ClassNames: classNames}
+	return newByteImages(info, pix.Data, lab.Data), nil
 }
 
-// readIDXFile decodes the file at path.
-func readIDXFile(path string) (*IDX, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err // carries the path
-	}
-	defer f.Close() // only read from
-	x, err := DecodeIDX(f, MaxIDXBytes)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return x, nil
+func newByteImages(info Info, pixels, labels []byte) *byteImages {
+	info.Preprocess = imageSteps(info.Input)
+	d := &byteImages{info: info, width: info.InputLen(), pixels: pixels, labels: labels}
+	d.digest = sync.OnceValue(d.fingerprint)
+	return d
 }
 
-// gunzip returns the decompressed bytes of r, or r itself if it is not gzip.
-func gunzip(r io.Reader) (io.Reader, error) {
-	br := bufio.NewReaderSize(r, 64<<10)
-	magic, err := br.Peek(2)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("offset 0: %w", err)
+// predictBy sets the numerics version by which a model trained on d reads image files at inference time.
+func (d *byteImages) predictBy(version int) {
+	if version = numerics.Reading(version); d.info.Preprocess != nil && version > numerics.Released {
+		d.info.Preprocess.Image.Numerics = version
 	}
-	if len(magic) < 2 || magic[0] != 0x1f || magic[1] != 0x8b {
-		return br, nil
-	}
-	z, err := gzip.NewReader(br)
-	if err != nil {
-		return nil, fmt.Errorf("gzip header: %w", truncated(err))
-	}
-	return z, nil
 }
 
-// readIDXHeader returns the dimensions and their product in bytes.
-func readIDXHeader(in *countingReader, maxBytes int64) (dims []int, size int64, err error) {
-	var b [4 * idxMaxDims]byte
-	if _, err := io.ReadFull(in, b[:4]); err != nil {
-		return nil, 0, fmt.Errorf("offset %d: %w in the IDX header", in.n, truncated(err))
+func checkLabels(path string, x *arrays.IDX, imagePath string, n, classes int) error {
+	if len(x.Dims) != 1 {
+		return fmt.Errorf("%s: offset 3: %d dimensions, want 1: one label per image", path, len(x.Dims))
 	}
-	if err := checkMagic([4]byte(b[:4])); err != nil {
-		return nil, 0, err
+	if len(x.Data) != n {
+		return fmt.Errorf("%s: offset 4: %d labels, but %s has %d images", path, len(x.Data), imagePath, n)
 	}
-	sizes := b[:4*int(b[3])]
-	if _, err := io.ReadFull(in, sizes); err != nil {
-		return nil, 0, fmt.Errorf("offset %d: %w in the IDX header", in.n, truncated(err))
-	}
-	return parseDims(sizes, maxBytes)
-}
-
-func checkMagic(m [4]byte) error {
-	switch {
-	case m[0] != 0 || m[1] != 0:
-		return fmt.Errorf("offset 0: IDX magic starts with %02x %02x, want 00 00 (or 1f 8b, gzip)", m[0], m[1])
-	case m[2] != idxUbyte:
-		return fmt.Errorf("offset 2: IDX element type is 0x%02x, want 0x%02x (unsigned byte)", m[2], idxUbyte)
-	case m[3] < 1 || m[3] > idxMaxDims:
-		return fmt.Errorf("offset 3: IDX has %d dimensions, want 1 to %d", m[3], idxMaxDims)
+	for i, label := range x.Data {
+		if int(label) >= classes {
+			return fmt.Errorf("%s: record %d (offset %d): label is %d, want 0 to %d", path, i, 8+i, label, classes-1)
+		}
 	}
 	return nil
 }
 
-// parseDims reads the sizes and multiplies them, never beyond maxBytes.
-func parseDims(sizes []byte, maxBytes int64) (dims []int, size int64, err error) {
-	size = 1
-	for axis := range len(sizes) / 4 {
-		d := int64(binary.BigEndian.Uint32(sizes[4*axis:]))
-		if d == 0 && axis == 0 {
-			return nil, 0, errors.New("offset 4: zero samples, want at least 1")
-		}
-		if d == 0 {
-			return nil, 0, fmt.Errorf("offset %d: IDX dimension %d is 0, want at least 1", 4+4*axis, axis)
-		}
-		if size > maxBytes/d {
-			return nil, 0, fmt.Errorf("offset %d: IDX dimension %d is %d, which makes more than %d bytes in all",
-				4+4*axis, axis, d, maxBytes)
-		}
-		size *= d
-		dims = append(dims, int(d))
+func (d *byteImages) Len() int   { return len(d.labels) }
+func (d *byteImages) Info() Info { return d.info }
+
+func (d *byteImages) ID(i int) uint64 { return uint64(i) }
+
+func (d *byteImages) Read(i int, x, y []float32) (uint64, error) {
+	checkRead(d.info, d.width, d.Len(), i, x, y)
+	kernel.Unit(x, d.pixels[i*d.width:(i+1)*d.width])
+	y[0] = float32(d.labels[i])
+	return uint64(i), nil
+}
+
+// readLabel reads only the label of sample i.
+func (d *byteImages) readLabel(i int, y []float32) { y[0] = float32(d.labels[i]) }
+
+func (d *byteImages) Fingerprint() [sha256.Size]byte { return d.digest() }
+
+func (d *byteImages) fingerprint() [sha256.Size]byte {
+	f := newFingerprinter("uint8/255", d.info, d.Len())
+	for i := range d.labels {
+		f.raw(uint64(i), d.labels[i:i+1], d.pixels[i*d.width:(i+1)*d.width])
 	}
-	return dims, size, nil
-}
-
-// readExactly reads n bytes. The buffer grows fourfold from 1 MiB, so that a wrong n costs
-// little memory.
-func readExactly(r io.Reader, n int64) ([]byte, error) {
-	buf := make([]byte, 0, min(n, 1<<20))
-	for int64(len(buf)) < n {
-		if len(buf) == cap(buf) {
-			buf = slices.Grow(buf, int(min(n-int64(len(buf)), 3*int64(len(buf)))))
-		}
-		room := buf[len(buf):min(int64(cap(buf)), n)]
-		m, err := io.ReadFull(r, room)
-		buf = buf[:len(buf)+m]
-		if err != nil {
-			return buf, truncated(err)
-		}
-	}
-	return buf, nil
-}
-
-// expectEnd makes sure that nothing follows; for gzip, this is also where its
-// checksum is verified.
-func expectEnd(in *countingReader) error {
-	end := in.n
-	var b [1]byte
-	switch _, err := io.ReadFull(in, b[:]); {
-	case err == nil:
-		return fmt.Errorf("offset %d: trailing bytes after the last record, the first is 0x%02x", end, b[0])
-	case errors.Is(err, gzip.ErrHeader):
-		return fmt.Errorf("offset %d: trailing bytes after the gzip stream", end)
-	case !errors.Is(err, io.EOF):
-		return fmt.Errorf("offset %d: %w", end, truncated(err))
-	}
-	return nil
-}
-
-// errTruncated replaces io.EOF and io.ErrUnexpectedEOF in messages.
-var errTruncated = errors.New("the file ends too early")
-
-func truncated(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errTruncated
-	}
-	return err
-}
-
-// countingReader counts the bytes that were read.
-type countingReader struct {
-	r io.Reader
-	n int64
-}
-
-func (c *countingReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n += int64(n)
-	return n, err
+	return f.sum()
 }

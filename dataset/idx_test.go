@@ -21,7 +21,7 @@ func hexOf(sum [32]byte) string { return hex.EncodeToString(sum[:]) }
 
 // idx encodes an IDX file of unsigned bytes.
 func idx(dims []int, data []byte) []byte {
-	b := []byte{0, 0, idxUbyte, byte(len(dims))}
+	b := []byte{0, 0, 0x08, byte(len(dims))}
 	for _, d := range dims {
 		b = binary.BigEndian.AppendUint32(b, uint32(d))
 	}
@@ -80,11 +80,11 @@ func TestErrorsInIDXFilesNameOffsetAndValue(t *testing.T) {
 		file []byte
 		want string
 	}{
-		{"empty", nil, "offset 0: the file ends too early in the IDX header"},
-		{"short magic", good[:3], "offset 3: the file ends too early in the IDX header"},
-		{"short sizes", good[:9], "offset 9: the file ends too early in the IDX header"},
-		{"truncated", good[:15], "offset 15: the file ends too early after 3 of 6 bytes of data (dimensions [2 3])"},
-		{"no data", good[:12], "offset 12: the file ends too early after 0 of 6 bytes of data (dimensions [2 3])"},
+		{"empty", nil, "offset 0: the file is truncated in the IDX header"},
+		{"short magic", good[:3], "offset 3: the file is truncated in the IDX header"},
+		{"short sizes", good[:9], "offset 9: the file is truncated in the IDX header"},
+		{"truncated", good[:15], "offset 15: the file is truncated after 3 of 6 bytes of data (dimensions [2 3])"},
+		{"no data", good[:12], "offset 12: the file is truncated after 0 of 6 bytes of data (dimensions [2 3])"},
 		{"trailing", append(bytes.Clone(good), 9), "offset 18: trailing bytes after the last record, the first is 0x09"},
 		{"text", []byte("<html>not found"), "offset 0: IDX magic starts with 3c 68, want 00 00 (or 1f 8b, gzip)"},
 		{"floats", edit(2, 0x0d), "offset 2: IDX element type is 0x0d, want 0x08 (unsigned byte)"},
@@ -92,10 +92,10 @@ func TestErrorsInIDXFilesNameOffsetAndValue(t *testing.T) {
 		{"many dimensions", edit(3, 200), "offset 3: IDX has 200 dimensions, want 1 to 8"},
 		{"zero samples", edit(7, 0), "offset 4: zero samples, want at least 1"},
 		{"zero width", edit(11, 0), "offset 8: IDX dimension 1 is 0, want at least 1"},
-		{"huge", edit(4, 0xff, 0xff, 0xff, 0xff, 0xff), "offset 8: IDX dimension 1 is 4278190083, which makes more than 4294967296 bytes in all"},
-		{"short gzip header", z[:5], "gzip header: the file ends too early"},
-		{"truncated gzip", z[:len(z)-12], "offset 18: the file ends too early"},
-		{"no gzip checksum", z[:len(z)-8], "offset 18: the file ends too early"},
+		{"huge", edit(4, 0xff, 0xff, 0xff, 0xff, 0xff), "offset 8: IDX dimension 1 is 4278190083, so the data exceeds 4294967296 bytes"},
+		{"short gzip header", z[:5], "gzip header: the file is truncated"},
+		{"truncated gzip", z[:len(z)-12], "offset 18: the file is truncated"},
+		{"no gzip checksum", z[:len(z)-8], "offset 18: the file is truncated"},
 		{"gzip checksum", badSum, "offset 18: gzip: invalid checksum"},
 		{"trailing gzip", append(bytes.Clone(z), "garbage, long enough"...), "offset 18: trailing bytes after the gzip stream"},
 		{"second gzip", append(bytes.Clone(z), z...), "offset 18: trailing bytes after the last record, the first is 0x00"},
@@ -136,7 +136,7 @@ func TestAFalseHeaderAllocatesNoMemory(t *testing.T) {
 func TestDecompressionStopsAtTheLimit(t *testing.T) {
 	file := zipped(t, idx([]int{1 << 22}, make([]byte, 1<<22)))
 	_, err := DecodeIDX(bytes.NewReader(file), 1<<20)
-	const want = "offset 4: IDX dimension 0 is 4194304, which makes more than 1048576 bytes in all"
+	const want = "offset 4: IDX dimension 0 is 4194304, so the data exceeds 1048576 bytes"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -172,7 +172,7 @@ func writeFiles(t testing.TB, files map[string][]byte) string {
 	return dir
 }
 
-func TestIDXFilesAreADataSet(t *testing.T) {
+func TestIDXFilesAreADataset(t *testing.T) {
 	dir := writeFiles(t, map[string][]byte{
 		"images":  idx([]int{2, 2, 2}, []byte{0, 51, 102, 153, 204, 255, 0, 0}),
 		"labels":  zipped(t, idx([]int{2}, []byte{1, 2})),
@@ -228,7 +228,7 @@ func TestErrorsOfFilesThatDoNotFitNameFileAndRecord(t *testing.T) {
 		"l2":      idx([]int{2}, []byte{0, 1}),
 		"l1":      idx([]int{1}, []byte{0}),
 		"l2bad":   zipped(t, idx([]int{2}, []byte{1, 7})),
-		"damaged": idx([]int{2}, []byte{0}),
+		"corrupt": idx([]int{2}, []byte{0}),
 	})
 	for _, c := range []struct {
 		spec Files
@@ -239,11 +239,11 @@ func TestErrorsOfFilesThatDoNotFitNameFileAndRecord(t *testing.T) {
 		{Files{TrainImages: "i2", TrainLabels: "i1"}, "dataset idx: DIR/i1: offset 3: 3 dimensions, want 1: one label per image"},
 		{Files{TrainImages: "l2", TrainLabels: "l2"}, "dataset idx: DIR/l2: offset 3: 1 dimension, want at least 2: images × their size"},
 		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1", TestLabels: "l1"}, "dataset idx: DIR/i1: offset 8: images are [2 1], but those of DIR/i2 are [1 2]"},
-		{Files{TrainImages: "i2", TrainLabels: "damaged"}, "dataset idx: DIR/damaged: offset 9: the file ends too early after 1 of 2 bytes of data (dimensions [2])"},
+		{Files{TrainImages: "i2", TrainLabels: "corrupt"}, "dataset idx: DIR/corrupt: offset 9: the file is truncated after 1 of 2 bytes of data (dimensions [2])"},
 		{Files{TrainImages: "none", TrainLabels: "l2"}, "dataset idx: open DIR/none: no such file or directory"},
 		{Files{}, "dataset idx: train_images: missing (want the path of an IDX file)\n" +
 			"train_labels: missing (want the path of an IDX file)"},
-		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1"}, "dataset idx: test_labels: missing (want the path of an IDX file, as test_images has one)"},
+		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1"}, "dataset idx: test_labels: missing (want the path of an IDX file, since test_images is set)"},
 		{Files{TrainImages: "i2", TrainLabels: "l2", Classes: 300}, "dataset idx: classes: 300 is not allowed (want 2 to 256)"},
 	} {
 		if c.spec.Classes == 0 {

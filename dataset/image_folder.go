@@ -3,25 +3,26 @@ package dataset
 import (
 	"context"
 	"errors"
-	"fmt"
+	"path"
 	"slices"
+	"strings"
 
+	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// ImageFolder reads pictures (JPEG, PNG, WebP, GIF, BMP and TIFF files) from a folder for each class,
-// turns them as their EXIF says, and resizes them. A sample has the shape height × width × channels, and
-// values from 0 to 1.
+// ImageFolder reads images (JPEG, PNG, WebP, GIF, BMP and TIFF) from one folder per class, applies their EXIF orientation and
+// resizes them. A sample has the shape height × width × channels, with values from 0 to 1.
 type ImageFolder struct {
 	Folder `yaml:",inline"`
-	Size   []int  `yaml:"size" json:"size"`     // height and width in pixels
-	Filter string `yaml:"filter" json:"filter"` // how images are resized, as in Pillow: "nearest", "box", "bilinear" or "bicubic"
-	Color  string `yaml:"color" json:"color"`   // "rgb" or "gray"
+	Size   []int  `yaml:"size" json:"size"`     // height and width to resize the images to, in pixels
+	Filter string `yaml:"filter" json:"filter"` // resampling filter, as in Pillow: "nearest", "box", "bilinear" or "bicubic"
+	Color  string `yaml:"color" json:"color"`   // color mode: "rgb" or "gray"
 }
-
-// maxImageFile is the limit of a file, in bytes.
-const maxImageFile = 256 << 20
 
 // Kind returns "image_folder".
 func (*ImageFolder) Kind() string { return "image_folder" }
@@ -47,133 +48,51 @@ func (f *ImageFolder) steps() picture.Steps {
 }
 
 func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	return f.decode(ctx, env, f, pictureFiles, f.fill)
+	return f.decode(ctx, env, f, folder.Images, f.fill)
 }
 
 // fill decodes all images.
-func (f *ImageFolder) fill(ctx context.Context, w *setWriter, t *tree) error {
+func (f *ImageFolder) fill(ctx context.Context, w *setWriter, t *folder.Tree) error {
 	s := f.steps()
-	encoding := inBytes
-	if t.numerics != 0 {
-		s.Numerics = t.numerics
-		var err error
-		if s.Levels, err = grayLevels(ctx, w, t); err != nil {
-			return err
-		}
-		if s.Levels != 0 {
-			encoding = inFloats
-		}
-	}
-	meta := packMeta{encoding, Info{
-		Name: "image_folder", Input: []int{s.Height, s.Width, s.Channels()}, Target: 1,
-		Classes: len(t.classes), ClassNames: t.classes, Preprocess: &Preprocess{Image: &s},
-	}}
-	bad := failures{skip: f.OnBroken == "skip", total: len(t.train) + len(t.test)}
-	done := 0
-	for _, leaves := range [][]leaf{t.train, t.test} {
-		if leaves == nil {
-			continue
-		}
-		p, err := w.part(meta)
-		if err != nil {
-			return err
-		}
-		err = inOrder(ctx, len(leaves), func(i int) (decoded, error) {
-			return decodeImage(ctx, w, s, t, leaves[i]), ctx.Err()
-		}, func(i int, d decoded) error {
-			done++
-			w.progress(done, bad.total)
-			if d.err != nil {
-				bad.note(d.err)
-				return nil
-			}
-			if d.deep != nil {
-				return p.addFloats(leaves[i].id, d.deep, float32(leaves[i].class))
-			}
-			return p.addBytes(leaves[i].id, d.pixels, float32(leaves[i].class))
+	if t.Numerics != 0 {
+		deep := slices.DeleteFunc(slices.Concat(t.Train, t.Test), func(l folder.Sample) bool { return !l.Deep })
+		levels, err := w.budget.Levels(ctx, w.Log, len(deep), func(i int) ([]byte, error) {
+			file, _ := t.Files.Read(deep[i].Member, imagefile.MaxBytes) // an error recurs when the sample is decoded
+			return file, nil
 		})
 		if err != nil {
 			return err
 		}
+		s.Numerics, s.Levels = t.Numerics, levels
 	}
-	w.skip(&bad)
-	return bad.err(w.least())
-}
-
-// decoded is a decoded image, or the error.
-type decoded struct {
-	pixels []byte
-	deep   []float32 // in place of pixels, for 16-bit gray
-	err    error
-}
-
-func decodeImage(ctx context.Context, w *setWriter, s picture.Steps, t *tree, l leaf) decoded {
-	file, err := t.files.Read(l.Member, maxImageFile)
-	if err != nil {
-		return decoded{err: err}
-	}
-	var d decoded
-	err = w.pictures.decode(ctx, file, func() error {
-		if s.Levels != 0 {
-			d.deep = make([]float32, s.Len())
-			return decodeDeep(s, file, d.deep)
-		}
-		d.pixels = make([]byte, s.Len())
-		return s.Decode(file, d.pixels)
+	return f.writeFiles(ctx, w, t.Files, t.Train, t.Test, Info{
+		Name: "image_folder", Input: []int{s.Height, s.Width, s.Channels()}, Target: 1,
+		Classes: len(t.Classes), ClassNames: t.Classes, Preprocess: &Preprocess{Image: &s},
 	})
-	if err != nil {
-		d.err = fmt.Errorf("%s: %w", t.files.Title(l.Member), err)
-	}
-	return d
 }
 
-// decodeDeep decodes 16-bit gray to values from 0 to 1.
-func decodeDeep(s picture.Steps, file []byte, x []float32) error {
-	pixels := make([]uint16, len(x))
-	if err := s.DecodeDeep(file, pixels); err != nil {
-		return err
+// PredictionFile classifies a file in a directory of inputs for an image model. image reports whether it is an image to run
+// inference on. For an image in an unsupported format, what describes the problem; for any other file it is empty. head holds the
+// first [PictureHead] bytes of the file, or all of a shorter one.
+func (m *Preprocessing) PredictionFile(name string, head []byte) (image bool, what string) {
+	if m.imageSteps().Numerics == 0 {
+		return slices.Contains(folder.Images.Extensions2, strings.ToLower(path.Ext(name))), ""
 	}
-	for i, v := range pixels {
-		x[i] = float32(v) / (1<<16 - 1)
-	}
-	return nil
+	l := folder.ClassifyImage(name, head)
+	return l.Sample, l.What
 }
 
-// grayLevels returns [picture.Steps.Levels] for the pictures of a folder. It decodes those that may have 16-bit gray.
-func grayLevels(ctx context.Context, w *setWriter, t *tree) (levels int, err error) {
-	var deep []leaf
-	for _, l := range slices.Concat(t.train, t.test) {
-		if l.deep {
-			deep = append(deep, l)
-		}
-	}
-	most, n := 0, 0
-	err = inOrder(ctx, len(deep), func(i int) (peak int, err error) {
-		peak = -1
-		file, err := t.files.Read(deep[i].Member, maxImageFile)
-		if err == nil {
-			err = w.pictures.decode(ctx, file, func() error {
-				if v, is := picture.Peak(file); is {
-					peak = v
-				}
-				return nil
-			})
-		}
-		if err != nil {
-			return -1, ctx.Err() // fill reports errors of files
-		}
-		return peak, nil
-	}, func(_, peak int) error {
-		if peak >= 0 {
-			n++
-			most = max(most, peak)
-		}
-		return nil
-	})
-	if err != nil || n == 0 {
-		return 0, err
-	}
-	levels = picture.LevelsFor(most)
-	w.note("pictures with 16-bit gray: %d, up to %d; all levels are kept, and white is %d", n, most, levels)
-	return levels, nil
+// PictureHead is the number of bytes needed to detect the format of an image.
+const PictureHead = picture.HeadBytes
+
+// IsPicture reports whether a file starts like an image, in a supported format or not.
+func IsPicture(head []byte) bool { return picture.Look("", head).Name != "" }
+
+// PictureExtensions returns the extensions of the supported image formats, in lower case.
+func PictureExtensions() []string { return picture.Extensions() }
+
+// Ignored reports whether a file is skipped because it is hidden or is a system file, such as a thumbnail cache. Numerics version
+// 2 skips only hidden files.
+func Ignored(name string, version int) bool {
+	return strings.HasPrefix(name, ".") || numerics.Of(version) > numerics.Released && archive.LeftBehind(name)
 }

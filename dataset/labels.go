@@ -5,21 +5,22 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
 )
 
-// Label is a part of a sample's y, such as a column that a table has to predict.
+// Label describes a part of a sample's y, such as one target column of a table.
 type Label struct {
-	Name       string   `json:"name"`                  // of the column; "" if it has none
-	Len        int      `json:"len"`                   // values in y: 1 for a number or a class id, Classes for a one-hot vector
-	Classes    int      `json:"classes,omitempty"`     // 0 for numbers
-	ClassNames []string `json:"class_names,omitempty"` // Classes of them or none
+	Name       string   `json:"name"`                  // column name; may be empty
+	Len        int      `json:"len"`                   // number of values in y: 1 for a number or a class ID, Classes for a one-hot vector
+	Classes    int      `json:"classes,omitempty"`     // 0 for regression
+	ClassNames []string `json:"class_names,omitempty"` // one per class, or empty
 	Sequence   bool     `json:"sequence,omitempty"`    // as in Info
 }
 
-// LabelParts returns the parts of y. Without Labels these are the columns of numbers of a table, or else all of y without a name.
+// LabelParts returns the parts of y: Labels if that is set, else the regression targets of a table, else all of y as one unnamed
+// part.
 func (i Info) LabelParts() (all []Label) {
 	if len(i.Labels) > 0 {
 		return i.Labels
@@ -33,8 +34,8 @@ func (i Info) LabelParts() (all []Label) {
 	return []Label{{Len: i.Target, Classes: i.Classes, ClassNames: i.ClassNames, Sequence: i.Sequence}}
 }
 
-// ForOutputs returns i with the labels that files have for the outputs of a model, which learn these: each column once, and
-// classes as ids.
+// ForOutputs returns a copy of i that describes the labels as data files store them, given the label of each model output: each
+// column occurs once, and classes are IDs rather than one-hot vectors.
 func (i Info) ForOutputs(labels []Label) Info {
 	i.Labels, i.Target, i.Classes, i.ClassNames, i.Sequence = nil, 0, 0, nil, false
 	for _, l := range labels {
@@ -47,34 +48,30 @@ func (i Info) ForOutputs(labels []Label) Info {
 		i.Labels = append(i.Labels, l)
 		i.Target += l.Len
 	}
-	if len(i.Labels) == 1 { // which is the whole label
+	if len(i.Labels) == 1 { // it is the whole label
 		i.Classes, i.ClassNames, i.Sequence, i.Labels = i.Labels[0].Classes, i.Labels[0].ClassNames, i.Labels[0].Sequence, nil
 	}
 	return i
 }
 
-// labelKey returns what the spellings of a column's name have in common, in a table and as the name of a layer, which can't
-// have blanks.
-func labelKey(name string) string { return strings.ReplaceAll(column.Fold(name), "_", " ") }
+// SameColumn reports whether two names refer to the same target column: case is ignored, and sale_price matches Sale Price.
+func SameColumn(a, b string) bool { return match.SameColumn(a, b) }
 
-// SameColumn reports whether two names stand for one column to predict: case may differ, and sale_price is Sale Price.
-func SameColumn(a, b string) bool { return labelKey(a) == labelKey(b) }
-
-// Wanted is what an output of a model learns.
+// Wanted selects the label that a model output is trained on.
 type Wanted struct {
 	Label  string // name of the part of y
-	OneHot bool   // a class is a value for each class, 1 for its own and 0 for the others
+	OneHot bool   // encode a class ID as a one-hot vector
 }
 
-// Relabel returns d with a label for each output of a model: the parts of d's labels that the outputs want, one after the
-// other. A label that is the only one is wanted by all. An output that wants a label that is not there is an error.
+// Relabel returns a view of d whose y is the concatenation of the labels that the outputs select. If d has a single label, every
+// output gets it. It returns an error if a label does not exist.
 func Relabel(d Dataset, outputs []Wanted) (Dataset, error) {
-	if r, ok := d.(*relabelled); ok {
+	if r, ok := d.(*relabeled); ok {
 		d = r.base
 	}
 	info := d.Info()
 	have := info.LabelParts()
-	r := &relabelled{base: d, width: info.Target}
+	r := &relabeled{labelView: labelView{base: d}, width: info.Target}
 	info.Target, info.Classes, info.ClassNames, info.Labels, info.Sequence = 0, 0, nil, nil, false
 	for _, o := range outputs {
 		part, at, err := find(have, o.Label)
@@ -93,7 +90,7 @@ func Relabel(d Dataset, outputs []Wanted) (Dataset, error) {
 	return r, nil
 }
 
-// find returns the part of y with a name, and where it begins.
+// find returns the named part of y and its offset.
 func find(parts []Label, name string) (part Label, at int, err error) {
 	if len(parts) == 1 {
 		return parts[0], 0, nil
@@ -106,36 +103,39 @@ func find(parts []Label, name string) (part Label, at int, err error) {
 		names = append(names, p.Name)
 		at += p.Len
 	}
-	return part, 0, fmt.Errorf("the data have no label %q (want one of %s)", name, someOf(names))
+	return part, 0, fmt.Errorf("the dataset has no label %q (expected one of %s)", name, diag.List(names))
 }
 
-// relabelled is a data set with other labels.
-type relabelled struct {
-	base  Dataset
-	width int // of the base's labels
-	info  Info
-	from  []picked // a part for each output
+// labelView has the methods shared by the views that change only the labels of a dataset.
+type labelView struct {
+	base Dataset
+	info Info
 }
 
-// picked is a part of the base's label.
+func (v *labelView) Len() int             { return v.base.Len() }
+func (v *labelView) Info() Info           { return v.info }
+func (v *labelView) ID(i int) uint64      { return v.base.ID(i) }
+func (v *labelView) Weights() bool        { return Weights(v.base) != nil }
+func (v *labelView) Weight(i int) float32 { return v.base.(Weighted).Weight(i) }
+
+// relabeled is the view that Relabel returns.
+type relabeled struct {
+	labelView
+	width int      // length of the base's y
+	from  []picked // one per output
+}
+
+// picked is a part of the base's y. Its fields are hashed into the fingerprint.
 type picked struct {
 	at, len int
-	classes int // of a class id that becomes one-hot; 0 for what stays as it is
+	classes int // to one-hot encode a class ID with; 0 copies the values
 }
 
-func (r *relabelled) Len() int   { return r.base.Len() }
-func (r *relabelled) Info() Info { return r.info }
-
-func (r *relabelled) ID(i int) uint64 { return r.base.ID(i) }
-
-func (r *relabelled) Weights() bool        { return Weights(r.base) != nil }
-func (r *relabelled) Weight(i int) float32 { return r.base.(Weighted).Weight(i) }
-
-func (r *relabelled) Read(i int, x, y []float32) (uint64, error) {
+func (r *relabeled) Read(i int, x, y []float32) (uint64, error) {
 	return r.readContext(context.Background(), i, x, y)
 }
 
-func (r *relabelled) readContext(ctx context.Context, i int, x, y []float32) (uint64, error) {
+func (r *relabeled) readContext(ctx context.Context, i int, x, y []float32) (uint64, error) {
 	if len(y) != r.info.Target {
 		panic(fmt.Sprintf("dataset: Read into y[%d], want y[%d]", len(y), r.info.Target))
 	}
@@ -164,8 +164,59 @@ func (r *relabelled) readContext(ctx context.Context, i int, x, y []float32) (ui
 	return id, nil
 }
 
-// Fingerprint is derived from the base's and from what the outputs want.
-func (r *relabelled) Fingerprint() [sha256.Size]byte {
+// Fingerprint is derived from the base's and from the selected labels.
+func (r *relabeled) Fingerprint() [sha256.Size]byte {
 	base := r.base.Fingerprint()
 	return sha256.Sum256(fmt.Appendf(nil, "dlnode labels 1\n%x\n%v", base, r.from))
+}
+
+// OneHot returns a view of d with one-hot encoded labels. It panics unless each sample has a single class ID.
+func OneHot(d Dataset) Dataset {
+	info := d.Info()
+	if info.Classes < 1 || info.Target != 1 || info.Sequence {
+		panic(fmt.Sprintf("dataset: OneHot of %s, which has %d classes and a target of %d values",
+			info.Name, info.Classes, info.Target))
+	}
+	info.Target = info.Classes
+	return &oneHot{labelView{d, info}}
+}
+
+// oneHot is the view that OneHot returns.
+type oneHot struct{ labelView }
+
+func (o *oneHot) Read(i int, x, y []float32) (uint64, error) {
+	return o.readContext(context.Background(), i, x, y)
+}
+
+func (o *oneHot) readContext(ctx context.Context, i int, x, y []float32) (uint64, error) {
+	if len(y) != o.info.Target {
+		panic(fmt.Sprintf("dataset: Read into y[%d], want y[%d]", len(y), o.info.Target))
+	}
+	id, err := ReadContext(ctx, o.base, i, x, y[:1])
+	if err != nil {
+		return 0, err
+	}
+	class := int(y[0])
+	if class < 0 || class >= len(y) {
+		return 0, fmt.Errorf("dataset %s: sample %d: class id is %v, want 0 to %d", o.info.Name, i, y[0], len(y)-1)
+	}
+	clear(y)
+	y[class] = 1
+	return id, nil
+}
+
+func (o *oneHot) Fingerprint() [sha256.Size]byte {
+	base := o.base.Fingerprint()
+	return sha256.Sum256(append([]byte("dlnode one-hot 1\n"), base[:]...))
+}
+
+// baseOf returns the dataset that OneHot or Relabel was called with.
+func baseOf(d Dataset) Dataset {
+	switch d := d.(type) {
+	case *oneHot:
+		return d.base
+	case *relabeled:
+		return d.base
+	}
+	return d
 }

@@ -49,11 +49,11 @@ func TestATablePredictsNumbersAndClassesTogether(t *testing.T) {
 	}
 }
 
-func TestEachColumnToPredictIsWhatItsLossIsFor(t *testing.T) {
+func TestEachTargetHasTheTypeOfItsLoss(t *testing.T) {
 	for want, targets := range map[string]map[string]string{
-		"column Kind has 3 names, such as": {"price": "number", "kind": "number"},
-		"column price has numbers such as": {"price": "class", "kind": "class"},
-		"":                                 nil, // no job says it
+		"column Kind has 3 categories, such as":      {"price": "number", "kind": "number"},
+		"column price has continuous values such as": {"price": "class", "kind": "class"},
+		"": nil, // no job says it
 	} {
 		spec := twoTargets(t, strings.Replace(flatsAndHouses, "100", "100.5", 1))
 		d, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir(), Targets: targets})
@@ -93,7 +93,7 @@ func TestRelabelGivesEachOutputItsPart(t *testing.T) {
 	if err != nil || again.Info().Target != 1 || again.Fingerprint() == d.Fingerprint() || d.Fingerprint() == m.Fingerprint() {
 		t.Errorf("%v, %v", again, err)
 	}
-	if _, err := Relabel(m, []Wanted{{"size", false}}); err == nil || !strings.Contains(err.Error(), `no label "size" (want one of Sale Price, kind)`) {
+	if _, err := Relabel(m, []Wanted{{"size", false}}); err == nil || !strings.Contains(err.Error(), `no label "size" (expected one of Sale Price, kind)`) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/folder"
 )
 
 // filesCalled returns the listing of a directory with such files; a name that ends in a slash is an empty directory.
@@ -27,32 +28,32 @@ func filesCalled(names string) *archive.Files {
 }
 
 // arranged describes a tree: for each part, its classes with their files in the order of their ids.
-func arranged(t *tree) string {
+func arranged(t *folder.Tree) string {
 	var b strings.Builder
-	held := len(t.train)
-	for i, l := range t.train {
-		if t.heldFrom > 0 && l.id >= t.heldFrom {
+	held := len(t.Train)
+	for i, l := range t.Train {
+		if t.ValidationFrom > 0 && l.ID >= t.ValidationFrom {
 			held = min(held, i)
 		}
 	}
 	for _, p := range []struct {
 		name   string
-		leaves []leaf
-	}{{"train", t.train[:held]}, {"validation", t.train[held:]}, {"test", t.test}} {
+		leaves []folder.Sample
+	}{{"train", t.Train[:held]}, {"validation", t.Train[held:]}, {"test", t.Test}} {
 		if len(p.leaves) > 0 {
 			fmt.Fprintf(&b, "%s:", p.name)
 		}
 		for _, l := range p.leaves {
-			fmt.Fprintf(&b, " %s=%s", filepath.Base(l.Name), t.classes[l.class])
+			fmt.Fprintf(&b, " %s=%s", filepath.Base(l.Name), t.Classes[l.Class])
 		}
 		if len(p.leaves) > 0 {
 			b.WriteString("; ")
 		}
 	}
-	for _, n := range t.notes {
+	for _, n := range t.Notes {
 		b.WriteString(n.Text + "; ")
 	}
-	for _, u := range t.unused {
+	for _, u := range t.Unused {
 		b.WriteString("unused " + u.String() + "; ")
 	}
 	return strings.TrimSuffix(b.String(), "; ")
@@ -68,13 +69,13 @@ func TestFoldersAreClassesOrParts(t *testing.T) {
 		{"train_set/cat/1 train_set/dog/2 TestImages/cat/3 TestImages/dog/4", parted},
 		{"training_set/training_set/cat/1 training_set/training_set/dog/2 test_set/test_set/cat/3 test_set/test_set/dog/4", parted},
 		{"seg_train/seg_train/cat/1 seg_train/seg_train/dog/2 seg_test/seg_test/cat/3 seg_test/seg_test/dog/4 seg_pred/seg_pred/5",
-			parted + "; unused pictures in seg_pred/, which is neither a class nor a part with the same classes (1, such as seg_pred/seg_pred/5)"},
+			parted + "; unused images in seg_pred/, which is neither a class folder nor a split with the same classes (1, such as seg_pred/seg_pred/5)"},
 		{"fold1/cat/1 fold1/dog/2 fold2/cat/3 fold2/dog/4 fold2/emu/5", "train: 1=fold1 2=fold1 3=fold2 4=fold2 5=fold2; " +
-			"the folders of the classes fold1, fold2 all hold the folders cat, dog: if those are the classes, call the outer ones train, validation or test"},
+			"the class folders fold1, fold2 all contain the subfolders cat, dog: if those are the classes, name the outer folders train, validation or test"},
 		{"cat/tabby/1 cat/wild/2 dog/tame/3 dog/wild/4", "train: 1=cat 2=cat 3=dog 4=dog"},
-		{"cat/train/1 cat/test/2 dog/train/3 emu/4", "train: 1=cat 2=cat 3=dog 4=emu; the 1 pictures in cat/test/ are trained on, since not all classes have a folder for training"},
-		{"emu/1 test/2 train/3", "train: 1=emu 2=test 3=train; the folders test, train are called like parts of the data, and are classes, since they hold no folder for each class"},
-		{"Cat/1 cat/2 dog/3", `train: 1=Cat 2=cat 3=dog; the folders ["Cat" "cat"] have nearly the same name, and are different classes`},
+		{"cat/train/1 cat/test/2 dog/train/3 emu/4", "train: 1=cat 2=cat 3=dog 4=emu; the 1 images in cat/test/ are used for training, because not every class has a training folder"},
+		{"emu/1 test/2 train/3", "train: 1=emu 2=test 3=train; the folders test, train are named like splits, but are treated as classes because they contain no class folders"},
+		{"Cat/1 cat/2 dog/3", `train: 1=Cat 2=cat 3=dog; the folders ["Cat" "cat"] have nearly the same name, but are treated as different classes`},
 		{"cat/train/1 cat/test/3 dog/train/2 dog/test/4", parted},
 		{"cat/1 dog/2 test/cat/3 test/dog/4", parted},
 		{"train/Cat/1 train/dog/2 test/cat/3 test/Dog/4", "train: 1=Cat 2=dog; test: 3=Cat 4=dog"},
@@ -82,10 +83,10 @@ func TestFoldersAreClassesOrParts(t *testing.T) {
 		{"train/cat/1 train/dog/2 dev/cat/3 dev/dog/4 test/cat/5 test/dog/6", "train: 1=cat 2=dog; validation: 3=cat 4=dog; test: 5=cat 6=dog"},
 		{"train/cat/1 train/dog/2 eval/cat/3 eval/dog/4 val/cat/5 val/dog/6", "train: 1=cat 2=dog; validation: 3=cat 4=dog; test: 5=cat 6=dog"},
 		{"train/cat/1 train/dog/2 test/3 test/4",
-			"train: 1=cat 2=dog; unused pictures in test/, which is neither a class nor a part with the same classes (2, such as test/3)"},
-		{"train/cat/1 train/dog/2 test/cat/3", "train: 1=cat 2=dog; test: 3=cat; test/ has no pictures of class dog"},
-		{"cat/1 dog/2 3 4", "train: 1=cat 2=dog; unused pictures beside the folders of the classes (2, such as 3)"},
-		{"cat/1 dog/2 test/3", "train: 1=cat 2=dog; unused pictures in test/, which is neither a class nor a part with the same classes (1, such as test/3)"},
+			"train: 1=cat 2=dog; unused images in test/, which is neither a class folder nor a split with the same classes (2, such as test/3)"},
+		{"train/cat/1 train/dog/2 test/cat/3", "train: 1=cat 2=dog; test: 3=cat; test/ has no images of class dog"},
+		{"cat/1 dog/2 3 4", "train: 1=cat 2=dog; unused images outside the class folders (2, such as 3)"},
+		{"cat/1 dog/2 test/3", "train: 1=cat 2=dog; unused images in test/, which is neither a class folder nor a split with the same classes (1, such as test/3)"},
 		// Names of parts that are classes.
 		{"bus/1 car/2 train/3", "train: 1=bus 2=car 3=train"},
 		{"bus/1 train/2", "train: 1=bus 2=train"},
@@ -93,12 +94,12 @@ func TestFoldersAreClassesOrParts(t *testing.T) {
 		{"control/1 test/2", "train: 1=control 2=test"},
 		{"test_tube/1 train_station/2", "train: 1=test_tube 2=train_station"},
 		// What can't be meant.
-		{"train/1 train/2 test/3", "error: train/ holds 2 pictures, but no folder for each class (want train/CLASS/FILE)"},
-		{"test/cat/1 test/dog/2 val/cat/3 val/dog/4", "error: test/ and val/ are parts of the data, but there is no folder for training (want train/)"},
-		{"bird/ cat/1 dog/2", "error: class folder bird is empty, or has only files with other extensions (without this class, set classes: [cat, dog])"},
-		{"train/cat/1 train/dog/2 test/cat/3 test/bird/4", "error: test/bird is not a class of train/ (want one of cat, dog)"},
+		{"train/1 train/2 test/3", "error: train/ contains 2 images, but no class folders (expected train/CLASS/FILE)"},
+		{"test/cat/1 test/dog/2 val/cat/3 val/dog/4", "error: test/ and val/ are splits, but there is no training folder (expected train/)"},
+		{"bird/ cat/1 dog/2", "error: class folder bird is empty, or has only files with other extensions (to exclude this class, set classes: [cat, dog])"},
+		{"train/cat/1 train/dog/2 test/cat/3 test/bird/4", "error: test/bird is not a class of train/ (expected one of cat, dog)"},
 	} {
-		got, err := (&Folder{}).tree(t.Context(), filesCalled(c.files), fileKind{noun: "pictures", extensions: []string{""}}, numerics.Newest)
+		got, err := (&Folder{}).tree(t.Context(), filesCalled(c.files), folder.Kind{Noun: "images", Extensions: []string{""}}, numerics.Newest)
 		is := fmt.Sprint("error: ", strings.TrimPrefix(fmt.Sprint(err), "photos: "))
 		if err == nil {
 			is = arranged(got)
@@ -111,11 +112,11 @@ func TestFoldersAreClassesOrParts(t *testing.T) {
 
 func TestClassesSettleWhatFoldersAre(t *testing.T) {
 	f := &Folder{Classes: []string{"train", "car"}}
-	got, err := f.tree(t.Context(), filesCalled("bus/1 car/2 train/a/3 train/b/4"), fileKind{noun: "pictures", extensions: []string{""}}, numerics.Newest)
+	got, err := f.tree(t.Context(), filesCalled("bus/1 car/2 train/a/3 train/b/4"), folder.Kind{Noun: "images", Extensions: []string{""}}, numerics.Newest)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff("train: 2=car 3=train 4=train; the 1 pictures in bus/ are not used: classes doesn't name the folder", arranged(got)); diff != "" {
+	if diff := cmp.Diff("train: 2=car 3=train 4=train; the 1 images in bus/ are not used: the folder is not listed in classes", arranged(got)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -166,7 +167,7 @@ func TestAnEmptyClassFolderDoesNotDependOnTheCache(t *testing.T) {
 	}
 }
 
-func TestWhatSystemsLeaveBehindIsNoSample(t *testing.T) {
+func TestSystemFilesAreNotSamples(t *testing.T) {
 	files := map[string][]byte{
 		"a/1.txt": []byte("x"), "b/1.txt": []byte("y"),
 		"a/@eaDir/1.txt/SYNO.txt": []byte("thumbnail"), "#recycle/old.txt": []byte("z"), "lost+found/1.txt": []byte("z"),

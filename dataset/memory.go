@@ -1,31 +1,30 @@
 package dataset
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math"
 	"sync"
-
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Memory is a data set of float32 values held in memory.
+// Memory is an in-memory dataset of float32 values.
 type Memory struct {
-	info  Info
-	width int       // length of one sample's x
-	n     int       // samples
-	ids   []uint64  // [n]; nil: their numbers
-	x     []float32 // [n, width]
-	y     []float32 // [n, info.Target]
-	w     []float32 // [n], weights in the loss; nil: 1 each
-	print func() [sha256.Size]byte
+	info   Info
+	width  int       // length of one sample's x
+	n      int       // samples
+	ids    []uint64  // [n]; nil means the sample indices
+	x      []float32 // [n, width]
+	y      []float32 // [n, info.Target]
+	w      []float32 // [n] loss weights; nil means 1 each
+	digest func() [sha256.Size]byte
 }
 
-// NewMemory returns a data set of n = len(y)/info.Target samples with x
-// [n, product of info.Input] and y [n, info.Target]. ids [n] must be distinct; nil numbers
-// the samples from 0. The slices are not copied: don't change them afterwards. Wrong
-// lengths, values that are not finite and class ids outside [0, info.Classes) are errors.
+// NewMemory returns a dataset of n = len(y)/info.Target samples. x has the shape [n, info.InputLen()] and y the shape [n,
+// info.Target], both row-major. ids holds n distinct sample IDs; nil numbers the samples from 0. The slices are not copied and
+// must not be modified afterwards. It returns an error for wrong lengths, non-finite values, and class IDs outside [0,
+// info.Classes).
 func NewMemory(info Info, ids []uint64, x, y []float32) (*Memory, error) {
 	m := &Memory{info: info, width: info.InputLen(), n: len(ids), ids: ids, x: x, y: y}
 	if ids == nil && info.Target > 0 {
@@ -34,15 +33,14 @@ func NewMemory(info Info, ids []uint64, x, y []float32) (*Memory, error) {
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("dataset %s: %w", info.Name, err)
 	}
-	m.print = sync.OnceValue(m.fingerprint)
+	m.digest = sync.OnceValue(m.fingerprint)
 	return m, nil
 }
 
-// Weigh returns the data set with weights: [n] finite numbers of at least 0, by which the
-// losses of the samples are multiplied.
+// Weigh returns a copy of m with sample weights: one finite non-negative number per sample, by which its loss is multiplied.
 func (m *Memory) Weigh(weights []float32) (*Memory, error) {
 	if len(weights) != m.Len() {
-		return nil, fmt.Errorf("dataset %s: got %d weights for %d samples, want equal numbers", m.info.Name, len(weights), m.Len())
+		return nil, fmt.Errorf("dataset %s: got %d weights for %d samples, expected one per sample", m.info.Name, len(weights), m.Len())
 	}
 	for i, w := range weights {
 		if !(w >= 0 && w <= math.MaxFloat32) {
@@ -51,7 +49,7 @@ func (m *Memory) Weigh(weights []float32) (*Memory, error) {
 	}
 	weighed := *m
 	weighed.w = weights
-	weighed.print = sync.OnceValue(weighed.fingerprint)
+	weighed.digest = sync.OnceValue(weighed.fingerprint)
 	return &weighed, nil
 }
 
@@ -77,7 +75,7 @@ func (m *Memory) checkIDs() error {
 	record := make(map[uint64]int, len(m.ids))
 	for i, id := range m.ids {
 		if first, dup := record[id]; dup {
-			return fmt.Errorf("record %d: id %d is that of record %d, want distinct ids", i, id, first)
+			return fmt.Errorf("record %d: id %d is already used by record %d; ids must be distinct", i, id, first)
 		}
 		record[id] = i
 	}
@@ -87,41 +85,14 @@ func (m *Memory) checkIDs() error {
 func (m *Memory) checkValues() error {
 	for i := range m.n {
 		x, y := m.sample(i)
-		if j := notFinite(x); j >= 0 {
-			return fmt.Errorf("record %d: input %d is %v, want a finite number", i, j, x[j])
-		}
-		if j := notFinite(y); j >= 0 {
-			return fmt.Errorf("record %d: target %d is %v, want a finite number", i, j, y[j])
-		}
-		if err := m.info.checkClasses(y); err != nil {
+		if err := cmp.Or(checkFinite("input", x), m.info.checkTarget(y)); err != nil {
 			return fmt.Errorf("record %d: %w", i, err)
 		}
 	}
 	return nil
 }
 
-// notFinite returns the index of the first NaN or infinity in v, or -1.
-func notFinite(v []float32) int {
-	if len(v) > 16 && kernel.MaxExponent(v) < 255 {
-		return -1
-	}
-	for i, f := range v {
-		if math.Float32bits(f)&endless == endless {
-			return i
-		}
-	}
-	return -1
-}
-
-// endless has the bits that all infinities and NaNs have.
-const endless = 0x7f800000
-
-// isClass reports whether v is an integer in [0, classes).
-func isClass(v float32, classes int) bool {
-	return v >= 0 && float64(v) < float64(classes) && v == float32(math.Floor(float64(v)))
-}
-
-// sample returns windows of x and y.
+// sample returns views of sample i in x and y.
 func (m *Memory) sample(i int) (x, y []float32) {
 	return m.x[i*m.width : (i+1)*m.width], m.y[i*m.info.Target : (i+1)*m.info.Target]
 }
@@ -155,14 +126,14 @@ func (m *Memory) Read(i int, x, y []float32) (uint64, error) {
 	return m.ID(i), nil
 }
 
-// readLabel is Read for the label alone.
+// readLabel reads only the label of sample i.
 func (m *Memory) readLabel(i int, y []float32) {
 	_, from := m.sample(i)
 	copy(y, from)
 }
 
-// Fingerprint returns a hash of shapes, ids and all values and weights.
-func (m *Memory) Fingerprint() [sha256.Size]byte { return m.print() }
+// Fingerprint returns a hash of the shapes, IDs, values and weights.
+func (m *Memory) Fingerprint() [sha256.Size]byte { return m.digest() }
 
 func (m *Memory) fingerprint() [sha256.Size]byte {
 	encoding := "float32"

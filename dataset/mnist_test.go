@@ -83,7 +83,7 @@ func TestMNISTHasItsPublishedSizes(t *testing.T) {
 			}
 		}
 		counts := make([]int, 10)
-		for _, label := range c.d.(*images).labels {
+		for _, label := range c.d.(*byteImages).labels {
 			counts[label]++
 		}
 		if diff := cmp.Diff(c.counts, counts); diff != "" {
@@ -97,7 +97,7 @@ func TestMNISTHasItsPublishedSizes(t *testing.T) {
 func TestMNISTPixelsHaveTheKnownMean(t *testing.T) {
 	train, _ := openMNIST(t)
 	var count [256]float64
-	for _, b := range train.(*images).pixels {
+	for _, b := range train.(*byteImages).pixels {
 		count[b]++
 	}
 	var n, sum, squares float64
@@ -147,7 +147,7 @@ func BenchmarkOpenMNIST(b *testing.B) {
 func BenchmarkFingerprintMNIST(b *testing.B) {
 	train, _ := openMNIST(b)
 	for b.Loop() {
-		train.(*images).fingerprint()
+		train.(*byteImages).fingerprint()
 	}
 }
 

@@ -13,7 +13,7 @@ func TestNAValuesAreMissing(t *testing.T) {
 	}{
 		{NAValues{{"", "-999.0"}, {"", "unknown"}}, "[30 0 0 1 1600]→[0]; [56.666668 1 0 0 1500]→[1]; [99 0 1 0 1700]→[0]; [41 1 0 0 1600]→[1]"},
 		{NAValues{{"age", "99"}, {"age", "-999"}, {"Pay", "-999"}, {"job", "unknown"}}, "[30 0 0 1 1600]→[0]; [35.5 1 0 0 1500]→[1]; [35.5 0 1 0 1700]→[0]; [41 1 0 0 1600]→[1]"},
-		{NAValues{{"size", "99"}}, `na_values: there is no column "size" (want one of age, job, pay, y)`},
+		{NAValues{{"size", "99"}}, `na_values: there is no column "size" (expected one of age, job, pay, y)`},
 	} {
 		spec := csvOf(t, people, "y")
 		spec.Missing, spec.NAValues = "mean", c.marks
@@ -69,7 +69,7 @@ func TestWhatSeemsToBeMissingIsReported(t *testing.T) {
 		}
 	}
 	got := inputsOf(t, csvOf(t, "x,y\n1,a\n2,b\n3,unknown\n4,a\n5,b\n", "y"), "class")
-	if want := `"unknown" in line 4 is a class; if it stands for a missing label, set na_values: {y: [unknown]}`; !strings.Contains(got, want) {
+	if want := `"unknown" in line 4 is treated as a class; if it marks a missing label, set na_values: {y: [unknown]}`; !strings.Contains(got, want) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }

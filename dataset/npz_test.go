@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"bytes"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -70,16 +69,16 @@ func TestArraysOfADirectory(t *testing.T) {
 	if diff := cmp.Diff([]sample{{0, []float32{7}, []float32{1}}, {1, []float32{9}, []float32{0}}}, readAll(t, d)); diff != "" {
 		t.Error(diff)
 	}
-	if notes := Notes(d); len(notes) != 1 || !strings.HasPrefix(notes[0].Text, "arrays that are not used: cut, end, fat, lie, str, txt ") {
+	if notes := Notes(d); len(notes) != 1 || !strings.HasPrefix(notes[0].Text, "unused arrays: cut, end, fat, lie, str, txt ") {
 		t.Errorf("the notes are %v", notes)
 	}
 	for x, want := range map[string]string{
-		"cut":  "cut.npy: offset 77: the file ends too early",
-		"lie":  "lie.npy: offset 79: the file ends too early",
+		"cut":  "cut.npy: offset 77: the file is truncated",
+		"lie":  "lie.npy: offset 79: the file is truncated",
 		"fat":  "a sample has more than 268435456 bytes",
 		"end":  "end.npy: offset 74: trailing bytes after the last sample",
 		"txt":  "txt.npy: offset 8: the file starts with 6e 75 6d 62 65 72 73 21, want",
-		"str":  "str.npy: offset 70: the array holds texts or objects, want numbers",
+		"str":  "str.npy: offset 70: the array holds strings or objects, expected numbers",
 		"none": "none.npy: no such file or directory",
 	} {
 		spec.X = x
@@ -89,14 +88,14 @@ func TestArraysOfADirectory(t *testing.T) {
 	}
 }
 
-func TestArraysThatAreNotADataSetAreErrors(t *testing.T) {
+func TestArraysThatAreNotADatasetAreErrors(t *testing.T) {
 	for x, want := range map[string]string{
-		"half":    "the numbers are float16, want float32 or float64",
-		"fortran": "the array is in Fortran order, want C order",
-		"huge":    "golden.npz: huge: sample 0: value 1 is 1.6777217e+07, which float32 can't hold exactly",
-		"nan":     "golden.npz: nan: sample 0: value 0 is NaN, want one that float32 can hold",
-		"flat":    "golden.npz: flat: shape [2], want at least two axes",
-		"none":    `there is no array "none" (want one of y, onehot, u1`,
+		"half":    "dtype float16 is not supported",
+		"fortran": "the array is in Fortran order, expected C order",
+		"huge":    "golden.npz: huge: sample 0: value 1 is 1.6777217e+07, which float32 cannot represent exactly",
+		"nan":     "golden.npz: nan: sample 0: value 0 is NaN, expected a finite number in the range of float32",
+		"flat":    "golden.npz: flat: shape [2], expected at least two axes",
+		"none":    `there is no array "none" (set x and y to arrays among y, onehot, u1`,
 	} {
 		if _, _, err := Open(t.Context(), npz(x, "y"), Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", x, err, want)
@@ -104,7 +103,7 @@ func TestArraysThatAreNotADataSetAreErrors(t *testing.T) {
 	}
 	for y, want := range map[string]string{
 		"three": "golden.npz: three: 3 samples, but testdata/golden.npz: u1 has 2",
-		"u1":    "golden.npz: u1: shape [2 3 2], want one axis or two",
+		"u1":    "golden.npz: u1: shape [2 3 2], expected one or two axes",
 		"flat":  "",
 	} {
 		_, _, err := Open(t.Context(), npz("u1", y), Env{CacheDir: t.TempDir()})
@@ -116,29 +115,6 @@ func TestArraysThatAreNotADataSetAreErrors(t *testing.T) {
 	if err := bad.Validate(); err == nil || strings.Count(err.Error(), "(want ") != 6 {
 		t.Errorf("got %v, want six errors", err)
 	}
-}
-
-// FuzzNPY holds the reader of arrays to: no panic, and no memory that the file
-// does not back.
-func FuzzNPY(f *testing.F) {
-	f.Add([]byte("\x93NUMPY\x01\x00\x3e\x00{'descr': '<f4', 'fortran_order': False, 'shape': (2, 1), }   \n12345678"))
-	f.Add([]byte("\x93NUMPY\x02\x00\x3e\x00\x00\x00{'descr': '|u1', 'fortran_order': False, 'shape': (2,9999999),}\n1"))
-	f.Add([]byte("\x93NUMPY\x03\x00\xff\xff\xff\xff"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		a := &array{name: "x"}
-		if a.start(bytes.NewReader(b)) != nil {
-			return
-		}
-		for range 3 {
-			if a.next() != nil {
-				return
-			}
-			if len(a.rec) > len(b) {
-				t.Fatalf("a record of %d bytes from a file of %d", len(a.rec), len(b))
-			}
-			_ = a.floats(make([]float32, min(a.width(), len(a.rec)/int(a.kind[1]-'0'))), 1)
-		}
-	})
 }
 
 func TestAMissingNPZIsReported(t *testing.T) {

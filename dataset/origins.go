@@ -2,25 +2,24 @@ package dataset
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Origins names the file, or the line of a table, that each sample of a spec's data was read from, by the sample's id. It
-// reads the list of the files again, or the table. The result is empty for data that are neither.
+// Origins maps the ID of each sample to the file, or the line of a table, that it was read from. It lists the files or reads the
+// table again. The result is empty for other kinds of data.
 func Origins(ctx context.Context, spec Spec, env Env) (names map[uint64]string, err error) {
 	switch s := spec.(type) {
-	case *ImageFolder:
-		return s.origins(ctx, env, pictureFiles)
-	case *TextFolder:
-		return s.origins(ctx, env, textFiles)
-	case *CatsVsDogs:
-		return catsVsDogs().origins(ctx, env, s.Folder, pictureFiles)
-	case *IMDb:
-		return imdb().origins(ctx, env, s.Folder, textFiles)
+	case *ImageFolder, *TextFolder, *CatsVsDogs, *IMDb:
+		f, kind := folderOf(spec)
+		if err := f.resolve(ctx, env, spec); err != nil {
+			return nil, err
+		}
+		return f.origins(ctx, env, kind)
 	case *CSV:
 		return s.Table.origins(ctx, env)
 	case *TextCSV:
@@ -31,38 +30,16 @@ func Origins(ctx context.Context, spec Spec, env Env) (names map[uint64]string, 
 	return nil, nil
 }
 
-func (e Entry) origins(ctx context.Context, env Env, f Folder, kind fileKind) (map[uint64]string, error) {
-	var err error
-	if f.Path, err = e.archive(ctx, env, f.Path); err != nil {
-		return nil, err
-	}
-	return f.origins(ctx, env, kind)
-}
-
-// withFiles calls use with the files of the folder.
-func (f *Folder) withFiles(ctx context.Context, env Env, use func(*archive.Files) error) error {
-	src, tmp, err := f.source(env)
-	if err != nil {
-		return err
-	}
-	defer src.Close() // only read from
-	files, err := src.List(ctx, tmp)
-	if err != nil {
-		return err
-	}
-	return errors.Join(use(files), files.Close())
-}
-
-func (f *Folder) origins(ctx context.Context, env Env, kind fileKind) (map[uint64]string, error) {
+func (f *Folder) origins(ctx context.Context, env Env, kind folder.Kind) (map[uint64]string, error) {
 	names := map[uint64]string{}
 	return names, f.withFiles(ctx, env, func(files *archive.Files) error {
 		t, err := f.tree(ctx, files, kind, env.Numerics)
 		if err != nil {
 			return err
 		}
-		for _, leaves := range [][]leaf{t.train, t.test} {
+		for _, leaves := range [][]folder.Sample{t.Train, t.Test} {
 			for _, l := range leaves {
-				names[l.id] = l.Name
+				names[l.ID] = l.Name
 			}
 		}
 		return nil
@@ -70,34 +47,26 @@ func (f *Folder) origins(ctx context.Context, env Env, kind fileKind) (map[uint6
 }
 
 func (t *Table) origins(ctx context.Context, env Env) (map[uint64]string, error) {
-	cache, err := env.cache()
-	if err != nil {
-		return nil, err
-	}
 	names := map[uint64]string{}
-	return names, t.with(ctx, env, filepath.Join(cache, "decoded"), func(tb *table) error {
-		g := tb.grid()
-		for i := range len(g.train) + len(g.test) {
-			file := tb.row(i).file
-			names[g.id(i)] = fmt.Sprintf("%s:%d", filepath.Base(file.path), g.line(i))
+	return names, t.with(ctx, env, func(g *tabular.Table) error {
+		for row := range len(g.Train) + len(g.Test) {
+			path, line := g.Position(row)
+			names[g.ID(row)] = fmt.Sprintf("%s:%d", filepath.Base(path), line)
 		}
 		return nil
 	})
 }
 
 func (o *Other) origins(ctx context.Context, env Env) (map[uint64]string, error) {
-	f, kind := (*Folder)(nil), textFiles
-	switch s := o.Spec.(type) {
-	case *TextFolder:
-		f = &s.Folder
-	case *ImageFolder:
-		f, kind = &s.Folder, pictureFiles
+	switch o.Spec.(type) {
+	case *TextFolder, *ImageFolder:
 	default:
 		return Origins(ctx, o.Spec, env)
 	}
+	f, kind := folderOf(o.Spec)
 	names := map[uint64]string{}
 	return names, f.withFiles(ctx, env, func(files *archive.Files) error {
-		samples, err := kind.samples(ctx, files, env.Numerics)
+		samples, err := kind.Samples(ctx, files, env.Numerics)
 		for i, m := range samples {
 			names[uint64(i)] = m.Name
 		}

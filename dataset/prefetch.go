@@ -2,15 +2,15 @@ package dataset
 
 import "github.com/dlnode/dlnode/internal/compute/pages"
 
-// Prefetcher is a data set that can load samples before they are read.
+// Prefetcher is a dataset that can load samples before they are read.
 type Prefetcher interface {
 	Dataset
-	// Prefetch starts loading sample i and returns at once.
+	// Prefetch starts loading sample i and returns immediately.
 	Prefetch(i int)
 }
 
-// Prefetch starts loading samples that are read soon, if d supports it. They are kept in the
-// system's page cache alone, so the caller has to limit their number.
+// Prefetch starts loading the given samples, if d is a [Prefetcher]. They are held only in the operating system's page cache, so
+// the caller must limit their number.
 func Prefetch(d Dataset, which []int) {
 	p, ok := d.(Prefetcher)
 	if !ok {
@@ -37,17 +37,17 @@ func (o *oneHot) Prefetch(i int) {
 
 // Prefetch implements Prefetcher.
 func (d *packed) Prefetch(i int) {
-	if d.Text != nil { // some passes read a little before it
+	if d.Text != nil { // some epochs start slightly earlier
 		i = d.Text.begin(i, d.width) / recordTokens
 	}
 	d.r.Prefetch(i)
 }
 
-// Places appends the memory that samples of d are read from to dst, as far as that is known. It is for a caller that brings them
-// into the processor's caches in advance, and must not be changed.
+// Places appends the memory that backs the given samples to dst, stopping at the first sample for which it is unknown. It lets a
+// caller prefetch samples into the CPU caches. The memory must not be modified.
 //
-// Nothing is known about a data set of another package, unless it has a method ReadsFrom() Dataset. With that it promises to
-// read each sample from that of the same number in the other data set, and to wait for nothing else.
+// A dataset of another package can opt in with a method ReadsFrom() Dataset. It thereby promises that each sample is read from the
+// sample with the same index in that dataset, without any other blocking.
 func Places(dst [][]byte, d Dataset, which []int) [][]byte {
 	for _, i := range which {
 		b := place(d, i)
@@ -59,21 +59,19 @@ func Places(dst [][]byte, d Dataset, which []int) [][]byte {
 	return dst
 }
 
-// place returns the memory of the input of sample i, nil if that is not known. It is no method, since a type that embeds a
-// Memory would have it too, though its samples may be others.
+// place returns the memory of the input of sample i, or nil if it is unknown. It is not a method, because a type that embeds
+// Memory would inherit it even if its samples are different.
 func place(d Dataset, i int) []byte {
 	switch d := d.(type) {
 	case *Memory:
 		x, _ := d.sample(i)
 		return pages.BytesOf(x)
-	case *images:
+	case *byteImages:
 		return d.pixels[i*d.width : (i+1)*d.width]
 	case *slice:
 		return place(d.base, d.lo+i)
-	case *oneHot:
-		return place(d.base, i)
-	case *relabelled:
-		return place(d.base, i)
+	case *oneHot, *relabeled:
+		return place(baseOf(d), i)
 	case interface{ ReadsFrom() Dataset }:
 		return place(d.ReadsFrom(), i)
 	}

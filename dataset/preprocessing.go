@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,25 +12,27 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Preprocessing describes how raw input becomes x, and has the names of the classes. It is
-// stored in checkpoints, so that predictions need neither the job nor the data.
+// Preprocessing describes how raw input is converted to the model input x, and holds the class names. It is stored in checkpoints,
+// so that inference needs neither the job nor the training data.
 //
 //	file, text, row ─► Preprocessing.Image, Text, Row ─► x ─► model ─► class id ─► ClassNames
 //
-// The resulting x has the same bits as in the data set.
+// The resulting x is bit-identical to the corresponding sample of the dataset.
 type Preprocessing struct {
 	Input      []int       `json:"input"` // as in Info, like the other fields
 	ClassNames []string    `json:"class_names,omitempty"`
 	Preprocess *Preprocess `json:"preprocess,omitempty"`
 	Inputs     []Part      `json:"inputs,omitempty"`
-	Labels     []Label     `json:"labels,omitempty"` // that of each output, if the model has several
+	Labels     []Label     `json:"labels,omitempty"` // one per output, if the model has several
 	Sequence   bool        `json:"sequence,omitempty"`
 }
 
-// PreprocessingOf returns the preprocessing of a data set, nil if it has neither raw input
-// nor names of classes.
+// PreprocessingOf returns the preprocessing of a dataset, or nil if it has no raw input, class names or named parts.
 func PreprocessingOf(info Info) *Preprocessing {
 	if len(info.ClassNames) == 0 && info.Preprocess == nil && len(info.Inputs) == 0 && len(info.Labels) == 0 && !info.Sequence {
 		return nil
@@ -37,20 +40,20 @@ func PreprocessingOf(info Info) *Preprocessing {
 	return &Preprocessing{Input: info.Input, ClassNames: info.ClassNames, Preprocess: info.Preprocess, Inputs: info.Inputs, Labels: info.Labels, Sequence: info.Sequence}
 }
 
-// Encode returns the canonical JSON, nil for nil.
+// Encode returns m as canonical JSON, or nil if m is nil.
 func (m *Preprocessing) Encode() []byte {
 	if m == nil {
 		return nil
 	}
 	b, err := json.Marshal(m)
-	if err != nil { // only for a scale that is not a number, which no data set has
+	if err != nil { // only for a NaN scale, which no dataset has
 		panic(fmt.Sprintf("dataset: encode preprocessing: %v", err))
 	}
 	return b
 }
 
-// DecodePreprocessing is the inverse of Encode. It checks the values. An unknown field is an
-// error, since it may be a step that this version lacks.
+// DecodePreprocessing is the inverse of [Preprocessing.Encode], and validates the result. An unknown field is an error, since it
+// may be a step that this version does not implement.
 func DecodePreprocessing(b []byte) (*Preprocessing, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -67,7 +70,7 @@ func DecodePreprocessing(b []byte) (*Preprocessing, error) {
 	return m, m.ready()
 }
 
-// ready checks decoded values.
+// ready validates decoded values.
 func (m *Preprocessing) ready() error {
 	info := Info{Input: m.Input, Target: 1, Classes: len(m.ClassNames), ClassNames: m.ClassNames, Inputs: m.Inputs, Labels: m.Labels}
 	if len(m.Labels) > 0 {
@@ -83,7 +86,7 @@ func (m *Preprocessing) ready() error {
 		return err
 	}
 	if made := m.Preprocess.length(); m.Preprocess != nil && made != info.InputLen() {
-		return fmt.Errorf("raw input becomes %d values, but samples of shape %v have %d", made, m.Input, info.InputLen())
+		return fmt.Errorf("preprocessing produces %d values, but samples of shape %v have %d", made, m.Input, info.InputLen())
 	}
 	return nil
 }
@@ -91,35 +94,34 @@ func (m *Preprocessing) ready() error {
 // InputLen returns the length of x.
 func (m *Preprocessing) InputLen() int { return Info{Input: m.Input}.InputLen() }
 
-// Image fills x [InputLen] from an image file. It panics unless TakesImages.
+// Image fills x, of length InputLen, from the contents of an image file. It panics unless TakesImages is true.
 func (m *Preprocessing) Image(file []byte, x []float32) error {
-	return pictureValues(m.imageSteps(), file, x)
+	return imagefile.Decode(m.imageSteps(), file, x)
 }
 
-// TakesImages reports whether a sample is one image, which may be that of a table's row.
+// TakesImages reports whether a sample is a single image, which includes a table whose only feature is an image column.
 func (m *Preprocessing) TakesImages() bool { return m != nil && m.imageSteps() != nil }
 
-// imageSteps returns how an image becomes a sample, nil if a sample isn't one image.
+// imageSteps returns the image preprocessing, or nil if a sample is not a single image.
 func (m *Preprocessing) imageSteps() *picture.Steps {
 	if m.Preprocess == nil {
 		return nil
 	}
-	if named := m.tablePictures(); len(named) == 1 && len(m.Preprocess.Table.Columns) == 0 {
+	if named := m.tableImages(); len(named) == 1 && len(m.Preprocess.Table.Columns) == 0 {
 		return &named[0].Steps
 	}
 	return m.Preprocess.Image
 }
 
-// tablePictures returns the columns of pictures of a table's rows.
-func (m *Preprocessing) tablePictures() []PictureColumn {
+// tableImages returns the image columns of a table.
+func (m *Preprocessing) tableImages() []PictureColumn {
 	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil {
 		return nil
 	}
 	return m.Preprocess.Table.Pictures
 }
 
-// TextFile fills x [InputLen] from a file that holds one text. It panics unless
-// there is Preprocess.Text.
+// TextFile fills x, of length InputLen, from the contents of a text file. It panics unless Preprocess.Text is set.
 func (m *Preprocessing) TextFile(file []byte, x []float32) error {
 	s, err := m.Preprocess.decode(file)
 	if err != nil {
@@ -129,7 +131,7 @@ func (m *Preprocessing) TextFile(file []byte, x []float32) error {
 	return nil
 }
 
-// Text fills x [InputLen] from a text. It panics unless there is Preprocess.Text.
+// Text fills x, of length InputLen, with the token IDs of s. It panics unless Preprocess.Text is set.
 func (m *Preprocessing) Text(s string, x []float32) {
 	row := make([]int32, len(x))
 	m.Preprocess.Text.Encode(s, row)
@@ -138,97 +140,51 @@ func (m *Preprocessing) Text(s string, x []float32) {
 	}
 }
 
-// Words converts a row of ids back to words, without padding: the text as the model sees
-// it. It panics unless there is Preprocess.Text.
-func (m *Preprocessing) Words(x []float32) string {
-	row := make([]int32, len(x))
-	for i, id := range x {
-		row[i] = int32(id)
-	}
-	return m.Preprocess.Text.Decode(row)
-}
+// Words converts token IDs back to text, without padding, to show what the model sees. It panics unless Preprocess.Text is set.
+func (m *Preprocessing) Words(x []float32) string { return m.Preprocess.Text.Decode(tokenIDs(x)) }
 
-// Known reports whether x has a word of the vocabulary. It is true for a model that doesn't read texts.
+func tokenIDs(x []float32) []int32 { return mapped(x, func(id float32) int32 { return int32(id) }) }
+
+// Known reports whether x contains at least one in-vocabulary word. It returns true for models that do not take text.
 func (m *Preprocessing) Known(x []float32) bool {
-	if m == nil || m.Preprocess == nil || m.Preprocess.Text == nil {
-		return true
-	}
-	row := make([]int32, len(x))
-	for i, id := range x {
-		row[i] = int32(id)
-	}
-	return m.Preprocess.Text.Knows(row)
+	return m == nil || m.Preprocess == nil || m.Preprocess.Text == nil || m.Preprocess.Text.Knows(tokenIDs(x))
 }
 
-// Row fills x [InputLen] from the fields of a table's row. It panics unless there
-// is Preprocess.Table.
+// Row fills x, of length InputLen, from a table row. field returns the row's value in the named column. It panics unless
+// Preprocess.Table is set.
 func (m *Preprocessing) Row(field func(column string) string, x []float32) error {
 	if err := m.Preprocess.Table.Encode(field, x); err != nil {
 		return err
 	}
-	if j := notFinite(x); j >= 0 {
-		return fmt.Errorf("input %d is %v, want a finite number", j, x[j])
-	}
-	return nil
+	return checkFinite("input", x)
 }
 
-// RowsOf returns a function that fills x [InputLen] from the fields of a row, given the names of the table's columns. The
-// error names the columns that are missing; others are ignored. The names of pictures are relative to the working directory. unknown has a line for each field that no training row had
-// in a column of names. It panics unless there is Preprocess.Table.
+// RowsOf returns a function that fills x, of length InputLen, from a row of a table with the given header. It fails if a feature
+// column is missing, and ignores extra columns. Image paths are relative to the working directory. The function returns one
+// message in unknown for each unseen category. RowsOf panics unless Preprocess.Table is set.
 func (m *Preprocessing) RowsOf(header []string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	return m.rowsIn(header, "")
+	return rowsIn(m.Preprocess.Table.transform(), header, "")
 }
 
-// rowsIn is RowsOf for a table whose pictures are relative to a directory.
-func (m *Preprocessing) rowsIn(header []string, dir string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	columns, pictures := m.Preprocess.Table.Columns, &rowPictures{columns: m.Preprocess.Table.Pictures, room: &pictureRoom{}}
-	all := slices.Clone(columns)
-	for _, p := range pictures.columns {
-		all = append(all, Column{Name: p.Name, Read: &column.Reading{}})
+// rowsIn implements RowsOf. Image paths are relative to dir.
+func rowsIn(t *tabular.Transform, header []string, dir string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
+	exact := slices.ContainsFunc(t.Columns, func(c tabular.Column) bool { return c.Read == nil }) // numerics version 2
+	places, err := match.Columns(header, exact, t.Names()...)
+	if err != nil {
+		return nil, err
 	}
-	places, missing := placesIn(header, all)
-	if len(missing) > 0 {
-		return nil, fmt.Errorf("the table lacks the columns %s (it has %s)", someOf(missing), someOf(header))
-	}
-	pictures.places = places[len(columns):]
-	coder := newColumnCoder(columns, places)
+	coder := t.Encoder(places, &imagefile.Budget{})
 	return func(fields []string, x []float32) (unknown []string, err error) {
-		row := make([][]byte, len(fields))
-		for i, f := range fields {
-			row[i] = []byte(f)
-		}
-		numbers, err := pictures.values(context.Background(), dir, row, x)
-		if err != nil {
-			return nil, err
-		}
-		err = coder.encode(row, numbers, func(k int, field []byte) {
-			unknown = append(unknown, fmt.Sprintf("column %s: no training row had %q; it counts as none of the names", columns[k].Name, column.Short(field)))
+		row := mapped(fields, func(f string) []byte { return []byte(f) })
+		err = coder.Encode(context.Background(), dir, row, x, func(k int, field []byte) {
+			unknown = append(unknown, fmt.Sprintf("column %s: the category %q was not seen in training and is encoded as all zeros", t.Columns[k].Name, column.Short(field)))
 		})
-		if j := notFinite(x); err == nil && j >= 0 {
-			err = fmt.Errorf("input %d is %v, want a finite number", j, x[j])
-		}
-		return unknown, err
+		return unknown, cmp.Or(err, checkFinite("input", x))
 	}, nil
 }
 
-// placesIn returns where the columns are in a table. Names that differ only by case or blanks are the same, unless the
-// table has both.
-func placesIn(header []string, columns []Column) (places []int, missing []string) {
-	alike := foldedNames(header)
-	for _, c := range columns {
-		i := slices.Index(header, c.Name)
-		if folded, known := alike[column.Fold(c.Name)]; i < 0 && known && c.Read != nil {
-			i = folded
-		}
-		if i < 0 && !slices.Contains(missing, c.Name) {
-			missing = append(missing, c.Name)
-		}
-		places = append(places, i)
-	}
-	return places, missing
-}
-
-// Restore converts the outputs of a model for one sample to the unit of the columns that it predicts.
+// Restore undoes target normalization in place: it converts the model's outputs for one sample to the original units of the target
+// columns. It does nothing for other models.
 func (m *Preprocessing) Restore(y []float32) {
 	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil {
 		return
@@ -240,7 +196,7 @@ func (m *Preprocessing) Restore(y []float32) {
 	}
 }
 
-// RestoreLabel is Restore for the output of a model that predicts the column with a name, one of several.
+// RestoreLabel is like Restore for one output of a multi-output model, which predicts the named column.
 func (m *Preprocessing) RestoreLabel(name string, y []float32) {
 	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil || len(y) != 1 {
 		return
@@ -252,14 +208,14 @@ func (m *Preprocessing) RestoreLabel(name string, y []float32) {
 	}
 }
 
-// restored converts a predicted value to the unit of the column.
+// restored converts a normalized value to the original units of the column.
 func (c *Column) restored(y float32) float32 { return float32(float64(float64(y)*c.Scale) + c.Center) }
 
-// Differences describes each difference between the preprocessing here and there.
+// Differences returns one line for each difference between m and other. here and there say where each comes from.
 func (m *Preprocessing) Differences(here, there string, other *Preprocessing) (diff []string) {
 	if m == nil || other == nil {
 		if m != other {
-			diff = append(diff, fmt.Sprintf("data: only one of %s and %s has preprocessing and names of classes", here, there))
+			diff = append(diff, fmt.Sprintf("data: only one of %s and %s has preprocessing and class names", here, there))
 		}
 		return diff
 	}
@@ -267,12 +223,12 @@ func (m *Preprocessing) Differences(here, there string, other *Preprocessing) (d
 		what string
 		a, b any
 	}{
-		{"shape of a sample", m.Input, other.Input},
-		{"names of the classes", m.ClassNames, other.ClassNames},
+		{"input shape", m.Input, other.Input},
+		{"class names", m.ClassNames, other.ClassNames},
 		{"preprocessing", m.Preprocess, other.Preprocess},
-		{"parts of a sample", m.Inputs, other.Inputs},
-		{"labels of the outputs", m.Labels, other.Labels},
-		{"classes for each step", m.Sequence, other.Sequence},
+		{"named inputs", m.Inputs, other.Inputs},
+		{"output labels", m.Labels, other.Labels},
+		{"per-step labels", m.Sequence, other.Sequence},
 	} {
 		wholeA, a := brief(part.a)
 		wholeB, b := brief(part.b)
@@ -283,10 +239,10 @@ func (m *Preprocessing) Differences(here, there string, other *Preprocessing) (d
 	return diff
 }
 
-// shownBytes is how much of a part is shown; a vocabulary is long.
+// shownBytes is the length to which a value, such as a vocabulary, is truncated in messages.
 const shownBytes = 80
 
-// brief returns the JSON of a value, and a shortened one for messages.
+// brief returns the JSON of a value, in full and truncated for messages.
 func brief(part any) (whole, shown string) {
 	b, err := json.Marshal(part)
 	if err != nil {
@@ -298,8 +254,8 @@ func brief(part any) (whole, shown string) {
 	return string(b), string(b)
 }
 
-// imageSteps returns how image files become samples of a shape: resized with the default
-// filter of an image folder. It returns nil if the shape is not that of an image.
+// imageSteps returns the preprocessing that resizes image files to a shape with the default filter of an image folder. It returns
+// nil if the shape is not that of an image.
 func imageSteps(shape []int) *Preprocess {
 	s := picture.Steps{Color: "gray", Filter: "bilinear"}
 	switch {
@@ -316,34 +272,24 @@ func imageSteps(shape []int) *Preprocess {
 	return &Preprocess{Image: &s}
 }
 
-// Preprocess has the steps by which raw input becomes x. Exactly one of Image, Text, Table and Windows
-// is set. Its JSON is the same for the same data.
+// Preprocess holds the steps that convert raw input to x. Exactly one of Image, Text, Table and Windows is set. Its JSON form is
+// deterministic.
 type Preprocess struct {
 	Image *picture.Steps  `json:"image,omitempty"` // x is pixels/255
-	Text  *text.Tokenizer `json:"text,omitempty"`  // x is a row of word ids
-	Table *Columns        `json:"table,omitempty"` // x is made of the fields of a row
+	Text  *text.Tokenizer `json:"text,omitempty"`  // x is a sequence of token IDs
+	Table *Columns        `json:"table,omitempty"` // x holds the encoded features of a row
 
-	Windows *Windows `json:"windows,omitempty"` // x is a part of a text, which a language model continues
+	Windows *Windows `json:"windows,omitempty"` // x is a window of tokens for a language model
 
-	Encoding string `json:"encoding,omitempty"` // of text files that are no Unicode; "" finds it out for each
+	Encoding string `json:"encoding,omitempty"` // of text files that are not Unicode; if empty, it is detected for each file
 }
 
 // decode returns the text of a file.
 func (p *Preprocess) decode(file []byte) (string, error) {
 	if p.Text.Unicode == "" {
-		return text.Clean(file) // as the first release did
+		return text.Clean(file) // numerics version 2
 	}
 	return DecodeText(file, p.Encoding)
-}
-
-// parts returns how many of Image, Text and Table are set.
-func (p *Preprocess) parts() (n int) {
-	for _, there := range []bool{p.Image != nil, p.Text != nil, p.Table != nil, p.Windows != nil} {
-		if there {
-			n++
-		}
-	}
-	return n
 }
 
 // length returns the length of x.
@@ -363,13 +309,15 @@ func (p *Preprocess) length() int {
 	return 0
 }
 
-// ready checks steps that were decoded.
+// ready validates decoded steps.
 func (p *Preprocess) ready() error {
-	switch {
-	case p == nil:
+	if p == nil {
 		return nil
-	case p.parts() != 1:
-		return fmt.Errorf("preprocess: %d of image, text, table and windows are given, want 1", p.parts())
+	}
+	given := slices.DeleteFunc([]bool{p.Image != nil, p.Text != nil, p.Table != nil, p.Windows != nil}, func(set bool) bool { return !set })
+	switch {
+	case len(given) != 1:
+		return fmt.Errorf("preprocess: %d of image, text, table and windows are given, want 1", len(given))
 	case p.Image != nil:
 		return p.Image.Validate()
 	case p.Text != nil:

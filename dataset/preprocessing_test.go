@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// stored returns the preprocessing of a data set, encoded and decoded as in a checkpoint.
+// stored returns the preprocessing of a dataset, encoded and decoded as in a checkpoint.
 func stored(t testing.TB, d Dataset) *Preprocessing {
 	t.Helper()
 	b := PreprocessingOf(d.Info()).Encode()
@@ -29,7 +29,7 @@ func stored(t testing.TB, d Dataset) *Preprocessing {
 	return m
 }
 
-// What the data set has of a file is what a prediction makes of it, to the bit.
+// What the dataset has of a file is what a prediction makes of it, to the bit.
 func TestRawFilesArePreprocessedAsInTraining(t *testing.T) {
 	inputs := map[string]struct {
 		files map[string][]byte
@@ -107,7 +107,7 @@ func TestRowsArePreprocessedAsInTraining(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !slices.Equal(x, samples[i].X) {
-				t.Errorf("%s: row %d becomes %v, in the data set it is %v", name, i, x, samples[i].X)
+				t.Errorf("%s: row %d becomes %v, in the dataset it is %v", name, i, x, samples[i].X)
 			}
 		})
 	}
@@ -124,7 +124,7 @@ func TestTextsOfATableArePreprocessedAsInTraining(t *testing.T) {
 	samples := readAll(t, d)
 	eachRow(t, at("a.csv"), false, true, func(i int, field func(string) string) {
 		if m.Text(field("text"), x); !slices.Equal(x, samples[i].X) {
-			t.Errorf("row %d becomes %v, in the data set it is %v", i, x, samples[i].X)
+			t.Errorf("row %d becomes %v, in the dataset it is %v", i, x, samples[i].X)
 		}
 	})
 	if got, want := m.Words(samples[1].X), "win win now"; got != want {
@@ -167,7 +167,7 @@ func TestBrokenRowsAreReportedAndSkipped(t *testing.T) {
 		{"none", "\n1,2\nx\xff,2\n3,4", false, "[1 2] 2:[1 2] line 3: field 1 is not UTF-8: \"x\\xff\"; 4:[3 4]"},
 		{"quote", "a\n\"x\"y\nz\n", true, "[a] line 2: parse error on line 2, column 3: extraneous or missing \" in quoted-field; 3:[z]"},
 		{"empty", "", true, "no rows"},
-		{"two", "a,a\n", true, "line 1: two columns, 1 and 2, are called \"a\""},
+		{"two", "a,a\n", true, "line 1: columns 1 and 2 have the same name \"a\""},
 	} {
 		if got := strings.TrimSuffix(readOut(c.text, c.named), ";"); got != c.want {
 			t.Errorf("%s\n got %s\nwant %s", c.name, got, c.want)
@@ -239,7 +239,7 @@ func TestNumbersHaveNoPreprocessing(t *testing.T) {
 	}
 }
 
-func TestInconsistentPreprocessingIsRefused(t *testing.T) {
+func TestInconsistentPreprocessingIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"input":[2]}{}`:                     "more than one value",
 		`{"input":[2],"colour":"red"}`:        "unknown field",
@@ -248,9 +248,9 @@ func TestInconsistentPreprocessingIsRefused(t *testing.T) {
 		`{"input":[65536,65536,65536,65536]}`: "more than 2147483647 values",
 		`{"input":[2],"preprocess":{}}`:       "0 of image, text, table and windows are given, want 1",
 		`{"input":[2],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"},"table":{"columns":[{"name":"a","scale":1},{"name":"b","scale":1}]}}}`: "2 of image",
-		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"}}}`:                                                                     "becomes 2 values, but samples of shape [3] have 3",
+		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"}}}`:                                                                     "produces 2 values, but samples of shape [3] have 3",
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"best"}}}`:                                                                    `filter: "best"`,
-		`{"input":[1],"preprocess":{"table":{"columns":[{"name":"a","scale":0}]}}}`:                                                                                     "a scale of 0",
+		`{"input":[1],"preprocess":{"table":{"columns":[{"name":"a","scale":0}]}}}`:                                                                                     "scale 0",
 		`{"input":[4],"preprocess":{"text":{"num_words":0,"split":" ","maxlen":4,"padding":"pre","truncating":"pre","words":["a","a"]}}}`:                               `"a" has ids 1 and 2`,
 	} {
 		if _, err := DecodePreprocessing([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -267,7 +267,7 @@ func TestDifferencesInPreprocessingAreListed(t *testing.T) {
 	a := &Preprocessing{Input: []int{2}, ClassNames: []string{"cat", "dog"}}
 	b := &Preprocessing{Input: []int{2}, ClassNames: long}
 	got := strings.Join(a.Differences("here", "there", b), "\n")
-	want := `data: the names of the classes: ["cat","dog"] here, ["class","class","class","class","class","class","class","class","class","class"… (401 bytes) there`
+	want := `data: the class names: ["cat","dog"] here, ["class","class","class","class","class","class","class","class","class","class"… (401 bytes) there`
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -279,7 +279,7 @@ func TestDifferencesInPreprocessingAreListed(t *testing.T) {
 	}
 }
 
-// Whatever a checkpoint brings along, it is refused, or can be used.
+// Whatever a checkpoint brings along, it is rejected, or can be used.
 func FuzzDecodeMeaning(f *testing.F) {
 	image := plain(f, 3, 2, color.NRGBA{1, 2, 3, 255})
 	f.Add([]byte(`{"input":[2,3,3],"class_names":["a","b"],"preprocess":{"image":{"height":2,"width":3,"color":"rgb","filter":"bicubic"}}}`))
@@ -305,8 +305,8 @@ func FuzzDecodeMeaning(f *testing.F) {
 		case p.Table != nil:
 			err = m.Row(func(name string) string { return name }, x)
 		}
-		if j := notFinite(x); err == nil && j >= 0 {
-			t.Errorf("x[%d] is %v", j, x[j])
+		if bad := checkFinite("input", x); err == nil && bad != nil {
+			t.Error(bad)
 		}
 	})
 }

@@ -10,23 +10,25 @@ import (
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Rows reads the rows of a table once, in order, for predictions.
+// Rows reads the rows of a table sequentially, for inference.
 type Rows struct {
-	Header    []string // names of the columns
-	Directory string   // what the names of pictures are relative to, for Encoder; "" is the working directory
+	Header    []string // column names
+	Directory string   // base directory of image paths, for Encoder; empty means the working directory
 
 	t      *reader.Table
 	at     int             // row to return next
-	last   int             // line of the last one
-	broken []reader.Broken // those that were not returned yet
-	more   int             // broken rows that the table does not list
+	last   int             // line of the previous row
+	broken []reader.Broken // invalid rows not yet returned
+	more   int             // invalid rows beyond those listed
 	fields [][]byte
 	texts  []string
 }
 
-// BrokenRow is the error of a single row. The rows after it can be read.
+// BrokenRow is the error for a single invalid row. Reading can continue after it.
 type BrokenRow struct {
 	Line int
 	Err  error
@@ -38,8 +40,8 @@ func (e *BrokenRow) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *BrokenRow) Unwrap() error { return e.Err }
 
-// ReadRows starts reading a table by the rules of the first release, separated by tabs if tab, else by commas. If named,
-// the first row has the names of the columns, else they are 1, 2, 3, …
+// ReadRows starts reading a table by the rules of numerics version 2. Fields are separated by tabs if tab is set, and otherwise by
+// commas. If named is set, the first row is the header; otherwise the columns are named 1, 2, 3, …
 func ReadRows(in io.Reader, tab, named bool) (*Rows, error) {
 	t := &Table{Delimiter: "comma", Header: named}
 	if tab {
@@ -48,8 +50,8 @@ func ReadRows(in io.Reader, tab, named bool) (*Rows, error) {
 	return t.Rows(context.Background(), in, numerics.Released)
 }
 
-// DelimiterOfTSV returns what separates the fields of a file to predict whose name ends in .tsv, by the rules of a numerics
-// version: not all programs that call a file so write tabs.
+// DelimiterOfTSV returns the delimiter setting for a .tsv input file under a numerics version. Newer versions detect the
+// delimiter, since not every .tsv file uses tabs.
 func DelimiterOfTSV(version int) string {
 	if numerics.Of(version) == numerics.Released {
 		return "tab"
@@ -57,8 +59,8 @@ func DelimiterOfTSV(version int) string {
 	return "auto"
 }
 
-// IsIn reports whether a file whose name doesn't say so is a table with the column of texts. To the first release, all such
-// files are texts.
+// IsIn reports whether a file without a table extension is nevertheless a table with the text column of t. It is always false in
+// numerics version 2, which treats such files as plain text.
 func (t *TextCSV) IsIn(ctx context.Context, path string, version int) bool {
 	if numerics.Of(version) == numerics.Released {
 		return false
@@ -73,11 +75,11 @@ func (t *TextCSV) IsIn(ctx context.Context, path string, version int) bool {
 	if err := open.Close(); err == nil && len(columns) > 1 && ColumnNamed(columns, t.Text) >= 0 {
 		return true
 	}
-	first := strings.Fields(open.FirstLine()) // of a table that is only drawn
+	first := strings.Fields(open.FirstLine()) // a table aligned with spaces
 	return len(first) < 20 && slices.Contains(first, t.Text) && slices.Contains(first, t.Label)
 }
 
-// Rows starts reading a table by the fields of t and the rules of a numerics version, as in a job.
+// Rows starts reading a table with the settings of t and the rules of a numerics version.
 func (t *Table) Rows(ctx context.Context, in io.Reader, version int) (*Rows, error) {
 	o := t.options(version)
 	o.Lenient = true
@@ -91,41 +93,37 @@ func (t *Table) Rows(ctx context.Context, in io.Reader, version int) (*Rows, err
 	return r, nil
 }
 
-// Encoder returns a function that fills x with the fields of a row, as the function of [Preprocessing.RowsOf] does. It reads
-// numbers as the table writes them: decimal is "point", "comma", or "auto" for what the rows show. The error of a table that
-// doesn't show it ends with remedy.
+// Encoder returns a function that fills x from a row, like [Preprocessing.RowsOf], but adapts to the table's decimal separator.
+// decimal is "point", "comma", or "auto" to detect it. If the separator is ambiguous, the error ends with remedy.
 func (r *Rows) Encoder(ctx context.Context, m *Preprocessing, decimal, remedy string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	steps := *m.Preprocess.Table
-	t := &table{header: r.Header, files: []*tableFile{{Table: r.t}}, train: shuffledRows(0, 0, r.t.Len())}
-	if steps.Columns, err = t.grid().likeTraining(ctx, t.train, steps.Columns, decimal, remedy); err != nil {
+	steps, t := m.Preprocess.Table.transform(), tabular.Of(r.t)
+	if steps.Columns, err = t.AdaptDecimals(ctx, t.Train, steps.Columns, decimal, remedy); err != nil {
 		return nil, err
 	}
-	p := *m
-	p.Preprocess = &Preprocess{Table: &steps}
-	return p.rowsIn(r.Header, r.Directory)
+	return rowsIn(steps, r.Header, r.Directory)
 }
 
-// FindPictures sets Directory to the first of dirs that has the pictures of the first row, or to dirs[0] if none has.
+// FindPictures sets Directory to the first of dirs that contains the first row's image, or to dirs[0] if none does.
 func (r *Rows) FindPictures(m *Preprocessing, dirs ...string) {
 	r.Directory = dirs[0]
-	pictures := m.tablePictures()
-	if len(pictures) == 0 || r.t.Len() == 0 {
+	images := m.tableImages()
+	if len(images) == 0 || r.t.Len() == 0 {
 		return
 	}
-	at := ColumnNamed(r.Header, pictures[0].Name)
+	at := ColumnNamed(r.Header, images[0].Name)
 	fields, err := r.t.Row(0, nil)
-	if at < 0 || err != nil { // which reading the rows reports
+	if at < 0 || err != nil { // reported when the rows are read
 		return
 	}
 	for _, dir := range dirs {
-		if _, err := pictureAt(dir, fields[at]); err == nil {
+		if _, err := imagefile.Find(dir, fields[at]); err == nil {
 			r.Directory = dir
 			return
 		}
 	}
 }
 
-// Notes returns how the table was understood.
+// Notes returns the parser's notes about the table.
 func (r *Rows) Notes() (all []Note) {
 	for _, n := range r.t.Notes() {
 		all = append(all, Note{Warning: n.Warning, Text: n.Text})
@@ -133,9 +131,8 @@ func (r *Rows) Notes() (all []Note) {
 	return all
 }
 
-// Next returns the fields of the next row, one for each column, and the line that it begins
-// in. The fields are valid until the next call. The error is io.EOF after the last row, or a
-// *BrokenRow; after any other error there are no more rows.
+// Next returns the fields of the next row, one per column, and the line on which the row starts. The fields are valid until the
+// next call. The error is io.EOF after the last row and a [*BrokenRow] for an invalid row. Any other error ends the table.
 func (r *Rows) Next() (fields []string, line int, err error) {
 	switch {
 	case len(r.broken) > 0 && (r.at == r.t.Len() || r.broken[0].Number < r.t.Number(r.at)):
@@ -143,7 +140,7 @@ func (r *Rows) Next() (fields []string, line int, err error) {
 		r.broken = r.broken[1:]
 		return nil, b.Line, &BrokenRow{b.Line, b.Err}
 	case r.at == r.t.Len() && r.more > 0:
-		err := &BrokenRow{r.last, fmt.Errorf("%d more rows can't be read", r.more)}
+		err := &BrokenRow{r.last, fmt.Errorf("%d more rows cannot be read", r.more)}
 		r.more = 0
 		return nil, r.last, err
 	case r.at == r.t.Len():

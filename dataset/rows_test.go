@@ -1,6 +1,69 @@
 package dataset
 
-import reader "github.com/dlnode/dlnode/dataset/table"
+import (
+	"encoding/json"
+	"strings"
+	"testing"
 
-// maxRow is the most bytes of a table's row.
-const maxRow = reader.MaxRow
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+)
+
+// TestTheDecimalSeparatorOfAnInferenceTableIsDetected reads a number in tables for models that were trained on others.
+func TestTheDecimalSeparatorOfAnInferenceTableIsDetected(t *testing.T) {
+	const (
+		whole  = "km;price\n81734;1\n120000;2\n95500;3\n"
+		points = "km,price\n81.5,1\n120.25,2\n95,3\n"
+		commas = "km;price\n81,5;1\n120,25;2\n95;3\n"
+		both   = "column km: \"81.734\" in line 2 is ambiguous"
+	)
+	for _, c := range []struct{ trained, text, decimal, want string }{
+		{whole, "km;price\n81.734;1\n", "auto", both},
+		{whole, "km,price\n81.734,1\n", "auto", both},
+		{whole, "km;price\n81.734;1\n", "comma", "81734"},
+		{whole, "km;price\n81.734;1\n", "point", "81.734"},
+		{whole, "km;price\n81.734;1,5\n", "auto", "81734"},
+		{whole, "km;price\n81.734;1\n1.234.567;1\n", "auto", "81734"},
+		{points, "km,price\n81.734,1\n", "auto", "81.734"},
+		{points, "km;price\n81,734;1\n", "auto", both[:10]},
+		{points, "km;price\n81,7;1\n", "auto", "81.7"},
+		{commas, "km;price\n81.734;1\n", "auto", "81734"},
+		{commas, "km;price\n81,734;1\n", "auto", "81.734"},
+		{commas, "km,price\n81.734,1\n", "auto", both},
+		{commas, "km,price\n81.5,1\n", "auto", "81.5"},
+	} {
+		spec := csvOf(t, c.trained, "price")
+		d, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir(), Target: "number"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		steps := PreprocessingOf(d.Info())
+		if err := Close(d); err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		rows, err := (&Table{Delimiter: "auto", Header: true}).Rows(t.Context(), strings.NewReader(c.text), numerics.Newest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if encode, err := rows.Encoder(t.Context(), steps, c.decimal, "say it"); err != nil {
+			got = err.Error()
+		} else {
+			fields, _, err := rows.Next()
+			if err != nil {
+				t.Fatal(err)
+			}
+			x := make([]float32, 1)
+			if _, err := encode(fields, x); err != nil {
+				t.Fatal(err)
+			}
+			b, err := json.Marshal(x[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = string(b)
+		}
+		if got != c.want && !(strings.HasPrefix(c.want, "column") && strings.HasPrefix(got, c.want)) {
+			t.Errorf("%q, decimal: %s, after %q:\n got %s\nwant %s", c.text, c.decimal, c.trained, got, c.want)
+		}
+	}
+}

@@ -4,22 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"slices"
 	"strings"
-
-	"golang.org/x/sync/errgroup"
-
-	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec is the data section of a job: which data set to open, and how. Data sets of other
-// programs implement [Dataset] and need no Spec.
+// Spec is the data section of a job: it describes which dataset to open, and how. Custom datasets implement [Dataset] and need no
+// Spec.
 type Spec interface {
-	// Kind is the name that job files use.
+	// Kind returns the name of the dataset type in job files.
 	Kind() string
-	// Validate returns what is wrong with the fields, several errors joined. It
-	// reads no file.
+	// Validate checks the fields and returns all errors, joined. It reads no files.
 	Validate() error
 }
 
@@ -28,7 +21,7 @@ type opener interface {
 	open(ctx context.Context, env Env) (train, test Dataset, err error)
 }
 
-// Kinds returns the names that NewSpec knows, in the order to show them.
+// Kinds returns the kinds that [NewSpec] accepts, in display order.
 func Kinds() []string {
 	kinds := make([]string, len(all))
 	for i, make := range all {
@@ -37,8 +30,8 @@ func Kinds() []string {
 	return kinds
 }
 
-// all returns a Spec of each kind, with its defaults. To add a kind, write its type in a file of
-// its own and add a line here; docs/guides/adding-a-layer.md has the other steps.
+// all has a constructor for each kind, which sets its defaults. To add a kind, write its type in a new file and add a line here;
+// docs/guides/adding-a-layer.md lists the other steps.
 var all = []func() Spec{
 	func() Spec { return &MNIST{} },
 	func() Spec { return &FashionMNIST{} },
@@ -58,8 +51,7 @@ var all = []func() Spec{
 	func() Spec { return &Synthetic{Samples: 1024, TestSamples: 256, Features: 16, Classes: 4, Seed: 1} },
 }
 
-// NewSpec returns a pointer to a Spec of a kind with its defaults, and false for an unknown
-// kind.
+// NewSpec returns a new Spec of a kind with its default values. It returns false for an unknown kind.
 func NewSpec(kind string) (Spec, bool) {
 	for _, make := range all {
 		if spec := make(); spec.Kind() == kind {
@@ -69,12 +61,12 @@ func NewSpec(kind string) (Spec, bool) {
 	return nil, false
 }
 
-// Open validates a spec, fetches its data set if necessary, and reads and checks it. test is
-// nil if there is no test set. A Spec of another package is an error.
+// Open validates a spec, downloads the dataset if necessary, and loads and checks it. test is nil if there is no test set. It
+// returns an error for a Spec type that is defined in another package.
 func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
 	o, known := spec.(opener)
 	if !known {
-		return nil, nil, fmt.Errorf("dataset: no way to open a %q (%T), want one of: %s",
+		return nil, nil, fmt.Errorf("dataset: unsupported spec %q (%T), expected one of: %s",
 			spec.Kind(), spec, strings.Join(Kinds(), ", "))
 	}
 	err = errors.Join(ctx.Err(), spec.Validate())
@@ -91,79 +83,45 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 		return nil, nil, fmt.Errorf("dataset %s: %w", spec.Kind(), err)
 	}
 	for _, d := range []Dataset{train, test} {
-		if d, ok := d.(*images); ok {
+		if d, ok := d.(*byteImages); ok {
 			d.predictBy(env.Numerics)
 		}
 	}
 	return train, test, nil
 }
 
-// Files reads images and their labels from IDX files, the format of MNIST, plain or .gz.
-type Files struct {
-	TrainImages string `yaml:"train_images" json:"-"`  // file of the training images
-	TrainLabels string `yaml:"train_labels" json:"-"`  // file of their labels
-	TestImages  string `yaml:"test_images" json:"-"`   // file of the test images; by default there is no test set
-	TestLabels  string `yaml:"test_labels" json:"-"`   // file of their labels
-	Classes     int    `yaml:"classes" json:"classes"` // number of classes: labels are below it
+// HeldOut returns the number of samples at the end of a training set that come from a validation folder or file.
+func HeldOut(train Dataset) int {
+	switch d := train.(type) {
+	case *packed:
+		return manifestOf(d).Validation
+	case *oneHot, *relabeled:
+		return HeldOut(baseOf(d))
+	}
+	return 0
 }
 
-// Kind returns "idx".
-func (f *Files) Kind() string { return "idx" }
-
-// Validate implements [Spec].
-func (f *Files) Validate() error {
-	const path = "the path of an IDX file"
-	err := errors.Join(field.Given("train_images", f.TrainImages, path), field.Given("train_labels", f.TrainLabels, path))
-	if f.TestImages != "" || f.TestLabels != "" {
-		err = errors.Join(err,
-			field.Given("test_images", f.TestImages, path+", as test_labels has one"),
-			field.Given("test_labels", f.TestLabels, path+", as test_images has one"))
+// MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
+func MayHoldOut(s Spec) bool {
+	switch s.(type) {
+	case *ImageFolder, *TextFolder, *Corpus, *TinyShakespeare, *Packed:
+		return true
 	}
-	return errors.Join(err, field.Between("classes", f.Classes, 2, 256))
+	return false
 }
 
-func (f *Files) open(_ context.Context, env Env) (train, test Dataset, err error) {
-	at := func(path string) string {
-		if path == "" || filepath.IsAbs(path) {
-			return path
-		}
-		return filepath.Join(env.Dir, path)
-	}
-	abs := Files{at(f.TrainImages), at(f.TrainLabels), at(f.TestImages), at(f.TestLabels), f.Classes}
-	return abs.load("idx", readIDXFile, nil)
+// RowOrder holds the field that turns off shuffling before a split.
+type RowOrder struct {
+	KeepOrder bool `yaml:"keep_order,later" json:"keep_order,omitempty"` // whether to take the validation and test sets from the end of the file, as for time series; by default the samples are shuffled before splitting, since files are often sorted by class
 }
 
-// load reads both parts at the same time, and the files of images by the given function.
-func (f *Files) load(name string, read func(path string) (*IDX, error), classNames []string) (train, test Dataset, err error) {
-	var g errgroup.Group
-	part := func(dst *Dataset, images, labels string) {
-		g.Go(func() error {
-			d, err := loadImages(name, read, images, labels, f.Classes, classNames)
-			if err != nil {
-				return err
-			}
-			*dst = d
-			return nil
-		})
+// orderKey returns the seed for shuffling the samples, given that of the spec. 0 means no shuffling.
+func (o RowOrder) orderKey(shuffle uint64) uint64 {
+	switch {
+	case o.KeepOrder:
+		return 0
+	case shuffle == 0:
+		return 1
 	}
-	part(&train, f.TrainImages, f.TrainLabels)
-	if f.TestImages != "" {
-		part(&test, f.TestImages, f.TestLabels)
-	}
-	if err := g.Wait(); err != nil {
-		return nil, nil, err
-	}
-	return train, test, checkParts(train, test, f)
-}
-
-// checkParts checks that train and test samples have the same shape.
-func checkParts(train, test Dataset, f *Files) error {
-	if test == nil {
-		return nil
-	}
-	a, b := train.Info().Input, test.Info().Input
-	if !slices.Equal(a, b) {
-		return fmt.Errorf("%s: offset 8: images are %v, but those of %s are %v", f.TestImages, b, f.TrainImages, a)
-	}
-	return nil
+	return shuffle
 }

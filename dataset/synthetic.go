@@ -10,25 +10,24 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Synthetic makes samples that need no files: random inputs in [-1, 1), and what a fixed
-// random network answers to them. They have the same bits on every machine.
+// Synthetic generates a dataset without files: uniform random inputs in [-1, 1), labeled by a fixed random teacher network. The
+// samples are bit-identical on every machine.
 type Synthetic struct {
 	Samples     int    `yaml:"samples" json:"samples"`           // number of training samples
 	TestSamples int    `yaml:"test_samples" json:"test_samples"` // number of test samples
-	Features    int    `yaml:"features" json:"features"`         // number of inputs
-	Classes     int    `yaml:"classes" json:"classes"`           // number of classes; 0 makes one number to predict
-	Seed        uint64 `yaml:"seed" json:"seed"`                 // number that network and samples are derived from
-	// If not 0, a sample is a sequence for an embedding: whole numbers from 1 to
-	// Vocabulary-1, then zeros as padding.
+	Features    int    `yaml:"features" json:"features"`         // number of input features
+	Classes     int    `yaml:"classes" json:"classes"`           // number of classes; 0 generates a single regression target
+	Seed        uint64 `yaml:"seed" json:"seed"`                 // seed for the teacher network and the samples
+	// If not 0, a sample is a token sequence for an embedding layer: integers from 1 to Vocabulary-1, padded with zeros.
 	Vocabulary int `yaml:"vocabulary,later" json:"vocabulary,omitempty"`
-	// The axes of a sample, such as [5, 4, 3]; by default one axis of Features.
+	// Shape of a sample, such as [5, 4, 3]; by default a vector of length Features.
 	Shape []int `yaml:"shape,later" json:"shape,omitempty"`
 }
 
 const (
 	maxSyntheticValues  = 1 << 26 // inputs of one set: 256 MiB of float32
 	maxSyntheticClasses = 1 << 12
-	maxVocabulary       = 1 << 24 // whole numbers below it are exact in float32
+	maxVocabulary       = 1 << 24 // integers below it are exact in float32
 )
 
 // Kind returns "synthetic".
@@ -37,7 +36,7 @@ func (s *Synthetic) Kind() string { return "synthetic" }
 // Validate implements [Spec].
 func (s *Synthetic) Validate() error {
 	most := maxSyntheticValues / max(1, s.Features)
-	const want = "1 to %d, which makes %d values"
+	const want = "1 to %d, for at most %d values in total"
 	return errors.Join(
 		field.Between("features", s.Features, 1, maxSyntheticValues),
 		field.Check(s.Samples >= 1 && s.Samples <= most, "samples", s.Samples, want, most, maxSyntheticValues),
@@ -45,11 +44,11 @@ func (s *Synthetic) Validate() error {
 		field.Check(s.Classes == 0 || s.Classes >= 2 && s.Classes <= maxSyntheticClasses, "classes", s.Classes,
 			"0 for regression, or 2 to %d", maxSyntheticClasses),
 		field.Check(s.Vocabulary == 0 || s.Vocabulary >= 2 && s.Vocabulary <= maxVocabulary, "vocabulary", s.Vocabulary,
-			"0 for numbers in [-1, 1), or 2 to %d", maxVocabulary),
-		field.Check(s.Shape == nil || s.shaped(), "shape", s.Shape, "sides whose product is features = %d", s.Features))
+			"0 for continuous inputs in [-1, 1), or 2 to %d", maxVocabulary),
+		field.Check(s.Shape == nil || s.shaped(), "shape", s.Shape, "dimensions whose product is features = %d", s.Features))
 }
 
-// shaped reports whether the shape has as many values as there are features.
+// shaped reports whether the product of the shape equals the number of features.
 func (s *Synthetic) shaped() bool {
 	left := s.Features
 	for _, side := range s.Shape {
@@ -77,8 +76,7 @@ func (s *Synthetic) open(context.Context, Env) (train, test Dataset, err error) 
 	return tr, te, nil
 }
 
-// Generate makes both sets. The train set has the ids 0 to Samples-1, the test set those
-// after them.
+// Generate returns the training and test sets. Training samples have the IDs 0 to Samples-1, and test samples the IDs after them.
 func (s *Synthetic) Generate() (train, test *Memory, err error) {
 	if err := s.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("dataset synthetic: %w", err)
@@ -105,12 +103,11 @@ type teacher struct {
 	w2   []float64 // [outs, teacherUnits], uniform in [-1, 1)
 }
 
-// The uses of streams, coordinate b of rng.Data.
+// The random streams, as coordinate b of rng.Data. Shuffling uses 3.
 const (
 	drawSample = iota // a = sample id
 	drawHidden
 	drawOut
-	drawOrder // of the samples of a folder or a table
 )
 
 func newTeacher(s *Synthetic) *teacher {
@@ -126,15 +123,15 @@ func newTeacher(s *Synthetic) *teacher {
 func weights(s rng.Stream, n int) []float64 {
 	w := make([]float64, n)
 	for i := range w {
-		w[i] = float64(centred(s.Uint32(uint64(i))))
+		w[i] = float64(centered(s.Uint32(uint64(i))))
 	}
 	return w
 }
 
-// centred maps a random word to [-1, 1) without rounding.
-func centred(u uint32) float32 { return float32(2*rng.Unit32(u)) - 1 }
+// centered maps a random word to [-1, 1) without rounding.
+func centered(u uint32) float32 { return float32(2*rng.Unit32(u)) - 1 }
 
-// samples makes n samples with ids from first on.
+// samples generates n samples with IDs starting at first.
 func (t *teacher) samples(first uint64, n int) (*Memory, error) {
 	info := Info{Name: "synthetic", Input: t.spec.input(), Target: 1, Classes: t.spec.Classes}
 	ids := numbered(first, n)
@@ -145,7 +142,7 @@ func (t *teacher) samples(first uint64, n int) (*Memory, error) {
 		row := x[i*t.spec.Features : (i+1)*t.spec.Features]
 		draw := rng.New(t.spec.Seed, rng.Data, id, drawSample, 0)
 		for j := range row {
-			row[j] = centred(draw.Uint32(uint64(j)))
+			row[j] = centered(draw.Uint32(uint64(j)))
 		}
 		t.forward(row, out)
 		y[i] = t.target(out)
@@ -156,8 +153,7 @@ func (t *teacher) samples(first uint64, n int) (*Memory, error) {
 	return NewMemory(info, ids, x, y)
 }
 
-// toTokens replaces the inputs by word ids made of the same draws. A last draw sets the length
-// of the sequence.
+// toTokens replaces the inputs by token IDs derived from the same random numbers. One more draw sets the sequence length.
 func (t *teacher) toTokens(row []float32, draw rng.Stream) {
 	below := func(u uint32, n int) int { return int(uint64(u) * uint64(n) >> 32) }
 	there := 1 + below(draw.Uint32(uint64(len(row))), len(row))
@@ -199,7 +195,7 @@ func (t *teacher) target(out []float64) float32 {
 	return float32(best)
 }
 
-// numbered returns n ids from first upwards.
+// numbered returns n consecutive IDs starting at first.
 func numbered(first uint64, n int) []uint64 {
 	ids := make([]uint64, n)
 	for i := range ids {

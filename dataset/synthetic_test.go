@@ -147,8 +147,8 @@ func TestEveryKindHasADefaultSpec(t *testing.T) {
 
 func TestAllWrongFieldsAreReported(t *testing.T) {
 	s := &Synthetic{Samples: 0, TestSamples: -1, Features: 2, Classes: 1}
-	const want = "dataset synthetic: samples: 0 is not allowed (want 1 to 33554432, which makes 67108864 values)\n" +
-		"test_samples: -1 is not allowed (want 1 to 33554432, which makes 67108864 values)\n" +
+	const want = "dataset synthetic: samples: 0 is not allowed (want 1 to 33554432, for at most 67108864 values in total)\n" +
+		"test_samples: -1 is not allowed (want 1 to 33554432, for at most 67108864 values in total)\n" +
 		"classes: 1 is not allowed (want 0 for regression, or 2 to 4096)"
 	if _, _, err := Open(t.Context(), s, Env{}); err == nil || err.Error() != want {
 		t.Errorf(" got %v\nwant %s", err, want)
@@ -163,9 +163,9 @@ type foreign struct{}
 func (foreign) Kind() string    { return "foreign" }
 func (foreign) Validate() error { return nil }
 
-func TestOpenRefusesAForeignSpecAndACancelledContext(t *testing.T) {
+func TestOpenRejectsAForeignSpecAndACancelledContext(t *testing.T) {
 	_, _, err := Open(t.Context(), foreign{}, Env{})
-	if err == nil || !strings.Contains(err.Error(), "want one of: mnist, ") {
+	if err == nil || !strings.Contains(err.Error(), "expected one of: mnist, ") {
 		t.Errorf("foreign spec: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

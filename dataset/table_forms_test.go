@@ -8,7 +8,7 @@ import (
 )
 
 // TestATableMeansTheSameInEveryForm writes a table as people and programs save it. Each form gives the same samples, or is
-// refused with its cause.
+// rejected with its cause.
 func TestATableMeansTheSameInEveryForm(t *testing.T) {
 	const plain = "town,size,garden,price\nUlm,80.5,yes,210500\nBonn,64.25,no,199000\nJena,120,yes,305250\nUlm,40.75,no,98000\nBonn,151.5,yes,420100\nJena,70,no,188300\n"
 	replace := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(plain) }
@@ -39,16 +39,16 @@ func TestATableMeansTheSameInEveryForm(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct{ text, cause string }{
-		"two units":        {replace("80.5", "80.5 m²", "64.25", "690 sqft"), "the numbers have several units"},
-		"some in thousand": {replace("210500", "210.5k"), "the numbers have several units"},
+		"two units":        {replace("80.5", "80.5 m²", "64.25", "690 sqft"), "mixed units"},
+		"some in thousand": {replace("210500", "210.5k"), "mixed units"},
 		"two decimals":     {replace("80.5", `"80,5"`), "decimal: point or decimal: comma"},
-		"two readings":     {replace(",", ";", "80.5", "80,500", "64.25", "64,250", "120", "120,000", "40.75", "40,750", "151.5", "151,500", "70;", "70,000;"), "has two readings"},
+		"two readings":     {replace(",", ";", "80.5", "80,500", "64.25", "64,250", "120", "120,000", "40.75", "40,750", "151.5", "151,500", "70;", "70,000;"), "is ambiguous"},
 		"a footnote":       {replace("80.5", "80.5¹"), `"80.5¹" is not a number`},
 		"a date":           {replace("80.5", "05. Aug"), `"05. Aug" is not a number`},
 		"a range":          {replace("80.5", "80-90"), `"80-90" is not a number`},
-		"merged cells":     {replace("Ulm,40", ",40", "Bonn,1", ",1", "Jena,7", ",7"), "were cells merged?"},
-		"blanks":           {replace(",", "  "), "set delimiter to blank"},
-		"joined":           {plain + "price,garden,size,town\n5,no,6,Ulm\n", "the names of the columns again, in another order"},
+		"merged cells":     {replace("Ulm,40", ",40", "Bonn,1", ",1", "Jena,7", ",7"), "if cells were merged"},
+		"spaces":           {replace(",", "  "), "set delimiter to blank"},
+		"joined":           {plain + "price,garden,size,town\n5,no,6,Ulm\n", "the header is repeated in a different order"},
 		"no names":         {strings.TrimPrefix(plain, "town,size,garden,price\n"), "set header: false"},
 		"short rows":       {replace(",yes", ""), "3 fields, want 4"},
 	} {
@@ -69,7 +69,7 @@ func TestATableOfTextsKeepsItsRows(t *testing.T) {
 		{head + strings.Join(rows, ""), "", 6},
 		{head + strings.Join(rows, "") + "\u200bFine,\u200bgood\n", "", 7},
 		{head + strings.Join(rows, "") + strings.Repeat("A text without a label\n", 8), "1 fields, want 2", 0},
-		{head + strings.Join(rows, "") + "label,text\ngood,Fine\n", "the names of the columns again, in another order", 0},
+		{head + strings.Join(rows, "") + "label,text\ngood,Fine\n", "the header is repeated in a different order", 0},
 	} {
 		spec := newTextCSV()
 		spec.Path = tableFiles(t, map[string]string{"a.csv": c.text})("a.csv")
@@ -94,7 +94,7 @@ func TestCodesAndDatesOfOtherLanguages(t *testing.T) {
 	spec := csvOf(t, rows, "y")
 	spec.Dates = "days"
 	got := inputsOf(t, spec, "class")
-	for _, want := range []string{"[1067 19753]→[0]; [10115 19692]→[1]; [1067 19756]→[0]", "if they are codes, set names: [zip]"} {
+	for _, want := range []string{"[1067 19753]→[0]; [10115 19692]→[1]; [1067 19756]→[0]", "if they are categorical codes, set names: [zip]"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %s", got, want)
 		}

@@ -17,7 +17,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/dlnode/dlnode/dataset/column"
+	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // tableFiles writes files and returns a function that gives their paths.
@@ -80,10 +83,10 @@ func TestBrokenRowsAreNamedAndSkippedIfWanted(t *testing.T) {
 	spec.Path = at("a.csv")
 	env := Env{CacheDir: t.TempDir()}
 	_, _, err := Open(t.Context(), spec, env)
-	want := "3 of 6 can't be decoded (to skip them, set on_broken: skip):\n" +
+	want := "3 of 6 samples cannot be decoded (to skip them, set on_broken: skip):\n" +
 		"  PATH:3: 1 fields, want 2\n" +
 		"  PATH:5: field 1 is not UTF-8: \"x\\xff\"\n" +
-		"  PATH:6: field 1: \" it\" stands after the quote that ends it"
+		"  PATH:6: field 1: unexpected \" it\" after the closing quote"
 	if want = strings.ReplaceAll(want, "PATH", spec.Path); err == nil || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("got %v\nwant %s", err, want)
 	}
@@ -94,7 +97,7 @@ func TestBrokenRowsAreNamedAndSkippedIfWanted(t *testing.T) {
 	}
 }
 
-func TestATableOfNumbersAndNames(t *testing.T) {
+func TestATableOfNumericAndCategoricalColumns(t *testing.T) {
 	at := tableFiles(t, map[string]string{
 		"a.csv": "age,city,id,income,class\n1,Bonn,x1,10,10\n2,Ulm,x2,10,9\n3, Bonn ,x3,10,10\n",
 		"b.csv": "age,city,id,income,class\n5,Ulm,y,20,9\n",
@@ -131,7 +134,7 @@ func TestATableOfNumbersAndNames(t *testing.T) {
 	}
 }
 
-func TestTablesThatAreNotADataSetAreErrors(t *testing.T) {
+func TestTablesThatAreNotADatasetAreErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		file   string
 		change func(*CSV)
@@ -139,20 +142,20 @@ func TestTablesThatAreNotADataSetAreErrors(t *testing.T) {
 	}{
 		"nothing":         {"", nil, "a.csv: no rows"},
 		"header only":     {"a,b\n", nil, "a.csv: no rows"},
-		"no whole row":    {"a,b\n1\n2\n", nil, "2 of 2 can't be decoded"},
-		"no such column":  {"a,c\n1,x\n", nil, `target: there is no column "b" (want one of a, c)`},
-		"nothing else":    {"b\nx\ny\n", nil, "there is no column besides the target"},
-		"twice":           {"a,a\n1,2\n", nil, `a.csv:1: two columns, 1 and 2, are called "a"`},
-		"a missing field": {"a,b\n1,x\n,y\n", nil, "a.csv:3: column a: the field is empty, want a number"},
-		"no label":        {"a,b\n1,x\n2,y\n3,\n", nil, `a.csv:4: column b: "" is not a class (want one of x, y)`},
+		"no whole row":    {"a,b\n1\n2\n", nil, "2 of 2 samples cannot be decoded"},
+		"no such column":  {"a,c\n1,x\n", nil, `target: there is no column "b" (expected one of a, c)`},
+		"nothing else":    {"b\nx\ny\n", nil, "the table has no feature columns besides the target"},
+		"twice":           {"a,a\n1,2\n", nil, `a.csv:1: columns 1 and 2 have the same name "a"`},
+		"a missing field": {"a,b\n1,x\n,y\n", nil, "a.csv:3: column a: the field is empty, expected a number"},
+		"no label":        {"a,b\n1,x\n2,y\n3,\n", nil, `a.csv:4: column b: unknown class "" (expected one of x, y)`},
 		"no number":       {"a,b\n1,x\nz,y\n", func(c *CSV) { c.Numeric = []string{"a"} }, `a.csv:3: column a: "z" is not a number`},
-		"too large":       {"a,b\n1,x\n1e39,y\n", func(c *CSV) { c.Numeric = []string{"a"} }, `a.csv:3: column a: "1e39" does not fit into 32 bits`},
+		"too large":       {"a,b\n1,x\n1e39,y\n", func(c *CSV) { c.Numeric = []string{"a"} }, `a.csv:3: column a: "1e39" is out of range for float32`},
 		"NaN":             {"a,b\n1,x\nNaN,y\n", func(c *CSV) { c.Numeric = []string{"a"} }, `a.csv:3: column a: "NaN" is not a number`},
 		"no number in y":  {"a,b\n1,2\n2,y\n", func(c *CSV) { c.TargetType = "number" }, `a.csv:3: column b: "y" is not a number`},
-		"one class":       {"a,b\n1,x\n2,x\n", nil, `column b: classes [x], want at least 2`},
+		"one class":       {"a,b\n1,x\n2,x\n", nil, `column b: found the classes [x], expected at least 2`},
 		"an open quote":   {"a,b\n1,x\n2,y\n\"3,y\n", nil, `a.csv:4: parse error on line 4, column 6: extraneous or missing " in quoted-field`},
-		"an unknown name": {"a,b\nu,x\nv,y\nw,x\n", func(c *CSV) { c.TestSplit = 0.4 }, `a.csv:4: column a: "w" is not among the 2 names of the training rows`},
-		"all broken":      {"a,b\nu,x\n,y\n", func(c *CSV) { c.Numeric, c.OnBroken = []string{"a"}, "skip" }, "column a: no row can be used"},
+		"an unknown name": {"a,b\nu,x\nv,y\nw,x\n", func(c *CSV) { c.TestSplit = 0.4 }, `a.csv:4: column a: "w" is not among the 2 categories of the training set`},
+		"all broken":      {"a,b\nu,x\n,y\n", func(c *CSV) { c.Numeric, c.OnBroken = []string{"a"}, "skip" }, "column a: no valid rows"},
 		"ignored":         {"a,b\nu,x\n", func(c *CSV) { c.Ignore = []string{"q"} }, `ignore: there is no column "q"`},
 	} {
 		spec := newCSV()
@@ -173,14 +176,14 @@ func TestTablesThatAreNotADataSetAreErrors(t *testing.T) {
 func TestSumsAreExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		values := rapid.SliceOfN(rapid.Float64Range(-1e30, 1e30), 1, 50).Draw(t, "values")
-		var s exactSum
+		var s column.Sum
 		want := new(big.Rat)
 		for _, v := range values {
-			s.add(v)
+			s.Add(v)
 			want.Add(want, new(big.Rat).SetFloat64(v))
 		}
-		if s.rat().Cmp(want) != 0 {
-			t.Fatalf("sum of %v is %v, want %v", values, s.rat(), want)
+		if s.Rat().Cmp(want) != 0 {
+			t.Fatalf("sum of %v is %v, want %v", values, s.Rat(), want)
 		}
 	})
 }
@@ -214,10 +217,11 @@ func FuzzTable(f *testing.F) {
 		if tab {
 			spec.Delimiter = "tab"
 		}
-		err := spec.with(t.Context(), Env{}, t.TempDir(), func(tb *table) error {
-			return tb.each(t.Context(), tb.train, func(r row, fields []string) error {
-				if len(fields) != len(tb.header) {
-					return fmt.Errorf("row %d has %q, of columns %q", r.id(), fields, tb.header)
+		cache := writeTree(t, map[string][]byte{"decoded/x": nil})
+		err := spec.with(t.Context(), Env{CacheDir: cache}, func(tb *tabular.Table) error {
+			return tb.Each(t.Context(), tb.Train, func(row int, fields [][]byte) error {
+				if len(fields) != len(tb.Header) {
+					return fmt.Errorf("row %d has %q, of columns %q", row, fields, tb.Header)
 				}
 				return nil
 			})
@@ -257,3 +261,6 @@ func TestColumnsAreNormalisedAsNumPyDoes(t *testing.T) {
 		}
 	}
 }
+
+// maxRow is the most bytes of a table's row.
+const maxRow = reader.MaxRow

@@ -1,29 +1,33 @@
 package dataset
 
 import (
-	"cmp"
+	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"io"
 
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/corpus"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/textenc"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TextFolder reads .txt files from a folder for each class. Each text becomes a row of
-// word ids, as by Keras' preprocessing of texts; the vocabulary is that of the
-// training texts.
+// TextFolder reads .txt files from one folder per class, for text classification. Each text becomes a sequence of token IDs, as in
+// the text preprocessing of Keras. The vocabulary is built from the training texts.
 type TextFolder struct {
 	Folder       `yaml:",inline"`
-	Encoding     string `yaml:"encoding,later" json:"encoding,omitempty"` // encoding of the files that are no Unicode, such as windows-1252 or shift_jis; by default it is found out
+	Encoding     string `yaml:"encoding,later" json:"encoding,omitempty"` // encoding of files that are not Unicode, such as windows-1252 or shift_jis; detected by default
 	text.Options `yaml:",inline"`
 }
 
-// maxText is the limit of a text, in bytes.
+// maxText is the maximum size of a text in bytes.
 const maxText = 16 << 20
 
 // Kind returns "text_folder".
@@ -53,10 +57,10 @@ func (f *TextFolder) open(ctx context.Context, env Env) (train, test Dataset, er
 	if own.Options, err = withTokenizer(env, f.Options); err != nil {
 		return nil, nil, err
 	}
-	return own.decode(ctx, env, &own, textFiles, own.fill)
+	return own.decode(ctx, env, &own, folder.Texts, own.fill)
 }
 
-// withTokenizer returns options with the tokenizer whose file they name.
+// withTokenizer loads the tokenizer file that the options name, if any.
 func withTokenizer(env Env, o text.Options) (text.Options, error) {
 	if o.Tokenizer == "" {
 		return o, nil
@@ -66,7 +70,7 @@ func withTokenizer(env Env, o text.Options) (text.Options, error) {
 	return o, err
 }
 
-func (f *TextFolder) fill(ctx context.Context, w *setWriter, t *tree) error {
+func (f *TextFolder) fill(ctx context.Context, w *setWriter, t *folder.Tree) error {
 	decode, usual := text.Clean, ""
 	if w.numerics > numerics.Released {
 		var err error
@@ -75,210 +79,80 @@ func (f *TextFolder) fill(ctx context.Context, w *setWriter, t *tree) error {
 		}
 		decode = func(file []byte) (string, error) { return DecodeText(file, usual) }
 	}
-	c := &corpus{
-		name: "text_folder", classes: t.classes, options: f.Options, skip: f.OnBroken == "skip", encoding: usual,
-		train: len(t.train), test: len(t.test), counted: byID(t.train),
+	c := &labeledTexts{
+		name: "text_folder", classes: t.Classes, options: f.Options, skip: f.OnBroken == "skip", encoding: usual,
+		train: len(t.Train), test: len(t.Test), counted: byID(t.Train, func(l folder.Sample) uint64 { return l.ID }),
 		read: func(i int) (document, error) {
-			l := pick(t.train, t.test, i)
-			file, err := t.files.Read(l.Member, maxText)
+			l := pick(t.Train, t.Test, i)
+			file, err := t.Files.Read(l.Member, maxText)
 			if err != nil {
 				return document{}, err
 			}
 			s, err := decode(file)
 			if err != nil {
-				return document{}, fmt.Errorf("%s: %w", t.files.Title(l.Member), err)
+				return document{}, fmt.Errorf("%s: %w", t.Files.Title(l.Member), err)
 			}
-			return document{l.id, s, l.class}, nil
+			return document{l.ID, s, l.Class}, nil
 		},
 	}
 	return c.fill(ctx, w)
 }
 
-// usualEncoding returns the encoding of the files that are no Unicode, "" if there are none, and notes what it found.
-func (f *TextFolder) usualEncoding(ctx context.Context, w *setWriter, t *tree) (usual string, err error) {
-	w.progress(0, len(t.train)+len(t.test))
-	found := &encodings{count: map[string]int{}}
-	err = inOrder(ctx, len(t.train)+len(t.test), func(i int) (seen, error) {
-		file, err := t.files.Read(pick(t.train, t.test, i).Member, maxText)
+// usualEncoding returns the encoding of the files that are not Unicode, or "" if there are none, and adds a note about them.
+func (f *TextFolder) usualEncoding(ctx context.Context, w *setWriter, t *folder.Tree) (usual string, err error) {
+	w.progress(0, len(t.Train)+len(t.Test))
+	found := &textenc.Detector{}
+	err = parallel.Ordered(ctx, len(t.Train)+len(t.Test), func(i int) (textenc.Evidence, error) {
+		file, err := t.Files.Read(pick(t.Train, t.Test, i).Member, maxText)
 		if err != nil {
-			return seen{encoding: charset.UTF8}, nil // the error comes again when the text is read
+			return textenc.Evidence{Encoding: charset.UTF8}, nil // the error recurs when the text is read
 		}
-		return lookAt(file), nil
-	}, func(i int, s seen) error {
-		s.name = pick(t.train, t.test, i).Name
-		found.add(s)
+		return textenc.Examine(file), nil
+	}, func(i int, s textenc.Evidence) error {
+		s.Name = pick(t.Train, t.Test, i).Name
+		found.Add(s)
 		return nil
 	})
 	if usual = f.Encoding; usual == "" && err == nil {
-		usual, err = found.usual()
+		usual, err = found.Encoding()
 	}
-	if list := found.list(usual); list != "" && err == nil {
-		w.note("texts that are not in UTF-8: %s (encoding)", list)
+	if list := found.List(usual); list != "" && err == nil {
+		w.Note("texts that are not in UTF-8: %s (set encoding to override)", list)
 	}
 	return usual, err
 }
 
-// pick returns element i of a followed by b.
-func pick[T any](a, b []T, i int) T {
-	if i < len(a) {
-		return a[i]
-	}
-	return b[i-len(a)]
-}
+// ErrEncoding is returned when the character encoding of a text or table cannot be detected.
+var ErrEncoding = charset.ErrUnknown
 
-// corpus has the texts of a folder or a table.
-type corpus struct {
-	name        string
-	classes     []string
-	options     text.Options
-	encoding    string   // as in Preprocess
-	skip        bool     // texts that can't be read
-	train, test int      // how many there are; test may be none
-	counted     []int    // the training texts in the order of their ids
-	bad         failures // earlier ones
-	// read returns text i, training texts first. It is called twice for each text.
-	read func(i int) (document, error)
-}
+// DecodeText converts the contents of a text file to UTF-8 with \n line endings. usual is the encoding to assume if the file is not
+// Unicode; if it is empty, the encoding is detected.
+func DecodeText(file []byte, usual string) (string, error) { return textenc.Decode(file, usual) }
 
-// document is one text.
-type document struct {
-	id    uint64
-	text  string
-	class int
-}
-
-// attempt is a document, or the error.
-type attempt struct {
-	document
-	err error
-}
-
-func (c *corpus) attempt(i int) attempt {
-	d, err := c.read(i)
-	return attempt{d, err}
-}
-
-// fill counts the words, then writes the rows.
-func (c *corpus) fill(ctx context.Context, w *setWriter) error {
-	if w.numerics > numerics.Released {
-		c.options.Unicode = text.NFC
-	}
-	tok, bad, err := c.count(ctx, w)
+// UnicodeText converts a UTF-16 or UTF-32 stream to UTF-8, and returns any other stream unchanged. A stream that needs conversion is
+// read into memory, and must not be longer than limit bytes.
+func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
+	name, err := textenc.Wide(b)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := bad.err(1); err != nil {
-		return err
+	if name == "" {
+		return b, nil
 	}
-	w.skip(bad)
-	meta := packMeta{inTokens, Info{
-		Name: c.name, Input: []int{tok.MaxLen}, Target: 1,
-		Classes: len(c.classes), ClassNames: c.classes, Preprocess: &Preprocess{Text: tok, Encoding: c.encoding},
-	}}
-	if err := c.write(ctx, w, meta, tok, 0, c.train); err != nil {
-		return err
+	whole, err := io.ReadAll(io.LimitReader(b, limit+1))
+	if err == nil && int64(len(whole)) > limit {
+		err = fmt.Errorf("the text is in %s and exceeds %d bytes (convert it to UTF-8)", name, limit)
 	}
-	if c.test > 0 {
-		if err := c.write(ctx, w, meta, tok, c.train, c.train+c.test); err != nil {
-			return err
-		}
-	}
-	return bad.err(w.least())
-}
-
-// byID returns the indices of leaves in the order of their ids.
-func byID(leaves []leaf) []int {
-	places := make([]int, len(leaves))
-	for i := range places {
-		places[i] = i
-	}
-	slices.SortFunc(places, func(a, b int) int { return cmp.Compare(leaves[a].id, leaves[b].id) })
-	return places
-}
-
-// count reads every text and makes the vocabulary. It counts words in the order of ids, so
-// that the vocabulary does not depend on shuffling.
-func (c *corpus) count(ctx context.Context, w *setWriter) (*text.Tokenizer, *failures, error) {
-	counter := text.NewCounter(c.options)
-	bad := &c.bad
-	bad.skip, bad.total = c.skip, max(c.train+c.test, c.bad.total)
-	err := inOrder(ctx, c.train+c.test, func(i int) (attempt, error) {
-		if i < c.train {
-			i = c.counted[i]
-		}
-		return c.attempt(i), nil
-	}, func(i int, a attempt) error {
-		w.progress((i+1)/2, c.train+c.test) // the other half is write
-		switch {
-		case a.err != nil:
-			bad.note(a.err)
-		case i < c.train:
-			counter.Add(a.text)
-		}
-		return nil
-	})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	tok, err := counter.Tokenizer()
-	if err == nil {
-		noteTexts(w, counter.Stats(), tok)
-	}
-	return tok, bad, err
+	plain, _, err := charset.Decode(whole, name)
+	return bufio.NewReader(bytes.NewReader(plain)), err
 }
 
-// noteTexts says how the training texts were understood.
-func noteTexts(w *setWriter, s text.Stats, tok *text.Tokenizer) {
-	unit := "words"
-	if tok.CharLevel {
-		unit = "characters"
-	}
-	if tok.Subwords != nil {
-		unit = "tokens"
-		w.note("texts: %d tokens in %d training texts, of a vocabulary of %d; a sample has %d ids (maxlen)", s.Words, s.Texts, tok.Vocabulary(), tok.MaxLen)
-	} else {
-		w.note("texts: %d %s in %d training texts, %d different ones have an id; a sample has %d ids (maxlen)", s.Words, unit, s.Texts, len(tok.Words), tok.MaxLen)
-	}
-	if s.Cut > 0 {
-		w.note("training texts with more than %d %s: %d; what they have more at the %s is cut off (maxlen, truncating)",
-			tok.MaxLen, unit, s.Cut, map[string]string{"pre": "beginning", "post": "end"}[tok.Truncating])
-	}
-	if spare := tok.MaxLen - s.Longest; s.Longest > 0 && 5*spare > tok.MaxLen {
-		w.note("the longest training text has %d %s: a smaller maxlen is faster", s.Longest, unit)
-	}
-	if s.Empty > 0 {
-		w.warn("training texts without a word: %d", s.Empty)
-	}
-	if s.Unsplit() && !tok.CharLevel && tok.Subwords == nil {
-		w.warn("most words occur only once, or are whole sentences, from which a model can't learn (char_level: true reads single characters, for languages without blanks between words)")
-	}
-}
-
-// write packs texts [lo, hi).
-func (c *corpus) write(ctx context.Context, w *setWriter, meta packMeta, tok *text.Tokenizer, lo, hi int) error {
-	p, err := w.part(meta)
-	if err != nil {
-		return err
-	}
-	type row struct {
-		attempt
-		ids []int32
-	}
-	return inOrder(ctx, hi-lo, func(i int) (row, error) {
-		a := c.attempt(lo + i)
-		r := row{a, make([]int32, tok.MaxLen)}
-		if a.err == nil {
-			tok.Encode(a.text, r.ids)
-		}
-		return r, nil
-	}, func(i int, r row) error {
-		w.progress((c.train+c.test+lo+i+1)/2, c.train+c.test)
-		if r.err != nil && c.skip {
-			return nil // count has added it to the failures
-		}
-		if r.err != nil {
-			return r.err
-		}
-		return p.addTokens(r.id, r.ids, float32(r.class))
-	})
+// EachLine calls use for each line of the given texts, including its line ending. As in a [Corpus], a path is a file, a directory,
+// an archive or a glob pattern. encoding applies to the texts that are not Unicode; if it is empty, it is detected from all of
+// them. EachLine returns the encoding used, or "" if none was given or needed. It may unpack an archive into the directory tmp.
+func EachLine(ctx context.Context, paths []string, encoding, tmp string, use func(line string)) (usual string, err error) {
+	return corpus.EachLine(ctx, paths, encoding, tmp, use)
 }

@@ -20,7 +20,7 @@ var typed = map[string]func(string) string{
 	"a word processor's":  strings.NewReplacer(" \"", " “", "\"", "”", "'", "’", "...", "…", " - ", " – ").Replace,
 	"a German keyboard's": strings.NewReplacer(" \"", " „", "\"", "“", "'", "´").Replace,
 	"no last line end":    func(s string) string { return strings.TrimRight(s, "\n") },
-	"blanks at line ends": func(s string) string { return strings.ReplaceAll(s, "\n", "  \n") },
+	"spaces at line ends": func(s string) string { return strings.ReplaceAll(s, "\n", "  \n") },
 	"more empty lines":    func(s string) string { return "\n" + s + "\n \n" },
 	"capitals":            strings.ToUpper,
 }
@@ -28,7 +28,7 @@ var typed = map[string]func(string) string{
 // onlyUnicode are forms that the encodings of Windows can't write.
 var onlyUnicode = map[string]func(string) string{
 	"a Mac's accents":        norm.NFD.String,
-	"a web page's blanks":    func(s string) string { return strings.ReplaceAll(s, " ", "\u00a0") },
+	"a web page's spaces":    func(s string) string { return strings.ReplaceAll(s, " ", "\u00a0") },
 	"a PDF's ligatures":      strings.NewReplacer("fi", "ﬁ").Replace,
 	"full-width punctuation": strings.NewReplacer("(", "（", ")", "）", "!", "！", ", ", "，", ": ", "：").Replace,
 	"soft hyphens":           strings.NewReplacer("boring", "bor\u00ading", "music", "mu\u00adsic").Replace,
@@ -83,11 +83,11 @@ func TestOneTextInManyForms(t *testing.T) {
 	}
 }
 
-// TestTextsThatAreRefused lists what is no text, or could be several.
-func TestTextsThatAreRefused(t *testing.T) {
+// TestTextsThatAreRejected lists what is no text, or could be several.
+func TestTextsThatAreRejected(t *testing.T) {
 	for name, c := range map[string]struct{ file, want string }{
-		"a zero byte":                  {review + "\x00", "this is not a text"},
-		"a picture":                    {"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00\x01\x02", "not a text"},
+		"a zero byte":                  {review + "\x00", "not a text file"},
+		"an image":                     {"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00\x01\x02", "not a text"},
 		"a DOS code page":              {"M\x84dchen, Stra\xe1e, K\x94ln", "encoding"},
 		"an á of DOS, or a blank":      {"m\xa0s o menos", "encoding"},
 		"Shift-JIS, not declared":      {"\x93\xfa\x96{\x8c\xea\x82\xcc\x83e\x83L\x83X\x83g", "encoding"},

@@ -54,7 +54,7 @@ func TestNotesSayWhatIsReadOfTexts(t *testing.T) {
 		}
 		return all
 	}
-	for _, want := range []string{"4 words in 3 training texts", "training texts with more than 1 words: 2", "training texts without a word: 1", "char_level: true"} {
+	for _, want := range []string{"4 words in 3 training texts", "training texts with more than 1 words: 2", "training texts without any words: 1", "char_level: true"} {
 		if got := notes(); !strings.Contains(got, want) {
 			t.Errorf("notes are %q, want %q", got, want)
 		}
@@ -67,7 +67,7 @@ func TestNotesSayWhatIsReadOfTexts(t *testing.T) {
 		}
 	}
 	spec.CharLevel, spec.MaxLen = true, 0
-	if got := notes(); strings.Contains(got, "char_level") || strings.Contains(got, hint) || !strings.Contains(got, "characters in 3 training texts, 20 different ones") {
+	if got := notes(); strings.Contains(got, "char_level") || strings.Contains(got, hint) || !strings.Contains(got, "characters in 3 training texts, 20 in the vocabulary") {
 		t.Errorf("with char_level the notes are %q", got)
 	}
 }

@@ -43,7 +43,7 @@ func TestTextsBecomeTheIdsOfATokenizer(t *testing.T) {
 		if got := rowsInOrder(t, train); !slices.EqualFunc(got, want, slices.Equal) {
 			t.Errorf("%s: rows %v, want %v", spec.Kind(), got, want)
 		}
-		if notes := Notes(train); !strings.Contains(notes[len(notes)-2].Text, "of a vocabulary of 11; a sample has 6 ids") {
+		if notes := Notes(train); !strings.Contains(notes[len(notes)-2].Text, "vocabulary size 11, sequence length 6") {
 			t.Errorf("%s: notes are %v", spec.Kind(), notes)
 		}
 		m, err := DecodePreprocessing(PreprocessingOf(train.Info()).Encode())
@@ -77,17 +77,17 @@ func rowsInOrder(t *testing.T, d Dataset) (rows [][]float32) {
 	return rows
 }
 
-func TestOptionsThatATokenizerReplacesAreRefused(t *testing.T) {
+func TestOptionsThatATokenizerReplacesAreRejected(t *testing.T) {
 	spec := newTextFolder()
 	spec.Path, spec.Tokenizer, spec.CharLevel = "texts", "vocab.txt", true
-	if err := spec.Validate(); err == nil || !strings.Contains(err.Error(), "char_level: true is not allowed (want none, as tokenizer is the file") {
+	if err := spec.Validate(); err == nil || !strings.Contains(err.Error(), "char_level: true is not allowed (want it unset when tokenizer is set") {
 		t.Errorf("char_level with a tokenizer: %v", err)
 	}
 	spec.CharLevel, spec.Path = false, writeTree(t, map[string][]byte{"a/1.txt": []byte("a"), "b/1.txt": []byte("b")})
 	if _, _, err := Open(t.Context(), &spec, Env{CacheDir: t.TempDir(), Dir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "tokenizer: open") {
 		t.Errorf("a file that is not there: %v", err)
 	}
-	if _, err := tokenizer.Parse([]byte("a\nb\n")); err == nil || !strings.Contains(err.Error(), "neither a tokenizer.json nor a vocab.txt") {
+	if _, err := tokenizer.Parse([]byte("a\nb\n")); err == nil || !strings.Contains(err.Error(), "neither a tokenizer.json nor a BERT vocab.txt") {
 		t.Errorf("a list of words: %v", err)
 	}
 }

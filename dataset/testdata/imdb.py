@@ -1,5 +1,5 @@
 """Prints the SHA-256 of what Keras makes of the IMDb reviews: 10,000 words, rows of
-200, in the order of file names; train, then test. For dataset/real_test.go.
+200, in the order of file names; train, then test. For dataset/published_test.go.
 
     KERAS_BACKEND=torch venv/bin/python dataset/testdata/imdb.py aclImdb_v1.tar.gz
 """

@@ -1,0 +1,147 @@
+package dataset
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
+)
+
+// decoderVersions maps each result of numerics.Reading to a version in the cache key. Increase it when a decoder's output changes
+// for the same files.
+var decoderVersions = map[int]int{numerics.Released: 2, 3: 5}
+
+// decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
+// fields of the spec. On a cache miss, decode writes the dataset.
+func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]byte, decode func(context.Context, *setWriter) error) (train, test Dataset, err error) {
+	fields, err := json.Marshal(spec)
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, ok := spec.(*CSV); ok && numerics.Of(env.Numerics) != numerics.Released {
+		fields = fmt.Append(fields, "\ntarget ", env.Target)
+		if env.Targets != nil {
+			fields = fmt.Append(fields, "\ntargets ", env.Targets)
+		}
+	}
+	decoded, err := env.decodedDir()
+	if err != nil {
+		return nil, nil, err
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s\n%x", decoderVersions[numerics.Reading(env.Numerics)], spec.Kind(), fields, sources))
+	dir := filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
+	tr, te, _, err := openSet(dir)
+	if err == nil {
+		return asDatasets(tr, te, nil)
+	}
+	if unreadable(err) {
+		return nil, nil, err
+	}
+	if _, there := os.Lstat(dir); there == nil {
+		env.log().Warn("a cached dataset is corrupt; decoding it again", "error", err)
+		if err := os.RemoveAll(dir); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := cachefs.Sweep(filepath.Dir(dir)); err != nil {
+		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
+	}
+	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
+		w.numerics = numerics.Reading(env.Numerics)
+		return decode(ctx, w)
+	})
+	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
+		return nil, nil, err
+	}
+	tr, te, _, err = openSet(dir)
+	return asDatasets(tr, te, err)
+}
+
+// unreadable reports whether the operating system failed to read a file, for example for lack of permission. Such data is kept,
+// whereas corrupt data is decoded again.
+func unreadable(err error) bool {
+	return errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, io.EOF)
+}
+
+// decodeArchive is decodeOnce for the files of src, which it closes. tmp is the directory for temporary files.
+func decodeArchive(ctx context.Context, env Env, spec Spec, src *archive.Source, tmp string, fill func(context.Context, *setWriter, *archive.Files) error) (train, test Dataset, err error) {
+	defer src.Close() // only read from
+	digest, err := src.Digest(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return decodeOnce(ctx, env, spec, digest, func(ctx context.Context, w *setWriter) error {
+		files, err := src.List(ctx, tmp)
+		if err != nil {
+			return err
+		}
+		return errors.Join(fill(ctx, w, files), files.Close())
+	})
+}
+
+// A size-limited cache reserves 1/testShare for the test set, which training does not read.
+const testShare = 16
+
+// keep returns where the downloaded blocks of each split are cached. A size-limited cache belongs to one process and one dataset,
+// so the blocks of other datasets are removed.
+func (e Env) keep(s *manifest) (func(manifestPart) pack.Keep, error) {
+	warn := func(err error) { e.log().Warn("cannot cache downloaded data", "error", err) }
+	if e.KeepBytes == 0 {
+		cache, err := e.cache()
+		return func(p manifestPart) pack.Keep {
+			return pack.Keep{Dir: filepath.Join(cache, "remote", p.Index.String()[:24])}
+		}, err
+	}
+	if e.KeepDir == "" {
+		return nil, errors.New("a size-limited cache requires its own directory")
+	}
+	names, train, test := []string{keptName(s.Train)}, e.KeepBytes, int64(0)
+	if s.Test != nil {
+		test = train / testShare
+		train -= test
+		names = append(names, keptName(*s.Test))
+	}
+	if err := keepOnly(e.KeepDir, names); err != nil {
+		return nil, err
+	}
+	return func(p manifestPart) pack.Keep {
+		k := pack.Keep{Dir: filepath.Join(e.KeepDir, keptName(p)), Bytes: train, Warn: warn}
+		if s.Test != nil && p.Index == s.Test.Index {
+			k.Bytes = test
+		}
+		return k
+	}, nil
+}
+
+// keptName returns the directory of a split in a size-limited cache.
+func keptName(p manifestPart) string { return "pack-" + p.Index.String()[:24] }
+
+// keepOnly removes the directories of all other splits.
+func keepOnly(dir string, names []string) error {
+	all, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range all {
+		if !strings.HasPrefix(e.Name(), "pack-") || slices.Contains(names, e.Name()) {
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+			return fmt.Errorf("freeing cache space: %w", err)
+		}
+	}
+	return nil
+}

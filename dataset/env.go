@@ -1,0 +1,83 @@
+package dataset
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+)
+
+// Env holds the settings for opening a dataset that do not affect which data a spec refers to. The zero value uses the user's
+// cache directory, allows downloads and does not log.
+type Env struct {
+	CacheDir  string                               // downloads go to CacheDir/NAME, decoded data to CacheDir/decoded; empty means DefaultCacheDir()
+	Dir       string                               // base directory of relative paths in a Spec; empty means the working directory
+	Packed    string                               // directory or URL of packed data to read instead of the files of a Spec
+	Peers     Source                               // nodes to read the data from, instead of any other source; requires KeepDir and KeepBytes
+	Buckets   func(address string) (Source, error) // opens packed data in object storage, such as s3://bucket/data; nil rejects such addresses
+	KeepDir   string                               // cache directory for blocks from a web server or from Peers, private to this process
+	KeepBytes int64                                // size limit of KeepDir; 0 caches all blocks in CacheDir, which processes may share
+	Offline   bool                                 // use only the cache, not the go command or the network
+	Mirrors   []string                             // base URLs, such as https://host/dir/, that replace the dataset's own mirrors
+	Numerics  int                                  // numerics version that selects the rules for reading files, as in a job; 0 means the newest
+	Target    string                               // type of the job's loss: "number" (regression), "class" (classification), or "" if unknown
+	Targets   map[string]string                    // Target for each target column, if the job has several outputs; names are matched by SameColumn
+	Progress  func(Progress)                       // called during downloading and decoding, on the goroutine doing the work; may be nil
+	Log       *slog.Logger                         // nil discards log messages
+
+	lenient     bool // a table's encoding, sheet and delimiter were set for another file, and apply only if they match
+	bufferBytes int  // for tests: size in bytes of the buffer of encoded rows
+}
+
+// Progress reports the progress of work on a file or dataset.
+type Progress struct {
+	Doing  string // "fetching" (downloading) a file; "decoding", "packing" or "checking" a dataset
+	Source string // where the file is downloaded from; empty otherwise
+	File   string // name of the file, or of the dataset
+	Done   int64  // bytes received or checked, or samples decoded or packed
+	Total  int64  // size of the file, or number of samples
+}
+
+// cache returns the cache directory.
+func (e Env) cache() (string, error) {
+	if e.CacheDir != "" {
+		return e.CacheDir, nil
+	}
+	return DefaultCacheDir()
+}
+
+// decodedDir returns the directory for decoded datasets and temporary files.
+func (e Env) decodedDir() (string, error) {
+	cache, err := e.cache()
+	return filepath.Join(cache, "decoded"), err
+}
+
+func (e Env) report(p Progress) {
+	if e.Progress != nil {
+		e.Progress(p)
+	}
+}
+
+func (e Env) log() *slog.Logger {
+	if e.Log == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	return e.Log
+}
+
+// at resolves a path of a spec.
+func (e Env) at(path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(e.Dir, path)
+}
+
+// DefaultCacheDir returns the dlnode subdirectory of the user's cache directory.
+func DefaultCacheDir() (string, error) {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", fmt.Errorf("dataset: no cache directory: %w", err)
+	}
+	return filepath.Join(dir, "dlnode"), nil
+}

@@ -1,0 +1,203 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// Other is a spec for evaluating a trained model on labeled data that it was not trained on. The samples get the model's
+// preprocessing (image size, vocabulary, normalization), and classes are matched by name. Samples of unknown classes are skipped
+// with a warning.
+type Other struct {
+	Spec Spec   // the data
+	Part string // split to read: "train", "validation" or "test"; ignored if the data has no such split
+	Like Info   // describes the samples that the model was trained on
+
+	// Directory, if set, is searched for the images of a table that are not next to the table.
+	Directory string
+}
+
+// OtherAt returns a spec for the labeled data at path: a directory or archive with one folder per class, or a table with the same
+// columns as the training table. Unreadable files and rows are skipped. job is the spec that the model was trained on.
+func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
+	o := &Other{Part: part, Like: like}
+	steps := cmp.Or(like.Preprocess, &Preprocess{})
+	table := tabular.IsTable(path)
+	if info, err := os.Stat(path); err == nil && steps.Text != nil { // any file that is not an archive is a table of texts
+		table = table || info.Mode().IsRegular() && !folder.IsArchive(path)
+	}
+	switch {
+	case steps.Table != nil:
+		of, ok := job.(*CSV)
+		if !ok {
+			return nil, errors.New("the checkpoint does not record the columns of its table")
+		}
+		spec := newCSV()
+		spec.Table, spec.Target, spec.Targets = of.at(path), of.Target, of.Targets
+		o.Spec = spec
+	case steps.Text != nil && table:
+		spec := newTextCSV()
+		if of, ok := job.(*TextCSV); ok {
+			spec.Table, spec.Text, spec.Label = of.Table, of.Text, of.Label
+		}
+		spec.Table = spec.at(path)
+		o.Spec = spec
+	case steps.Text != nil:
+		spec := newTextFolder()
+		spec.Path, spec.OnBroken = path, "skip"
+		o.Spec = &spec
+	case steps.Windows != nil:
+		o.Spec = &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
+	case steps.Image != nil && !table:
+		spec := newImageFolder(steps.Image.Height, steps.Image.Width)
+		spec.Path, spec.OnBroken = path, "skip"
+		o.Spec = &spec
+	default:
+		return nil, fmt.Errorf("%s: the model expects samples of shape %v, which cannot be read from such files", path, like.Input)
+	}
+	return o, nil
+}
+
+// at returns the table's options for another file.
+func (t Table) at(path string) Table {
+	t.Path, t.Test, t.TestSplit, t.Shuffle, t.OnBroken = path, "", 0, 0, "skip"
+	return t
+}
+
+// Kind returns the kind of o.Spec.
+func (o *Other) Kind() string { return o.Spec.Kind() }
+
+// Validate implements [Spec].
+func (o *Other) Validate() error {
+	return errors.Join(field.OneOf("part", o.Part, "train", "validation", "test"), o.Spec.Validate())
+}
+
+func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	steps := cmp.Or(o.Like.Preprocess, &Preprocess{})
+	env.lenient = true
+	if f, kind := folderOf(o.Spec); f != nil {
+		return o.openFolder(ctx, env, f, kind)
+	}
+	switch s := o.Spec.(type) {
+	case *Corpus:
+		if steps.Windows == nil {
+			return nil, nil, o.wrongKind("a text corpus")
+		}
+		same := *s
+		same.SequenceLength, same.EndToken = steps.Windows.Length, steps.Windows.EndToken
+		train, test, err = same.decode(ctx, env, o, steps.Windows.Tokenizer)
+	case *TextCSV:
+		if steps.Text == nil {
+			return nil, nil, o.wrongKind("texts")
+		}
+		train, test, err = s.decode(ctx, env, o, nil, func(ctx context.Context, w *setWriter, t *tabular.Table) error { return o.fillTexts(ctx, w, s, t) })
+	case *CSV:
+		if steps.Table == nil {
+			return nil, nil, o.wrongKind("a table")
+		}
+		images := mapped(steps.Table.Pictures, func(p PictureColumn) string { return p.Name })
+		train, test, err = s.decode(ctx, env, o, s.hashImages(ctx, env, &s.Table, images), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
+			return o.fillRows(ctx, w, s.options(env), t, env.at(o.Directory))
+		})
+	default:
+		return o.openRaw(ctx, env)
+	}
+	return train, test, err
+}
+
+func (o *Other) wrongKind(have string) error {
+	takes := fmt.Sprintf("samples of shape %v", o.Like.Input)
+	if p := o.Like.Preprocess; p != nil {
+		takes = map[bool]string{p.Image != nil: "images", p.Text != nil: "texts", p.Table != nil: "table rows", p.Windows != nil: "a text corpus"}[true]
+	}
+	return fmt.Errorf("the data contains %s, but the model expects %s", have, takes)
+}
+
+// openRaw opens data that needs no preprocessing, and so must already match the model.
+func (o *Other) openRaw(ctx context.Context, env Env) (Dataset, Dataset, error) {
+	if b, known := Blank(o.Spec); known { // check before downloading
+		if err := o.fits(b.Info()); err != nil {
+			return nil, nil, err
+		}
+	}
+	train, test, err := Open(ctx, o.Spec, env)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := o.fits(train.Info()); err != nil {
+		return nil, nil, errors.Join(err, Close(train, test))
+	}
+	if o.Part == "test" && test != nil {
+		return test, nil, Close(train)
+	}
+	return train, nil, Close(test)
+}
+
+// fits returns an error if the samples do not match the model.
+func (o *Other) fits(info Info) error {
+	like := o.Like
+	if !slices.Equal(info.Input, like.Input) {
+		return fmt.Errorf("the data has samples of shape %v, but the model expects %v", info.Input, like.Input)
+	}
+	if info.Classes != like.Classes {
+		return fmt.Errorf("the data has %d classes, but the model has %d", info.Classes, like.Classes)
+	}
+	if info.Sequence != like.Sequence {
+		return errors.New("the data and the model disagree on whether there is one label per time step or one per sample")
+	}
+	if len(info.ClassNames) > 0 && len(like.ClassNames) > 0 && !slices.Equal(info.ClassNames, like.ClassNames) {
+		return fmt.Errorf("the data has the classes %s, but the model was trained on %s", diag.List(info.ClassNames), diag.List(like.ClassNames))
+	}
+	if p := info.Preprocess; p != nil && p.Image == nil {
+		if diff := PreprocessingOf(info).Differences("in the data", "in the model", PreprocessingOf(like)); len(diff) > 0 {
+			return errors.New(strings.Join(diff, "\n  "))
+		}
+	}
+	return nil
+}
+
+// info describes the evaluation samples.
+func (o *Other) info() Info {
+	like := o.Like
+	like.Name = o.Kind()
+	return like
+}
+
+// openFolder reads the files in folders that are named after the model's classes, at any depth.
+func (o *Other) openFolder(ctx context.Context, env Env, f *Folder, kind folder.Kind) (train, test Dataset, err error) {
+	if err := f.resolve(ctx, env, o.Spec); err != nil {
+		return nil, nil, err
+	}
+	steps, images := cmp.Or(o.Like.Preprocess, &Preprocess{}), kind.Noun == folder.Images.Noun
+	if images && steps.Image == nil || !images && steps.Text == nil {
+		return nil, nil, o.wrongKind(kind.Noun)
+	}
+	src, tmp, err := f.source(env)
+	if err != nil {
+		return nil, nil, err
+	}
+	return decodeArchive(ctx, env, o, src, tmp, func(ctx context.Context, w *setWriter, files *archive.Files) error {
+		samples, err := kind.Samples(ctx, files, env.Numerics)
+		if err != nil {
+			return err
+		}
+		c := match.NewClasses(o.Like.ClassNames, o.Like.Classes)
+		leaves := folder.Match(files, samples, o.Part, c)
+		if err := c.Report(w.Log); err != nil {
+			return fmt.Errorf("%s: %w", files.Path, err)
+		}
+		return f.writeFiles(ctx, w, files, leaves, nil, o.info())
+	})
+}

@@ -1,0 +1,101 @@
+package dataset
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+)
+
+// encoding is how x is stored in a record. y precedes it, as float32.
+type encoding string
+
+// size returns the size of one value in bytes.
+func (e encoding) size() (int, error) {
+	switch e {
+	case inBytes, inTokens8:
+		return 1, nil
+	case inTokens16:
+		return 2, nil
+	case inFloats, inTokens, inParts:
+		return 4, nil
+	}
+	return 0, fmt.Errorf("encoding is %q, want %s, %s or %s", e, inBytes, inFloats, inTokens)
+}
+
+const (
+	inBytes  encoding = "uint8/255" // a byte b stands for float32(b)/255
+	inFloats encoding = "float32"
+	inTokens encoding = "int32"              // integers below 2^24
+	inParts  encoding = "uint8/255, float32" // a table's images as inBytes, then its other features as inFloats
+
+	// Token IDs of a corpus; see stream. Larger vocabularies use inTokens.
+	inTokens8  encoding = "uint8"
+	inTokens16 encoding = "uint16"
+)
+
+// maxToken bounds token IDs: integers below it are exact in float32.
+const maxToken = 1 << 24
+
+// packMeta describes the samples in the index of a pack.
+type packMeta struct {
+	Encoding encoding `json:"encoding"`
+	Info     Info     `json:"info"`
+}
+
+// payload returns the length of one record's y and x in bytes.
+func (m packMeta) payload() (int, error) {
+	if err := m.Info.validate(); err != nil {
+		return 0, err
+	}
+	size, err := m.Encoding.size()
+	if err != nil {
+		return 0, err
+	}
+	n := 1
+	for _, d := range m.Info.Input {
+		if n > math.MaxInt32/d {
+			return 0, fmt.Errorf("input shape %v has more than %d values", m.Info.Input, math.MaxInt32)
+		}
+		n *= d
+	}
+	return 4*m.Info.Target + size*n - 3*m.pixels(), nil
+}
+
+// pixels returns the number of leading values of x that take one byte instead of four.
+func (m *packMeta) pixels() int {
+	if p := m.Info.Preprocess; m.Encoding == inParts && p != nil && p.Table != nil {
+		return p.Table.imagesLen()
+	}
+	return 0
+}
+
+// recordMeta extends packMeta with the layout of a corpus.
+type recordMeta struct {
+	packMeta
+	Text *stream `json:"text,omitempty"` // nil if each record is a sample
+}
+
+// payload returns the length of one record in bytes, without its id.
+func (m *recordMeta) payload() (int, error) {
+	if m.Text == nil {
+		return m.packMeta.payload()
+	}
+	size, err := m.Encoding.size()
+	return recordTokens * size, errors.Join(err, m.Info.validate())
+}
+
+// getFloats fills dst from little-endian float32 values.
+func getFloats(dst []float32, b []byte) {
+	for j := range dst {
+		dst[j] = math.Float32frombits(binary.LittleEndian.Uint32(b[4*j:]))
+	}
+}
+
+// appendFloats appends values as little-endian float32.
+func appendFloats(dst []byte, values ...float32) []byte {
+	for _, f := range values {
+		dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f))
+	}
+	return dst
+}

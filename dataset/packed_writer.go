@@ -1,0 +1,352 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+
+	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/split"
+)
+
+// setWriter writes a packed dataset into a temporary directory.
+type setWriter struct {
+	*diag.Log      // points to set.Notes
+	dir            string
+	manifest       manifest
+	parts          []*part
+	validationFrom uint64 // training samples from this ID onward are the validation set; 0 for none
+	numerics       int    // numerics version whose reading rules apply
+	budget         imagefile.Budget
+	progress       func(done, total int)
+}
+
+// part starts the training set on the first call, and the test set on the second.
+func (w *setWriter) part(meta packMeta) (*part, error) { return w.partOf(recordMeta{packMeta: meta}) }
+
+func (w *setWriter) partOf(meta recordMeta) (*part, error) {
+	dir := filepath.Join(w.dir, []string{"train", "test"}[len(w.parts)])
+	p, err := createPart(dir, meta)
+	if err != nil {
+		return nil, err
+	}
+	w.parts = append(w.parts, p)
+	return p, nil
+}
+
+// least returns the number of samples in the smallest split.
+func (w *setWriter) least() int {
+	n := math.MaxInt
+	for _, p := range w.parts {
+		n = min(n, p.n)
+	}
+	return n
+}
+
+// finish reads the written samples to compute the fingerprints, and writes the manifest.
+func (w *setWriter) finish() error {
+	var named []manifestPart
+	for i, p := range w.parts {
+		sum, err := p.finish()
+		if err != nil {
+			return err
+		}
+		at := filepath.Join(w.dir, []string{"train", "test"}[i])
+		r, err := pack.Open(at)
+		if err != nil {
+			return err
+		}
+		d, err := checkPart(r, at, manifestPart{Index: sum})
+		if err != nil {
+			return err
+		}
+		if i == 0 && w.validationFrom > 0 {
+			for w.manifest.Validation < d.Len() && d.ID(d.Len()-1-w.manifest.Validation) >= w.validationFrom {
+				w.manifest.Validation++
+			}
+		}
+		print, err := d.fingerprint()
+		if err = errors.Join(err, d.Close()); err != nil {
+			return fmt.Errorf("%s: %w", at, err)
+		}
+		named = append(named, manifestPart{sum, print, p.counts})
+	}
+	w.manifest.Train = named[0]
+	if len(named) == 2 {
+		w.manifest.Test = &named[1]
+	}
+	text, err := json.MarshalIndent(w.manifest, "", " ")
+	if err != nil {
+		return err
+	}
+	return files.Replace(filepath.Join(w.dir, manifestName), append(text, '\n'))
+}
+
+// skip records which files or rows were skipped.
+func (w *setWriter) skip(bad *diag.Failures) {
+	w.manifest.Skipped, w.manifest.SkippedCount = bad.Listed(), bad.Count
+}
+
+// shuffled writes a split whose samples can only be read sequentially: it packs them once in source order, and again shuffled with
+// the seed key. Key 0 keeps the order.
+func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fill func(*part) error) error {
+	final, err := w.part(meta)
+	if err != nil {
+		return err
+	}
+	if key == 0 {
+		return fill(final)
+	}
+	dir := filepath.Join(w.dir, "unshuffled")
+	first, err := createPart(dir, recordMeta{packMeta: meta})
+	if err != nil {
+		return err
+	}
+	if err = fill(first); err == nil {
+		_, err = first.finish()
+	}
+	if err = errors.Join(err, first.w.Close()); err != nil {
+		return err
+	}
+	r, err := pack.Open(dir)
+	if err != nil {
+		return err
+	}
+	order := split.Permutation(key, 0, first.n)
+	rec := make([]byte, r.RecordLen())
+	for _, i := range order {
+		payload, e := r.Read(i, rec)
+		if err = errors.Join(e, ctx.Err()); err != nil {
+			break
+		}
+		if err = final.w.Add(r.ID(i), payload); err != nil {
+			break
+		}
+	}
+	final.n, final.counts = first.n, first.counts
+	return errors.Join(err, r.Close(), os.RemoveAll(dir))
+}
+
+// writeSet writes a packed dataset to dir atomically. If dir exists, it is kept, and the error is fs.ErrExist.
+func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error) (err error) {
+	fields, err := json.Marshal(spec)
+	if err != nil {
+		return err
+	}
+	dir = filepath.Clean(dir) // or filepath.Dir("packed/") would be "packed"
+	above := filepath.Dir(dir)
+	if err := os.MkdirAll(above, 0o755); err != nil {
+		return err
+	}
+	tmp, err := os.MkdirTemp(above, cachefs.TempPattern(filepath.Base(dir)))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	w := &setWriter{dir: tmp, manifest: manifest{Version: manifestVersion, Kind: spec.Kind(), Spec: fields}}
+	w.Log = &w.manifest.Notes
+	w.progress = func(done, total int) {
+		env.report(Progress{Doing: doing, File: spec.Kind(), Done: int64(done), Total: int64(total)})
+	}
+	err = fill(w)
+	if err == nil {
+		err = w.finish()
+	}
+	for _, p := range w.parts {
+		err = errors.Join(err, p.w.Close())
+	}
+	if err = errors.Join(err, os.Chmod(tmp, 0o755)); err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, dir); err != nil {
+		return err
+	}
+	return cachefs.SyncDir(above)
+}
+
+// part writes one split of a dataset as a pack.
+type part struct {
+	recordMeta
+	w       *pack.Writer
+	size    int    // bytes per record, without the ID
+	n       int    // records started
+	counts  []int  // records per class; empty without class IDs
+	payload []byte // the current record, reused
+}
+
+// target starts a record with its y.
+func (p *part) target(y []float32) error {
+	if err := p.checkTarget(y); err != nil {
+		return err
+	}
+	p.n++
+	p.count(y[0])
+	p.payload = appendFloats(p.payload[:0], y...)
+	return nil
+}
+
+func (p *part) count(class float32) {
+	if isClass(class, len(p.counts)) {
+		p.counts[int(class)]++
+	}
+}
+
+func (p *part) RecordSize() int { return p.size }
+
+// addBytes, addFloats and addTokens append a record in the corresponding encoding.
+func (p *part) addBytes(id uint64, x []byte, y ...float32) error {
+	if err := p.target(y); err != nil {
+		return err
+	}
+	p.payload = append(p.payload, x...)
+	return p.w.Add(id, p.payload)
+}
+
+func (p *part) addFloats(id uint64, x []float32, y ...float32) error {
+	if err := cmp.Or(p.target(y), checkFinite("input", x)); err != nil {
+		return err
+	}
+	p.payload = appendFloats(p.payload, x...)
+	return p.w.Add(id, p.payload)
+}
+
+// AddRecords appends one record per ID, from payloads that putFloats has filled.
+func (p *part) AddRecords(ids []uint64, payloads []byte) error {
+	p.n += len(ids)
+	for i := range ids {
+		p.count(math.Float32frombits(binary.LittleEndian.Uint32(payloads[i*p.size:])))
+	}
+	return p.w.AddAll(ids, payloads)
+}
+
+func (p *part) addTokens(id uint64, x []int32, y ...float32) error {
+	if err := p.target(y); err != nil {
+		return err
+	}
+	for _, v := range x {
+		p.payload = binary.LittleEndian.AppendUint32(p.payload, uint32(v))
+	}
+	return p.w.Add(id, p.payload)
+}
+
+// finish completes the pack and returns the digest of its index.
+func (p *part) finish() (pack.Sum, error) {
+	meta, err := json.Marshal(p.recordMeta)
+	if err != nil {
+		return pack.Sum{}, err
+	}
+	return p.w.Finish(meta)
+}
+
+// addAll copies the samples of d.
+func (p *part) addAll(d Dataset, each func(i int) error) error {
+	x, y := make([]float32, p.Info.InputLen()), make([]float32, p.Info.Target)
+	var rec []byte
+	if from, ok := d.(*packed); ok {
+		rec = make([]byte, from.r.RecordLen())
+	}
+	for i := range recordsOf(d) {
+		var err error
+		switch d := d.(type) {
+		case *packed:
+			var payload []byte
+			if payload, err = d.r.Read(i, rec); err == nil {
+				p.count(math.Float32frombits(binary.LittleEndian.Uint32(payload)))
+				err = p.w.Add(d.r.ID(i), payload)
+			}
+		case *byteImages:
+			err = p.addBytes(d.ID(i), d.pixels[i*d.width:(i+1)*d.width], float32(d.labels[i]))
+		default:
+			var id uint64
+			if id, err = d.Read(i, x, y); err == nil {
+				err = p.addFloats(id, x, y...)
+			}
+		}
+		if err = errors.Join(err, each(i)); err != nil {
+			return fmt.Errorf("sample %d: %w", i, err)
+		}
+	}
+	p.w.Weigh(weightsOf(d))
+	return nil
+}
+
+// createPart starts a pack in dir, which it creates if necessary.
+func createPart(dir string, meta recordMeta) (*part, error) {
+	n, err := meta.payload()
+	if err = cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+		return nil, err
+	}
+	w, err := pack.Create(dir, pack.Layout{Payload: n})
+	if err != nil {
+		return nil, err
+	}
+	p := &part{recordMeta: meta, w: w, size: n}
+	if meta.Info.Target == 1 && !meta.Info.Sequence {
+		p.counts = make([]int, meta.Info.Classes)
+	}
+	return p, nil
+}
+
+// checkTarget returns an error if y is not a valid target. It panics if the length is wrong.
+func (m *packMeta) checkTarget(y []float32) error {
+	if len(y) != m.Info.Target {
+		panic(fmt.Sprintf("dataset: a target of %d values, want %d", len(y), m.Info.Target))
+	}
+	return m.Info.checkTarget(y)
+}
+
+// PutFloats writes y to the start of a record and x to its end, leaving any images between them. It is safe for concurrent use.
+func (m *packMeta) PutFloats(payload []byte, x, y []float32) error {
+	if err := m.checkTarget(y); err != nil {
+		return err
+	}
+	appendFloats(payload[:0], y...)
+	appendFloats(payload[:len(payload)-4*len(x)], x...)
+	return checkFinite("input", x)
+}
+
+// weightsOf returns the sample weights of d, or nil if it has none.
+func weightsOf(d Dataset) []float32 {
+	w := Weights(d)
+	if w == nil {
+		return nil
+	}
+	all := make([]float32, d.Len())
+	for i := range all {
+		all[i] = w.Weight(i)
+	}
+	return all
+}
+
+// recordsOf returns the number of records in the packed form of d.
+func recordsOf(d Dataset) int {
+	if d, ok := d.(*packed); ok {
+		return d.r.Index().Records
+	}
+	return d.Len()
+}
+
+// metaOf returns the metadata of the packed form of d.
+func metaOf(d Dataset) recordMeta {
+	switch d := d.(type) {
+	case *packed:
+		return d.recordMeta
+	case *byteImages:
+		return recordMeta{packMeta: packMeta{inBytes, d.info}}
+	}
+	info := d.Info()
+	info.Input = slices.Clone(info.Input)
+	return recordMeta{packMeta: packMeta{inFloats, info}}
+}

@@ -1,0 +1,159 @@
+package corpus
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"fmt"
+	"io"
+	"runtime"
+	"unicode/utf8"
+
+	"golang.org/x/text/transform"
+
+	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/textenc"
+)
+
+// ChunkBytes is the approximate size of a chunk.
+const ChunkBytes = 1 << 20
+
+// chunk is a chunk of a text file. It ends at a line break if possible.
+type chunk struct {
+	file int    // index of the file
+	at   int    // offset in the concatenation of all files
+	text []byte // as in the file, except that UTF-16 and UTF-32 are converted to UTF-8
+	last bool   // the last chunk of its file
+}
+
+// eachChunk calls produce concurrently for the chunks of the files, and use for each result in order.
+func eachChunk[T any](ctx context.Context, files []File, produce func(chunk) (T, error), use func(chunk, T) error) error {
+	batch := make([]chunk, 0, 4*runtime.GOMAXPROCS(0))
+	flush := func() error {
+		err := parallel.Ordered(ctx, len(batch), func(i int) (T, error) {
+			v, err := produce(batch[i])
+			if err != nil {
+				err = fmt.Errorf("%s: %w", files[batch[i].file].Name, err)
+			}
+			return v, err
+		}, func(i int, v T) error { return use(batch[i], v) })
+		clear(batch)
+		batch = batch[:0]
+		return err
+	}
+	at := 0
+	for i, f := range files {
+		err := f.read(func(text []byte, last bool) error {
+			batch = append(batch, chunk{i, at, text, last})
+			at += len(text)
+			if len(batch) == cap(batch) {
+				return flush()
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return flush()
+}
+
+// read calls use for each chunk of the file.
+func (f *File) read(use func(text []byte, last bool) error) (err error) {
+	fail := func(err error) error { return fmt.Errorf("%s: %w", f.Name, err) }
+	in, err := f.open()
+	if err != nil {
+		return fail(err)
+	}
+	defer in.Close() // only read from
+	text, err := unpacked(in)
+	if err != nil {
+		return fail(err)
+	}
+	var rest []byte
+	for last := false; !last; {
+		buf := make([]byte, len(rest)+ChunkBytes)
+		n := copy(buf, rest)
+		more, err := io.ReadFull(text, buf[n:])
+		last = err == io.EOF || err == io.ErrUnexpectedEOF
+		if err != nil && !last {
+			return fail(err)
+		}
+		buf = buf[:n+more]
+		end := len(buf)
+		if !last {
+			end = lineEnd(buf, len(buf))
+		}
+		rest = buf[end:]
+		if err := use(buf[:end], last); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unpacked decompresses gzip and converts UTF-16 and UTF-32 to UTF-8.
+func unpacked(in io.Reader) (io.Reader, error) {
+	b := bufio.NewReaderSize(in, 64<<10)
+	if head, _ := b.Peek(2); string(head) == "\x1f\x8b" { // an error recurs when the text is read
+		z, err := gzip.NewReader(b)
+		if err != nil {
+			return nil, fmt.Errorf("gzip header: %w", err)
+		}
+		b = bufio.NewReaderSize(z, 64<<10)
+	}
+	name, err := textenc.Wide(b)
+	if name == "" {
+		return b, err
+	}
+	wide, err := charset.Lookup(name)
+	if err != nil {
+		return nil, err
+	}
+	return transform.NewReader(b, wide.NewDecoder()), nil
+}
+
+// lineEnd returns an offset of at most limit at which to cut a text. No tokenizer merges a line break with the following letter,
+// so a cut there does not change the tokens. Without a nearby line break it cuts before whitespace, or at least between
+// characters.
+func lineEnd(text []byte, limit int) int {
+	const nearby = 64 << 10
+	blank := func(i int) bool {
+		return i < 0 || i >= len(text) || bytes.IndexByte([]byte(" \t\r\n\v\f"), text[i]) >= 0
+	}
+	for i := limit - 1; i > max(0, limit-nearby); i-- {
+		before := i - 2
+		if text[i-1] == '\n' && before >= 0 && text[before] == '\r' {
+			before--
+		}
+		if text[i-1] == '\n' && !blank(i) && !blank(before) {
+			return i
+		}
+	}
+	for i := limit - 1; i > max(0, limit-nearby); i-- {
+		if blank(i) && !blank(i-1) {
+			return i
+		}
+	}
+	for i := limit - 1; i >= max(0, limit-utf8.UTFMax+1); i-- {
+		if utf8.RuneStart(text[i]) {
+			return i
+		}
+	}
+	return limit
+}
+
+// cut cuts a chunk at an offset in the concatenated files, or slightly before it so that no token is cut.
+func (p *chunk) cut(bytes int) (before, after []byte) {
+	n := bytes - p.at
+	switch {
+	case n <= 0:
+		return nil, p.text
+	case n >= len(p.text):
+		return p.text, nil
+	}
+	n = lineEnd(p.text, n)
+	return p.text[:n], p.text[n:]
+}

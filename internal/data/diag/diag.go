@@ -1,0 +1,100 @@
+// Package diag collects what the readers of a dataset report to the user: notes, warnings, unused files and invalid samples.
+package diag
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+)
+
+// Note is a message about how files were interpreted. The fields are those of dataset.Note.
+type Note struct {
+	Warning bool   `json:"warning,omitempty"`
+	Text    string `json:"text"`
+	Skipped int    `json:"skipped,omitempty"`
+}
+
+// Log collects notes.
+type Log []Note
+
+// Note adds an informational note.
+func (l *Log) Note(format string, args ...any) {
+	*l = append(*l, Note{Text: fmt.Sprintf(format, args...)})
+}
+
+// Warn adds a note about a probable mistake.
+func (l *Log) Warn(format string, args ...any) {
+	*l = append(*l, Note{Warning: true, Text: fmt.Sprintf(format, args...)})
+}
+
+// Unused describes files or rows that were left out for the same reason.
+type Unused struct {
+	Count   int    `json:"count"`
+	What    string `json:"what"`    // what they are and why they were left out
+	Example string `json:"example"` // name of the first
+}
+
+func (u Unused) String() string {
+	return fmt.Sprintf("%s (%d, such as %s)", u.What, u.Count, u.Example)
+}
+
+// List lists the first 20 names, each truncated, for a message.
+func List(names []string) string {
+	shown := make([]string, 0, 21)
+	for _, name := range names[:min(len(names), 20)] {
+		shown = append(shown, Short(name))
+	}
+	if len(names) > 20 {
+		shown = append(shown, fmt.Sprintf("… (%d in all)", len(names)))
+	}
+	return strings.Join(shown, ", ")
+}
+
+// Short truncates a value for a message.
+func Short(s string) string { return column.Short([]byte(s)) }
+
+// Failures collects the files or rows that could not be decoded.
+type Failures struct {
+	Skip   bool     // skip them instead of failing
+	Total  int      // number of all files or rows
+	Count  int      // number of failures
+	Errors []string // the first errors
+	Hint   string   // an additional remedy
+}
+
+// Add records a failure.
+func (b *Failures) Add(err error) {
+	if b.Count++; b.Count <= MaxListed {
+		b.Errors = append(b.Errors, err.Error())
+	}
+}
+
+// Listed returns the errors, to be stored with the dataset.
+func (b *Failures) Listed() []string {
+	if more := b.Count - len(b.Errors); more > 0 {
+		return append(slices.Clone(b.Errors), fmt.Sprintf("and %d more", more))
+	}
+	return b.Errors
+}
+
+// Err returns an error that lists the failures, unless they are to be skipped and left, the number of remaining samples, is
+// positive.
+func (b *Failures) Err(left int) error {
+	if b.Count == 0 || b.Skip && left > 0 {
+		return nil
+	}
+	shown, more := b.Errors, ""
+	if len(shown) > 10 {
+		shown, more = shown[:10], fmt.Sprintf("\n  and %d more", b.Count-10)
+	}
+	hint := "to skip them, set on_broken: skip" + b.Hint
+	if b.Skip {
+		hint = "no samples remain"
+	}
+	return fmt.Errorf("%d of %d samples cannot be decoded (%s):\n  %s%s", b.Count, b.Total, hint, strings.Join(shown, "\n  "), more)
+}
+
+// MaxListed is the number of errors that are kept. It bounds memory use if every row is invalid.
+const MaxListed = 10_000

@@ -1,0 +1,182 @@
+package guess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// IsArrays reports whether a path is an .npz file or a directory of .npy files.
+func IsArrays(path string) bool {
+	if strings.EqualFold(filepath.Ext(path), ".npz") {
+		return true
+	}
+	files, err := filepath.Glob(filepath.Join(path, "*.npy"))
+	return err == nil && len(files) > 0
+}
+
+// Common names of input and target arrays, and of their splits.
+var (
+	inputArray  = regexp.MustCompile(`^(x|data|inputs?|features?|images?|imgs?|samples?)$`)
+	targetArray = regexp.MustCompile(`^(y|targets?|labels?|class|classes|outputs?)$`)
+	testPart    = regexp.MustCompile(`^test(ing)?[_.-]?|[_.-]?test(ing)?$`)
+	trainPart   = regexp.MustCompile(`^train(ing)?[_.-]?|[_.-]?train(ing)?$`)
+)
+
+// NPZ has the guessed values of the fields of dataset.NPZ.
+type NPZ struct {
+	X, Y, XTest, YTest string
+	Classes            int
+	Scale              float64
+}
+
+// Arrays identifies the input and target arrays in file by their names, or by their shapes if there are only two. path names the
+// file in errors. If target is not empty, it names the target array.
+func Arrays(ctx context.Context, file, path, target string) (*NPZ, error) {
+	names, err := arrays.List(file)
+	if err != nil {
+		return nil, err
+	}
+	spec := &NPZ{}
+	for _, name := range names {
+		plain := strings.ToLower(name)
+		x, y := &spec.X, &spec.Y
+		if testPart.MatchString(plain) {
+			plain, x, y = testPart.ReplaceAllString(plain, ""), &spec.XTest, &spec.YTest
+		} else {
+			plain = trainPart.ReplaceAllString(plain, "")
+		}
+		switch {
+		case inputArray.MatchString(plain) && *x == "":
+			*x = name
+		case targetArray.MatchString(plain) && *y == "":
+			*y = name
+		}
+	}
+	if target != "" {
+		if err := field.OneOf("target", target, names...); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		spec.Y = target
+	}
+	if spec.XTest == "" || spec.YTest == "" {
+		spec.XTest, spec.YTest = "", ""
+	}
+	shapes, err := shapesOf(file, names)
+	if len(names) == 2 && (spec.X == "" || spec.Y == "") && len(shapes) == 2 {
+		spec.X, spec.Y = names[0], names[1]
+		if len(shapes[spec.X]) < len(shapes[spec.Y]) || spec.X == target {
+			spec.X, spec.Y = spec.Y, spec.X
+		}
+	}
+	if spec.X == "" || spec.Y == "" || spec.X == spec.Y {
+		var have []string
+		for _, name := range names {
+			have = append(have, fmt.Sprintf("%s %v", name, shapes[name]))
+		}
+		return nil, errors.Join(fmt.Errorf("%s: cannot identify the input and target arrays among %s (name them x and y, or write a job with data: {npz: {path: %s, x: NAME, y: NAME}})",
+			path, diag.List(have), path), err)
+	}
+	if spec.Classes, err = classesIn(ctx, file, spec.Y); err != nil {
+		return nil, err
+	}
+	spec.Scale, err = scaleOf(file, spec.X)
+	return spec, err
+}
+
+// shapesOf returns the shapes of the readable arrays, and the joined errors of the others.
+func shapesOf(path string, names []string) (shapes map[string][]int, err error) {
+	shapes = map[string][]int{}
+	for _, name := range names {
+		a, e := arrays.Open(path, name)
+		if e == nil {
+			shapes[name] = a.Shape
+			e = a.Close()
+		}
+		err = errors.Join(err, e)
+	}
+	return shapes, err
+}
+
+// classesIn returns the likely number of classes in a target array, or 0 for regression.
+func classesIn(ctx context.Context, path, name string) (classes int, err error) {
+	a, err := arrays.Open(path, name)
+	if err != nil {
+		return 0, err
+	}
+	defer a.Close() // only read from
+	seen := make([]bool, match.MaxClasses)
+	different, y := 0, make([]float32, a.Width())
+	for range a.Shape[0] {
+		if err := errors.Join(ctx.Err(), a.Next()); err != nil {
+			return 0, err
+		}
+		if err := a.Floats(y, 1); err != nil {
+			return 0, fmt.Errorf("%s: %w", a.Name, err)
+		}
+		if len(y) > 1 { // one-hot?
+			one := slices.Index(y, 1)
+			if one >= 0 {
+				y[one] = 0
+			}
+			if one < 0 || slices.ContainsFunc(y, func(v float32) bool { return v != 0 }) {
+				return 0, nil
+			}
+			continue
+		}
+		class := int(y[0])
+		if y[0] < 0 || y[0] >= match.MaxClasses || float32(class) != y[0] {
+			return 0, nil
+		}
+		if !seen[class] {
+			seen[class] = true
+			different++
+		}
+		classes = max(classes, class+1)
+	}
+	if len(y) > 1 {
+		return len(y), nil
+	}
+	if different < 2 || tabular.RowsPerClass*different > a.Shape[0] || classes > 2*different {
+		return 0, nil
+	}
+	return classes, nil
+}
+
+// scaleOf returns the divisor that scales the inputs to about 1: 255 for 8-bit images, and otherwise a power of ten.
+func scaleOf(path, name string) (float64, error) {
+	a, err := arrays.Open(path, name)
+	if err != nil {
+		return 0, err
+	}
+	defer a.Close()   // only read from
+	const some = 1000 // samples examined
+	largest := 0.
+	for range min(some, a.Shape[0]) {
+		if err := a.Next(); err != nil {
+			return 0, err
+		}
+		for value := range slices.Chunk(a.Sample, len(a.Sample)/a.Width()) {
+			v, _ := a.Value(value)
+			largest = max(largest, math.Abs(v))
+		}
+	}
+	switch {
+	case !(largest > 10) || math.IsInf(largest, 0): // invalid values are reported later
+		return 1, nil
+	case largest <= 256 && len(a.Shape) > 2 || a.Type == "u1":
+		return 255, nil
+	}
+	return math.Pow10(int(math.Ceil(math.Log10(largest)))), nil
+}

@@ -1,0 +1,106 @@
+package guess
+
+import (
+	"fmt"
+	"os"
+	slashpath "path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+)
+
+// OnlyTable returns the name of the table in a folder that has exactly one table and no class folders, and "" otherwise.
+func OnlyTable(dir string) (name string) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return "" // not a directory, or the reader will report the error
+	}
+	tables, folders := 0, 0
+	for _, e := range entries {
+		switch {
+		case strings.HasPrefix(e.Name(), "."):
+		case e.IsDir():
+			folders++
+		case tabular.IsTable(e.Name()):
+			tables, name = tables+1, e.Name()
+		}
+	}
+	if tables != 1 || folders > 1 {
+		return ""
+	}
+	return name
+}
+
+// CheckFolder returns an error if a folder is empty or has more tables than images and texts, such as train.csv and test.csv with
+// a README. The error suggests one of the tables, preferably the training table.
+func CheckFolder(dir string, files []archive.Member, samples int) error {
+	if len(files) == 0 {
+		return fmt.Errorf("%s has no files", dir)
+	}
+	var tables []string
+	example := 0
+	for _, f := range files {
+		if tabular.IsTable(f.Name) {
+			if split.OfPath(f.Name) == split.Train {
+				example = len(tables)
+			}
+			tables = append(tables, f.Name)
+		}
+	}
+	if len(tables) <= samples || folder.IsArchive(dir) {
+		return nil
+	}
+	return fmt.Errorf("%s contains tables: specify the one to train on, such as %s", dir, filepath.Join(dir, tables[example]))
+}
+
+// InOneFolder reports whether all files are in the same folder, so that there are no class folders.
+func InOneFolder(files []archive.Member) bool {
+	return !slices.ContainsFunc(files, func(m archive.Member) bool { return slashpath.Dir(m.Name) != slashpath.Dir(files[0].Name) })
+}
+
+const (
+	examined   = 50  // number of images examined
+	smallImage = 64  // images up to this side length, in pixels, keep their size
+	photoSize  = 128 // side length for larger images: enough for most tasks, and fast on CPUs
+)
+
+// ImageSize is a suitable input format for a set of images.
+type ImageSize struct {
+	Side       int    // height and width in pixels
+	Color      string // "gray" if all images examined are grayscale, else "rgb"
+	Downscaled int    // the number of images if they are typically larger than needed, else 0
+}
+
+// Images examines some of n images. The side is the median of their longer sides, at least 8, unless they are downscaled.
+func Images(n int, read func(i int) ([]byte, error)) ImageSize {
+	var sides []int
+	grays := 0
+	for i := range min(examined, n) {
+		file, err := read(i * n / min(examined, n))
+		if err != nil {
+			continue // reported when the data is loaded
+		}
+		w, h, gray, err := picture.Size(file)
+		if err != nil {
+			continue // likewise
+		}
+		sides = append(sides, max(w, h))
+		if gray {
+			grays++
+		}
+	}
+	g := ImageSize{photoSize, "rgb", n}
+	if slices.Sort(sides); len(sides) > 0 && sides[len(sides)/2] <= smallImage {
+		g.Side, g.Downscaled = max(sides[len(sides)/2], 8), 0
+	}
+	if len(sides) > 0 && grays == len(sides) {
+		g.Color = "gray"
+	}
+	return g
+}

@@ -1,0 +1,172 @@
+// Package match matches the names of columns and classes between files that may spell them differently.
+package match
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
+)
+
+// Index maps each name to its index.
+func Index(names []string) map[string]int {
+	at := make(map[string]int, len(names))
+	for i, name := range names {
+		at[name] = i
+	}
+	return at
+}
+
+// Folded maps the folded form of each name to its index, or to -1 if several names fold to it.
+func Folded(names []string) map[string]int {
+	places := make(map[string]int, len(names))
+	for i, name := range names {
+		folded := column.Fold(name)
+		if _, twice := places[folded]; twice {
+			i = -1
+		}
+		places[folded] = i
+	}
+	return places
+}
+
+// Column returns the index of a column in a header, or -1. Without an exact match, case and whitespace are ignored, provided
+// that the match is unique.
+func Column(header []string, name string) int {
+	if i := slices.Index(header, name); i >= 0 {
+		return i
+	}
+	if i, known := Folded(header)[column.Fold(name)]; known {
+		return i
+	}
+	return -1
+}
+
+// Columns returns the index of each named column in a header, or an error that lists the missing ones. Unless exact is set,
+// names are matched as by [Column].
+func Columns(header []string, exact bool, names ...string) (places []int, err error) {
+	var missing []string
+	for _, name := range names {
+		i := slices.Index(header, name)
+		if i < 0 && !exact {
+			i = Column(header, name)
+		}
+		if i < 0 && !slices.Contains(missing, name) {
+			missing = append(missing, name)
+		}
+		places = append(places, i)
+	}
+	if len(missing) > 0 {
+		return nil, fmt.Errorf("the table is missing the columns %s (found %s)", diag.List(missing), diag.List(header))
+	}
+	return places, nil
+}
+
+// columnKey returns the normalized form of a name, which is the same for a column and for a layer named after it, whose name cannot
+// contain spaces.
+func columnKey(name string) string { return strings.ReplaceAll(column.Fold(name), "_", " ") }
+
+// SameColumn reports whether two names refer to the same target column: case is ignored, and sale_price matches Sale Price.
+func SameColumn(a, b string) bool { return columnKey(a) == columnKey(b) }
+
+// MaxClasses is the maximum number of classes.
+const MaxClasses = 1 << 16
+
+// Classes maps the labels of evaluation data to the classes of a model, and counts them.
+type Classes struct {
+	Names   []string
+	exact   map[string]int
+	folded  map[string]int
+	truth   map[bool]int   // the classes for true and false, if the model has exactly these; else nil
+	Counts  []int          // samples per class
+	Unknown map[string]int // samples per label that matches no class
+}
+
+// Find returns the class of a label, or -1. Case and whitespace are ignored, 1.0 matches 1, and True, yes and 1 match each other.
+func (c *Classes) Find(name string) int {
+	if i, known := c.exact[name]; known {
+		return i
+	}
+	if i, known := c.folded[column.Fold(name)]; known {
+		return i
+	}
+	if whole, ok := strings.CutSuffix(name, ".0"); ok {
+		if i, known := c.exact[whole]; known {
+			return i
+		}
+	}
+	if yes, ok := column.ParseTruth([]byte(name)); ok && c.truth != nil {
+		return c.truth[yes]
+	}
+	return -1
+}
+
+// renumbered reports whether the model and the data number their classes differently, so that equal numbers may be different
+// classes.
+func (c *Classes) renumbered() bool {
+	isNumber := func(name string) bool { _, ok := column.Parse([]byte(name)); return ok }
+	return !slices.ContainsFunc(c.Names, func(name string) bool { return !isNumber(name) }) &&
+		slices.ContainsFunc(slices.Collect(maps.Keys(c.Unknown)), isNumber)
+}
+
+// Report warns about classes that only the data or only the model has. It fails if the classes cannot be matched.
+func (c *Classes) Report(log *diag.Log) error {
+	if len(c.Names) == 0 {
+		return nil
+	}
+	var absent, present []string
+	for i, n := range c.Counts {
+		if n == 0 {
+			absent = append(absent, c.Names[i])
+		} else {
+			present = append(present, c.Names[i])
+		}
+	}
+	if len(c.Unknown) > 0 && (len(present) == 0 || c.renumbered()) {
+		there := append(present, slices.Collect(maps.Keys(c.Unknown))...)
+		column.Sort(there)
+		return fmt.Errorf("the data has the classes %s, but the model was trained on %s", diag.List(there), diag.List(c.Names))
+	}
+	if len(c.Unknown) > 0 {
+		var list []string
+		for _, name := range slices.Sorted(maps.Keys(c.Unknown)) {
+			list = append(list, fmt.Sprintf("%s (%d)", diag.Short(name), c.Unknown[name]))
+		}
+		log.Warn("skipped samples of classes that the model was not trained on: %s", diag.List(list))
+	}
+	if len(present) == 0 {
+		return fmt.Errorf("no sample belongs to a class of the model (expected some of %s)", diag.List(c.Names))
+	}
+	if len(absent) > 0 {
+		log.Warn("the data has no samples of class %s", diag.List(absent))
+	}
+	return nil
+}
+
+// NewClasses returns a matcher for a model with n classes. Without names, the classes are named by their IDs.
+func NewClasses(names []string, n int) *Classes {
+	if len(names) == 0 {
+		for i := range n {
+			names = append(names, strconv.Itoa(i))
+		}
+	}
+	return &Classes{names, Index(names), Folded(names), truthOf(names), make([]int, len(names)), map[string]int{}}
+}
+
+// truthOf returns the classes for true and false, or nil if the names are not such a pair.
+func truthOf(names []string) map[bool]int {
+	places := map[bool]int{}
+	for i, name := range names {
+		if yes, ok := column.ParseTruth([]byte(name)); ok {
+			places[yes] = i
+		}
+	}
+	if len(names) != 2 || len(places) != 2 {
+		return nil
+	}
+	return places
+}

@@ -1,0 +1,79 @@
+// Package parallel runs work concurrently and delivers the results in order, so that the outcome does not depend on the number of
+// CPUs.
+package parallel
+
+import (
+	"context"
+	"runtime"
+	"sync"
+
+	reader "github.com/dlnode/dlnode/dataset/table"
+)
+
+// Ordered calls produce concurrently for 0 to n-1, and use for each result in order while later ones are produced. It stops at the
+// first error in that order.
+func Ordered[T any](ctx context.Context, n int, produce func(i int) (T, error), use func(i int, v T) error) error {
+	type result struct {
+		v   T
+		err error
+	}
+	workers := min(n, runtime.GOMAXPROCS(0))
+	// A result can be megabytes, so only a window of them is in memory. A slot gets its next index once its result has been used, so a
+	// worker never blocks on delivery.
+	slots := make([]chan result, min(n, 64, max(16, 4*workers)))
+	todo := make(chan int, len(slots))
+	for k := range slots {
+		slots[k] = make(chan result, 1)
+		todo <- k
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer close(todo)
+	defer cancel()
+	for range workers {
+		all.Go(func() {
+			for i := range todo {
+				var r result
+				r.err = reader.Guard(func() (err error) {
+					if err = ctx.Err(); err == nil {
+						r.v, err = produce(i)
+					}
+					return err
+				})
+				slots[i%len(slots)] <- r
+			}
+		})
+	}
+	for i := range n {
+		r := <-slots[i%len(slots)]
+		if r.err != nil {
+			return r.err
+		}
+		if err := use(i, r.v); err != nil {
+			return err
+		}
+		if next := i + len(slots); next < n {
+			todo <- next
+		}
+	}
+	return nil
+}
+
+// Chunks splits rows into chunks of the given size. It calls produce for them concurrently, and use for each result in order.
+func Chunks[T any](ctx context.Context, rows []int, size int, produce func(rows []int) (T, error), use func(T) error) error {
+	n := (len(rows) + size - 1) / size
+	return Ordered(ctx, n, func(i int) (T, error) {
+		return produce(rows[i*size : min(len(rows), (i+1)*size)])
+	}, func(_ int, v T) error { return use(v) })
+}
+
+// Gather splits rows into chunks of the given size, calls produce for them concurrently, and concatenates the results in order.
+func Gather[T any](ctx context.Context, rows []int, size int, produce func(rows []int) ([]T, error)) ([]T, error) {
+	all := make([]T, 0, len(rows))
+	err := Chunks(ctx, rows, size, produce, func(some []T) error {
+		all = append(all, some...)
+		return nil
+	})
+	return all, err
+}

@@ -1,0 +1,386 @@
+package tabular
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+)
+
+// featurePlan describes how a column becomes a feature.
+type featurePlan struct {
+	at   int
+	kind column.Kind // Number, Truth, Name or Date
+	read column.Reading
+}
+
+// accepts reports whether a field is a valid value of the feature.
+func (p *featurePlan) accepts(field []byte) bool {
+	if p.kind == column.Name {
+		b := column.Trim(field)
+		return p.read.Fill != nil || len(b) > 0 && !(p.read.Marks && column.IsMissing(b))
+	}
+	v, _, err := p.read.Number(field)
+	return err == nil && math.Abs(v) <= math.MaxFloat32
+}
+
+// plan selects the features and infers their types.
+func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
+	var errs []error
+	var reasons []string // why columns were dropped
+	for i, name := range r.Header {
+		switch {
+		case slices.Contains(r.TargetNames(), name) || slices.Contains(r.Ignore, name) || slices.Contains(r.Pictures, name):
+		case slices.Contains(r.Categorical, name) || slices.Contains(r.Names, name):
+			plans = append(plans, r.planned(i, column.Name))
+		case slices.Contains(r.Numeric, name):
+			plans = append(plans, r.planned(i, column.Number))
+		case !r.listed():
+			why, err := r.uninformative(ctx, i)
+			if err != nil {
+				return nil, err
+			}
+			if why != "" {
+				reasons = append(reasons, fmt.Sprintf("column %s is not used as a feature: %s", ShownName(name), why))
+				r.log.Warn("%s", reasons[len(reasons)-1])
+				continue
+			}
+			if r.surveys[i].Kind() == column.Date {
+				parts, err := r.dateParts(i)
+				plans, errs = append(plans, parts...), append(errs, err)
+				continue
+			}
+			plans = append(plans, r.planned(i, r.surveys[i].Kind()))
+		}
+	}
+	for _, p := range plans {
+		s := &r.surveys[p.at]
+		switch codes := s.LeadingZeros(); {
+		case p.kind == column.Name:
+			errs = append(errs, r.mergedCells(p.at))
+			if !r.listed() && imagefile.IsPath(s.Others.Field) {
+				r.log.Warn("column %s is one-hot encoded, but seems to contain image paths, such as %s (set pictures: [%s] to load the images)", r.Header[p.at], r.example(s.Others), r.Header[p.at])
+			}
+			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.listed() && !slices.Contains(r.Names, r.Header[p.at]) {
+				r.log.Warn("column %s: %d categories in %d rows are one-hot encoded; if they say little about %s, add the column to ignore",
+					r.Header[p.at], n, s.Rows, diag.List(r.TargetNames()))
+			}
+		case p.kind == column.Number && codes.N > 0 && !r.listed() && s.Parts(p.read.Comma).N == 0:
+			r.log.Warn("column %s is read as numeric, but some values have leading zeros, such as %s; if they are categorical codes, set names: [%s]", r.Header[p.at], r.example(codes), r.Header[p.at])
+		}
+	}
+	for k := range plans {
+		if plans[k].kind != column.Number {
+			continue
+		}
+		var err error
+		at := plans[k].at
+		plans[k].read.Unit, err = r.unit(at)
+		errs = append(errs, err)
+		if unit := plans[k].read.Unit; unit != "" {
+			r.log.Note("column %s: ignoring the unit in values such as %s", r.Header[at], r.example(r.surveys[at].Unit(unit)))
+		}
+	}
+	if len(plans)+len(r.Pictures) == 0 {
+		const most = 10
+		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
+	}
+	return plans, errors.Join(errs...)
+}
+
+// A column gets a warning if it has more than manyCategories categories with fewer than rareCategory rows each on average.
+const (
+	manyCategories = 50
+	rareCategory   = 10
+)
+
+// mergedCells detects a column that has a value only in the first row of each group, which is how spreadsheets save merged cells.
+// It warns, or returns an error if missing values are not allowed.
+func (r *Fitted) mergedCells(at int) error {
+	s := &r.surveys[at]
+	const fewest = 3 // groups
+	if s.Others.N < fewest || len(s.Names()) < s.Others.N || s.Blank.N < s.Others.N || s.Others.Row != 0 {
+		return nil
+	}
+	text := fmt.Sprintf("column %s: each category occurs in only one row, and %d rows are empty (if cells were merged, repeat the value in each row, or add the column to ignore)", ShownName(r.Header[at]), s.Blank.N)
+	if r.Missing == "error" {
+		return errors.New(text)
+	}
+	r.log.Warn("%s", text)
+	return nil
+}
+
+func (r *Fitted) planned(at int, kind column.Kind) featurePlan {
+	p := featurePlan{at: at, kind: kind, read: column.Reading{Comma: r.comma[at], Open: r.open[at] && kind == column.Number, Truth: kind == column.Truth, Marks: kind == column.Name && r.Missing != "error", NA: r.marksOf(r.Header[at])}}
+	if r.Missing == "mean" || r.Missing == "median" {
+		p.read.Fill = new(float64)
+	}
+	return p
+}
+
+// dateParts returns the features of a date column.
+func (r *Fitted) dateParts(at int) (plans []featurePlan, err error) {
+	day, month, either := r.surveys[at].Orders()
+	months := r.DateOrder == "month"
+	switch {
+	case r.DateOrder != "auto":
+	case day.N > 0 && month.N > 0:
+		err = fmt.Errorf("column %s: the day comes first in %s, but the month in %s (set date_order: day or month; rows in the other order are invalid)",
+			r.Header[at], r.example(day), r.example(month))
+	case day.N+month.N == 0 && either.N > 0:
+		err = fmt.Errorf("column %s: the date %s is ambiguous (set date_order: day or month)", r.Header[at], r.example(either))
+	default:
+		months = month.N > 0
+	}
+	parts := column.Parts[1:]
+	if r.Dates == "days" {
+		parts = column.Parts[:1]
+	}
+	for _, part := range parts {
+		p := r.planned(at, column.Date)
+		p.read.Date, p.read.Months = part, months
+		plans = append(plans, p)
+	}
+	return plans, err
+}
+
+// ShownName returns the name of a column for messages.
+func ShownName(name string) string {
+	if name == "" {
+		return "(unnamed)"
+	}
+	return name
+}
+
+// IDColumn matches the names of index and ID columns, including those that pandas and R give to unnamed columns.
+var IDColumn = regexp.MustCompile(`^(|unnamed(: ?\d+(\.\d+)?)?|\.\.\.\d+|level_0|#|№|n[°º]|index|idx|row|(row|line|record|serial|sl|sr|s|lfd|lfd\.|lfde|lfde\.|seq)[ _.]*(id|nr|no|num|number|names?)\.?|nr\.?|no\.?|pk|_?id|.*[ _.-](id|nr\.?|no\.?|number|nummer)|.*[a-z]I[dD])$`)
+
+// uninformative returns why a column is uninformative, or "" if it may be useful.
+func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err error) {
+	s, name := &r.surveys[at], r.Header[at]
+	stats := s.Stats(r.comma[at])
+	switch kind := s.Kind(); {
+	case kind == column.Nothing:
+		return "it is empty", nil
+	case kind == column.Date && r.Dates == "ignore":
+		date := s.Others
+		if date.N == 0 { // such as 20240131
+			date = s.Seen(column.Whole)
+		}
+		return fmt.Sprintf("it contains dates, such as %s (set dates: days or parts to encode them)", r.example(date)), nil
+	case kind == column.Text && imagefile.IsPath(s.Others.Field):
+		return fmt.Sprintf("it contains image paths, such as %s (set pictures: [%s] to load the images)", r.example(s.Others), name), nil
+	case kind == column.Text:
+		return fmt.Sprintf("it contains free text, such as %s (set names: [%s] to treat it as categorical)", r.example(s.Others), name), nil
+	case kind == column.Name && len(s.Names()) == 1 && s.Numbers()+s.Missing.N == 0:
+		return fmt.Sprintf("it is always %q", s.Others.Field), nil
+	case kind == column.Number && stats.N > 1 && stats.Low == stats.High && s.Others.N+s.Missing.N == 0:
+		return fmt.Sprintf("it is always %v", stats.Low), nil
+	case kind == column.Number && s.Parts(r.comma[at]).N == 0 && s.Others.N+s.Missing.N == 0:
+		named := IDColumn.MatchString(name) || IDColumn.MatchString(strings.ToLower(name))
+		counts := stats.Low >= 0 && stats.Low <= 1 && stats.High-stats.Low == float64(len(r.Train)+len(r.Test)-1)
+		named = named || counts && strings.HasSuffix(strings.ToLower(name), "id") // PASSENGERID
+		if !named && !counts {
+			return "", nil
+		}
+		different, err := r.allDifferent(ctx, at)
+		switch {
+		case different && named:
+			why = "it is a row ID"
+		case different:
+			r.log.Warn("column %s looks like a row index; if it is one, add it to ignore", name)
+		}
+		return why, err
+	}
+	return "", nil
+}
+
+// allDifferent reports whether all values of an integer column are distinct.
+func (r *Fitted) allDifferent(ctx context.Context, at int) (bool, error) {
+	read := column.Reading{Comma: r.comma[at]}
+	values, err := r.values(ctx, r.Train, at, &read)
+	slices.Sort(values)
+	return len(values) > 1 && len(slices.Compact(values)) == len(r.Train), err
+}
+
+// values returns the non-missing values of a numeric column.
+func (r *Fitted) values(ctx context.Context, rows []int, at int, read *column.Reading) ([]float64, error) {
+	return parallel.Gather(ctx, inFile(rows), rowsPerTask, func(rows []int) (some []float64, err error) {
+		err = r.Each(ctx, rows, func(_ int, fields [][]byte) error {
+			if v, missing, err := read.Number(fields[at]); err == nil && !missing {
+				some = append(some, v)
+			}
+			return nil
+		})
+		return some, err
+	})
+}
+
+// mayHaveInvalidRows reports whether some rows may be invalid.
+func (r *Fitted) mayHaveInvalidRows(plans []featurePlan) bool {
+	odd := func(i int, kind column.Kind) bool {
+		s := &r.surveys[i]
+		return s.Missing.N > 0 || s.Endless.N > 0 || kind == column.Date || kind == column.Number && (s.Others.N > 0 || s.Seen(column.Point).N > 0 && s.Seen(column.Comma).N > 0 || outOfRange(s.Stats(r.comma[i])))
+	}
+	for _, p := range plans {
+		if odd(p.at, p.kind) {
+			return true
+		}
+	}
+	for _, l := range r.target.columns {
+		if odd(l.at, column.Name) || l.number != nil && odd(l.at, column.Number) {
+			return true
+		}
+	}
+	return false
+}
+
+// measure finds the classes and computes the preprocessing from the valid rows.
+func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int) (*Transform, error) {
+	if err := r.findClasses(); err != nil {
+		return nil, err
+	}
+	if len(usable) == 0 { // report why each row is invalid
+		for _, row := range r.Train {
+			r.reject(row, r.problem(ctx, row, plans))
+		}
+		_, _, err := r.Skipped(0)
+		return nil, err
+	}
+	if err := r.normalizeTargets(); err != nil {
+		return nil, err
+	}
+	cols := &Transform{Targets: r.target.numbers(), Images: r.images.columns}
+	for k, p := range plans {
+		col, err := r.column(ctx, p, usable)
+		if err != nil {
+			return nil, err
+		}
+		if col != nil {
+			cols.Columns = append(cols.Columns, *col)
+		}
+		last := k == len(plans)-1 || plans[k+1].at != p.at // the last feature of this column
+		if r.Indicator && last && p.kind != column.Name && p.read.Fill != nil && r.surveys[p.at].Missing.N > 0 {
+			cols.Columns = append(cols.Columns, Column{Name: r.Header[p.at], Scale: 1, Read: &column.Reading{Absent: true, NA: p.read.NA}})
+		}
+	}
+	return cols, nil
+}
+
+// column computes the preprocessing of one feature. It returns nil for a constant part of a date.
+func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Column, error) {
+	read := p.read
+	col := &Column{Name: r.Header[p.at], Scale: 1, Read: &read}
+	if p.kind == column.Name {
+		return col, r.findCategories(ctx, col, p.at, usable)
+	}
+	stats := &column.Stats{}
+	if p.kind == column.Number {
+		stats = r.surveys[p.at].Stats(p.read.Comma)
+	} else {
+		values, err := r.values(ctx, usable, p.at, &read)
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range values {
+			stats.Add(v)
+		}
+	}
+	if stats.N == 0 {
+		return nil, fmt.Errorf("column %s: no row has a numeric value", col.Name)
+	}
+	if p.kind == column.Date && stats.Low == stats.High {
+		return nil, nil
+	}
+	col.normalize(r.Normalize, stats)
+	if read.Fill == nil {
+		return col, nil
+	}
+	mean, _ := stats.Moments()
+	read.Fill = &mean
+	if r.Missing == "median" {
+		median, err := r.median(ctx, p, usable)
+		if err != nil {
+			return nil, err
+		}
+		read.Fill = &median
+	}
+	if n := r.surveys[p.at].Missing.N; n > 0 {
+		r.log.Note("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, n, *read.Fill, r.Missing)
+	}
+	return col, nil
+}
+
+func (r *Fitted) median(ctx context.Context, p featurePlan, usable []int) (float64, error) {
+	values, err := r.values(ctx, usable, p.at, &p.read)
+	if err != nil {
+		return 0, err
+	}
+	slices.Sort(values)
+	n := len(values)
+	return float64(values[(n-1)/2]/2) + float64(values[n/2]/2), nil
+}
+
+// findCategories sets the categories of a column.
+func (r *Fitted) findCategories(ctx context.Context, col *Column, at int, usable []int) error {
+	s := &r.surveys[at]
+	if s.Numbers() > 0 || s.Missing.N > s.Blank.N { // the survey took some categories for numbers or missing values
+		var err error
+		if s, err = r.distinct(ctx, usable, at, 0); err != nil {
+			return err
+		}
+	}
+	seen := s.Names()
+	if s.Many {
+		return fmt.Errorf("column %s: more than %d categories (reduce their number, or add the column to ignore)", col.Name, column.MaxNames)
+	}
+	same, merged := column.MergeNames(seen, false)
+	for _, m := range merged {
+		r.log.Note("column %s: merged %q into one category", col.Name, []string(m))
+	}
+	absent := s.Blank.N
+	for name, t := range seen {
+		switch {
+		case col.Read.Marks && column.IsMissing([]byte(name)):
+			absent += t.N
+		case same[name] == "":
+			col.Names = append(col.Names, name)
+		}
+	}
+	if absent > 0 {
+		col.Names = append(col.Names, "") // missing is its own category
+	}
+	slices.Sort(col.Names)
+	return nil
+}
+
+// problem returns why a row is invalid.
+func (r *Fitted) problem(ctx context.Context, row int, plans []featurePlan) error {
+	fields, err := r.Fields(row, nil)
+	if err != nil {
+		return err
+	}
+	for _, p := range plans {
+		if p.accepts(fields[p.at]) {
+			continue
+		}
+		if _, _, err = p.read.Number(fields[p.at]); err == nil || p.kind == column.Name {
+			err = column.ErrMissing
+		}
+		return fmt.Errorf("column %s: %w", r.Header[p.at], err)
+	}
+	if err := r.target.encode(fields, make([]float32, r.target.width())); err != nil || len(r.Pictures) == 0 {
+		return err
+	}
+	x := make([]float32, r.images.len())
+	_, err = r.images.values(ctx, r.ImageDir(r.Directory, row), fields, x)
+	return err
+}

@@ -1,0 +1,321 @@
+package tabular
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+)
+
+// Options control how the preprocessing is fitted. Fields without a comment are those of dataset.CSV, with defaults filled in.
+type Options struct {
+	Target, TargetType                                     string
+	Targets, Numeric, Categorical, Names, Pictures, Ignore []string
+	Normalize, NormalizeTarget, Missing                    string
+	Decimal, Dates, DateOrder, Directory                   string
+	NAValues                                               []NaValue
+	Indicator                                              bool
+
+	ImageSteps picture.Steps     // preprocessing of the image columns
+	Loss       string            // "number" for a regression loss, "class" for a classification loss, empty if unknown
+	Losses     map[string]string // Loss for each target column, if the model has several outputs
+}
+
+// Lists returns the job fields that list columns.
+func (c *Options) Lists() []columnList {
+	return []columnList{{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"ignore", c.Ignore}}
+}
+
+// TargetNames returns the names of the target columns.
+func (c *Options) TargetNames() []string {
+	if len(c.Targets) > 0 {
+		return c.Targets
+	}
+	return []string{c.Target}
+}
+
+// listed reports whether the job lists the features explicitly.
+func (c *Options) listed() bool { return c.Numeric != nil || c.Categorical != nil }
+
+// columnList is a job field that lists columns.
+type columnList struct {
+	Field   string
+	Columns []string
+}
+
+// NaValue is a missing-value marker, for one column or, if Column is empty, for all.
+type NaValue struct{ Column, Value string }
+
+// Fitted fits the preprocessing of a table and then encodes its rows:
+//
+//	survey the columns ─► select targets and features ─► find valid rows ─► statistics ─► samples
+//
+// Only valid training rows contribute to the statistics.
+type Fitted struct {
+	Transform *Transform // the fitted preprocessing
+
+	Options
+	*Table
+	log *diag.Log
+
+	surveys []column.Survey  // of the training rows; empty for an ignored column
+	labels  []*column.Survey // distinct values of each target in all training rows; nil for a regression target
+	open    []bool           // for each column, whether no row shows its decimal separator
+	target  target
+	images  rowImages
+	broken  []rejected    // invalid rows, other than those that cannot be parsed
+	dropped []rejected    // rows skipped by missing: drop
+	drops   diag.Failures // the report of dropped
+}
+
+// Fit fits the preprocessing to the training rows of t, and records its decisions in log.
+func Fit(ctx context.Context, t *Table, o Options, budget *imagefile.Budget, log *diag.Log) (*Fitted, error) {
+	r := &Fitted{Options: o, Table: t, log: log, images: rowImages{room: budget}, drops: diag.Failures{Skip: true, Total: t.Failures.Total}}
+	return r, r.fit(ctx)
+}
+
+func (r *Fitted) fit(ctx context.Context) error {
+	r.spell()
+	wanted, err := r.columnUses()
+	if err == nil {
+		err = r.applyMarkers()
+	}
+	if err != nil {
+		return err
+	}
+	if err := r.findImages(ctx); err != nil {
+		return err
+	}
+	if r.surveys, err = r.surveyColumns(ctx, r.Train, wanted); err != nil {
+		return err
+	}
+	for i := range r.surveys {
+		if err := r.repeatedHeader(r.surveys[i].Names()); err != nil {
+			return err
+		}
+	}
+	if r.comma, r.open, err = r.findDecimals(r.surveys, r.Decimal); err != nil {
+		return err
+	}
+	if len(r.NAValues) > 0 && slices.Contains(r.comma, true) { // now markers such as -999,000 match too
+		if r.surveys, err = r.surveyColumns(ctx, r.Train, wanted); err != nil {
+			return err
+		}
+	}
+	if err := r.findTarget(); err != nil {
+		return err
+	}
+	plans, err := r.plan(ctx)
+	if err == nil {
+		err = r.warnAboutMarkers(ctx, plans)
+	}
+	if err != nil {
+		return err
+	}
+	usable, err := r.validRows(ctx, plans)
+	if err != nil {
+		return err
+	}
+	if len(usable) < len(r.Train) && len(usable) > 0 {
+		if r.surveys, err = r.surveyColumns(ctx, usable, wanted); err != nil {
+			return err
+		}
+	}
+	r.Transform, err = r.measure(ctx, plans, usable)
+	return err
+}
+
+// spell replaces column names in the options by the table's spelling where they differ only in case or whitespace.
+func (r *Fitted) spell() {
+	one := func(name string) string {
+		if i := match.Column(r.Header, name); i >= 0 {
+			return r.Header[i]
+		}
+		return name
+	}
+	spec := &r.Options
+	spec.Target = one(spec.Target)
+	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Ignore} {
+		*list = slices.Clone(*list)
+		for i, name := range *list {
+			(*list)[i] = one(name)
+		}
+	}
+	spec.NAValues = slices.Clone(spec.NAValues)
+	for i := range spec.NAValues {
+		if name := &spec.NAValues[i].Column; *name != "" {
+			*name = one(*name)
+		}
+	}
+}
+
+// use selects how a column is surveyed.
+type use uint8
+
+const (
+	noInput     use = iota
+	inferred        // infer the type
+	categorical     // treat as categorical
+)
+
+// columnUses returns how each column is surveyed, and checks that the columns in the options exist.
+func (r *Fitted) columnUses() ([]use, error) {
+	uses := make([]use, len(r.Header))
+	if !r.listed() {
+		for i := range uses {
+			uses[i] = inferred
+		}
+	}
+	set := func(field string, names []string, u use) (err error) {
+		for _, name := range names {
+			i, e := r.Column(field, name)
+			if err = errors.Join(err, e); e == nil {
+				uses[i] = u
+			}
+		}
+		return err
+	}
+	err := errors.Join(
+		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
+		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("ignore", r.Ignore, noInput))
+	if len(r.Targets) > 0 {
+		err = errors.Join(err, set("targets", r.Targets, noInput))
+	} else {
+		err = errors.Join(err, set("target", []string{r.Target}, noInput))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Pictures) == 0 && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
+		return nil, errors.New("the table has no feature columns besides the target")
+	}
+	for _, name := range r.TargetNames() {
+		uses[slices.Index(r.Header, name)] = inferred
+	}
+	return uses, nil
+}
+
+// surveyColumns surveys the columns in the given rows.
+func (r *Fitted) surveyColumns(ctx context.Context, rows []int, uses []use) ([]column.Survey, error) {
+	var at []int
+	for i, u := range uses {
+		if u != noInput {
+			at = append(at, i)
+		}
+	}
+	inputs := len(at)
+	for _, name := range r.TargetNames() {
+		if !r.alwaysRegression(name) { // survey it again, for class names
+			at = append(at, slices.Index(r.Header, name))
+		}
+	}
+	some, err := r.survey(ctx, rows, at, func(k int) column.Survey {
+		if k >= inputs {
+			return column.Survey{Exact: true, Limit: match.MaxClasses}
+		}
+		return column.Survey{Exact: uses[at[k]] == categorical}
+	})
+	all := make([]column.Survey, len(uses))
+	for k, i := range at[:inputs] {
+		all[i] = some[k]
+	}
+	if len(rows) == len(r.Train) {
+		r.labels = make([]*column.Survey, len(r.TargetNames()))
+		for k, name := range r.TargetNames() {
+			if !r.alwaysRegression(name) {
+				r.labels[k] = &some[inputs]
+				inputs++
+			}
+		}
+	}
+	return all, err
+}
+
+// unit returns the unit of a numeric column.
+func (r *Fitted) unit(i int) (string, error) {
+	s := &r.surveys[i]
+	units, bare := s.Units(), s.Unit("")
+	if len(units) == 0 || len(units) == 1 && (bare.N == 0 || !column.Scales(units[0])) {
+		return strings.Join(units, ""), nil
+	}
+	var seen []string
+	for _, u := range units {
+		seen = append(seen, r.example(s.Unit(u)))
+	}
+	if bare.N > 0 {
+		seen = append(seen, fmt.Sprintf("%d without a unit", bare.N))
+	}
+	return "", fmt.Errorf("column %s: mixed units: %s (convert the values to one unit, add the column to ignore, or add it to names if it is categorical)",
+		r.Header[i], strings.Join(seen, ", "))
+}
+
+// validRows returns the valid training rows. It does not read them if the surveys show that all are valid.
+func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, error) {
+	if !r.mayHaveInvalidRows(plans) {
+		return r.withImages(ctx, r.Train, plans)
+	}
+	rows, err := parallel.Gather(ctx, inFile(r.Train), rowsPerTask, func(rows []int) (good []int, err error) {
+		y := make([]float32, r.target.width())
+		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
+			if !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) }) && r.target.encode(fields, y) == nil {
+				good = append(good, row)
+			}
+			return nil
+		})
+		return good, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return r.withImages(ctx, rows, plans)
+}
+
+// rejected is an invalid row.
+type rejected struct {
+	row int
+	err error
+}
+
+// reject records an invalid row. Rows arrive in sample order, so the first ones in file order are selected later.
+func (r *Fitted) reject(row int, err error) {
+	list, all := &r.broken, r.Failures
+	if errors.Is(err, column.ErrMissing) && r.Missing == "drop" {
+		list, all = &r.dropped, &r.drops
+	}
+	all.Count++
+	if *list = append(*list, rejected{row, err}); len(*list) >= 2*diag.MaxListed {
+		*list = firstRows(*list)
+	}
+}
+
+func firstRows(all []rejected) []rejected {
+	slices.SortFunc(all, func(a, b rejected) int { return a.row - b.row })
+	return all[:min(len(all), diag.MaxListed)]
+}
+
+// Skipped returns the errors of the first skipped rows and the number of all. It fails if skipping is not allowed or least, the
+// size of the smallest split, is 0.
+func (r *Fitted) Skipped(least int) (skipped []string, n int, err error) {
+	for _, part := range []struct {
+		rows []rejected
+		all  *diag.Failures
+	}{{r.broken, r.Failures}, {r.dropped, &r.drops}} {
+		for _, b := range firstRows(part.rows) {
+			if errors.Is(b.err, column.ErrMissing) && !errors.Is(b.err, errNoTarget) && !errors.Is(b.err, imagefile.ErrMissing) && r.Missing == "error" {
+				part.all.Hint = "; to handle missing values, set missing: mean, median or drop"
+			}
+			if len(part.all.Errors) < diag.MaxListed {
+				part.all.Errors = append(part.all.Errors, r.Errorf(b.row, "%w", b.err).Error())
+			}
+		}
+	}
+	return slices.Concat(r.Failures.Listed(), r.drops.Listed()), r.Failures.Count + r.drops.Count, errors.Join(r.Failures.Err(least), r.drops.Err(least))
+}

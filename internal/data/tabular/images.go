@@ -1,0 +1,194 @@
+package tabular
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+)
+
+// ImageColumn is the preprocessing of a column of image paths. The fields are those of dataset.PictureColumn.
+type ImageColumn struct {
+	Name  string
+	Steps picture.Steps
+}
+
+// rowImages loads the images that table rows refer to. It is safe for concurrent use.
+type rowImages struct {
+	columns []ImageColumn
+	places  []int // index of each column's field in a row
+	room    *imagefile.Budget
+}
+
+// len returns the number of input values of all images in a row.
+func (p *rowImages) len() (n int) {
+	for _, c := range p.columns {
+		n += c.Steps.Len()
+	}
+	return n
+}
+
+// each calls use with the preprocessing and the file contents of each image in a row. Paths are relative to dir.
+func (p *rowImages) each(ctx context.Context, dir string, fields [][]byte, use func(s *picture.Steps, file []byte) error) error {
+	for k := range p.columns {
+		c, name := &p.columns[k], fields[p.places[k]]
+		file, err := imagefile.Read(dir, name)
+		if err == nil {
+			err = p.room.Decode(ctx, file, func() error { return use(&c.Steps, file) })
+		}
+		if err != nil {
+			return fmt.Errorf("column %s: %s%w", c.Name, shownFile(name), err)
+		}
+	}
+	return nil
+}
+
+// put writes the images of a row to payload in their packed form, and returns the rest of payload.
+func (p *rowImages) put(ctx context.Context, dir string, fields [][]byte, payload []byte) (rest []byte, err error) {
+	err = p.each(ctx, dir, fields, func(s *picture.Steps, file []byte) error {
+		if s.Levels == 0 {
+			pixels := payload[:s.Len()]
+			payload = payload[s.Len():]
+			return s.Decode(file, pixels)
+		}
+		x := make([]float32, s.Len())
+		err := imagefile.Decode(s, file, x)
+		for _, v := range x {
+			binary.LittleEndian.PutUint32(payload, math.Float32bits(v))
+			payload = payload[4:]
+		}
+		return err
+	})
+	return payload, err
+}
+
+// values fills the start of x with the images of a row, and returns the rest of x.
+func (p *rowImages) values(ctx context.Context, dir string, fields [][]byte, x []float32) (rest []float32, err error) {
+	err = p.each(ctx, dir, fields, func(s *picture.Steps, file []byte) error {
+		part := x[:s.Len()]
+		x = x[s.Len():]
+		return imagefile.Decode(s, file, part)
+	})
+	return x, err
+}
+
+// shownFile returns the prefix for an error about the file in a field, or "" if the field is missing.
+func shownFile(field []byte) string {
+	if b := column.Trim(field); len(b) > 0 && !column.IsMissing(b) {
+		return column.Short(b) + ": "
+	}
+	return ""
+}
+
+// InputName returns the name of the model input for an image column: the column name, with spaces and commas replaced by _.
+func InputName(column string) string {
+	return strings.NewReplacer(" ", "_", ",", "_").Replace(column)
+}
+
+// InputTable is the name of the model input for the other features of a table that has image columns.
+const InputTable = "table"
+
+// imageRowsPerTask is the number of rows per parallel task if the rows refer to images.
+const imageRowsPerTask = 16
+
+// HashImages adds the contents of all images in the given columns to h. dir is as in [Table.ImageDir].
+func (g *Table) HashImages(ctx context.Context, dir string, columns []string, h hash.Hash) error {
+	places := make([]int, len(columns))
+	for k, name := range columns {
+		var err error
+		if places[k], err = g.Column("pictures", name); err != nil {
+			return err
+		}
+	}
+	return parallel.Chunks(ctx, inFile(slices.Concat(g.Train, g.Test)), imageRowsPerTask, func(rows []int) (sums []byte, err error) {
+		err = g.Each(ctx, rows, func(row int, fields [][]byte) error {
+			for _, at := range places {
+				sum := imagefile.Digest(g.ImageDir(dir, row), fields[at])
+				sums = append(sums, sum[:]...)
+			}
+			return nil
+		})
+		return sums, err
+	}, func(sums []byte) error {
+		h.Write(sums)
+		return nil
+	})
+}
+
+// findImages locates the image columns and sets their preprocessing.
+func (r *Fitted) findImages(ctx context.Context) error {
+	var errs []error
+	seen := map[string]bool{InputTable: true}
+	for _, name := range r.Pictures {
+		at, err := r.Column("pictures", name)
+		if input := InputName(name); err == nil && seen[input] {
+			err = fmt.Errorf("pictures: column %s would duplicate the input name %s (rename the column)", name, input)
+		}
+		seen[InputName(name)] = true
+		errs = append(errs, err)
+		r.images.columns = append(r.images.columns, ImageColumn{name, r.ImageSteps})
+		r.images.places = append(r.images.places, at)
+	}
+	if err := errors.Join(errs...); err != nil || len(r.Pictures) == 0 {
+		return err
+	}
+	return r.findLevels(ctx)
+}
+
+// findLevels sets [picture.Steps.Levels] for all image columns if any image is 16-bit grayscale.
+func (r *Fitted) findLevels(ctx context.Context) error {
+	rows, places := inFile(slices.Concat(r.Train, r.Test)), r.images.places
+	levels, err := r.images.room.Levels(ctx, r.log, len(rows)*len(places), func(i int) ([]byte, error) {
+		row := rows[i/len(places)]
+		fields, err := r.Fields(row, nil)
+		if err != nil {
+			return nil, err
+		}
+		file, err := imagefile.Read(r.ImageDir(r.Directory, row), fields[places[i%len(places)]])
+		if err != nil || !picture.Look("", file[:min(len(file), picture.HeadBytes)]).Deep {
+			return nil, nil
+		}
+		return file, nil
+	})
+	for k := range r.images.columns {
+		r.images.columns[k].Steps.Levels = levels
+	}
+	return err
+}
+
+// withImages returns the rows whose images can be decoded. It decodes them only if invalid rows are skipped and would otherwise
+// affect the statistics of other columns.
+func (r *Fitted) withImages(ctx context.Context, rows []int, plans []featurePlan) ([]int, error) {
+	statistics := len(plans)+len(r.target.numbers()) > 0
+	if len(r.Pictures) == 0 || len(rows) == 0 || !statistics || !r.Failures.Skip && r.Missing != "drop" {
+		return rows, nil
+	}
+	return parallel.Gather(ctx, rows, imageRowsPerTask, func(rows []int) (good []int, err error) {
+		x := make([]float32, r.images.len())
+		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
+			if _, err := r.images.values(ctx, r.ImageDir(r.Directory, row), fields, x); err == nil {
+				good = append(good, row)
+			}
+			return ctx.Err()
+		})
+		return good, err
+	})
+}
+
+// HasImage reports whether the image in column at of a row exists. dir is as in [Table.ImageDir].
+func (g *Table) HasImage(dir string, row, at int) bool {
+	fields, err := g.Fields(row, nil)
+	if err == nil {
+		_, err = imagefile.Find(g.ImageDir(dir, row), fields[at])
+	}
+	return err == nil
+}

@@ -1,0 +1,209 @@
+package tabular
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+)
+
+// At most recordsInMemory bytes of encoded samples are buffered, and at most 1/recordsShare of the memory limit.
+const (
+	recordsInMemory = 512 << 20
+	recordsShare    = 4 // a quarter
+)
+
+// Sink stores the encoded samples of one split. A record holds y, then the images, then the other features.
+type Sink interface {
+	// RecordSize returns the size of a record in bytes.
+	RecordSize() int
+	// PutFloats writes y to the start of a record and x to its end. It is safe for concurrent use.
+	PutFloats(record []byte, x, y []float32) error
+	// AddRecords appends one record per ID.
+	AddRecords(ids []uint64, records []byte) error
+}
+
+// recordWriter converts rows to records. Reading rows in file order is several times as fast as in sample order, so it encodes them in
+// file order and writes each to its position among the samples.
+type recordWriter struct {
+	*Fitted
+	part  Sink
+	coder *Encoder
+	done  func(rows int)
+
+	unknown Unseen
+}
+
+// Unseen counts the unseen categories of each feature.
+type Unseen map[int]*column.Tally
+
+// Add counts an unseen category.
+func (u Unseen) Add(n Category) {
+	t := u[n.Column]
+	if t == nil {
+		t = &column.Tally{Row: n.Row}
+		u[n.Column] = t
+	}
+	if t.N++; n.Row <= t.Row {
+		t.Row, t.Field = n.Row, n.Field
+	}
+}
+
+// Warn logs a warning for each feature that had unseen categories.
+func (u Unseen) Warn(log *diag.Log, g *Table, columns []Column) {
+	for k, c := range columns {
+		if t := u[k]; t != nil {
+			log.Warn("column %s: categories not seen in training (%d, such as %s) are encoded as all zeros", c.Name, t.N, g.example(*t))
+		}
+	}
+}
+
+// Write encodes the training rows and then the test rows, if any, each into the sink that next returns. memory is the size of the
+// buffer in bytes; 0 selects the default. Call [Fitted.Skipped] afterwards.
+func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
+	var places []int
+	for _, name := range r.Transform.Names() {
+		places = append(places, slices.Index(r.Header, name))
+	}
+	memory = cmp.Or(memory, int(min(recordsInMemory, memlimit.Bytes()/recordsShare)))
+	done := 0
+	e := &recordWriter{Fitted: r, coder: r.Transform.Encoder(places, r.images.room), unknown: Unseen{}, done: func(rows int) {
+		done += rows
+		progress(done, len(r.Train)+len(r.Test))
+	}}
+	for _, rows := range [][]int{r.Train, r.Test} {
+		if len(rows) == 0 {
+			continue
+		}
+		var err error
+		if e.part, err = next(); err != nil {
+			return err
+		}
+		together := max(1, memory/e.part.RecordSize())
+		if slices.IsSorted(rows) { // no reordering, so a small buffer is enough
+			together = min(together, 64*rowsPerTask)
+		}
+		for some := range slices.Chunk(rows, together) {
+			if err := e.write(ctx, some); err != nil {
+				return err
+			}
+		}
+	}
+	e.unknown.Warn(r.log, r.Table, r.Transform.Columns)
+	return nil
+}
+
+// write appends the samples of rows to the sink.
+func (e *recordWriter) write(ctx context.Context, rows []int) error {
+	first, last := slices.Min(rows), slices.Max(rows)
+	place := make([]int32, last-first+1) // position of each row among the samples, from 1; 0 for other rows
+	for i, row := range rows {
+		place[row-first] = int32(i + 1)
+	}
+	some := &records{make([]uint64, len(rows)), make([]byte, len(rows)*e.part.RecordSize())}
+	var broken []int32 // positions without a sample
+	chunk := e.Transform.ChunkRows()
+	err := parallel.Ordered(ctx, (len(place)+chunk-1)/chunk, func(k int) (*chunkReport, error) {
+		return e.encode(ctx, first+k*chunk, place[k*chunk:min(len(place), (k+1)*chunk)], some)
+	}, func(_ int, odd *chunkReport) error {
+		for _, u := range odd.unknown {
+			e.unknown.Add(u)
+		}
+		for _, b := range odd.broken {
+			e.reject(b.row, b.err)
+			broken = append(broken, place[b.row-first]-1)
+		}
+		e.done(odd.rows)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	some.remove(broken)
+	return e.part.AddRecords(some.ids, some.payloads)
+}
+
+// records are encoded samples.
+type records struct {
+	ids      []uint64
+	payloads []byte // concatenated
+}
+
+// remove removes the records at the given positions.
+func (r *records) remove(places []int32) {
+	if len(places) == 0 {
+		return
+	}
+	slices.Sort(places)
+	size := len(r.payloads) / len(r.ids)
+	left := int(places[0])
+	for k, at := range places {
+		from, to := int(at)+1, len(r.ids)
+		if k+1 < len(places) {
+			to = int(places[k+1])
+		}
+		copy(r.ids[left:], r.ids[from:to])
+		copy(r.payloads[left*size:], r.payloads[from*size:to*size])
+		left += to - from
+	}
+	r.ids, r.payloads = r.ids[:left], r.payloads[:left*size]
+}
+
+// chunkReport reports on a chunk of encoded rows.
+type chunkReport struct {
+	rows    int // number of rows encoded
+	broken  []rejected
+	unknown []Category
+}
+
+// Category is an occurrence of a category that is not in the training set.
+type Category struct {
+	Column, Row int
+	Field       string
+}
+
+// encode encodes the rows from first onward to their positions in some.
+func (e *recordWriter) encode(ctx context.Context, first int, place []int32, some *records) (*chunkReport, error) {
+	odd, size, width := &chunkReport{}, e.part.RecordSize(), 0
+	for _, c := range e.Transform.Columns {
+		width += max(1, len(c.Names))
+	}
+	x, y := make([]float32, width), make([]float32, e.target.width())
+	row := 0
+	unknown := func(k int, field []byte) { odd.unknown = append(odd.unknown, Category{k, row, string(field)}) }
+	var fields [][]byte
+	for i, at := range place {
+		if at == 0 {
+			continue
+		}
+		row = first + i
+		var err error
+		if fields, err = e.Fields(row, fields); err != nil {
+			return nil, err
+		}
+		if err = e.coder.features(fields, x, unknown); err == nil {
+			err = e.target.encode(fields, y)
+		}
+		payload := some.payloads[int(at-1)*size : int(at)*size]
+		if err == nil && len(e.Pictures) > 0 {
+			_, err = e.images.put(ctx, e.ImageDir(e.Directory, row), fields, payload[4*len(y):])
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+		}
+		if err != nil {
+			odd.broken = append(odd.broken, rejected{row, err})
+		} else {
+			some.ids[at-1] = e.ID(row)
+			if err := e.part.PutFloats(payload, x, y); err != nil {
+				return nil, err
+			}
+		}
+		odd.rows++
+	}
+	return odd, nil
+}
