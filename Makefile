@@ -10,7 +10,7 @@ DLNODE_TEST_DATA ?= $(if $(wildcard ../shared/data/mnist),$(abspath ../shared/da
 export DLNODE_TEST_DATA
 
 # Packages with goroutines, or called by several. make lint vets, so no other target does.
-RACED ?= ./allreduce/rpc ./internal/net/samehost ./infer ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./dataset ./dataset/archive ./dataset/pack ./dataset/table \
+RACED ?= ./allreduce/rpc ./internal/net/samehost ./infer ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./dataset ./internal/data/... ./dataset/archive ./dataset/pack ./dataset/table \
 	./internal/node/agent ./internal/node/journal ./internal/engine/... ./observe/samples ./observe/tensorboard ./observe/web ./train \
 	./cmd/dlnode ./cmd/dlnode/internal/bench ./internal/launch/...
 
@@ -61,7 +61,7 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 	done
 
 # The packages that the numbers of a training step go through.
-EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./optim ./nn ./tune ./internal/engine/...
+EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./internal/data/... ./optim ./nn ./tune ./internal/engine/...
 
 # What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer again and again.
 .PHONY: arm64

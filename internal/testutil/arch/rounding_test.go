@@ -21,7 +21,7 @@ var fusingTargets = []string{"GOARCH=arm64", "GOARCH=amd64 GOAMD64=v3"}
 
 // exactPath lists the packages that a training step's numbers go through.
 var exactPath = strings.Fields(`./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./shard ./dataset ./dataset/augment ./dataset/picture
-	./nn ./optim ./tune ./allreduce ./allreduce/exact ./allreduce/packing ./internal/engine/...`)
+	./nn ./optim ./tune ./allreduce ./allreduce/exact ./allreduce/packing ./internal/engine/... ./internal/data/...`)
 
 // forAMD64 returns the packages that have files for amd64 alone.
 func forAMD64(packages []string) []string {
