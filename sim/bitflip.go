@@ -13,21 +13,21 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// bitFlip is a bit that flips in the memory of a node or in the gradients that it computes. Of all faults only
-// this one may end a healthy run: if no majority shows which node is at fault.
+// bitFlip is a bit flip in the memory of a node or in the gradients that it computes. It is the only fault that may
+// abort a run, which happens if no majority identifies the faulty node.
 type bitFlip struct {
 	node      *process
 	what      string
 	at        uint64 // version of its state at the flip
-	undecided bool   // a node has reported that no majority shows the node at fault
+	undecided bool   // a node has reported that no majority identifies the faulty node
 
 	gradient     bool // its gradients are wrong from then on
 	element, bit int  // of the gradient
 	single       bool // only one gradient is wrong, in a microbatch where that can be detected
 	spent        bool // that gradient has been computed
-	named        bool // the node at fault was reported
+	named        bool // the faulty node was reported
 	rolledBack   bool // a node has rolled back
-	recovered    bool // after that, the others train without the node at fault
+	recovered    bool // after that, the others train without the faulty node
 }
 
 // mayDiffer reports whether the state of a process may differ from the others' because of the flip: that of the
@@ -42,13 +42,13 @@ func (f *bitFlip) mayDiffer(p *process) bool {
 // hasRolledBack reports whether processes may go back to an earlier version.
 func (f *bitFlip) hasRolledBack() bool { return f != nil && f.rolledBack }
 
-// hasRecovered reports whether states from now on are right.
+// hasRecovered reports whether all states from now on are correct.
 func (f *bitFlip) hasRecovered() bool { return f != nil && f.recovered }
 
-// mustSurvive reports whether a process is the node at fault and not detected yet.
+// mustSurvive reports whether a process is the faulty node and has not been detected yet.
 func (f *bitFlip) mustSurvive(p *process) bool { return f != nil && !f.named && p == f.node }
 
-// reported follows the events that processes report.
+// reported tracks the events that processes report.
 func (f *bitFlip) reported(e report.Event) {
 	switch {
 	case f == nil:
@@ -80,7 +80,7 @@ func (p *process) flipGradient(a *step.Attempt, microbatch, lo int, grads []floa
 	grads[i] = wrong
 }
 
-// fits reports whether an element of a gradient fits its grid. A single wrong gradient that fits is detected by a
+// fits reports whether a gradient element fits its fixed-point range. A single incorrect gradient that fits is detected by a
 // spot check only.
 func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 	for i, t := range p.task.Model.Tensors() {
@@ -92,7 +92,7 @@ func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 	return true
 }
 
-// restartExpelled starts an expelled node again, as the product does.
+// restartExpelled restarts an expelled node, as dlnode does.
 func (c *Cluster) restartExpelled(p *process) {
 	if !replica.Returns(p.exit.Err, p.expulsions) {
 		return
@@ -116,8 +116,8 @@ func (c *Cluster) flipState(p *process) {
 	c.flipAt(p, kind)
 }
 
-// flipAt flips a bit of a kind: parameters, one of the optimizer's slots, exponents, sums of metrics, all
-// gradients, one gradient.
+// flipAt flips a bit in the i-th of these targets: the parameters, each vector of the optimizer state, the exponents, the sums of
+// the metrics, all gradients, one gradient.
 func (c *Cluster) flipAt(p *process, i int) {
 	s := p.state()
 	vectors := append([][]float32{s.Params()}, s.Slots()...)
@@ -145,8 +145,8 @@ func (c *Cluster) flipAt(p *process, i int) {
 	p.logf("a bit flips in memory: %s", f.what)
 }
 
-// explains reports whether the flip explains an error: the error names the node at fault and is its own, or it
-// says why no node can be named.
+// explains reports whether the flip explains an error: either the faulty node's own error identifies it, or the error
+// says why no node can be identified.
 func (f *bitFlip) explains(p *process, err error) bool {
 	text := err.Error()
 	if strings.Contains(text, "no majority shows which node is at fault") {
@@ -179,19 +179,18 @@ func (f *bitFlip) checkDisk(k *checks, p *process) {
 		k.fail("flip", "%s: %v", p.name(), err)
 	}
 	if want, ok := k.c.workload.digests()[s.Transition]; ok && quickDigest(s) != want {
-		k.fail("flip", "a bit flipped in %s (%s), and the disk of %s has a wrong state of version %d", f.node.name(), f.what, p.id, s.Transition)
+		k.fail("flip", "a bit flipped in %s (%s), and the disk of %s has a corrupt state of version %d", f.node.name(), f.what, p.id, s.Transition)
 	}
 }
 
-// flipSum makes a bit flip in the next sums that a node gives to an all-reduce.
+// flipSum makes a bit flip in the next sums that a node contributes to an all-reduce.
 func (c *Cluster) flipSum() {
 	if p := c.victim(); p != nil {
 		p.flipNextSum = true
 	}
 }
 
-// flipSums flips the bit. That happens once for each version: after three wrong attempts in a row the run would
-// rightly stop.
+// flipSums flips the bit, at most once per version: three failed attempts in a row would correctly abort the run.
 func (p *process) flipSums(vec []float64) {
 	t := p.state().Transition
 	if !p.flipNextSum || len(vec) == 0 || p.c.flippedVersions[t] {
@@ -210,7 +209,7 @@ func flipBit(v []float64, i, bit int) {
 	v[i] = math.Float64frombits(math.Float64bits(v[i]) ^ 1<<bit)
 }
 
-// planFlip schedules the bit flip, or leaves it to flipIn when a donor is asked for its state.
+// planFlip schedules the bit flip, or defers it until a donor's state is requested.
 func (c *Cluster) planFlip() {
 	c.flipDonor = c.chance(0.3)
 	c.after(c.between(c.opt.Faults.First, c.opt.Faults.Last), func() {
@@ -221,17 +220,17 @@ func (c *Cluster) planFlip() {
 	})
 }
 
-// flipIn flips a bit of a node's state or gradients if the time has come and two other nodes hold the same state.
+// flipIn flips a bit of a node's state or gradients if the flip is due and two other nodes hold the same state.
 // Otherwise no node could detect it.
 func (c *Cluster) flipIn(p *process) {
 	if !c.flipDue || c.checks.flipped != nil || c.replicasOf(p) < 3 {
 		return
 	}
 	c.flipState(p)
-	for _, strike := range c.faultsAfterFlip {
+	for _, inject := range c.faultsAfterFlip {
 		c.after(c.between(0, 1500*time.Millisecond), func() {
 			if !c.healed {
-				strike(c)
+				inject(c)
 			}
 		})
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// Invariant I9: replicas compare digests. The node at fault is named, starts again without its state, and finishes with
-// the others. Of two nodes, neither can be named.
+// Invariant I9: replicas compare digests. The faulty node is identified, restarts without its state, and finishes with
+// the others. With two nodes, neither can be identified.
 func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
 	for what, flip := range map[string]func(s *step.State){
 		"parameter": func(s *step.State) { s.Params()[5] += 1e-3 },
@@ -56,8 +56,8 @@ func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
 	}
 }
 
-// A node at fault may return three times. After that, a new process of it is refused as well.
-func TestANodeThatFailsAgainAndAgainStaysOut(t *testing.T) {
+// A faulty node may rejoin three times. After that, even a new process of it is rejected.
+func TestANodeThatFailsRepeatedlyCannotRejoin(t *testing.T) {
 	var ps []*process
 	c := mustStop(t, quietOptions(78, longWorkload(t), 3), func(c *Cluster) {
 		c.flipInEachProcess("node-2")
@@ -97,15 +97,15 @@ func (c *Cluster) flipInEachProcess(id string) {
 	})
 }
 
-// flipKinds is the number of kinds that flipAt knows.
+// flipKinds is the number of targets of flipAt.
 const flipKinds = 7
 
 // flipFoundWithin is the greatest number of versions until a flip is detected: one for each block of the state that is
 // compared in turn, and two until all nodes have stopped.
 const flipFoundWithin = 16 + 2
 
-// The node with the flip is named or detects it itself, and returns; or the flip has no effect. Of two nodes that differ,
-// neither can be named. No node finishes with another model.
+// The node with the flip is identified or detects it itself, and rejoins; or the flip has no effect. Of two nodes that differ,
+// neither can be identified. No node finishes with a different model.
 func TestABitFlipInMemoryReachesNoModel(t *testing.T) {
 	for nodes := 2; nodes <= 4; nodes++ {
 		for kind := range flipKinds {
@@ -149,8 +149,8 @@ func (c *Cluster) flipAndFinish(p *process, kind int) {
 	}
 }
 
-// The state of a donor changes right before a joining node copies it, in a view or in the background. The copy is refused
-// or the donor is named; no node trains with the wrong state.
+// The state of a donor changes right before a joining node copies it, in a view or in the background. The copy is rejected
+// or the donor is identified; no node trains with the corrupt state.
 func TestABitFlipInADonorReachesNoOtherNode(t *testing.T) {
 	for _, inView := range []bool{true, false} {
 		for kind := range flipKinds {

@@ -6,10 +6,9 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
-// Time limits of the product's client and server.
+// Timeouts of the production RPC client and server.
 const (
 	callTimeout  = 2 * time.Second
-	fetchSilence = 10 * time.Second
 	groupWait    = 2 * time.Second
 	setupTimeout = 3 * time.Second
 	linger       = 100 * time.Millisecond
@@ -22,7 +21,7 @@ type cut struct {
 	removed bool
 }
 
-// cutFor cuts connections for a while.
+// cutFor drops the packets that blocks selects, for the duration d.
 func (c *Cluster) cutFor(d time.Duration, what string, blocks func(from, to string) bool) {
 	k := &cut{what: what, blocks: blocks}
 	c.cuts = append(c.cuts, k)
@@ -30,7 +29,7 @@ func (c *Cluster) cutFor(d time.Duration, what string, blocks func(from, to stri
 	c.after(d, func() { c.healCut(k) })
 }
 
-// cutPath loses packets from one node to another, cutLink those in both directions.
+// cutPath drops packets from one node to another, cutLink those in both directions.
 func (c *Cluster) cutPath(d time.Duration, from, to string) {
 	c.cutFor(d, "packets from "+from+" to "+to+" are lost", func(src, dst string) bool { return src == from && dst == to })
 }
@@ -61,13 +60,13 @@ func (c *Cluster) healCut(k *cut) {
 	c.cuts = rest
 }
 
-// slowLink limits the link of a node to so many bytes a second, for frames and pieces; 0 ends the limit.
+// slowLink limits the bandwidth of a node's link for frames and pieces, in bytes per second; 0 removes the limit.
 func (c *Cluster) slowLink(id string, rate float64) {
-	c.trace.logf(c.now, "network", "the link of %s is limited to %.0f bytes a second", id, rate)
+	c.trace.logf(c.now, "network", "the link of %s is limited to %.0f bytes per second", id, rate)
 	c.linkRates[id] = rate
 }
 
-// sendingTime returns how long the slower link of two nodes needs for some bytes.
+// sendingTime returns the transfer time of some bytes over the slower of two nodes' links.
 func (c *Cluster) sendingTime(from, to string, bytes int) (d time.Duration) {
 	for _, id := range [...]string{from, to} {
 		if rate := c.linkRates[id]; rate > 0 {
@@ -90,7 +89,7 @@ func (c *Cluster) reachable(from, to string) bool {
 // connected reports whether packets pass in both directions, as a new connection needs.
 func (c *Cluster) connected(a, b string) bool { return c.reachable(a, b) && c.reachable(b, a) }
 
-// call is a unary call over a kept connection. serve runs at the called node; done is called once.
+// call is a unary RPC over a persistent connection. serve runs on the called node; done is called once.
 func (p *process) call(op, addr string, timeout time.Duration, serve func(to *process, answer func([]byte, error)), done func([]byte, error)) {
 	c := p.c
 	over := false
@@ -141,7 +140,7 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 				c.reply(to, p, func() { finish(b, err) })
 			})
 		})
-		if !to.alive && !answered || to.alive && (op == "fetch" || op == "follow") {
+		if !to.alive && !answered || to.alive && op == "follow" {
 			c.resetOnDeath(to, func() bool { return over }, fail(wire.Unreachable, "connection reset"))
 		}
 	}
@@ -155,7 +154,7 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 	}
 }
 
-// reply delivers an answer as soon as packets pass.
+// reply delivers a response as soon as the network allows it.
 func (c *Cluster) reply(from, to *process, do func()) {
 	c.after(c.latency(), func() {
 		if !c.reachable(from.id, to.id) {

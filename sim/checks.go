@@ -15,26 +15,26 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// checks hold what the nodes do against what the simulator has seen itself: samples read, states, files, exits,
-// times. A violation ends the schedule under the name of the check:
+// checks verifies the nodes' behavior against what the simulator observes itself: samples read, states, files, exits and
+// times. A violation ends the schedule and is reported under the name of the check:
 //
 //	digest      all states of one version are equal, on all nodes and disks and at all times
 //	samples     a step uses the same samples each time it is computed; an epoch uses each sample once
-//	regress     no process goes back to an earlier version; a start finds what was reported as durable
-//	generation  the generations of a process's views grow (at equal generations, the names do)
+//	regress     no process goes back to an earlier version; a restart finds what was reported as durable
+//	generation  the generations of a process's views increase (at equal generations, the names do)
 //	fence       a group accepts frames of its own view only
 //	overlap     one computation, copy and save at a time; nothing changes the parameters meanwhile
-//	members     no node trains with fewer nodes than min_nodes, those on standby included; or in a view without itself, or on standby
+//	members     no node trains with fewer than min_nodes nodes (standbys count), in a view without itself, or while on standby
 //	error       no node exits with an error that no fault explains
-//	hash        a node that finishes reports the state with which a single node finishes
-//	durable     what a node leaves after an orderly exit survives a loss of power
+//	hash        a node that finishes reports the same state as a single node without faults
+//	durable     the checkpoint of a graceful exit survives a power loss
 //	copy        a copied state is the one that the view starts from; no node copies a state that it has
 //	join        a joining node that has caught up has the version that its donors reported
-//	peace       without faults no group breaks before the final state
+//	peace       without faults, no group breaks before the final state
 //	left-out    a node that was not asked to leave exits with the final state
 //	late        while others have the final state, a new node copies it and computes nothing
-//	flip        a flipped bit reaches no checkpoint, and the right node is named
-//	leak        no file, request or group stays open, and no temporary file stays: see checks_leaks.go
+//	flip        a bit flip reaches no checkpoint, and the correct node is identified as faulty
+//	leak        no file, request or group stays open, and no temporary file remains: see checks_leaks.go
 //	liveness    after the last fault all nodes form one view, and training ends, in time
 //	livelock    a schedule has a limited number of events
 //	protocol    every message and frame can be decoded
@@ -47,7 +47,7 @@ type checks struct {
 	kinds         map[uint64]step.Kind
 	ended         []*process
 	flipped       *bitFlip // the bit that has flipped in memory, if any
-	allEnded      bool     // all nodes have the final state: see afterEnd
+	allEnded      bool     // all nodes have the final state: see joinFinishedRun
 	expectedError string   // part of the error that a directed schedule provokes
 }
 
@@ -57,7 +57,7 @@ type recordedState struct {
 	owner  string
 }
 
-// workKey names an attempt of a group.
+// workKey identifies an attempt of a group.
 type workKey struct {
 	fence   allreduce.Fence
 	version uint64
@@ -76,12 +76,12 @@ func (k *checks) started(p *process, s *step.State) {
 		k.fail("regress", "%s starts at version %d, but %d was reported as written", p.name(), s.Transition, d.durable)
 	}
 	// The writer of the checkpoint may have been killed before the name was durable. Then it was not reported, and
-	// a loss of power may still remove it.
+	// a power loss may still remove it.
 	p.disk.durable = min(p.disk.durable, s.Transition)
 	k.compareState(p)
 }
 
-// compare holds a digest against the one that the first node had at that version.
+// compare checks a digest against that of the first node that reached this version.
 func (k *checks) compare(p *process, version uint64, d [32]byte, does string) {
 	if k.states == nil {
 		k.states = map[uint64]recordedState{}
@@ -112,7 +112,7 @@ func (k *checks) versionChanged(p *process) {
 	k.compareState(p)
 }
 
-// compareState holds the state of a process against the first one at that version. Only the first one needs a full
+// compareState checks the state of a process against the first one at that version. Only the first one needs a full
 // digest, which is compared with files later.
 func (k *checks) compareState(p *process) {
 	if k.flipped.mayDiffer(p) {
@@ -131,12 +131,12 @@ func (k *checks) compareState(p *process) {
 		k.compare(p, s.Transition, k.fullDigest(p, got), "has")
 	}
 	if ok && old != got {
-		k.fail("digest", "%s has another state at version %d than the nodes before", p.name(), s.Transition)
+		k.fail("digest", "the state of %s at version %d differs from that of earlier nodes", p.name(), s.Transition)
 	}
 }
 
 // fullDigest returns the SHA-256 of the state of a process. Schedules of a workload go through the same states, so each is
-// hashed once, unless memory or files may be damaged.
+// hashed once, unless memory or files may be corrupt.
 func (k *checks) fullDigest(p *process, quick uint64) [32]byte {
 	if k.flipped != nil || p.disk.corrupted {
 		return p.host.Node().Digest()
@@ -161,7 +161,7 @@ func (k *checks) opened(p *process, g *group) {
 	p.generation, p.viewName = v.Generation, name
 	p.openedAfterRollback, p.faultReported = k.flipped.hasRecovered(), false
 	if !slices.ContainsFunc(v.Members, func(w view.Member) bool { return w.ID == p.id && w.Incarnation == p.incarnation }) {
-		k.fail("members", "%s opens a group of %s, but is no member", p.name(), viewText(v))
+		k.fail("members", "%s opens a group of %s, but is not a member", p.name(), viewText(v))
 	}
 	if p.fact.Standby {
 		k.fail("members", "%s opens a group of %s while it is on standby", p.name(), viewText(v))
@@ -171,7 +171,7 @@ func (k *checks) opened(p *process, g *group) {
 	}
 }
 
-// standbysOutside counts the processes outside a view that its proposer may take to be on standby: it learns late of their end.
+// standbysOutside counts the processes outside a view that its proposer may believe to be on standby, since it learns of exits late.
 func (c *Cluster) standbysOutside(v *view.View) (n int) {
 	for _, p := range c.processes {
 		if p.stoodBy && v.Rank(p.fact.Node()) < 0 {
@@ -199,13 +199,13 @@ func (k *checks) computed(p *process, a *step.Attempt, ids []uint64) {
 	}
 }
 
-// committed holds the samples read for a version against those of earlier computations of it.
+// committed checks the samples read for a version against those of earlier computations of it.
 func (k *checks) committed(p *process, c replica.Committed) {
 	if k.allEnded {
 		k.fail("late", "%s computes version %d, though all others have the final state", p.name(), c.Version)
 	}
 	if c.Version != p.version+1 {
-		k.fail("regress", "%s completes version %d after %d", p.name(), c.Version, p.version)
+		k.fail("regress", "%s commits version %d after %d", p.name(), c.Version, p.version)
 	}
 	p.recovered = p.recovered || p.openedAfterRollback
 	if c.Kind != step.Update && c.Kind != step.Evaluate {
@@ -223,13 +223,13 @@ func (k *checks) committed(p *process, c replica.Committed) {
 	delete(k.readIDs, key)
 	slices.Sort(ids)
 	if old, ok := k.usedIDs[c.Version]; ok && !slices.Equal(old, ids) && k.flipped == nil {
-		k.fail("samples", "%s in generation %d: version %d used %d samples, but %d or other ones before", p.name(), c.Generation, c.Version, len(ids), len(old))
+		k.fail("samples", "%s in generation %d: version %d used %d samples, which differ from the %d used before", p.name(), c.Generation, c.Version, len(ids), len(old))
 	}
 	k.usedIDs[c.Version], k.kinds[c.Version] = ids, c.Kind
 }
 
 func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
-	p.closedInOrder = note.Ending == allreduce.Orderly
+	p.closedGracefully = note.Ending == allreduce.Orderly
 	p.closedAt = p.state().Transition
 	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
@@ -243,7 +243,7 @@ func (k *checks) reported(p *process, e report.Event) {
 	case e.EventKind() == report.EventCaughtUp && p.state().Transition < p.donorVersion:
 		k.fail("join", "%s reports that it has caught up at version %d, but donors reported %d", p.name(), p.state().Transition, p.donorVersion)
 	case e.EventKind() == report.EventCopyFailed && strings.HasPrefix(e.Text, "copying the state failed"):
-		p.donorVersion = 0 // it starts again, maybe with a donor on the other side of a cut
+		p.donorVersion = 0 // it restarts the copy, possibly from a donor on the other side of a partition
 	case e.EventKind() == report.EventCopyInvalid && k.flipped == nil:
 		k.fail("join", "%s: %s", p.name(), e.Text)
 	}
@@ -256,7 +256,7 @@ func (k *checks) saved(p *process, s *checkpoint.Snapshot, r checkpoint.Result) 
 	d := p.disk
 	switch {
 	case errors.Is(r.Err, checkpoint.ErrConflict) && k.flipped == nil:
-		k.fail("digest", "%s finds another checkpoint of version %d: %v", p.name(), s.Transition, r.Err)
+		k.fail("digest", "%s finds a conflicting checkpoint of version %d: %v", p.name(), s.Transition, r.Err)
 	case r.Err != nil:
 		if !d.full && !d.failing && !d.corrupted {
 			k.fail("error", "%s cannot write version %d on a working disk: %v", p.name(), s.Transition, r.Err)
@@ -292,7 +292,7 @@ func (k *checks) exited(p *process, e *replica.Exit) {
 	case !p.leaving:
 		k.fail("left-out", "%s exits at version %d without the final state: %s", p.name(), s.Transition, e.Reason)
 	// A state that it has copied since was not compared there; the donors have it.
-	case p.leaving && e.Reason == "left" && s.Transition > 0 && p.closedInOrder && p.closedAt == s.Transition && !p.faultReported && p.disk.durable < s.Transition:
+	case p.leaving && e.Reason == "left" && s.Transition > 0 && p.closedGracefully && p.closedAt == s.Transition && !p.faultReported && p.disk.durable < s.Transition:
 		k.fail("durable", "%s left at version %d, but its last durable checkpoint is of version %d", p.name(), s.Transition, p.disk.durable)
 	}
 }
@@ -306,7 +306,7 @@ func (k *checks) explain(p *process, e *replica.Exit) {
 	if k.flipped != nil && k.flipped.explains(p, e.Err) || k.expectedError != "" && strings.Contains(e.Err.Error(), k.expectedError) {
 		return
 	}
-	k.fail("error", "%s ends with: %v", p.name(), e.Err)
+	k.fail("error", "%s exits with an unexpected error: %v", p.name(), e.Err)
 }
 
 // atTheEnd runs the checks that need the whole schedule. It returns the number of nodes that finished.
@@ -332,7 +332,7 @@ func (k *checks) atTheEnd() (finished int) {
 	return finished
 }
 
-// epochSamples holds the samples of each epoch against the data set.
+// epochSamples checks that each epoch used exactly the samples of the dataset.
 func (k *checks) epochSamples() {
 	ts := make([]uint64, 0, len(k.usedIDs))
 	for t := range k.usedIDs {
@@ -362,7 +362,7 @@ func (k *checks) epochSamples() {
 	}
 }
 
-// durableStates cuts the power of all disks, loses all that was not synced, and loads the states that remain.
+// durableStates simulates a power loss that discards all unsynced writes, and loads the states that remain.
 func (k *checks) durableStates() {
 	seen := map[*disk]bool{}
 	for _, p := range k.ended {
@@ -378,7 +378,7 @@ func (k *checks) durableStates() {
 		}
 		s, err := replica.LoadState(p.task, store, func(report.Event) {})
 		if err != nil || s.Next != step.Done {
-			k.fail("durable", "%s finished, but after a loss of power its disk has no final state: %v", p.name(), err)
+			k.fail("durable", "%s finished, but after a power loss its disk has no final state: %v", p.name(), err)
 		}
 	}
 }

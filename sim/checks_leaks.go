@@ -17,11 +17,11 @@ import (
 func (k *checks) openResources(p *process, e *replica.Exit) {
 	for _, g := range p.groups {
 		if _, ended := g.m.Ended(); !ended {
-			k.fail("leak", "%s ends and leaves group %s open", p.name(), g.cfg.Config.Fence)
+			k.fail("leak", "%s exits and leaves group %s open", p.name(), g.cfg.Config.Fence)
 		}
 	}
 	if p.unanswered > 0 {
-		k.fail("leak", "%s ends and leaves %d copies of its state unanswered", p.name(), p.unanswered)
+		k.fail("leak", "%s exits with %d unanswered requests for its state", p.name(), p.unanswered)
 	}
 	if e.Err != nil {
 		return
@@ -31,7 +31,7 @@ func (k *checks) openResources(p *process, e *replica.Exit) {
 		open bool
 	}{{"a group", len(p.groups) > 0}, {"a computation", p.computing && !p.rehearsing}, {"a piece of a copy", p.pieceRequests > 0}, {"a save", p.saving && e.Finished}} {
 		if is.open {
-			k.fail("leak", "%s ends in the middle of %s", p.name(), is.what)
+			k.fail("leak", "%s exits in the middle of %s", p.name(), is.what)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func isTemporary(path string) bool {
 	return strings.Contains(path, "/.tmp-") || strings.Contains(path, "/.dead-")
 }
 
-// sweepDisks checks that no temporary path survives a start on which all other nodes are dead.
+// sweepDisks checks that no temporary path survives a restart while all other nodes are dead.
 func (k *checks) sweepDisks() {
 	for _, id := range slices.Sorted(maps.Keys(k.c.disks)) {
 		d := k.c.disks[id]
@@ -114,7 +114,7 @@ func (k *checks) sweepDisks() {
 			k.fail("leak", "the disk of %s cannot be cleaned: %v", id, err)
 		}
 		if n := d.temporaryPaths(); n > 0 {
-			k.fail("leak", "%d temporary paths stay on the disk of %s", n, id)
+			k.fail("leak", "%d temporary paths remain on the disk of %s", n, id)
 		}
 	}
 }

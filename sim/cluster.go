@@ -19,24 +19,27 @@ type Cluster struct {
 	queue    queue
 	workload *Workload
 
-	processes []*process // of all nodes, ended ones included, in the order of their start
+	processes []*process // of all nodes, including those that have exited, in start order
 	disks     map[string]*disk
 	cuts      []*cut
-	linkRates map[string]float64 // bytes a second by node; 0 is no limit
-	healed    bool               // the phase with faults is over
+	linkRates map[string]float64 // bytes per second by node; 0 means unlimited
+	healed    bool               // the safety phase is over: no more faults are injected
 
 	checks          checks
 	trace           trace
-	flipDue         bool                    // the time of the planned bit flip has come
-	faultsAfterFlip []func(*Cluster)        // injected within 1.5 s after the bit flip
-	flipDonor       bool                    // the bit flips in a donor that is asked for its state
-	flippedVersions map[uint64]bool         // versions at which a bit of the sums has flipped
-	restarting      int                     // expelled nodes that are about to start again
-	hook            func(p *process, e any) // of directed schedules: sees each event and effect of a process, see hook.go
+	flipDue         bool             // the time of the planned bit flip has been reached
+	faultsAfterFlip []func(*Cluster) // injected within 1.5 s after the bit flip
+	flipDonor       bool             // the bit flips in a donor when its state is requested
+	flippedVersions map[uint64]bool  // versions at which a bit of the sums has flipped
+	restarting      int              // expelled nodes that are about to restart
 	events          int
-	history         hash.Hash64                               // hash of all event times and of the digests of all committed states
-	recentFrames    []packet                                  // a sample of the frames sent, which strayFrame delivers to later groups
-	replaceRead     func(p *process, i int, id uint64) uint64 // of directed schedules: returns the id of the record read instead
+	history         hash.Hash64 // hash of all event times and of the digests of all committed states
+	recentFrames    []packet    // a sample of the frames sent, which strayFrame delivers to later groups
+
+	// Set by directed schedules.
+	hook        func(p *process, e any)                   // observes each event and effect of a process: see hook.go
+	replaceRead func(p *process, i int, id uint64) uint64 // replaces the ID of a sample that is read
+	unitTime    func(p *process) time.Duration            // compute time of one microbatch or virtual worker; overrides Options.Compute
 }
 
 // epoch is the time at which all clocks start, before their offsets.
@@ -59,7 +62,7 @@ func (c *Cluster) after(d time.Duration, do func()) { c.queue.push(c.now+max(0, 
 // chance returns true with probability p.
 func (c *Cluster) chance(p float64) bool { return p > 0 && c.rnd.Float64() < p }
 
-// between draws a duration.
+// between returns a random duration in [lo, hi).
 func (c *Cluster) between(lo, hi time.Duration) time.Duration {
 	if hi <= lo {
 		return lo
@@ -67,7 +70,7 @@ func (c *Cluster) between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(c.rnd.Int64N(int64(hi-lo)))
 }
 
-// latency draws the time that a packet takes.
+// latency returns a random packet delay.
 func (c *Cluster) latency() time.Duration {
 	f := &c.opt.Faults
 	if !c.healed && c.chance(f.Tail) {
@@ -108,7 +111,7 @@ func (c *Cluster) addToHistory(n uint64) {
 // run runs the events of the next d.
 func (c *Cluster) run(d time.Duration) { c.until(d, func() bool { return false }) }
 
-// running lists the processes that have not ended.
+// running returns the live processes.
 func (c *Cluster) running() (ps []*process) {
 	for _, p := range c.processes {
 		if p.alive {
@@ -118,7 +121,7 @@ func (c *Cluster) running() (ps []*process) {
 	return ps
 }
 
-// allExited reports whether no process runs or is about to start again.
+// allExited reports whether no process is running or about to restart.
 func (c *Cluster) allExited() bool { return len(c.running()) == 0 && c.restarting == 0 }
 
 // process returns the running process of a node, or nil.
@@ -158,7 +161,7 @@ func (c *Cluster) lastAt(addr string) *process {
 type Result struct {
 	Seed     uint64
 	Failure  *Failure      // nil if all checks passed
-	Virtual  time.Duration // virtual time that passed
+	Virtual  time.Duration // elapsed virtual time
 	Formed   time.Duration // from the last fault until one view had all nodes; 0 if training ended earlier
 	Ended    time.Duration // from the last fault until the last node exited
 	Faults   []string      // kinds of the injected faults, in order
@@ -168,7 +171,7 @@ type Result struct {
 	Trace    []string
 }
 
-// Failure is what a check found.
+// Failure describes a failed check.
 type Failure struct {
 	Check string // name of the check, see checks
 	Text  string
@@ -176,9 +179,9 @@ type Failure struct {
 
 func (f *Failure) Error() string { return f.Check + ": " + f.Text }
 
-// Run runs one schedule. In the first phase nodes start and faults happen, and the checks must hold (safety). In
-// the second nothing fails any more, and all nodes must form one view and finish within a bound (liveness). If they stay then, a
-// third phase follows: see afterEnd.
+// Run runs one schedule. In the first phase, nodes start, faults are injected, and the checks must hold (safety). In
+// the second, nothing fails, and all nodes must form one view and finish within a time limit (liveness). With
+// Options.Stay, a third phase follows in which late nodes must obtain the final state.
 func Run(opt Options) *Result {
 	return runScript(opt, func(c *Cluster) {
 		c.startNodes()
@@ -199,7 +202,7 @@ func runScript(opt Options, script func(*Cluster)) *Result {
 	return r
 }
 
-// catch calls a function and returns what a check or a panic in it reports.
+// catch calls do and returns the failed check or the panic that ended it, if any.
 func (c *Cluster) catch(do func()) (f *Failure) {
 	defer func() {
 		switch caught := recover().(type) {
@@ -229,10 +232,10 @@ func (c *Cluster) healAndFinish(r *Result) {
 		c.checks.fail("liveness", "training did not end within %s after the view of all nodes: %s", c.opt.EndBound, c.status())
 	}
 	if c.opt.Stay {
-		c.afterEnd()
+		c.joinFinishedRun()
 	}
 	if !c.until(endLimit, c.allExited) {
-		c.checks.fail("liveness", "%s after the end not all nodes have exited: %s", endLimit, c.status())
+		c.checks.fail("liveness", "not all nodes have exited %s after the end of training: %s", endLimit, c.status())
 	}
 	r.Ended = c.now - healed
 	r.Finished = c.checks.atTheEnd()
@@ -246,7 +249,7 @@ func (c *Cluster) startNodes() {
 	c.run(300 * time.Millisecond)
 }
 
-// inOneView reports whether one view has all running nodes but those on standby, and no others; or the run is finished on all of them.
+// inOneView reports whether one view consists of exactly the running nodes that are not on standby, or all nodes have finished.
 func (c *Cluster) inOneView() bool {
 	living := c.running()
 	if c.hasEnded() || len(living) == 0 {
@@ -280,7 +283,7 @@ func (c *Cluster) status() (s string) {
 		_, waits := p.host.Node().Views().Status(p.now())
 		s += fmt.Sprintf("\n  %s at version %d %s", p.name(), p.state().Transition, where)
 		if waits != "" {
-			s += ", waits for " + waits
+			s += ", waiting for " + waits
 		}
 	}
 	return s

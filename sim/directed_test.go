@@ -18,11 +18,11 @@ import (
 
 // A directed schedule creates one situation that random schedules (TestSeeds) rarely reach. Its first phase is a script:
 // a function that starts nodes, waits for a state of the cluster, injects a fault, and fails if the situation did not
-// arise. The hook (hook.go) lets it act at an exact event. All checks hold as in every schedule.
+// arise. The hook (hook.go) lets it act at an exact event. All checks apply, as in every schedule.
 
 var traceLines = flag.Int("lines", 60, "how many of the last events a failed directed schedule prints")
 
-// quietOptions is a cluster without faults but those of the script.
+// quietOptions describes a cluster whose only faults are those that the script injects.
 func quietOptions(seed uint64, w *Workload, nodes int) Options {
 	return Options{
 		Seed: seed, Workload: w, Nodes: nodes, Compute: 20 * time.Millisecond, Faults: LatencyOnly(),
@@ -30,7 +30,7 @@ func quietOptions(seed uint64, w *Workload, nodes int) Options {
 	}
 }
 
-// mustRun runs a directed schedule, with a trace. The test fails with the last events if a check does.
+// mustRun runs a directed schedule with tracing. If a check fails, the test fails and prints the last events.
 func mustRun(t testing.TB, o Options, script func(*Cluster)) *Result {
 	t.Helper()
 	o.Trace = true
@@ -56,7 +56,7 @@ func mustStop(t testing.TB, o Options, script func(*Cluster)) *Cluster {
 	return c
 }
 
-// errorTexts returns the different errors with which the nodes have exited. All must have one.
+// errorTexts returns the distinct errors with which the nodes have exited. Every node must have one.
 func (c *Cluster) errorTexts(t testing.TB) (texts []string) {
 	t.Helper()
 	seen := map[string]bool{}
@@ -103,7 +103,7 @@ func forSeeds(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
 	}
 }
 
-// Workloads beside those of the random schedules.
+// Workloads in addition to those of the random schedules.
 var (
 	shortWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs = "short", 2 })  // for hundreds of schedules
 	longWorkload  = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs = "long", 110 }) // for schedules of minutes
@@ -114,7 +114,7 @@ var (
 	})
 )
 
-// sharedWorkload returns a function that makes a workload once.
+// sharedWorkload returns a function that builds a workload once.
 func sharedWorkload(describe ...func(*job.Job)) func(testing.TB) *Workload {
 	once := sync.OnceValues(func() (*Workload, error) {
 		w, err := newWorkload(describe...)
@@ -153,15 +153,15 @@ func workloadNamed(t testing.TB, name string) *Workload {
 	return nil
 }
 
-// --- what scripts do ---
+// --- script commands ---
 
-// failf ends the schedule: the situation did not arise, or the nodes did not do what they should in it.
+// failf ends the schedule: the situation did not arise, or the nodes misbehaved in it.
 func (c *Cluster) failf(format string, args ...any) { c.checks.fail("script", format, args...) }
 
 // await runs the cluster until a condition holds. It fails if that takes longer than bound.
 func (c *Cluster) await(bound time.Duration, what string, holds func() bool) {
 	if !c.until(bound, holds) {
-		c.failf("not within %s: %s; %s", bound, what, c.status())
+		c.failf("timed out after %s waiting for: %s; %s", bound, what, c.status())
 	}
 }
 
@@ -176,7 +176,7 @@ func (c *Cluster) observe(observe func(p *process, e any)) {
 	}
 }
 
-// begin starts the nodes and waits until they have completed some versions in one view.
+// begin starts the nodes and waits until they have committed some versions in one view.
 func (c *Cluster) begin(versions uint64) {
 	c.startNodes()
 	c.awaitView(c.opt.Nodes)
@@ -188,7 +188,7 @@ func (c *Cluster) awaitView(n int) {
 	c.await(30*time.Second, fmt.Sprintf("one view of %d nodes", n), func() bool { return len(c.running()) == n && c.inOneView() })
 }
 
-// advance waits for some more versions, awaitVersion for a certain one.
+// advance waits for some more versions, awaitVersion for a specific one.
 func (c *Cluster) advance(versions uint64) { c.awaitVersion(c.maxVersion() + versions) }
 
 func (c *Cluster) awaitVersion(v uint64) {
@@ -206,7 +206,7 @@ func (c *Cluster) maxVersion() (v uint64) {
 // measureProgress runs the cluster for some time. It returns how many versions were completed, and the longest time
 // without one.
 func (c *Cluster) measureProgress(d time.Duration) (done uint64, longest time.Duration) {
-	begun, at, since := c.maxVersion(), c.maxVersion(), c.now
+	start, at, since := c.maxVersion(), c.maxVersion(), c.now
 	end := c.now + d
 	c.until(d, func() bool {
 		if v := c.maxVersion(); v > at {
@@ -214,11 +214,11 @@ func (c *Cluster) measureProgress(d time.Duration) (done uint64, longest time.Du
 		}
 		return c.now >= end
 	})
-	return at - begun, max(longest, c.now-since)
+	return at - start, max(longest, c.now-since)
 }
 
-// neighbour returns the node that is some ranks after p in its view.
-func (c *Cluster) neighbour(p *process, ranks int) *process {
+// neighbor returns the node that is some ranks after p in its view.
+func (c *Cluster) neighbor(p *process, ranks int) *process {
 	v, rank := p.host.Node().View()
 	return c.process(v.Members[(rank+ranks+v.World())%v.World()].ID)
 }
@@ -229,7 +229,7 @@ func (g *group) pipeTo(p *process) *pipe {
 	return g.pipes[rank]
 }
 
-// isolate cuts the network between some nodes and the others.
+// isolate partitions the network between some nodes and the others.
 func (c *Cluster) isolate(side ...string) {
 	in := map[string]bool{}
 	for _, id := range side {
@@ -238,7 +238,7 @@ func (c *Cluster) isolate(side ...string) {
 	c.cutFor(time.Hour, fmt.Sprintf("%v are cut off", side), func(src, dst string) bool { return in[src] != in[dst] })
 }
 
-// startAll starts every node that does not run.
+// startAll starts every node that is not running.
 func (c *Cluster) startAll() {
 	for _, id := range c.ids() {
 		if c.process(id) == nil {

@@ -9,7 +9,7 @@ import (
 // storeDir is the directory of the checkpoints on a simulated disk.
 const storeDir = "checkpoints"
 
-// disk is a node's disk. It survives processes.
+// disk is a node's disk. It outlives the node's processes.
 type disk struct {
 	*memfs.Disk
 	durable      uint64 // greatest version that was reported as written
@@ -33,7 +33,7 @@ func (c *Cluster) diskOf(id string) *disk {
 	return d
 }
 
-// beforeIO makes file operations fail as the faults of the disk ask.
+// beforeIO injects the disk's faults into a file operation.
 func (p *process) beforeIO(op memfs.Op) error {
 	d := p.disk
 	if d.killAfterOps > 0 {
@@ -66,7 +66,7 @@ func (d *disk) powerLoss(c *Cluster) {
 	d.PowerLoss(func(n int) int { return c.rnd.IntN(n) })
 }
 
-// fill leaves little or no space.
+// fill leaves little or no free space.
 func (d *disk) fill(c *Cluster) {
 	d.full = true
 	d.SetCapacity(max(1, d.Used()+int64(c.rnd.IntN(6000))))

@@ -1,23 +1,24 @@
-// Package sim runs whole clusters in one goroutine and virtual time. A seed determines everything that happens, so
-// every failure can be repeated.
+// Package sim is the deterministic simulator that tests the cluster protocols; most users don't need it. It runs whole
+// clusters in one goroutine and in virtual time. A seed determines everything that happens, so every failure is reproducible.
 //
-// Each node is the product: a [replica.Host] with its view machine, training loop and state transfer, an engine that
-// computes real gradients, an [allreduce.Group] for each view, and a checkpoint store. Simulated is what surrounds it:
+// Each node runs the production code: a [replica.Host] with its view machine, training loop and state transfer, an engine that
+// computes real gradients, an [allreduce.Group] for each view, and a checkpoint store. Only its environment is simulated:
 //
-//	network    latency, loss, duplicates, resets, slow links, one-way and full cuts calls.go, streams.go
-//	gossip     a model of memberlist: late, relayed, sometimes wrong                gossip.go
-//	disks      full, failing, torn by a loss of power, corrupted                    disk.go
-//	processes  killed, frozen, slow, leaving, joining; clocks that jump             process.go, faults.go
-//	memory     a bit that flips in a state, a gradient or a sum                     bitflip.go
+//	network    latency, loss, duplicates, resets, slow links, partitions   calls.go, streams.go
+//	gossip     a model of memberlist: delayed, relayed, sometimes wrong    gossip.go
+//	disks      full, failing, corrupt, torn writes after a power loss      disk.go
+//	processes  killed, frozen, slow, leaving, joining; clock jumps         process.go, faults.go
+//	memory     a bit flip in a state, a gradient or a sum                  bitflip.go
 //
-// A schedule (cluster.go) has two phases. While faults happen, nothing wrong may happen: checks.go lists what is
-// checked. Then everything is repaired, and all nodes must form one view and finish in time, with the state that a
-// single node has without faults (testdata/golden.txt).
+// A schedule (cluster.go) has two phases. In the safety phase, faults are injected and the invariants of checks.go must
+// hold. In the liveness phase, all faults are repaired, and the nodes must form one view and finish within a time limit, with a
+// state that is bit-identical to that of a single node without faults (testdata/golden.txt).
 //
-// [Draw] makes the schedule of a seed. A failed one prints its last events and the command that repeats it:
+// [Draw] returns the schedule of a seed. A failing schedule prints its last events and the command that reproduces it:
 //
 //	go test ./sim -count=1 -v -run '^TestSeeds$' -seed 4711
 //
-// Directed schedules (directed_test.go explains them) create one situation each that random ones rarely reach. The
-// planted bugs of mutants.md show that the simulator finds what it should.
+// To learn the protocol, read the annotated transcripts in testdata/scenarios: the coordinator dies, a node joins, a
+// partition heals. Directed schedules (see directed_test.go) each create one situation that random schedules rarely reach.
+// Mutation tests (mutants.md) verify that the simulator detects real bugs.
 package sim

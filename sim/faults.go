@@ -14,98 +14,97 @@ import (
 type Options struct {
 	Seed       uint64
 	Workload   *Workload
-	Zones      int           // over which the nodes are distributed; 0 for one
-	Nodes      int           // at the start
-	MinNodes   int           // 0 for 1
-	Compute    time.Duration // longest time of a third of a step, while faults happen
+	Zones      int           // number of zones that the nodes are spread over; 0 means one
+	Nodes      int           // initial number of nodes
+	MinNodes   int           // 0 means 1
+	Compute    time.Duration // maximum compute time of a third of a step, in the first phase
 	Faults     Faults
 	NoFailures bool // nodes join and leave, and nothing fails
 	Flip       bool // a bit flips in the memory of one of three or more nodes; nothing else fails in that node
 
-	Algorithm    allreduce.Algorithm // of every all-reduce; Auto draws one for each
-	SegmentBytes int                 // of every group; 0 draws it
+	Algorithm    allreduce.Algorithm // used by every all-reduce; Auto picks a random one for each
+	SegmentBytes int                 // used by every group; 0 picks a random size
 
-	Stay       bool // nodes stay after the end of the run: see afterEnd
+	Stay       bool // finished nodes keep running and serve the final state
 	Standby    bool // nodes may go on standby
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
-	FormBound time.Duration // longest time from the last fault to a view of all nodes
-	EndBound  time.Duration // longest time from there to the exit of the last node
-	Trace     bool
+	FormBound time.Duration // time limit from the last fault to a view of all nodes
+	EndBound  time.Duration // time limit from that view to the exit of the last node
+	Trace     bool          // record Result.Trace
 }
 
 // Faults is the fault model: everything that can fail, and how often it does. It applies to the first phase of a
 // schedule; in the second, only latency remains.
 type Faults struct {
-	// Messages. A packet takes MinDelay to MaxDelay, a share Tail of them up to TailDelay. Calls may overtake each
-	// other; a stream keeps its order.
+	// Messages. A packet takes MinDelay to MaxDelay; the fraction Tail of them takes up to TailDelay. Calls may be
+	// reordered; a stream preserves order.
 	MinDelay, MaxDelay, TailDelay time.Duration
 	Tail                          float64
-	Drop                          float64 // share of calls that are lost; the caller gets an error late
-	HalfDone                      float64 // share of calls that are served, but end with an error for the caller
-	Duplicate                     float64 // share of messages that arrive a second time, up to 3 s later
-	Reset                         float64 // chance of a stream to be reset, at each frame
+	Drop                          float64 // fraction of calls that are lost; the caller gets a delayed error
+	HalfDone                      float64 // fraction of calls that are served, but return an error to the caller
+	Duplicate                     float64 // fraction of messages that are delivered twice, up to 3 s apart
+	Reset                         float64 // probability per frame that a stream is reset
 
 	// Gossip.
-	LateGossip  float64 // share of news that take 1 to 8 s
-	MissedDeath float64 // share of deaths that are detected eight times later, and of orderly exits that are missed
+	LateGossip  float64 // fraction of updates that take 1 to 8 s
+	MissedDeath float64 // fraction of crashes that take eight times longer to detect, and of graceful exits that are missed
 
 	// Machines.
-	Layer      time.Duration       // longest time until a cancelled computation has ended
-	Disk       time.Duration       // longest time that writing a checkpoint takes
-	Transfer   time.Duration       // longest time that copying a state takes
-	StatePiece time.Duration       // time that a piece of a state takes; 0 for up to an eighth of Transfer, as other pieces
-	Donors     replica.DonorLimits // limits of what nodes keep for learners
+	Layer      time.Duration       // maximum time until a canceled computation stops
+	Disk       time.Duration       // maximum time to write a checkpoint
+	Transfer   time.Duration       // maximum time to copy a state
+	StatePiece time.Duration       // transfer time of a piece of a state; 0 means up to Transfer/8, as for other pieces
+	Donors     replica.DonorLimits // limits on what donors retain for learners
 	CopyInView bool                // joining nodes copy the state in their first view, not in the background
-	ClockRate  float64             // clocks run up to this share too fast or too slow, with any offset
-	FixedPorts bool                // a node that starts again listens at the same address
+	ClockRate  float64             // maximum relative clock drift; if positive, clocks also have random offsets
+	FixedPorts bool                // a restarted node listens on the same address
 	SharedDisk bool                // all nodes write to one directory
 
-	// Incidents, drawn one by one between First and Last.
+	// Incidents, each injected at a random time between First and Last.
 	First, Last time.Duration
 	Incidents   int
-	Restart     float64 // chance of a dead node to start again within 3 s
+	Restart     float64 // probability that a dead node restarts within 3 s
 	Weights     Weights
 }
 
-// Weights says how often each kind of incident is drawn. Those that last end after 0.2 to 12 s.
+// Weights holds the relative frequency of each kind of incident. Temporary faults last 0.2 to 12 s.
 type Weights struct {
 	Kill         int // kill -9 of a process; its disk stays
-	PowerLoss    int // of a machine: what was not synced is lost or torn, and calls get no answer
-	LoseDisk     int // a machine with its disk
-	KillInWrite  int // a process or machine, during a file operation of the next checkpoint
-	KillSeveral  int // two or more at once, but not all
-	KillAll      int // all at once
+	PowerLoss    int // a machine loses power: unsynced writes are lost or torn, and calls time out
+	LoseDisk     int // a machine is lost together with its disk
+	KillInWrite  int // a process or machine dies during a file operation of the next checkpoint
+	KillSeveral  int // two or more nodes die at once, but not all
+	KillAll      int // all nodes die at once
 	Freeze       int // SIGSTOP, later SIGCONT
 	Slow         int // a node computes 2 to 40 times slower
 	Leave        int // SIGTERM
 	Join         int // a new node
-	Partition    int // of the network, in two or three parts
+	Partition    int // the network splits into two or three parts
 	OneWay       int // packets from some nodes to others are lost
-	CutPair      int // one link, in one or both directions
+	CutPair      int // one link fails, in one or both directions
 	Mute         int // all packets from one node or to one node are lost
-	ResetStreams int // all streams at once, as when a switch restarts
+	ResetStreams int // all streams are reset at once, as when a switch restarts
 	FalseDeath   int // gossip reports a running node dead
 	ClockJump    int // forward by up to 2 minutes, or back by up to 5 s
-	FullDisk     int
+	FullDisk     int // a disk has little or no free space
 	FailingDisk  int // some file operations fail
 	Rot          int // a bit of a file flips
 	Stray        int // a frame of an earlier group arrives on a stream of the current one
-	FlipSum      int // a bit flips in the sums that a node gives to an all-reduce
-	SlowLink     int // a node's link needs longer for an all-reduce than the node for a step; for good, or for a while
+	FlipSum      int // a bit flips in the sums that a node contributes to an all-reduce
+	SlowLink     int // a node's link makes an all-reduce slower than computing a step, permanently or temporarily
 }
 
-// kinds lists the weights with their names and effects, in a fixed order.
-func (w *Weights) kinds() []struct {
+// incident is a kind of fault.
+type incident struct {
 	name   string
 	weight int
-	strike func(*Cluster)
-} {
-	return []struct {
-		name   string
-		weight int
-		strike func(*Cluster)
-	}{
+	inject func(*Cluster)
+}
+
+// kinds returns all kinds of incidents, in a fixed order.
+func (w *Weights) kinds() []incident {
+	return []incident{
 		{"kill", w.Kill, func(c *Cluster) { c.killOne(killed) }},
 		{"power-loss", w.PowerLoss, func(c *Cluster) { c.killOne(powerLoss) }},
 		{"lose-disk", w.LoseDisk, func(c *Cluster) { c.killOne(diskLost) }},
@@ -132,7 +131,7 @@ func (w *Weights) kinds() []struct {
 	}
 }
 
-// AllFaults is a world in which every fault happens.
+// AllFaults returns a fault model in which every fault occurs.
 func AllFaults() Faults {
 	return Faults{
 		MinDelay: 200 * time.Microsecond, MaxDelay: 4 * time.Millisecond, TailDelay: 900 * time.Millisecond,
@@ -149,7 +148,7 @@ func AllFaults() Faults {
 	}
 }
 
-// LatencyOnly is a world without faults.
+// LatencyOnly returns a fault model with network and disk latency, but no faults.
 func LatencyOnly() Faults {
 	return Faults{
 		MinDelay: 200 * time.Microsecond, MaxDelay: 4 * time.Millisecond, Layer: 5 * time.Millisecond,
@@ -157,7 +156,7 @@ func LatencyOnly() Faults {
 	}
 }
 
-// Draw returns the schedule of a seed: workload, number of nodes, faults.
+// Draw returns the options of the random schedule for a seed: its workload, number of nodes and faults.
 func Draw(seed uint64, loads []*Workload) Options {
 	o := Options{Seed: seed, Workload: loads[seed%uint64(len(loads))], FormBound: 15 * time.Second, EndBound: time.Minute}
 	c := &Cluster{rnd: newRand(seed, 0xd7a3)}
@@ -168,11 +167,11 @@ func Draw(seed uint64, loads []*Workload) Options {
 	f.Last = c.between(2*time.Second, 15*time.Second)
 	o.Compute = f.Last / 40
 	if c.chance(0.2) {
-		o.Compute = f.Last / 400 // some finish while others are away
+		o.Compute = f.Last / 400 // some nodes finish while others are unreachable
 	}
 	switch newRand(seed, 0x1e4d).IntN(10) {
 	case 0, 1, 2:
-		f.Donors.EntryBytes = 6500 // two or three: some are dropped before every learner has them
+		f.Donors.EntryBytes = 6500 // two or three log entries: some are dropped before every learner has them
 	case 3:
 		f.CopyInView = true
 	}
@@ -215,14 +214,14 @@ func Draw(seed uint64, loads []*Workload) Options {
 	return o
 }
 
-// withStandby lets nodes go on standby, for which they get slow links, and time to measure them and to copy states.
+// withStandby enables standby. It adds slow links, and time for the nodes to measure them and to copy states.
 func (o *Options) withStandby() {
 	o.Standby = true
 	o.Faults.Last *= 3
 	o.Faults.Weights.SlowLink = 1 + o.Faults.Weights.Join
 }
 
-// joinsAndLeavesOnly has nodes join and leave, without faults.
+// joinsAndLeavesOnly makes nodes join and leave, without faults.
 func (o *Options) joinsAndLeavesOnly() {
 	f := &o.Faults
 	last, n := f.Last, f.Incidents
@@ -243,7 +242,7 @@ func (o *Options) failuresAroundFlip() {
 	f.Weights = Weights{Kill: 4, KillInWrite: 2, Freeze: 3, Leave: 1, Join: 3, ResetStreams: 3}
 }
 
-// newClock draws the offset and rate of a clock.
+// newClock returns a clock with a random offset and rate.
 func (c *Cluster) newClock() clock {
 	k := clock{born: c.now, rate: 1}
 	if r := c.opt.Faults.ClockRate; r > 0 {
@@ -278,9 +277,9 @@ func (c *Cluster) drawFaults() {
 			if x -= w.weight; x < 0 {
 				c.trace.fault(w.name)
 				if c.opt.FailOthers {
-					c.faultsAfterFlip = append(c.faultsAfterFlip, w.strike)
+					c.faultsAfterFlip = append(c.faultsAfterFlip, w.inject)
 				} else {
-					c.after(c.between(f.First, f.Last), func() { w.strike(c) })
+					c.after(c.between(f.First, f.Last), func() { w.inject(c) })
 				}
 				break
 			}
@@ -288,7 +287,7 @@ func (c *Cluster) drawFaults() {
 	}
 }
 
-// victim draws a running node that is not frozen or leaving. It returns nil if a fault would hide a bit flip.
+// victim returns a random running node that is not frozen or leaving. It returns nil if a fault would hide a bit flip.
 func (c *Cluster) victim() *process {
 	var ps []*process
 	for _, p := range c.running() {
@@ -318,7 +317,7 @@ func (c *Cluster) killOne(how killMode) {
 	}
 }
 
-// killProcess kills a process and may start the node again later.
+// killProcess kills a process and may restart the node later.
 func (c *Cluster) killProcess(p *process, how killMode) {
 	if c.opt.Faults.SharedDisk && how != killed {
 		how = killed // the disk is in another machine
@@ -389,9 +388,7 @@ func (c *Cluster) slowLinkOfOne() {
 
 func (c *Cluster) leaveOne() {
 	if p := c.victim(); p != nil {
-		p.logf("is asked to leave")
-		p.leaving = true
-		p.handle(p.host.Leave)
+		p.leave()
 	}
 }
 
@@ -399,10 +396,10 @@ func (c *Cluster) join() {
 	c.start(fmt.Sprintf("late-%d", len(c.processes)+1), 0)
 }
 
-// cutDuration draws how long a cut lasts.
+// cutDuration returns a random duration of a temporary fault.
 func (c *Cluster) cutDuration() time.Duration { return c.between(200*time.Millisecond, 12*time.Second) }
 
-// drawSides gives each node a number below n.
+// drawSides assigns each node to one of n sides at random.
 func (c *Cluster) drawSides(n int) map[string]int {
 	side := map[string]int{}
 	for _, p := range c.processes {
@@ -479,11 +476,11 @@ func (c *Cluster) clockJump() {
 	p.clock.offset += d
 }
 
-func (c *Cluster) breakDisk(hurt func(*disk)) {
+func (c *Cluster) breakDisk(inject func(*disk)) {
 	if p := c.victim(); p != nil {
 		p.logf("the disk fails or is full")
 		d := p.disk
-		hurt(d)
+		inject(d)
 		c.after(c.cutDuration(), d.recover)
 	}
 }
@@ -494,7 +491,7 @@ func (c *Cluster) corruptOne() {
 		return
 	}
 	p.disk.corrupt(c)
-	if c.chance(0.5) { // else the bit may never be read
+	if c.chance(0.5) { // without a restart, the file may never be read
 		p.kill(killed)
 		c.restartLater(p.id)
 	}
@@ -528,8 +525,8 @@ func (c *Cluster) strayFrame() {
 	}
 }
 
-// heal ends all faults and waits for nodes that are leaving. Then at least one node runs, and as many as min_nodes
-// asks for; of the other dead nodes some start again.
+// heal ends all faults and waits for nodes that are leaving. Afterwards at least max(1, min_nodes) nodes
+// run; a random subset of the other dead nodes restarts too.
 func (c *Cluster) heal() {
 	c.healed = true
 	c.trace.logf(c.now, "faults", "end")
@@ -548,13 +545,8 @@ func (c *Cluster) heal() {
 
 func (c *Cluster) restartSome() {
 	need := max(1, c.opt.MinNodes)
-	seen := map[string]bool{}
-	for _, p := range c.processes {
-		if seen[p.id] {
-			continue
-		}
-		seen[p.id] = true
-		if c.process(p.id) != nil {
+	for _, id := range c.ids() {
+		if c.process(id) != nil {
 			need--
 		}
 	}
@@ -575,7 +567,7 @@ func (c *Cluster) keepMinNodes() {
 	c.after(3*time.Second, c.keepMinNodes)
 }
 
-// ids lists the names of all nodes.
+// ids returns the IDs of all nodes.
 func (c *Cluster) ids() (ids []string) {
 	seen := map[string]bool{}
 	for _, p := range c.processes {
@@ -587,5 +579,5 @@ func (c *Cluster) ids() (ids []string) {
 	return ids
 }
 
-// speedUp makes the rest of training short.
+// speedUp shortens the remaining steps.
 func (c *Cluster) speedUp() { c.opt.Compute = 2 * time.Millisecond }

@@ -7,9 +7,9 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// peerBelief is what a node's gossip believes about a process. The model has memberlist's behaviour, not its
-// protocol: news arrive late, a death is detected after seconds or much later, a running node may be reported
-// dead, and a node that can be reached over others counts as alive.
+// peerBelief is what a node's gossip believes about a process. It models memberlist's behavior, not its
+// protocol: updates are delayed, a crash is detected after seconds or much later, a live node may be reported
+// dead, and a node that is reachable through others counts as alive.
 type peerBelief struct {
 	up               bool
 	seq              uint64 // number of the last fact received
@@ -30,7 +30,7 @@ func (p *process) beliefAbout(o *process) *peerBelief {
 	return belief
 }
 
-// learn hands a fact about another process to the Host, unless it has a newer one.
+// learn passes a fact about another process to the Host, unless it already has a newer one.
 func (p *process) learn(o *process, f view.Fact, seq uint64) {
 	belief := p.beliefAbout(o)
 	if seq < belief.seq || !o.alive || !p.alive || seq == belief.seq && belief.up {
@@ -86,7 +86,7 @@ func (c *Cluster) gossipReaches(a, b *process) bool {
 	return false
 }
 
-// gossipRound updates once a second what each process believes about each other one.
+// gossipRound updates, once a second, what each process believes about every other.
 func (c *Cluster) gossipRound() {
 	c.after(time.Second, func() {
 		for _, p := range c.running() {
@@ -155,7 +155,7 @@ func (p *process) checkJoined() {
 	}
 }
 
-// announceLeave reports to the others that a node has left in order. Some miss it.
+// announceLeave notifies the other nodes of a graceful exit. Some miss the notification.
 func (c *Cluster) announceLeave(p *process) {
 	for _, o := range c.running() {
 		if c.chance(c.opt.Faults.MissedDeath) {
@@ -173,7 +173,7 @@ func (c *Cluster) announceLeave(p *process) {
 
 // falselySuspect makes gossip report a running process dead.
 func (p *process) falselySuspect(o *process) {
-	p.logf("gossip reports %s dead, though it runs", o.name())
+	p.logf("gossip reports %s dead, although it is alive", o.name())
 	belief := p.beliefAbout(o)
 	belief.up, belief.seq = false, 0
 	p.handle(func() { p.host.Down(o.fact, false) })

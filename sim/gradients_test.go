@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-// injectGradientFault makes a process compute wrong gradients: change gets the last part of each one that is rounded.
+// injectGradientFault makes a process compute incorrect gradients: change receives the last part of each that is quantized.
 func (c *Cluster) injectGradientFault(p *process, what string, change func(a *step.Attempt, microbatch int, grads []float32)) {
 	c.checks.flipped = &bitFlip{node: p, what: what, gradient: true, element: -1}
 	p.engine.InjectFault(func(a *step.Attempt, microbatch, lo int, grads []float32) {
@@ -23,8 +23,8 @@ func (c *Cluster) injectGradientFault(p *process, what string, change func(a *st
 	})
 }
 
-// One element of a gradient is wrong once and overflows its grid. The retry must not use the exponents that the wrong
-// element asks for: they would round small gradients to zero. With several nodes the one at fault is named.
+// One element of a gradient is incorrect once and overflows its fixed-point range. The retry must not use the exponents that this
+// element requires: they would round small gradients to zero. With several nodes, the faulty one is identified.
 func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 	for nodes := 1; nodes <= 4; nodes++ {
 		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) {
@@ -42,18 +42,18 @@ func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 					c.await(time.Minute, "a wrong gradient", func() bool { return done })
 				})
 				if nodes == 1 && count(r.Trace, "the gradients of two attempts differ") == 0 {
-					t.Error("the overflow is not doubted")
+					t.Error("the overflow is not reported as suspicious")
 				}
 				if nodes > 1 && count(r.Trace, "fault: "+bad.id+" computed the gradient") == 0 {
-					t.Errorf("%s is not named", bad.id)
+					t.Errorf("%s is not identified as faulty", bad.id)
 				}
 			})
 		})
 	}
 }
 
-// The first step is repeated anyway, to find the exponents. An exponent that only one of its attempts asks for is not used.
-func TestAnOverflowInOneAttemptOnlyIsDoubted(t *testing.T) {
+// The first step is always retried, to find the exponents. An exponent that only one of its attempts requires is not used.
+func TestAnOverflowInOnlyOneAttemptIsRetried(t *testing.T) {
 	for repeat := range 2 {
 		t.Run(fmt.Sprintf("repeat=%d", repeat), func(t *testing.T) {
 			forSeeds(t, 3, func(t *testing.T, seed uint64) {
@@ -68,7 +68,7 @@ func TestAnOverflowInOneAttemptOnlyIsDoubted(t *testing.T) {
 					c.await(time.Minute, "a wrong gradient", func() bool { return done })
 				})
 				if count(r.Trace, "the gradients of two attempts differ") != 1 {
-					t.Error("want one doubt")
+					t.Error("want one retry because of a suspected fault")
 				}
 			})
 		})
@@ -89,9 +89,9 @@ func TestANodeWithADifferentOverflowInEachAttemptStops(t *testing.T) {
 	})
 }
 
-// A node computes NaN or infinity now and then: in microbatches without a spot check, and not in the same ones in the retry.
-// It is named, no other node exits, and no update is skipped.
-func TestANodeThatSometimesComputesNaNIsNamed(t *testing.T) {
+// A node intermittently computes NaN or infinity: in microbatches without a spot check, and in different ones in the retry.
+// It is identified, no other node exits, and no update is skipped.
+func TestANodeThatSometimesComputesNaNIsIdentified(t *testing.T) {
 	skips := sharedWorkload(stops, func(j *job.Job) { j.Name, j.OnNonfinite = "skips", "skip" })(t)
 	all := append(slices.Clone(workloads(t)), skips)
 	for nodes := 2; nodes <= 4; nodes++ {
@@ -113,7 +113,7 @@ func TestANodeThatSometimesComputesNaNIsNamed(t *testing.T) {
 						c.await(time.Minute, "a wrong gradient", func() bool { return len(hit) > 0 })
 					})
 					if count(r.Trace, "fault: "+bad.id+" computed the gradient") == 0 {
-						t.Errorf("%s is not named", bad.id)
+						t.Errorf("%s is not identified as faulty", bad.id)
 					}
 				})
 			})
@@ -121,8 +121,8 @@ func TestANodeThatSometimesComputesNaNIsNamed(t *testing.T) {
 	}
 }
 
-// Of two nodes, no majority shows which one is at fault: the run stops and says so.
-func TestANodeThatAlwaysComputesNaNIsNamed(t *testing.T) {
+// With two nodes, no majority identifies the faulty one: the run stops and reports that.
+func TestANodeThatAlwaysComputesNaNIsIdentified(t *testing.T) {
 	for nodes := 2; nodes <= 4; nodes++ {
 		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) {
 			forSeeds(t, 3, func(t *testing.T, seed uint64) {
@@ -137,7 +137,7 @@ func TestANodeThatAlwaysComputesNaNIsNamed(t *testing.T) {
 					}
 				})
 				if nodes > 2 && count(r.Trace, fmt.Sprintf("fault: %s computed the gradient of microbatch", bad.id)) == 0 {
-					t.Errorf("%s is not named", bad.id)
+					t.Errorf("%s is not identified as faulty", bad.id)
 				}
 			})
 		})
@@ -191,7 +191,7 @@ func TestANonFiniteGradientIsSkippedEverywhere(t *testing.T) {
 	}
 }
 
-// Invariant I6: the samples read are held against the plan, whether the data of one node are wrong or those of all.
+// Invariant I6: the samples read are checked against the plan, whether one node has incorrect data or all do.
 func TestAWrongSampleStopsTheRun(t *testing.T) {
 	for _, wrong := range []string{"node-2", "all"} {
 		c := mustStop(t, quietOptions(79, workloads(t)[0], 3), func(c *Cluster) {

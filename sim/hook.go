@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// Cluster.hook gets every effect that a Host hands to its World (facts, frames, attempts, ops, endings, snapshots,
-// commits) and the types below. If the hook kills the process, the effect does not happen.
+// Cluster.hook receives every effect that a Host passes to its World (facts, frames, attempts, ops, endings, snapshots,
+// commits) and the types below. If the hook kills the process, the effect is not performed.
 type (
 	// sentMessage is a message about to be sent.
 	sentMessage struct {
@@ -20,16 +20,16 @@ type (
 		view.Msg
 	}
 	// ping is a ping about to be sent.
-	ping struct{}
-	// copyStarted is the start of a node's copy of the state that its view starts from.
+	ping struct{ addr string }
+	// copyStarted marks that a member starts to copy the initial state of its view.
 	copyStarted struct {
 		donor   *process
 		version uint64
 	}
-	// stateServed is a donor's answer to such a copy.
+	// stateServed is a donor's response to that request.
 	stateServed struct{}
 	// pieceServed is a piece of a state or log entries that a donor is about to send.
 	pieceServed struct{ state bool }
-	// reducedTotal is the checksum of an all-reduce's totals before the Host gets it. The hook may change it.
+	// reducedTotal is the checksum of an all-reduce's totals before the Host receives it. The hook may change it.
 	reducedTotal struct{ total uint64 }
 )

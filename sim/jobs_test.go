@@ -32,7 +32,7 @@ func finishesOn(t *testing.T, w *Workload, n int) {
 	o := singleNode(w)
 	o.Nodes, o.Seed = n, uint64(n)
 	if r := Run(o); r.Failure != nil || r.Finished != n {
-		t.Errorf("%s on %d nodes with %s: %v, %d finished\n%s", w.Name, n, kernel.Name(), r.Failure, r.Finished, tail(again(o).Trace, 60))
+		t.Errorf("%s on %d nodes with %s: %v, %d finished\n%s", w.Name, n, kernel.Name(), r.Failure, r.Finished, tail(rerunTraced(o).Trace, 60))
 	}
 }
 

@@ -73,7 +73,7 @@ func joinPause(t *testing.T, o Options) (usual, pause time.Duration) {
 	mustRun(t, o, func(c *Cluster) {
 		c.begin(2)
 		_, usual = c.measureProgress(20 * stepTime)
-		begun := c.maxVersion()
+		start := c.maxVersion()
 		late := c.startLate("late")
 		at, since := c.maxVersion(), c.now
 		watch := func() {
@@ -87,8 +87,8 @@ func joinPause(t *testing.T, o Options) (usual, pause time.Duration) {
 		})
 		end := at + 3
 		c.await(time.Minute, "three more steps", func() bool { watch(); return at >= end })
-		if o.Faults.StatePiece > 0 && at-begun < 15 {
-			c.failf("%d steps during a copy that takes dozens", at-begun)
+		if o.Faults.StatePiece > 0 && at-start < 15 {
+			c.failf("%d steps during a copy that takes dozens", at-start)
 		}
 		_, after := c.measureProgress(10 * stepTime)
 		usual = max(usual, after)
@@ -96,7 +96,7 @@ func joinPause(t *testing.T, o Options) (usual, pause time.Duration) {
 	return usual, pause
 }
 
-// A node that trains alone makes the mean of few microbatches without an all-reduce. Its first step with others needs one.
+// A node that trains alone averages a few microbatches without an all-reduce. Its first step with others needs one.
 func TestTheFirstStepAfterAJoinIsNotRepeated(t *testing.T) {
 	w, err := newWorkload(plain, func(j *job.Job) {
 		j.Data = &dataset.Synthetic{Samples: 128, TestSamples: 20, Features: 5, Classes: 4, Seed: 6}
@@ -111,8 +111,8 @@ func TestTheFirstStepAfterAJoinIsNotRepeated(t *testing.T) {
 		c.awaitView(2)
 		c.advance(5)
 	})
-	if n := count(r.Trace, doubted); n > 0 {
-		t.Errorf("%d doubts without a fault\n%s", n, tail(r.Trace, *traceLines))
+	if n := count(r.Trace, retried); n > 0 {
+		t.Errorf("%d retries without a fault\n%s", n, tail(r.Trace, *traceLines))
 	}
 }
 
@@ -164,7 +164,7 @@ func (c *Cluster) killDonor(sends func(e any) bool, how killMode) {
 	c.awaitView(len(c.ids()))
 }
 
-// If a learner can't catch up, the others admit it all the same after some attempts or seconds, and wait for its copy.
+// If a learner can't catch up, the others admit it anyway after some attempts or seconds, and wait for its copy.
 func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
 	for name, limit := range map[string]func(f *Faults){
 		"donors drop log entries": func(f *Faults) { f.StatePiece, f.Donors.EntryBytes = stepTime, 40_000 },
@@ -263,7 +263,7 @@ func TestANodeMayJoinAtTheVeryEnd(t *testing.T) {
 	})
 }
 
-// The members end their view for a node that joins. One of them is asked to leave when it is too late to say so in the last step.
+// The members end their view for a joining node. One of them is asked to leave too late to announce it in the last step.
 func TestANodeThatLeavesDuringAJoinIsNotLost(t *testing.T) {
 	for i := range 8 {
 		rank, delay := i%2, time.Duration(i/2)*stepTime/3

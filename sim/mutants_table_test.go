@@ -1,6 +1,6 @@
 package sim
 
-// mutant is one bug of mutants.md: an edit of one file of the product.
+// mutant is one bug of mutants.md: an edit of one file of the production code.
 type mutant struct {
 	name  string
 	file  string // from the root of the module, with slashes
@@ -10,7 +10,7 @@ type mutant struct {
 // edit replaces a text that occurs exactly once in the file.
 type edit struct{ old, new string }
 
-// mutants has the rows of mutants.md, in order.
+// mutants lists the rows of mutants.md, in order.
 var mutants = []mutant{
 	{"skip-generation-check", "cluster/view/member.go", []edit{{
 		`case !newer(v.Generation, name, m.generation, m.generationName):`,
@@ -28,7 +28,7 @@ var mutants = []mutant{
 		`return m, kept, s.fs.SyncDir(parent)`,
 		`return m, kept, nil`,
 	}}},
-	{"smallest-transition", "cluster/view/coordinator.go", []edit{{
+	{"smallest-version", "cluster/view/coordinator.go", []edit{{
 		`start := Start{View: p.view.Name()}`,
 		`start := Start{View: p.view.Name(), Transition: p.responses[p.view.Rank(m.Self())].ack.Transition}`,
 	}, {
@@ -39,7 +39,7 @@ var mutants = []mutant{
 		`if g.open || g.computing {`,
 		`if g.open {`,
 	}}},
-	{"believe-any-copy", "internal/node/replica/learner.go", []edit{{
+	{"unverified-copy", "internal/node/replica/learner.go", []edit{{
 		`} else if n.digest() != n.gen.start.Digest {`,
 		`} else if n.state.Transition != n.gen.start.Transition {`,
 	}}},
@@ -48,7 +48,7 @@ var mutants = []mutant{
 		`	m.Stopping.Wait = 0
 	s := StateFor(t, m)`,
 	}}},
-	{"same-id-same-life", "cluster/view/view.go", []edit{{
+	{"incarnation-ignored", "cluster/view/view.go", []edit{{
 		`func(m Member) bool { return m.Node() == n })`,
 		`func(m Member) bool { return m.ID == n.ID })`,
 	}, {
@@ -57,12 +57,12 @@ var mutants = []mutant{
 		`	if c := v.cached(); c != nil && n.ID == "" {
 		if rank, ok`,
 	}}},
-	{"one-sided-farewell", "internal/node/replica/generation.go", []edit{{
+	{"no-closing-all-reduce", "internal/node/replica/generation.go", []edit{{
 		`n.begin(now, &step.Attempt{Transition: n.state.Transition, Kind: step.Farewell, Step: n.state.Step})`,
 		`g.closing = true
 	n.emit(CloseGroup{View: g.name})`,
 	}}},
-	{"barred-for-ever", "cluster/view/detection.go", []edit{{
+	{"excluded-forever", "cluster/view/detection.go", []edit{{
 		`p.excludedUntil = m.now.Add(m.cfg.Retry << min(p.losses, 8))`,
 		`p.excludedUntil = m.now.Add(m.cfg.Retry << 24)`,
 	}}},
@@ -78,11 +78,11 @@ var mutants = []mutant{
 		`f.Payload, f.More = f.appendPayload(own[:0]), nil`,
 		`_ = own`,
 	}}},
-	{"seen-survives", "allreduce/exact/sum.go", []edit{{
+	{"max-exponent-not-reset", "allreduce/exact/sum.go", []edit{{
 		`b.added, b.ints, b.seen = 0, 0, None`,
 		`b.added, b.ints = 0, 0`,
 	}}},
-	{"seen-of-the-last-rank", "internal/engine/step/judge.go", []edit{{
+	{"max-exponent-of-last-rank", "internal/engine/step/judge.go", []edit{{
 		`exact.MergeSeen(vd.grad, h.GradSeen)`,
 		`copy(vd.grad, h.GradSeen)`,
 	}}},
@@ -90,7 +90,7 @@ var mutants = []mutant{
 		`s.best = append(s.best[:0], s.params...)`,
 		`s.best = s.params`,
 	}}},
-	{"epoch-turns-early", "shard/plan.go", []edit{{
+	{"epoch-advances-early", "shard/plan.go", []edit{{
 		`return step / uint64(p.StepsPerEpoch())`,
 		`return (step + 1) / uint64(p.StepsPerEpoch())`,
 	}}},
@@ -111,7 +111,7 @@ var mutants = []mutant{
 		`checkpoint.Moment{Step: n.state.Step, Stopping: true}`,
 		`checkpoint.Moment{Step: n.state.Step}`,
 	}}},
-	{"watch-stands-still", "internal/engine/step/checksums.go", []edit{{
+	{"digest-block-fixed", "internal/engine/step/checksums.go", []edit{{
 		`block := int(s.Transition % watchBlocks)`,
 		`block := 0`,
 	}, {
@@ -136,7 +136,7 @@ var mutants = []mutant{
 		`if p.fact.Finished {`,
 		`if p.fact.Finished && p.fact.Entry == 0 {`,
 	}}},
-	{"reports-its-memory", "internal/node/replica/host.go", []edit{{
+	{"result-from-memory", "internal/node/replica/host.go", []edit{{
 		`if s.Transition > 0 && h.savedVersion == s.Transition {`,
 		`if s.Transition > 0 && h.savedVersion > s.Transition {`,
 	}}},
@@ -152,20 +152,20 @@ var mutants = []mutant{
 		`if got := Hash(h.Sum(nil)); got != f.SHA256 {`,
 		`if got := Hash(h.Sum(nil)); got == (Hash{}) {`,
 	}}},
-	{"moves-though-bound", "internal/node/replica/learner.go", []edit{{
+	{"advances-after-ack", "internal/node/replica/learner.go", []edit{{
 		`return !n.views.Bound() && !n.leaving && n.exiting == nil
 }`,
 		`return !n.leaving && n.exiting == nil
 }`,
 	}}},
-	{"record-applied-twice", "internal/engine/catchup/logentry.go", []edit{{
+	{"log-entry-applied-twice", "internal/engine/catchup/logentry.go", []edit{{
 		`	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 		`	step.Commit(t, s, a, vd, mean, parallel)
 	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 	}}},
-	{"record-skipped", "internal/engine/catchup/logentry.go", []edit{{
+	{"log-entry-skipped", "internal/engine/catchup/logentry.go", []edit{{
 		`	step.Commit(t, s, a, vd, mean, parallel)
 	return nil`,
 		`	if e.Elements == 0 {
@@ -179,7 +179,7 @@ var mutants = []mutant{
 		`n.gen == nil && n.state.Transition >= l.newest`,
 		`n.gen == nil`,
 	}}},
-	{"piece-of-another-record", "internal/node/replica/learner_requests.go", []edit{{
+	{"piece-of-another-log-entry", "internal/node/replica/learner_requests.go", []edit{{
 		`catchup.Window(t.body, uint64(r.span.lo)`,
 		`catchup.Window(l.transfers[0].body, uint64(r.span.lo)`,
 	}}},
@@ -187,11 +187,11 @@ var mutants = []mutant{
 		`if string(d) != major {`,
 		`if string(d) == major && len(count) > 1 {`,
 	}}},
-	{"second-opinion-ignored", "internal/engine/step/attempt.go", []edit{{
+	{"spot-check-ignored", "internal/engine/step/attempt.go", []edit{{
 		`return c.Digest != claims[0].Digest })`,
 		`return c.Rank < 0 })`,
 	}}},
-	{"goes-on-from-a-state-in-doubt", "internal/node/replica/expel.go", []edit{{
+	{"no-rollback", "internal/node/replica/expel.go", []edit{{
 		`step.CopyState(n.state, k.spare, n.parallel)
 `,
 		`k.version = n.state.Transition
@@ -201,7 +201,7 @@ var mutants = []mutant{
 		`		if p.attempt != e.ID {`,
 		`		if p.attempt == 0 {`,
 	}}},
-	{"lends-what-it-leapt-over", "internal/node/replica/donor.go", []edit{{
+	{"serves-missing-log-entries", "internal/node/replica/donor.go", []edit{{
 		`	s.forgetSilent(now)
 	s.alignTo(n.state.Transition)
 `,

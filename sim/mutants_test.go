@@ -46,7 +46,7 @@ const (
 // moduleRoot is the directory of go.mod, relative to this package.
 const moduleRoot = ".."
 
-// Whether they compile is seen by make mutants.
+// Only make mutants checks that they also compile.
 func TestMutantsApply(t *testing.T) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func (m mutant) source() ([]byte, error) {
 // mutantRow is a row of mutants.md.
 var mutantRow = regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|")
 
-func TestEveryMutantIsOnTheListAndOnlyThose(t *testing.T) {
+func TestEveryMutantIsDocumented(t *testing.T) {
 	b, err := os.ReadFile("mutants.md")
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestMutantsAreFound(t *testing.T) {
 	table.WriteString("| mutant | seeds | check | failure |\n|---|---:|---|---|\n")
 	for _, m := range chosen {
 		t.Run(m.name, func(t *testing.T) {
-			f, err := m.hunt(t)
+			f, err := m.detect(t)
 			if err != nil {
 				t.Error(err)
 				f = finding{text: "**not found**"}
@@ -162,8 +162,8 @@ func (f finding) row(m mutant) string {
 	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", m.name, seeds, f.checker, strings.ReplaceAll(f.text, "|", `\|`))
 }
 
-// hunt builds the simulator with the bug and runs it. The error says why the bug was not found.
-func (m mutant) hunt(t *testing.T) (finding, error) {
+// detect builds the simulator with the bug and runs it. The error says why the bug was not found.
+func (m mutant) detect(t *testing.T) (finding, error) {
 	bin, err := m.build(t)
 	if err != nil {
 		return finding{}, err
@@ -177,34 +177,34 @@ func (m mutant) hunt(t *testing.T) (finding, error) {
 	if f, ok := parseFinding(stdout.Bytes()); ok {
 		return f, f.replays(t, bin)
 	}
-	said := lastLines(stdout.String() + stderr.String())
+	output := lastLines(stdout.String() + stderr.String())
 	switch {
 	case ctx.Err() != nil:
-		return finding{}, fmt.Errorf("not found within %s\n%s", mutantLimit, said)
+		return finding{}, fmt.Errorf("not found within %s\n%s", mutantLimit, output)
 	case ended != nil:
-		return finding{}, fmt.Errorf("the simulator exited with %v, but no check failed\n%s", ended, said)
+		return finding{}, fmt.Errorf("the simulator exited with %v, but no check failed\n%s", ended, output)
 	}
-	return finding{}, fmt.Errorf("not found in %d seeds\n%s", mutantSeeds, said)
+	return finding{}, fmt.Errorf("not found in %d seeds\n%s", mutantSeeds, output)
 }
 
-// replays runs the seed three times with a trace, which must be the same each time. For a single mutant it is printed.
+// replays runs the seed three times and requires identical traces. For a single mutant, it prints the trace.
 func (f finding) replays(t *testing.T, bin string) error {
 	var first []byte
 	for i := range 3 {
 		out, err := exec.CommandContext(t.Context(), bin, "-test.run", "^TestSeeds$", "-seed", strconv.Itoa(f.seeds-1)).Output()
 		if ended := (*exec.ExitError)(nil); !errors.As(err, &ended) {
-			return fmt.Errorf("seed %d, repeated, exits with %v", f.seeds-1, err)
+			return fmt.Errorf("replaying seed %d: expected a failure, got %v", f.seeds-1, err)
 		}
 		played, _, _ := bytes.Cut(out, []byte("\ntrace: "))
 		switch {
 		case i == 0:
 			first = played
 		case !bytes.Equal(played, first):
-			return fmt.Errorf("seed %d, repeated, has another trace", f.seeds-1)
+			return fmt.Errorf("replaying seed %d gives a different trace", f.seeds-1)
 		}
 	}
 	if *oneMutant != "" {
-		fmt.Printf("%s\nthree times the same: %d lines, SHA-256 %x\n", first, bytes.Count(first, []byte("\n"))+1, sha256.Sum256(first))
+		fmt.Printf("%s\nthree identical traces: %d lines, SHA-256 %x\n", first, bytes.Count(first, []byte("\n"))+1, sha256.Sum256(first))
 	}
 	return nil
 }
@@ -219,13 +219,13 @@ func (m mutant) build(t *testing.T) (bin string, err error) {
 	}
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", bin, ".").CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("with the bug the product does not build: %w\n%s", err, lastLines(string(out)))
+		return "", fmt.Errorf("the mutant does not compile: %w\n%s", err, lastLines(string(out)))
 	}
 	return bin, nil
 }
 
 // overlay writes the edited file and the overlay file for the go command.
-func (m mutant) overlay(dir string) (note string, err error) {
+func (m mutant) overlay(dir string) (path string, err error) {
 	src, err := m.source()
 	if err != nil {
 		return "", err
@@ -234,12 +234,12 @@ func (m mutant) overlay(dir string) (note string, err error) {
 	if err != nil {
 		return "", err
 	}
-	edited, note := filepath.Join(dir, "edited.go"), filepath.Join(dir, "overlay.json")
+	edited, path := filepath.Join(dir, "edited.go"), filepath.Join(dir, "overlay.json")
 	b, err := json.Marshal(map[string]map[string]string{"Replace": {original: edited}})
 	if err != nil {
 		return "", err
 	}
-	return note, errors.Join(os.WriteFile(edited, src, 0o644), os.WriteFile(note, b, 0o644))
+	return path, errors.Join(os.WriteFile(edited, src, 0o644), os.WriteFile(path, b, 0o644))
 }
 
 // foundLine is the line that TestSeeds prints with -stop.
@@ -255,21 +255,21 @@ func parseFinding(stdout []byte) (finding, bool) {
 }
 
 // lastLines returns the end of a program's output.
-func lastLines(said string) string {
+func lastLines(output string) string {
 	const lines = 40
-	all := strings.Split(strings.TrimSpace(said), "\n")
+	all := strings.Split(strings.TrimSpace(output), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
 
 func TestTheLineOfAFindingIsParsed(t *testing.T) {
-	for said, want := range map[string]finding{
+	for output, want := range map[string]finding{
 		"seed 3\nFOUND seed=16 checker=bits node-2 ends with other bits\nFAIL\n": {17, "bits", "node-2 ends with other bits"},
 		"FOUND seed=0 checker=hang nothing moved for 60 s":                       {1, "hang", "nothing moved for 60 s"},
 		"PASS\n":                         {},
 		"not FOUND seed=1 checker=x y\n": {},
 	} {
-		if got, ok := parseFinding([]byte(said)); got != want || ok != (want != finding{}) {
-			t.Errorf("%q is parsed as %+v, want %+v", said, got, want)
+		if got, ok := parseFinding([]byte(output)); got != want || ok != (want != finding{}) {
+			t.Errorf("%q is parsed as %+v, want %+v", output, got, want)
 		}
 	}
 }

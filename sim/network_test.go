@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// Node A has committed a step and is killed while its right neighbour B has half of the result. No other node can have
+// Node A has committed a step and is killed while its right neighbor B has half of the result. No other node can have
 // the whole result, so the others compute the step again, to the same bits.
 func TestAStepThatOnlyADeadNodeCommittedIsRepeated(t *testing.T) {
 	for _, how := range []killMode{killed, powerLoss} {
@@ -20,7 +20,7 @@ func TestAStepThatOnlyADeadNodeCommittedIsRepeated(t *testing.T) {
 			forSeeds(t, 8, func(t *testing.T, seed uint64) {
 				w := workloads(t)[seed%3]
 				o := quietOptions(seed, w, 4)
-				o.Algorithm, o.SegmentBytes = allreduce.Ring, 256 // a ring sends results to the left neighbour only
+				o.Algorithm, o.SegmentBytes = allreduce.Ring, 256 // a ring sends results to the left neighbor only
 				mustRun(t, o, func(c *Cluster) { c.killAfterCommit(int(seed)%4, how) })
 			})
 		})
@@ -30,7 +30,7 @@ func TestAStepThatOnlyADeadNodeCommittedIsRepeated(t *testing.T) {
 func (c *Cluster) killAfterCommit(who int, how killMode) {
 	c.begin(4)
 	a := c.processes[who]
-	b := c.neighbour(a, -1)
+	b := c.neighbor(a, -1)
 	_, rankB := b.host.Node().View()
 	var seq, before uint64
 	sent, all, finished, segments := 0, 0, map[uint64]int{}, 0 // all: frames sent in the op before
@@ -87,7 +87,7 @@ func TestOneOfTwoCoordinatorsWins(t *testing.T) {
 			two := c.observeTwoProposals()
 			v, _ := c.processes[0].host.Node().View()
 			first := c.process(v.Proposer.ID)
-			c.cutLink(time.Hour, first.id, c.neighbour(first, 1).id)
+			c.cutLink(time.Hour, first.id, c.neighbor(first, 1).id)
 			c.await(30*time.Second, "two proposals of one generation to one member", func() bool { return *two != "" })
 			c.trace.logf(c.now, "test", "%s", *two)
 			c.advance(5)
@@ -180,9 +180,9 @@ func TestABrokenLinkCostsOneNodeAtMost(t *testing.T) {
 	}
 }
 
-// One side of a cut has had many more views than the other, and its state is far behind or far ahead. After the cut has
-// healed, all train together.
-func TestSidesThatWereSeparatedForLongJoinAgain(t *testing.T) {
+// One side of a partition has had many more views than the other, and its state is far behind or far ahead. After the partition
+// heals, all nodes train together.
+func TestALongPartitionHeals(t *testing.T) {
 	for _, w := range []struct {
 		name           string
 		inside, beyond float64 // slowdown of the nodes on each side
@@ -236,10 +236,10 @@ func (c *Cluster) separateLong(inside, beyond float64) {
 	c.advance(2)
 }
 
-// While the network is cut, one side completes the evaluation of an epoch, and the other stops before it. Then they meet,
+// During a partition, one side completes the evaluation of an epoch, and the other stops before it. Then the partition heals,
 // or the side that is ahead is killed, with or without its disks.
-func TestAnEvaluationOnOneSideOfACutIsTheSameOnTheOther(t *testing.T) {
-	for _, then := range []string{"they meet", string(killed), string(diskLost)} {
+func TestBothSidesOfAPartitionEvaluateIdentically(t *testing.T) {
+	for _, then := range []string{"healed", string(killed), string(diskLost)} {
 		t.Run(then, func(t *testing.T) {
 			forSeeds(t, 4, func(t *testing.T, seed uint64) {
 				mustRun(t, quietOptions(seed, workloadNamed(t, "stops"), 4), func(c *Cluster) { c.evaluateOnOneSide(seed, killMode(then)) })
@@ -261,7 +261,7 @@ func (c *Cluster) evaluateOnOneSide(seed uint64, then killMode) {
 		if !ok || a.Kind != step.Evaluate || at > 0 || a.Step < epoch*c.workload.Task.StepsPerEpoch() {
 			return
 		}
-		if before++; before == 4 { // all have begun it, and no node has the result
+		if before++; before == 4 { // all have started it, and no node has the result
 			at = a.Transition
 			c.isolate(ahead...)
 			for _, id := range behind {
@@ -277,7 +277,7 @@ func (c *Cluster) evaluateOnOneSide(seed uint64, then killMode) {
 		}
 	}
 	for _, id := range ahead {
-		if then != "they meet" {
+		if then != "healed" {
 			c.process(id).kill(then)
 		}
 	}
@@ -285,7 +285,7 @@ func (c *Cluster) evaluateOnOneSide(seed uint64, then killMode) {
 		c.process(id).thaw()
 	}
 	c.healCuts()
-	if then != "they meet" {
+	if then != "healed" {
 		c.await(time.Minute, "the other side completes it too", func() bool { return c.process(behind[0]).version > at })
 	}
 	c.startAll()

@@ -17,22 +17,22 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// process is one process of a node, from start to exit. It is the World of its Host.
+// process is one incarnation of a node, from start to exit. It implements replica.World for its Host.
 type process struct {
 	c           *Cluster
 	id          string // of the node
 	incarnation uint64 // number of the process in the cluster
 	addr        string
 	host        *replica.Host
-	task        *step.Task // the workload's task, with data sets that record what is read
+	task        *step.Task // the workload's task, with datasets that record what is read
 	engine      *step.Engine
 
 	alive        bool
 	exit         *replica.Exit // nil while it runs and after a kill
 	frozen       bool
 	deferred     []func()      // events that arrived while it was frozen
-	poweredOff   bool          // its machine is down: calls get no answer, not even a refusal
-	lingersUntil time.Duration // after an orderly exit, calls are not refused before this time
+	poweredOff   bool          // its machine is down: calls time out instead of being refused
+	lingersUntil time.Duration // after a graceful exit, connections are not refused before this time
 	leaving      bool
 	stoodBy      bool // it has been on standby
 	expulsions   int  // earlier processes of this node that were expelled
@@ -51,17 +51,17 @@ type process struct {
 
 	// Computation, copies, checkpoints.
 	computing      bool
-	rehearsing     bool // that computation is one on standby, which an exit need not wait for
+	rehearsing     bool // the computation runs on standby, so an exit need not wait for it
 	computingSince time.Duration
-	slowdown       float64       // factor of its computing time
+	slowdown       float64       // multiplies its compute time
 	readIDs        []uint64      // samples read in the current computation
-	pastWork       uint64        // signs of progress of earlier computations
-	hangNext       bool          // the next computation never ends, even if it is cancelled
+	pastWork       uint64        // progress counter of earlier computations
+	hangNext       bool          // the next computation never ends, even if it is canceled
 	blockedBy      string        // what the hanging computation waits for
-	flipNextSum    bool          // a bit flips in the next sums that it gives to an all-reduce
+	flipNextSum    bool          // a bit flips in the next sums that it contributes to an all-reduce
 	pieceRequests  int           // open requests for pieces of a state or log entries
-	piecesUntil    time.Duration // when a slow link has carried them
-	unanswered     int           // requests of others for its state
+	piecesUntil    time.Duration // when they will have been transferred over a slow link
+	unanswered     int           // pending requests from other nodes for its state
 	saving         bool
 
 	// Groups.
@@ -69,16 +69,16 @@ type process struct {
 	closedGroups []*group  // the last closed ones: they answer late streams with their closing note
 	earlyStreams []*stream // for groups that it has not opened yet
 
-	// What the checks remember.
+	// State of the checks.
 	version             uint64    // of its state, after its last event
 	generation          uint64    // of the last view that it opened a group of
 	viewName            view.Name // of that view
 	donorVersion        uint64    // greatest version that a donor has reported
-	closedInOrder       bool      // its last group ended in order
+	closedGracefully    bool      // its last group ended gracefully
 	closedAt            uint64    // version at which that group ended
-	faultReported       bool      // that group ended because of a node at fault: its last gradients were not spot-checked
-	openedAfterRollback bool      // its view began after the rollback of a wrong gradient
-	recovered           bool      // and it has completed a version in that view
+	faultReported       bool      // that group ended because of a faulty node: its last gradients were not spot-checked
+	openedAfterRollback bool      // its view started after the rollback of an incorrect gradient
+	recovered           bool      // it has also committed a version in that view
 }
 
 // clock is the clock of a machine.
@@ -137,7 +137,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	return p
 }
 
-// openDisk opens the checkpoints and loads the state. If that fails, the process ends and openDisk returns nil.
+// openDisk opens the checkpoint store and loads the state. If that fails, the process exits and openDisk returns nil.
 func (p *process) openDisk() *step.State {
 	p.disk = p.c.diskOf(p.id)
 	p.files = p.disk.Process()
@@ -164,8 +164,8 @@ const (
 	measureEvery = 20 // ticks
 )
 
-// tick drives the timers of a process and reports its speed once a second. Nodes that have lost each other find
-// each other again by that gossip.
+// tick drives the timers of a process and reports its speed once a second. The resulting gossip lets nodes that have lost
+// contact rediscover each other.
 func (p *process) tick() {
 	p.c.after(tickEvery, func() {
 		if !p.alive {
@@ -219,7 +219,7 @@ func errorSuffix(err error) string {
 	return ": " + err.Error()
 }
 
-// stop ends a process. If it is killed, a part of what its sockets hold is lost.
+// stop ends a process. If it is killed, part of the data in its socket buffers is lost.
 func (p *process) stop(killed bool) {
 	p.alive = false
 	p.deferred = nil
@@ -232,7 +232,7 @@ func (p *process) stop(killed bool) {
 	p.files.Kill()
 }
 
-// kill ends a process at once, and its machine and disk if how says so.
+// kill ends a process immediately. Depending on how, its machine or disk fails too.
 func (p *process) kill(how killMode) {
 	if !p.alive {
 		return
@@ -249,17 +249,24 @@ func (p *process) kill(how killMode) {
 }
 
 // refusesCalls reports whether a caller of the dead process gets "connection refused". A machine without power
-// sends nothing, and a process that exits in order refuses nothing until its neighbours have its closing notes.
+// sends nothing, and a process that exits gracefully keeps its port until its neighbors have received its closing notes.
 func (p *process) refusesCalls() bool { return !p.poweredOff && p.c.now >= p.lingersUntil }
 
-// killMode says what is lost with a process.
+// killMode specifies what is lost with a process.
 type killMode string
 
 const (
 	killed    killMode = "kill -9"
-	powerLoss killMode = "loss of power"
+	powerLoss killMode = "power loss"
 	diskLost  killMode = "machine and disk lost"
 )
+
+// leave asks the process to exit gracefully, as SIGTERM does.
+func (p *process) leave() {
+	p.logf("is asked to leave")
+	p.leaving = true
+	p.handle(p.host.Leave)
+}
 
 func (p *process) freeze() {
 	p.logf("is frozen")
@@ -290,7 +297,7 @@ func (p *process) Signs() replica.Signs {
 	return replica.Signs{Work: p.engine.WorkDone() + p.pastWork + p.currentWork(), Doing: p.blockedBy}
 }
 
-// currentWork counts the signs of progress of the current computation: one a second.
+// currentWork returns the progress counter of the current computation, which increases once a second.
 func (p *process) currentWork() uint64 {
 	if !p.computing || p.blockedBy != "" {
 		return 0
@@ -300,7 +307,7 @@ func (p *process) currentWork() uint64 {
 
 func (p *process) Soon(do func()) { p.after(0, do) }
 
-// emit hands an event or effect to the hook, and reports whether the process still runs.
+// emit passes an event or effect to the hook, and reports whether the process is still alive.
 func (p *process) emit(e any) bool {
 	if p.c.hook != nil {
 		p.c.hook(p, e)
@@ -337,7 +344,7 @@ func (p *process) Deliver(addr string, e wire.Envelope, failed func(error)) {
 }
 
 func (p *process) Ping(addr string, incarnation uint64, timeout time.Duration, done func([]byte, error)) {
-	if !p.emit(ping{}) {
+	if !p.emit(ping{addr}) {
 		return
 	}
 	p.call("ping", addr, timeout, func(to *process, answer func([]byte, error)) {
@@ -350,7 +357,7 @@ func (p *process) Ping(addr string, incarnation uint64, timeout time.Duration, d
 }
 
 func (p *process) Describe(addr string, done func([]byte, error)) {
-	p.c.checks.fail("protocol", "%s asks %s for its job, though all nodes have the same", p.name(), addr)
+	p.c.checks.fail("protocol", "%s requests the job of %s, although all nodes have the same job", p.name(), addr)
 }
 
 // Follow requests a piece of a state or log entries from a donor.
@@ -359,9 +366,9 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 		return func() {}
 	}
 	if p.pieceRequests++; p.pieceRequests > maxPieceRequests {
-		p.c.checks.fail("overlap", "%s has %d requests for pieces open", p.name(), p.pieceRequests)
+		p.c.checks.fail("overlap", "%s has %d pending requests for pieces", p.name(), p.pieceRequests)
 	}
-	inView := r.State && !r.Begin && r.Lo == r.Hi // the head of the state that the view starts from
+	inView := r.State && !r.Begin && r.Lo == r.Hi // the header of the view's initial state
 	if inView && !p.emit(copyStarted{p.c.listenerAt(addr), r.Transition}) {
 		return func() {}
 	}
@@ -381,13 +388,13 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 				return
 			}
 			takes := p.c.pieceTime(r.State || r.Begin)
-			if inView && err == nil {
+			if inView {
 				if !to.emit(stateServed{}) {
 					return
 				}
 				takes = p.c.between(p.c.opt.Faults.MinDelay, p.c.opt.Faults.Transfer)
 			}
-			if d := p.c.sendingTime(to.id, p.id, len(got.Bytes)); d > 0 && r.Hi > r.Lo { // heads are small beside the vectors of real models
+			if d := p.c.sendingTime(to.id, p.id, len(got.Bytes)); d > 0 && r.Hi > r.Lo { // headers are negligible in real models
 				p.piecesUntil = max(p.piecesUntil, p.c.now) + d
 				takes += p.piecesUntil - p.c.now
 			}
@@ -417,10 +424,10 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 	}
 }
 
-// maxPieceRequests is the greatest number of open requests for pieces: two to each of eight donors.
+// maxPieceRequests is the maximum number of pending requests for pieces: two to each of eight donors.
 const maxPieceRequests = 16
 
-// pieceTime draws how long a piece takes.
+// pieceTime returns a random transfer time of a piece.
 func (c *Cluster) pieceTime(state bool) time.Duration {
 	f := &c.opt.Faults
 	if state && f.StatePiece > 0 {
@@ -440,10 +447,10 @@ func (p *process) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica
 	return p.openGroup(cfg, addrs, h)
 }
 
-var errCancelled = errors.New("cancelled")
+var errCanceled = errors.New("canceled")
 
-// Compute runs the computation at the end of the time that it takes. A node that changes the parameters in the
-// meantime is detected by their hash.
+// Compute performs the computation once its simulated duration has elapsed. A hash detects whether the node changed the
+// parameters in the meantime.
 func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) (cancel func()) {
 	if !p.emit(a) {
 		return func() {}
@@ -458,7 +465,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 	}
 	over := false
 	before := hashVectors(params)
-	finish := func(cancelled bool) {
+	finish := func(canceled bool) {
 		if over {
 			return
 		}
@@ -467,8 +474,8 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		if hashVectors(params) != before && (p.c.checks.flipped == nil || p.c.checks.flipped.node != p) {
 			p.c.checks.fail("overlap", "%s: the parameters changed during a computation", p.name())
 		}
-		if cancelled {
-			done(step.Contribution{}, errCancelled)
+		if canceled {
+			done(step.Contribution{}, errCanceled)
 			return
 		}
 		p.readIDs = p.readIDs[:0]
@@ -485,6 +492,9 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 func (p *process) computeTime(r shard.Range) time.Duration {
 	if r.Len() == 0 {
 		return p.c.between(0, time.Millisecond)
+	}
+	if p.c.unitTime != nil {
+		return time.Duration(r.Len()) * p.c.unitTime(p)
 	}
 	d := p.c.between(p.c.opt.Compute/2, p.c.opt.Compute)
 	share := 3 * float64(r.Len()) / float64(step.UpdateUnits(p.task, 0)) // relative to a third of the step
@@ -518,7 +528,7 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 }
 
 func (p *process) Committed(c replica.Committed) {
-	p.logf("completes version %d (%s, step %d)", c.Version, c.Kind, c.Step)
+	p.logf("commits version %d (%s, step %d)", c.Version, c.Kind, c.Step)
 	p.c.addToHistory(c.Version)
 	p.c.addToHistory(c.Digest)
 	p.c.checks.committed(p, c)

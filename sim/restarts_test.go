@@ -13,15 +13,15 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// restartInPlace kills a node and starts it again at the same address, while nothing reaches it: what was on its way
-// reaches the new process.
+// restartInPlace kills a node and restarts it at the same address while it is unreachable, so that packets in flight
+// reach the new process.
 func (c *Cluster) restartInPlace(id string) *process {
 	c.cutFor(150*time.Millisecond, "packets to "+id+" are lost", func(src, dst string) bool { return dst == id })
 	c.process(id).kill(killed)
 	return c.start(id, 0)
 }
 
-func TestCallsForADeadProcessAreRefusedByTheNextOne(t *testing.T) {
+func TestCallsForADeadProcessAreRejectedByTheNextOne(t *testing.T) {
 	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloadNamed(t, "stops"), 3)
 		o.Faults.FixedPorts = true
@@ -48,11 +48,11 @@ func TestCallsForADeadProcessAreRefusedByTheNextOne(t *testing.T) {
 	})
 }
 
-func TestStreamsForADeadProcessAreRefusedByTheNextOne(t *testing.T) {
+func TestStreamsForADeadProcessAreRejectedByTheNextOne(t *testing.T) {
 	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloadNamed(t, "plain"), 3)
 		o.Faults.FixedPorts = true
-		o.Compute = 300 * time.Millisecond // else a ping detects the death before the stream arrives
+		o.Compute = 300 * time.Millisecond // otherwise a ping detects the crash before the stream arrives
 		mustRun(t, o, func(c *Cluster) {
 			c.begin(3)
 			var next *process
@@ -80,20 +80,20 @@ func TestStreamsForADeadProcessAreRefusedByTheNextOne(t *testing.T) {
 	})
 }
 
-// Frames that a process sent before its death arrive after the node has started again. Some are also handed to a later
-// group of the node, which no network does.
+// Frames that a process sent before it crashed arrive after the node has restarted. Some are also delivered to a later
+// group of the node, which no real network does.
 func TestFramesOfADeadProcessDoNoHarm(t *testing.T) {
 	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloadNamed(t, "steep"), 3)
 		o.Faults.FixedPorts = true
-		o.Algorithm, o.SegmentBytes = allreduce.Ring, 256 // most frames go from each node to its right neighbour
+		o.Algorithm, o.SegmentBytes = allreduce.Ring, 256 // most frames go from each node to its right neighbor
 		mustRun(t, o, func(c *Cluster) {
 			c.begin(3)
 			old := c.process("node-2")
-			right := c.neighbour(old, 1)
+			right := c.neighbor(old, 1)
 			g := right.currentGroup()
 			c.cutPath(300*time.Millisecond, "node-2", right.id)
-			c.cutPath(900*time.Millisecond, "node-2", c.neighbour(old, -1).id) // which detects the death later
+			c.cutPath(900*time.Millisecond, "node-2", c.neighbor(old, -1).id) // which detects the death later
 			c.await(time.Second, "frames wait in the sockets of node-2", func() bool { return len(old.currentGroup().pipeTo(right).queue) > 1 })
 			out := old.currentGroup().pipeTo(right)
 			queued := slices.Clone(out.queue)
@@ -150,12 +150,12 @@ func TestANodeLeftBehindFinishesAlone(t *testing.T) {
 					} else {
 						p.freeze()
 					}
-					begun := c.now
+					start := c.now
 					c.await(10*time.Minute, "the exit of the others", func() bool { return len(c.running()) == 1 })
 					if c.running()[0] != p || p.version >= final {
 						c.failf("%s is not left behind: it is at version %d of %d", p.id, p.version, final)
 					}
-					c.run(2 * (c.now - begun))
+					c.run(2 * (c.now - start))
 				})
 				if !p.exit.Finished {
 					t.Errorf("%s: %+v", p.name(), p.exit)
@@ -165,7 +165,7 @@ func TestANodeLeftBehindFinishesAlone(t *testing.T) {
 	}
 }
 
-// All nodes have the final state. One is killed in the closing all-reduce, before its last checkpoint, and starts again
+// All nodes have the final state. One is killed in the closing all-reduce, before its last checkpoint, and restarts
 // after the others have exited.
 func TestANodeThatDiesInTheClosingAllReduceFinishes(t *testing.T) {
 	for i, w := range workloads(t) {
@@ -188,7 +188,7 @@ func TestANodeThatDiesInTheClosingAllReduceFinishes(t *testing.T) {
 	}
 }
 
-// All nodes are killed at once, each at another version. They continue from their disks, one of which may be lost.
+// All nodes are killed at once, each at a different version. They resume from their disks, one of which may be lost.
 func TestTrainingContinuesAfterAllNodesDie(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("disk-lost=%t", lost), func(t *testing.T) {
@@ -231,7 +231,7 @@ func (c *Cluster) killAllAtOnce(lost bool) {
 	}
 }
 
-// With min_nodes 2, a node that is left alone waits, says for what, and continues when another node joins.
+// With min_nodes 2, a node that is left alone waits, reports why, and continues when another node joins.
 func TestANodeWaitsForMinNodes(t *testing.T) {
 	forSeeds(t, 3, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloads(t)[seed], 2)
@@ -258,7 +258,7 @@ func TestANodeWaitsForMinNodes(t *testing.T) {
 }
 
 // The count of epochs without improvement and the best weights are part of the state. Twice, all nodes are killed while
-// that count is in a checkpoint, and two nodes start again.
+// that count is in a checkpoint, and two nodes restart.
 func TestEarlyStoppingSurvivesRestarts(t *testing.T) {
 	w := sharedWorkload(stops, func(j *job.Job) {
 		j.Epochs = 60

@@ -13,7 +13,7 @@ import (
 
 // In these schedules a wrong gradient makes all nodes roll back, while something else happens.
 
-// startWrongGradients makes all gradients of a node wrong from now on. They fit their grids, so they are in the states of
+// startWrongGradients makes all gradients of a node incorrect from now on. They don't overflow, so they are in the states of
 // all nodes until a spot check.
 func (c *Cluster) startWrongGradients(p *process) {
 	c.checks.flipped = &bitFlip{node: p, what: "gradients", at: p.state().Transition, gradient: true, bit: 21}
@@ -119,7 +119,7 @@ func TestANodeDoesNotRollBackToStatesItKeptAlone(t *testing.T) {
 }
 
 // A node whose gradient is in dispute is killed when one other node knows of the dispute, and none which node was wrong. The
-// others roll back all the same.
+// others roll back anyway.
 func TestADisputeSurvivesTheDeathOfANode(t *testing.T) {
 	inSomeSeed(t, 8, func(seed uint64) bool {
 		dead := false

@@ -29,13 +29,13 @@ var (
 	golden = flag.Bool("golden", false, "record the final states of the workloads; only after a change of the numerics version")
 )
 
-// A simulated cluster has a small heap and much garbage: collecting it less often saves a quarter of the time.
+// A simulated cluster has a small heap and allocates much: collecting garbage less often saves a quarter of the time.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800)
 	os.Exit(m.Run())
 }
 
-// newWorkloadsOnce makes the workloads for all tests.
+// newWorkloadsOnce builds the workloads for all tests.
 var newWorkloadsOnce = sync.OnceValues(func() ([]*Workload, error) {
 	ws, err := NewWorkloads()
 	if err != nil {
@@ -114,13 +114,13 @@ func TestASingleNodeEndsWithTheRecordedState(t *testing.T) {
 	}
 }
 
-// replay returns the command that repeats a seed.
+// replay returns the command that reproduces a seed.
 func replay(seed uint64) string {
 	return fmt.Sprintf("go test ./sim -count=1 -v -run '^TestSeeds$' -seed %d", seed)
 }
 
-// again repeats a schedule with a trace.
-func again(o Options) *Result {
+// rerunTraced reruns a schedule with tracing enabled.
+func rerunTraced(o Options) *Result {
 	o.Trace = true
 	return Run(o)
 }
@@ -134,7 +134,7 @@ func TestSeeds(t *testing.T) {
 		runOne(t, Draw(uint64(*seed), ws))
 		return
 	}
-	begun := time.Now()
+	start := time.Now()
 	results := runAll(ws, *from, *seeds, *stop)
 	var failed []*Result
 	for _, r := range results {
@@ -142,7 +142,7 @@ func TestSeeds(t *testing.T) {
 			failed = append(failed, r)
 		}
 	}
-	logSummary(t, results, time.Since(begun))
+	logSummary(t, results, time.Since(start))
 	histories(t, results)
 	for i, r := range failed {
 		if *stop {
@@ -150,8 +150,8 @@ func TestSeeds(t *testing.T) {
 			os.Exit(1)
 		}
 		if i == 0 {
-			a := again(Draw(r.Seed, ws))
-			t.Errorf("seed %d, %s\nfaults: %s\n%s\nrepeat it with:\n  %s", r.Seed, r.Failure, strings.Join(r.Faults, " "), tail(a.Trace, 60), replay(r.Seed))
+			a := rerunTraced(Draw(r.Seed, ws))
+			t.Errorf("seed %d, %s\nfaults: %s\n%s\nreproduce it with:\n  %s", r.Seed, r.Failure, strings.Join(r.Faults, " "), tail(a.Trace, 60), replay(r.Seed))
 			continue
 		}
 		t.Errorf("seed %d, %s\n  %s", r.Seed, r.Failure, replay(r.Seed))
@@ -186,7 +186,7 @@ func histories(t *testing.T, results []*Result) {
 	for i := 1; i < len(is); i += 2 {
 		if was[i] != is[i] {
 			if differ++; differ <= 5 {
-				t.Errorf("seed %s has another history: %s, was %s", is[i-1], is[i], was[i])
+				t.Errorf("seed %s has a different history: %s, was %s", is[i-1], is[i], was[i])
 			}
 		}
 	}
@@ -218,7 +218,7 @@ func firstLine(s string) string {
 
 // runOne runs one schedule and prints its events, and their hash for comparison.
 func runOne(t *testing.T, o Options) {
-	r := again(o)
+	r := rerunTraced(o)
 	fmt.Println(strings.Join(r.Trace, "\n"))
 	fmt.Printf("faults: %s\n", strings.Join(r.Faults, " "))
 	fmt.Printf("trace: %d lines, SHA-256 %x\n", len(r.Trace), sha256.Sum256([]byte(strings.Join(r.Trace, "\n"))))
@@ -237,7 +237,7 @@ func runAll(ws []*Workload, from, n int, stop bool) []*Result {
 	return results
 }
 
-// onAllCores calls do for 0 to n-1, in this order but several at once. After do has returned false, no further call begins.
+// onAllCores calls do for 0 to n-1, in order but concurrently. After do has returned false, no further call starts.
 func onAllCores(n int, do func(i int) (more bool)) {
 	var wg sync.WaitGroup
 	var next atomic.Int64
@@ -303,7 +303,7 @@ func TestEveryWorldSizeGivesTheSameBits(t *testing.T) {
 			o := singleNode(w)
 			o.Nodes, o.Seed = n, uint64(n)
 			if r := Run(o); r.Failure != nil || r.Finished != n {
-				t.Errorf("%s on %d nodes: %v, %d finished\n%s", w.Name, n, r.Failure, r.Finished, tail(again(o).Trace, 60))
+				t.Errorf("%s on %d nodes: %v, %d finished\n%s", w.Name, n, r.Failure, r.Finished, tail(rerunTraced(o).Trace, 60))
 			}
 		}
 	}

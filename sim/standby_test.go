@@ -17,7 +17,7 @@ import (
 // A step of these schedules takes one node 450 ms on average; an all-reduce takes a few milliseconds, or a second on a slow link.
 const (
 	standbyCompute = 200 * time.Millisecond
-	slowRate       = 2000 // bytes a second
+	slowRate       = 2000 // bytes per second
 )
 
 var (
@@ -95,7 +95,7 @@ func TestASlowLinkSendsNodesToStandbyAndAllGetTheFinalModel(t *testing.T) {
 			t.Errorf("%d of %d nodes have the final state", r.Finished, nodes)
 		}
 		if count(r.Trace, "standby: standby for node-") < nodes || count(r.Trace, "all would train with a network") == 0 {
-			t.Errorf("the log does not say why nodes are on standby, and what would put them to work")
+			t.Errorf("the log does not say why nodes are on standby, and what would let them train")
 		}
 	})
 }
@@ -293,7 +293,7 @@ func TestLagAndTrafficOfStandbyAreBounded(t *testing.T) {
 	})
 }
 
-func TestANodeOnStandbyWritesCheckpointsThatMembersLack(t *testing.T) {
+func TestANodeOnStandbyWritesMissingCheckpointReplicas(t *testing.T) {
 	t.Parallel()
 	mustRun(t, standbyOptions(3, standbyWorkload(t), 2), func(c *Cluster) {
 		c.beginAlone()
@@ -338,7 +338,7 @@ func TestAFaultyNodeOnStandbyDoesNoHarm(t *testing.T) {
 	}
 }
 
-func TestALoneNodeThatHangsMakesWayForThoseOnStandby(t *testing.T) {
+func TestALoneNodeThatHangsIsReplacedByAStandby(t *testing.T) {
 	t.Parallel()
 	mustRun(t, standbyOptions(1, standbyWorkload(t), 2), func(c *Cluster) {
 		c.checks.expectedError = "it waits for a disk; this node ends, so that those on standby take over"
@@ -349,8 +349,8 @@ func TestALoneNodeThatHangsMakesWayForThoseOnStandby(t *testing.T) {
 	})
 }
 
-// Both runs begin with the same short rounds, which the link slows down. Only in the longer one do they grow.
-func TestTheRoundsToComeDecideWhichNodesTrain(t *testing.T) {
+// Both runs start with the same short rounds, which the link slows down. Only in the longer run do they grow.
+func TestFutureRoundsDecideWhichNodesTrain(t *testing.T) {
 	for epochs, trainers := range map[int]int{16: 1, 1000: 2} {
 		t.Run(fmt.Sprint(epochs), func(t *testing.T) {
 			t.Parallel()
@@ -373,31 +373,31 @@ func TestTheRoundsToComeDecideWhichNodesTrain(t *testing.T) {
 	}
 }
 
-func TestNodesOnStandbyTakeTurnsAndForetellTheirFirstCopy(t *testing.T) {
+func TestNodesOnStandbyTakeTurnsAndPredictTheirFirstCopy(t *testing.T) {
 	t.Parallel()
 	mustRun(t, standbyOptions(1, longWorkload(t), 4), func(c *Cluster) {
 		c.beginAlone()
-		foretold, had := map[*process]float32{}, map[*process]uint64{}
+		predicted, had := map[*process]float32{}, map[*process]uint64{}
 		for _, p := range c.standbys() {
-			foretold[p], had[p] = p.host.Node().Views().Fact().Reserve.MaxLag, p.version
+			predicted[p], had[p] = p.host.Node().Views().Fact().Reserve.MaxLag, p.version
 		}
 		c.await(time.Minute, "a copy on each node", func() bool {
-			copying, lacking := 0, 0
+			copying, pending := 0, 0
 			for _, p := range c.standbys() {
 				if p.pieceRequests > 0 {
 					copying++
 				}
 				if p.version == had[p] {
-					lacking++
-					if lag := p.host.Node().Views().Fact().Reserve.Lag; lag > foretold[p] {
-						c.failf("%s lags by %.1f s, and has announced %.1f s at most", p.name(), lag, foretold[p])
+					pending++
+					if lag := p.host.Node().Views().Fact().Reserve.Lag; lag > predicted[p] {
+						c.failf("%s lags by %.1f s, and has announced %.1f s at most", p.name(), lag, predicted[p])
 					}
 				}
 			}
 			if copying > 1 {
 				c.failf("%d nodes copy at the same time", copying)
 			}
-			return lacking == 0
+			return pending == 0
 		})
 	})
 }
@@ -408,8 +408,7 @@ func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
 			p := c.beginAlone()
 			c.run(c.between(2*time.Second, 10*time.Second))
 			had := p.version
-			p.leaving = true
-			p.handle(p.host.Leave)
+			p.leave()
 			c.await(10*time.Second, "its exit", func() bool { return !p.alive })
 			if !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version >= had }) {
 				c.failf("version %d has left with %s", had, p.name())
@@ -427,8 +426,7 @@ func TestAHandoverEndsInTimeForACheckpoint(t *testing.T) {
 	mustRun(t, standbyOptions(1, standbyWorkload(t), 2), func(c *Cluster) {
 		p := c.beginAlone()
 		c.slowLink(p.id, slowRate/100)
-		p.leaving = true
-		p.handle(p.host.Leave)
+		p.leave()
 		c.await(22*time.Second, "its exit", func() bool { return !p.alive })
 		if p.exit.Err != nil || p.disk.durable != p.version {
 			c.failf("%s ends at version %d with %v, and has written %d", p.name(), p.version, p.exit.Err, p.disk.durable)

@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// group runs the state machine of a group on one node, as rpc.Group does in the product.
+// group runs the state machine of a group on one node, as rpc.Group does in production.
 type group struct {
 	p        *process
 	cfg      allreduce.GroupConfig
@@ -25,8 +25,8 @@ type group struct {
 	started time.Duration // start of the current op; 0 for none
 	addrs   []string      // by rank
 	seq     uint64        // of the last op
-	vec     []float64     // what this node adds in the last op
-	out     []float32     // its result, and before that what the node adds if short returns true
+	vec     []float64     // this node's input to the last op
+	out     []float32     // its result; before that, the node's input if short returns true
 	short   func() bool
 }
 
@@ -43,7 +43,7 @@ func (p *process) openGroup(cfg allreduce.GroupConfig, addrs []string, h replica
 	}
 	p.logf("opens group %s as rank %d of %d", cfg.Config.Fence, cfg.Config.Rank, cfg.Config.World)
 	p.c.checks.opened(p, g)
-	p.donorVersion = 0 // what donors reported before this view doesn't count if the node has to join again
+	p.donorVersion = 0 // versions that donors reported before this view don't count if the node has to rejoin
 	p.groups = append(p.groups, g)
 	for _, rank := range g.m.Peers() {
 		g.pipes[rank] = &pipe{from: g, peer: rank}
@@ -158,7 +158,7 @@ func (g *group) startOpen(op allreduce.Op) {
 	}
 }
 
-// localSums are the sums that a process gives to an all-reduce: the whole vector or the part that is ready.
+// localSums are the sums that a process contributes to an all-reduce: the whole vector or the part that is ready.
 type localSums []float64
 
 // emitSums lets the hook and a bit flip change sums before they are sent. It reports whether the process still
@@ -177,7 +177,7 @@ func (g *group) Ready(lo, hi int) {
 		return
 	}
 	short := g.short != nil && g.short()
-	if short { // what changes sums below knows float64
+	if short { // hooks and bit flips operate on float64
 		for i := lo; i < hi; i++ {
 			g.vec[i] = float64(g.out[i])
 		}
@@ -186,7 +186,7 @@ func (g *group) Ready(lo, hi int) {
 		return
 	}
 	for i := lo; short && i < hi; i++ {
-		if g.vec[i] != float64(g.out[i]) { // from now on the all-reduce reads vec, which has all that was ready before
+		if g.vec[i] != float64(g.out[i]) { // from now on the all-reduce reads vec, which also holds the earlier ranges
 			g.short, short = func() bool { return false }, false
 		}
 	}
@@ -300,7 +300,7 @@ func (g *group) goDown(note allreduce.ClosingNote) {
 	g.h.Down(note)
 }
 
-// processEnds sends a part of what the sockets hold, unless the machine is off.
+// processEnds flushes part of the socket buffers, unless the machine has lost power.
 func (g *group) processEnds(hard bool) {
 	g.orphaned = true
 	for _, out := range g.pipes {
@@ -318,10 +318,10 @@ func (g *group) processEnds(hard bool) {
 
 // --- streams ---
 
-// packet is a frame on its way.
+// packet is a frame in flight.
 type packet struct {
 	raw   []byte
-	fence allreduce.Fence // of the sending group, for the check fence
+	fence allreduce.Fence // of the sending group, for the fence check
 }
 
 // stream is a connection between two groups. It breaks as a whole.
@@ -333,7 +333,7 @@ type stream struct {
 	dead  bool
 }
 
-// pipe is one direction of a stream, from a group to a peer. Packets keep their order and wait for the stream.
+// pipe is one direction of a stream, from a group to a peer. Packets are queued in order until the stream is open.
 type pipe struct {
 	from    *group
 	peer    int
@@ -379,19 +379,19 @@ func (s *stream) arrive(to *process) {
 		for i, o := range to.earlyStreams {
 			if o == s {
 				to.earlyStreams = append(to.earlyStreams[:i], to.earlyStreams[i+1:]...)
-				s.refuse("no group of view " + s.from.cfg.Config.Fence.String())
+				s.reject("no group of view " + s.from.cfg.Config.Fence.String())
 				return
 			}
 		}
 	})
 }
 
-func (s *stream) refuse(why string) {
+func (s *stream) reject(why string) {
 	g := s.from
 	g.p.c.after(g.p.c.latency(), func() { g.p.handle(func() { g.m.Refused(s.peer, why) }) })
 }
 
-// offer connects the stream with a group, or refuses it.
+// offer connects the stream to a group, or rejects it.
 func (s *stream) offer(g *group) {
 	if s.dead || s.taken {
 		return
@@ -399,7 +399,7 @@ func (s *stream) offer(g *group) {
 	f := s.from
 	rank, err := g.m.Admit(f.cfg.Names[f.cfg.Config.Rank])
 	if err != nil {
-		s.refuse(err.Error())
+		s.reject(err.Error())
 		return
 	}
 	s.to, s.taken = g, true
@@ -446,7 +446,7 @@ func (out *pipe) push(pkt packet) {
 	out.pump()
 }
 
-// truncate drops a random part of the packets that are not on their way yet.
+// truncate drops a random suffix of the queued packets.
 func (out *pipe) truncate() {
 	if n := len(out.queue); n > 0 {
 		out.queue = out.queue[:out.from.p.c.rnd.IntN(n+1)]
@@ -475,7 +475,7 @@ func (out *pipe) pump() {
 	c.after(at-c.now, out.deliver)
 }
 
-// deliver hands the packet over as soon as the connection is open.
+// deliver delivers the packet as soon as the peer is reachable.
 func (out *pipe) deliver() {
 	c := out.from.p.c
 	if out.stream.dead || out.stream.broken() {
@@ -499,7 +499,7 @@ func (out *pipe) deliver() {
 	out.pump()
 }
 
-// broken resets the stream with the chance Faults.Reset.
+// broken resets the stream with probability Faults.Reset.
 func (s *stream) broken() bool {
 	c := s.from.p.c
 	if c.healed || !c.chance(c.opt.Faults.Reset) {
@@ -510,7 +510,7 @@ func (s *stream) broken() bool {
 	return true
 }
 
-// reset breaks a stream. Each end gets an error, after a cut has healed.
+// reset breaks a stream. Each end gets an error once it is reachable.
 func (s *stream) reset(why string) {
 	if s.dead {
 		return
@@ -527,7 +527,7 @@ func (s *stream) reset(why string) {
 	c.reply(s.to.p, s.from.p, func() { s.from.p.handle(func() { s.from.m.Lost(s.peer, why) }) })
 }
 
-// receive hands a frame to the group's state machine, and checks that it belongs to the group.
+// receive passes a frame to the group's state machine, and checks that it belongs to the group.
 func (g *group) receive(from int, pkt packet) {
 	if g.down {
 		return

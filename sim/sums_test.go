@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// watched runs a schedule in which only the hook interferes.
-func watched(o Options, hook func(p *process, e any)) (r *Result, c *Cluster) {
+// runWithHook runs a schedule in which only the hook interferes.
+func runWithHook(o Options, hook func(p *process, e any)) (r *Result, c *Cluster) {
 	o.Trace = true
 	r = runScript(o, func(made *Cluster) {
 		c = made
@@ -23,11 +23,11 @@ func watched(o Options, hook func(p *process, e any)) (r *Result, c *Cluster) {
 }
 
 const (
-	doubted = "retrying the step"
+	retried = "retrying the step"
 	atFault = "memory, processor or network card of one of "
 )
 
-// sumFlipper flips a bit of the largest sum that one rank gives to the all-reduce of a step, in some attempts in a row.
+// sumFlipper flips a bit of the largest sum that one rank contributes to the all-reduce of a step, in consecutive attempts.
 type sumFlipper struct {
 	step  uint64
 	rank  int
@@ -57,7 +57,7 @@ func (s *sumFlipper) hook(p *process, e any) {
 	}
 }
 
-// lowest returns the bit of a whole number that counts 1. For 0 it returns the one that makes it 2.
+// lowest returns the index of the bit that has the value 1 in an integer-valued float64. For 0, it returns the bit that makes it 2.
 func lowest(x float64) int {
 	if x == 0 {
 		return 62
@@ -74,7 +74,7 @@ func fixed(bit int) func(float64) int {
 	}
 }
 
-// unbroken is a cluster in which no group may break.
+// unbroken describes a cluster in which no group may break.
 func unbroken(w *Workload, nodes int) Options {
 	o := singleNode(w)
 	o.Nodes, o.NoFailures = nodes, true
@@ -89,9 +89,9 @@ func TestAFlippedBitInASumIsDetected(t *testing.T) {
 				for i, step := range []uint64{1, 9, 30} {
 					times := 1 + i%2
 					s := &sumFlipper{step: step, rank: i * nodes / 3, times: times, bit: bit}
-					r, _ := watched(unbroken(w, nodes), s.hook)
-					if n := count(r.Trace, doubted); r.Failure != nil || r.Finished != nodes || n != times*nodes {
-						t.Fatalf("%s: %s bit of rank %d of %d at step %d: %v, %d finished, doubted %d times\n%s",
+					r, _ := runWithHook(unbroken(w, nodes), s.hook)
+					if n := count(r.Trace, retried); r.Failure != nil || r.Finished != nodes || n != times*nodes {
+						t.Fatalf("%s: %s bit of rank %d of %d at step %d: %v, %d finished, retried %d times\n%s",
 							w.Name, name, s.rank, nodes, step, r.Failure, r.Finished, n, tail(r.Trace, 40))
 					}
 				}
@@ -106,14 +106,14 @@ func TestAnyFlippedBitInASumIsDetectedOrHarmless(t *testing.T) {
 		flips++
 		ws := workloads(t)
 		s := &sumFlipper{step: uint64(bit % 7), rank: bit % 3, times: 1, bit: func(float64) int { return bit }}
-		r, _ := watched(unbroken(ws[bit%len(ws)], 3), s.hook)
+		r, _ := runWithHook(unbroken(ws[bit%len(ws)], 3), s.hook)
 		if r.Failure != nil || r.Finished != 3 {
 			t.Fatalf("bit %d: %v, %d finished", bit, r.Failure, r.Finished)
 		}
-		seen += count(r.Trace, doubted)
+		seen += count(r.Trace, retried)
 	}
 	if seen < 3*flips/2 {
-		t.Errorf("%d bits flipped, and three ranks had only %d doubts", flips, seen)
+		t.Errorf("%d bits flipped, but three ranks reported only %d retries", flips, seen)
 	}
 }
 
@@ -122,8 +122,8 @@ func TestANodeWhoseSumsFlipEveryTimeStopsTheRun(t *testing.T) {
 		w := workloads(t)[1]
 		s := &sumFlipper{step: 11, rank: 1, times: math.MaxInt, bit: lowest}
 		s.seen = func(p *process) { p.c.checks.flipped = &bitFlip{node: p, what: "sums", at: p.version} }
-		r, c := watched(unbroken(w, nodes), s.hook)
-		if r.Failure != nil || r.Finished != 0 || count(r.Trace, doubted) != 2*nodes {
+		r, c := runWithHook(unbroken(w, nodes), s.hook)
+		if r.Failure != nil || r.Finished != 0 || count(r.Trace, retried) != 2*nodes {
 			t.Fatalf("%v, %d finished\n%s", r.Failure, r.Finished, tail(r.Trace, 60))
 		}
 		for _, p := range c.processes {
@@ -154,15 +154,15 @@ func TestARankThatAloneRepeatsAStepRejoins(t *testing.T) {
 				o := unbroken(w, 3)
 				o.NoFailures = false
 				flipped := false
-				r, c := watched(o, func(p *process, e any) {
+				r, c := runWithHook(o, func(p *process, e any) {
 					_, k := p.host.Node().View()
 					if d, ok := e.(*reducedTotal); ok && !flipped && k == rank && inUpdate(p, at) && d.total != 0 {
 						d.total ^= 1
 						flipped = true
 					}
 				})
-				if n := count(r.Trace, doubted); r.Failure != nil || r.Finished != 3 || n != 1 || c.processes[0].generation < 2 {
-					t.Fatalf("%s, rank %d at step %d: %v, %d finished in generation %d, doubted %d times\n%s",
+				if n := count(r.Trace, retried); r.Failure != nil || r.Finished != 3 || n != 1 || c.processes[0].generation < 2 {
+					t.Fatalf("%s, rank %d at step %d: %v, %d finished in generation %d, retried %d times\n%s",
 						w.Name, rank, at, r.Failure, r.Finished, c.processes[0].generation, n, tail(r.Trace, 80))
 				}
 			}
@@ -170,7 +170,7 @@ func TestARankThatAloneRepeatsAStepRejoins(t *testing.T) {
 	}
 }
 
-// inUpdate reports whether the next update of a process has a step.
+// inUpdate reports whether the next update of a process includes the given step.
 func inUpdate(p *process, at uint64) bool {
 	first := p.state().Step
 	return first <= at && at < first+step.UpdateSteps(p.task, first)

@@ -11,9 +11,9 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// Time limits follow from how fast the nodes are; none is configured. These schedules have clusters of very different speeds.
+// Timeouts adapt to the speed of the nodes; none is configured. These schedules have clusters of very different speeds.
 
-// generation is the greatest one of a view that any node has entered.
+// generation returns the greatest generation of a view that any node has entered.
 func (c *Cluster) generation() (gen uint64) {
 	for _, p := range c.processes {
 		gen = max(gen, p.generation)
@@ -27,11 +27,11 @@ func (c *Cluster) steps(n uint64) {
 	c.await(time.Duration(n+8)*(40*c.opt.Compute+time.Second), "some steps", func() bool { return c.maxVersion() >= to })
 }
 
-var paces = []time.Duration{2 * time.Millisecond, 200 * time.Millisecond, 20 * time.Second}
+var computeTimes = []time.Duration{2 * time.Millisecond, 200 * time.Millisecond, 20 * time.Second}
 
-// atEachPace runs a script in clusters of three nodes. No view may end after the generation that it returns.
-func atEachPace(t *testing.T, happen func(c *Cluster) (before uint64)) {
-	for _, compute := range paces {
+// atEachSpeed runs a script in clusters of three nodes. No view may end after the generation that it returns.
+func atEachSpeed(t *testing.T, happen func(c *Cluster) (before uint64)) {
+	for _, compute := range computeTimes {
 		t.Run(compute.String(), func(t *testing.T) {
 			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				o := quietOptions(seed, workloadNamed(t, "plain"), 3)
@@ -51,7 +51,7 @@ func atEachPace(t *testing.T, happen func(c *Cluster) (before uint64)) {
 }
 
 func TestASlowClusterLosesNoNode(t *testing.T) {
-	atEachPace(t, func(c *Cluster) (before uint64) {
+	atEachSpeed(t, func(c *Cluster) (before uint64) {
 		c.process("node-2").slowdown = 3
 		c.steps(8) // the nodes measure their speed
 		return c.generation()
@@ -59,7 +59,7 @@ func TestASlowClusterLosesNoNode(t *testing.T) {
 }
 
 func TestAFrozenNodeIsDetectedWithinSecondsAtAnySpeed(t *testing.T) {
-	for _, compute := range paces {
+	for _, compute := range computeTimes {
 		t.Run(compute.String(), func(t *testing.T) {
 			t.Parallel()
 			var took []time.Duration
@@ -71,10 +71,10 @@ func TestAFrozenNodeIsDetectedWithinSecondsAtAnySpeed(t *testing.T) {
 					c.awaitView(3)
 					c.steps(4)
 					c.run(c.between(0, compute))
-					before, begun := c.generation(), c.now
+					before, start := c.generation(), c.now
 					c.process("node-2").freeze()
 					c.await(time.Minute, "a view of the others", func() bool { return c.generation() > before })
-					took = append(took, c.now-begun)
+					took = append(took, c.now-start)
 				})
 			}
 			slices.Sort(took)
@@ -93,14 +93,14 @@ func TestAFrozenNodeIsDetectedWithinSecondsAtAnySpeed(t *testing.T) {
 
 // The others wait for a node that becomes ten times slower, since it makes progress.
 func TestANodeThatBecomesSlowIsNotLost(t *testing.T) {
-	atEachPace(t, func(c *Cluster) (before uint64) {
+	atEachSpeed(t, func(c *Cluster) (before uint64) {
 		c.steps(5)
 		c.process("node-2").slowdown = 10
 		return c.generation()
 	})
 }
 
-// A node stands still for seconds, again and again, as a machine that swaps. It is lost once; then its time limit is longer.
+// A node repeatedly pauses for seconds, like a machine that swaps. It is declared lost once; after that its timeout is longer.
 func TestANodeThatPausesOftenIsLostOnce(t *testing.T) {
 	forSeeds(t, 4, func(t *testing.T, seed uint64) {
 		mustRun(t, quietOptions(seed, longWorkload(t), 3), func(c *Cluster) {
@@ -121,9 +121,9 @@ func TestANodeThatPausesOftenIsLostOnce(t *testing.T) {
 	})
 }
 
-// A read of data never returns. The others detect it, name the node and continue without it, and the node exits.
+// A data read never returns. The others detect it, identify the node and continue without it, and the node exits.
 func TestAHangingComputationStopsOnlyItsNode(t *testing.T) {
-	for _, compute := range paces {
+	for _, compute := range computeTimes {
 		t.Run(compute.String(), func(t *testing.T) {
 			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				o := quietOptions(seed, workloadNamed(t, "plain"), 3)
@@ -159,20 +159,20 @@ func (c *Cluster) awaitStepIn(gen uint64, ids ...string) {
 	})
 }
 
-// freezeUntilLost freezes a node until the others have given it up, and lets it join again.
+// freezeUntilLost freezes a node until the others have declared it lost, and lets it rejoin.
 func (c *Cluster) freezeUntilLost(id string) {
 	before := c.generation()
 	c.process(id).freeze()
 	c.run(3 * time.Second)
 	c.process(id).thaw()
 	if c.generation() == before {
-		c.failf("%s was not given up", id)
+		c.failf("%s was not declared lost", id)
 	}
 	c.awaitView(c.opt.Nodes)
 	c.run(c.between(0, 3*time.Second))
 }
 
-// A node that was given up by mistake gets more time afterwards. If it really fails, the others still continue within
+// A node that was falsely declared lost gets a longer timeout. If it really fails, the others still continue within
 // seconds.
 func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 	apart := func(from, to string) bool { return (from < "node-3") != (to < "node-3") }
@@ -185,12 +185,12 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 			c.process("node-1").freeze()
 			return [][]string{{"node-2", "node-3", "node-4", "node-5"}}
 		}},
-		{"freeze after a wrong detection", 3500 * time.Millisecond, func(c *Cluster) [][]string {
+		{"freeze after a false detection", 3500 * time.Millisecond, func(c *Cluster) [][]string {
 			c.freezeUntilLost("node-1")
 			c.process("node-1").freeze()
 			return [][]string{{"node-2", "node-3", "node-4", "node-5"}}
 		}},
-		{"freeze after many wrong detections", 3500 * time.Millisecond, func(c *Cluster) [][]string {
+		{"freeze after many false detections", 3500 * time.Millisecond, func(c *Cluster) [][]string {
 			for _, id := range []string{"node-1", "node-2", "node-3"} {
 				c.freezeUntilLost(id)
 			}
@@ -209,7 +209,7 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 			c.cutFor(20*time.Second, "two and three nodes are separated", apart)
 			return [][]string{{"node-1", "node-2"}, {"node-3", "node-4", "node-5"}}
 		}},
-		{"partition after wrong detections", 3500 * time.Millisecond, func(c *Cluster) [][]string {
+		{"partition after false detections", 3500 * time.Millisecond, func(c *Cluster) [][]string {
 			c.freezeUntilLost("node-1")
 			c.freezeUntilLost("node-4")
 			c.cutFor(20*time.Second, "two and three nodes are separated", apart)
@@ -248,11 +248,11 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 					c.steps(5)
 					c.run(c.between(0, c.opt.Compute))
 					sides := w.fault(c)
-					before, begun := c.generation(), c.now
+					before, start := c.generation(), c.now
 					for _, side := range sides {
 						c.awaitStepIn(before, side...)
 					}
-					took = append(took, c.now-begun)
+					took = append(took, c.now-start)
 				})
 			}
 			slices.Sort(took)
@@ -266,7 +266,7 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 }
 
 // A node that computes five times slower gets less work within twenty steps, so that all are faster than with equal shares.
-// After it has recovered it gets its share again.
+// After it has recovered, it gets its full share again.
 func TestASlowNodeGetsLessWork(t *testing.T) {
 	forSeeds(t, 4, func(t *testing.T, seed uint64) {
 		mustRun(t, quietOptions(seed, longWorkload(t), 3), func(c *Cluster) {
@@ -277,18 +277,18 @@ func TestASlowNodeGetsLessWork(t *testing.T) {
 				}
 			})
 			c.begin(6)
-			begun := c.now
+			start := c.now
 			c.advance(40)
-			even := c.now - begun
+			even := c.now - start
 
 			c.process("node-2").slowdown = 5
 			c.advance(20)
 			if share["node-2"] > 1 {
 				c.failf("node-2 is five times slower, but computes %d of 6 microbatches after 20 steps", share["node-2"])
 			}
-			begun = c.now
+			start = c.now
 			c.advance(40)
-			if took := c.now - begun; took > 5*even/2 { // equal shares would take 5 times as long, ideal ones 3/2
+			if took := c.now - start; took > 5*even/2 { // equal shares would take 5 times as long, ideal ones 3/2
 				c.failf("40 steps take %s with a slow node, %s without", took, even)
 			}
 			c.process("node-2").slowdown = 1

@@ -8,8 +8,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 )
 
-// trace is the readable log of a schedule. It is off while many seeds run; the same seed with the trace on has the
-// same history.
+// trace is the human-readable log of a schedule. It is off when many seeds run; enabling it does not change the history.
 type trace struct {
 	on     bool
 	lines  []string

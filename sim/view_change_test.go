@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// change is a change of view.
+// change is a view change.
 type change struct {
 	name  string
 	from  uint64 // version at which it begins
@@ -25,18 +25,17 @@ var changes = []change{
 	{"loss-of-the-coordinator", 1, 4, 3, func(c *Cluster) { c.process("node-1").kill(powerLoss) }},
 	{"leave", 1, 4, 3, func(c *Cluster) {
 		p := c.process("node-4")
-		p.leaving = true
-		p.handle(p.host.Leave)
+		p.leave()
 	}},
 	{"end", 8, 3, 0, func(*Cluster) {}},
 }
 
-// point is the moment of a death during a change of view.
+// point is the moment of a crash during a view change.
 type point struct {
 	change change
 	victim string
 	index  int  // of the victim's event or effect (see hook.go) that it does not survive
-	after  bool // the death comes right after it, not before
+	after  bool // the crash comes right after it, not before
 	how    killMode
 }
 
@@ -48,8 +47,8 @@ func (pt point) String() string {
 	return fmt.Sprintf("%s/%s dies %s effect %d", pt.change.name, pt.victim, when, pt.index)
 }
 
-// The coordinator, a plain member, the joining node and its donor are killed right before each single event and effect of a
-// change of view: messages, pings, facts, frames, groups, copies, attempts, ends. Of every fourth, also right after.
+// The coordinator, an ordinary member, the joining node and its donor are killed right before each event and effect of a
+// view change: messages, pings, facts, frames, groups, copies, attempts, endings. For every fourth, they are also killed right after it.
 func TestANodeMayDieAtAnyPointOfAViewChange(t *testing.T) {
 	var points []point
 	for i, ch := range changes {
@@ -62,9 +61,9 @@ func TestANodeMayDieAtAnyPointOfAViewChange(t *testing.T) {
 			victims = []string{coordinator, "node-2", "node-4"}
 		}
 		for j, victim := range victims {
-			course := courseOf(t, ch, victim)
-			t.Logf("%s: %s has %d events and effects, from %s to %s", ch.name, victim, len(course), course[0], course[len(course)-1])
-			for n := range course {
+			events := eventsOf(t, ch, victim)
+			t.Logf("%s: %s has %d events and effects, from %s to %s", ch.name, victim, len(events), events[0], events[len(events)-1])
+			for n := range events {
 				pt := point{ch, victim, n, false, killed}
 				if (n+i+j)%3 == 0 {
 					pt.how = powerLoss
@@ -97,15 +96,15 @@ func options(w *Workload, ch change) Options {
 	return o
 }
 
-// courseOf runs a change without a death. It returns the events and effects of a node during the change.
-func courseOf(t *testing.T, ch change, victim string) (course []string) {
+// eventsOf runs a view change without a crash. It returns the events and effects of a node during the change.
+func eventsOf(t *testing.T, ch change, victim string) (events []string) {
 	mustRun(t, options(shortWorkload(t), ch), func(c *Cluster) {
-		course = nil
+		events = nil
 		c.begin(0)
 		c.awaitVersion(ch.from)
 		c.observe(func(who *process, e any) {
 			if who.id == victim {
-				course = append(course, kindOf(e))
+				events = append(events, kindOf(e))
 			}
 		})
 		ch.begin(c)
@@ -129,11 +128,11 @@ func courseOf(t *testing.T, ch change, victim string) (course []string) {
 		kinds = append(kinds, "Start")
 	}
 	for _, kind := range kinds {
-		if !slices.Contains(course, kind) {
+		if !slices.Contains(events, kind) {
 			t.Errorf("%s: %s has no %s", ch.name, victim, kind)
 		}
 	}
-	return course
+	return events
 }
 
 // kindOf names an event or effect: the kind of a sent message, the type of anything else.
@@ -145,7 +144,7 @@ func kindOf(e any) string {
 	return fmt.Sprintf("%T", e)
 }
 
-// play runs the change with the death in it.
+// play runs the view change with the crash.
 func (pt point) play(c *Cluster) {
 	c.begin(0)
 	c.awaitVersion(pt.change.from)

@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-// Workload is what a cluster trains: a job that takes milliseconds. It is immutable, and schedules share it.
+// Workload is a small training job that runs in milliseconds. It is immutable, so schedules can share it.
 type Workload struct {
 	Name string
 	Task *step.Task
@@ -52,7 +52,7 @@ func (w *Workload) digests() map[uint64]uint64 {
 // NewWorkloads returns the workloads of the random schedules:
 //
 //	stops    Adam, dropout, validation, early stopping, best weights restored
-//	plain    Adam with clipping, a short last batch, no validation
+//	plain    Adam with gradient clipping, a partial last batch, no validation
 //	steep    a high learning rate: gradients change by orders of magnitude, and exponents overflow
 //	quantized  plain with three virtual workers, of which one has no samples in the last step of an epoch
 //	rounds   stops with five virtual workers and local steps: rounds are parts of an epoch at first, then span several
@@ -77,10 +77,10 @@ func newWorkload(describe ...func(*job.Job)) (*Workload, error) {
 	return NewWorkload(j)
 }
 
-// NewWorkload returns a workload of a job with synthetic data. Its final state is not known.
+// NewWorkload returns the workload of a job, whose dataset must be synthetic. Want is left zero.
 func NewWorkload(j *job.Job) (*Workload, error) {
-	if _, made := j.Data.(*dataset.Synthetic); !made {
-		return nil, fmt.Errorf("workload %s: the data are not synthetic", j.Name)
+	if _, ok := j.Data.(*dataset.Synthetic); !ok {
+		return nil, fmt.Errorf("workload %s: the dataset must be synthetic", j.Name)
 	}
 	data, test, err := task.OpenData(context.Background(), j, dataset.Env{})
 	if err != nil {
@@ -90,7 +90,7 @@ func NewWorkload(j *job.Job) (*Workload, error) {
 	if err != nil {
 		return nil, fmt.Errorf("workload %s: %w", j.Name, err)
 	}
-	task.Backbone.Limit(0) // each step reads its samples, which the checks count
+	task.Backbone.Limit(0) // no feature cache: the checks count the samples that each step reads
 	w := &Workload{Name: j.Name, Task: task, train: idsOf(task.Train)}
 	if task.Validation != nil {
 		w.validation = idsOf(task.Validation)
@@ -163,7 +163,7 @@ func rounds(j *job.Job) {
 	j.Checkpoint.EverySteps = 12
 }
 
-// taskFor returns the workload's task with data sets that record what a process reads.
+// taskFor returns the workload's task with datasets that record what a process reads.
 func (w *Workload) taskFor(who *process) *step.Task {
 	t := *w.Task
 	t.Train = &recordingDataset{t.Train, who}
@@ -173,7 +173,7 @@ func (w *Workload) taskFor(who *process) *step.Task {
 	return &t
 }
 
-// recordingDataset is a data set that records which samples are read.
+// recordingDataset is a dataset that records which samples are read.
 type recordingDataset struct {
 	dataset.Dataset
 	p *process

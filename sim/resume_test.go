@@ -8,9 +8,9 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// A run has ended, with the weights of its best epoch. Its nodes start again with more epochs, and one more that has no
-// checkpoint, and one is killed on the way. They end with the state of a node that had all epochs from the start.
-func TestAFinishedRunGoesOnWithMoreEpochs(t *testing.T) {
+// A run has finished and restored the weights of its best epoch. Its nodes restart with more epochs, together with a node that has no
+// checkpoint, and one of them is killed. They must finish with the state of a run that had all epochs from the start.
+func TestAFinishedRunResumesWithMoreEpochs(t *testing.T) {
 	ending := func(epochs int) *Workload {
 		return sharedWorkload(stops, func(j *job.Job) {
 			j.Numerics, j.Epochs, j.EarlyStopping.Patience = numerics.Newest, epochs, 100
@@ -31,7 +31,7 @@ func TestAFinishedRunGoesOnWithMoreEpochs(t *testing.T) {
 			}
 			c.startNodes()
 			if p := c.process("node-1"); len(p.state().History) != short.Task.Job.Epochs {
-				c.failf("it goes on after epoch %d", len(p.state().History))
+				c.failf("the run resumes after epoch %d", len(p.state().History))
 			}
 			c.run(time.Duration(seed) * 300 * time.Millisecond)
 			c.process("node-2").kill(killed)

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
-// All disks are full, or fail now and then, from the start to the end. Training continues, and when the disks work again,
+// All disks are full, or fail intermittently, for the whole run. Training continues, and when the disks work again,
 // the run finishes.
 func TestTrainingNeedsNoDisk(t *testing.T) {
 	for _, how := range []string{"full", "failing"} {
@@ -49,7 +49,7 @@ func TestTrainingNeedsNoDisk(t *testing.T) {
 	}
 }
 
-// A clock jumps during a change of view: when the view is proposed, acknowledged or started.
+// A clock jumps during a view change: when the view is proposed, acknowledged or started.
 func TestAClockJumpDoesNotDelayAView(t *testing.T) {
 	moments := map[string]func(m sentMessage) bool{
 		"proposed":     func(m sentMessage) bool { _, _, ok := proposedView(m.Msg); return ok },

@@ -7,10 +7,10 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
-// afterEnd is the third phase of a schedule whose nodes stay: all have the final state. A node with an empty disk comes, and
-// another one that has missed the end. Both must copy the final state and may compute nothing. Then all nodes are asked to leave.
-// A bit may flip in the memory of one that stays: neither the state that it gives away nor its result may change.
-func (c *Cluster) afterEnd() {
+// joinFinishedRun is the third phase of a schedule with Options.Stay, in which all running nodes have the final state. A node with an
+// empty disk joins, then one that missed the end of the run. Both must copy the final state without computing anything. Then all nodes
+// are asked to leave. A bit may flip in a finished node's memory: neither the state that it serves nor its result may change.
+func (c *Cluster) joinFinishedRun() {
 	if all := c.running(); len(all) > 0 {
 		c.checks.allEnded = true
 		if c.checks.flipped == nil && c.chance(0.3) {
@@ -23,45 +23,43 @@ func (c *Cluster) afterEnd() {
 		}
 	}
 	for _, p := range c.running() {
-		p.logf("is asked to leave")
-		p.leaving = true
-		p.handle(p.host.Leave)
+		p.leave()
 	}
 }
 
 func (c *Cluster) arriveLate(id string) {
 	c.start(id, 2) // it waits until it has found another node
 	if !c.until(c.opt.FormBound, c.ended) {
-		c.checks.fail("liveness", "%s came after the end, and has no final state after %s: %s", id, c.opt.FormBound, c.status())
+		c.checks.fail("liveness", "%s joined a finished run and has no final state after %s: %s", id, c.opt.FormBound, c.status())
 	}
 }
 
-// ended reports whether all running nodes have the final state, and none is about to start again.
+// ended reports whether all running nodes have the final state, and none is about to restart.
 func (c *Cluster) ended() bool {
 	return c.restarting == 0 && !slices.ContainsFunc(c.running(), func(p *process) bool { return !p.host.Node().Ended() || p.host.Node().Saving() })
 }
 
-// hasEnded reports whether a running node has the final state, and gives it to others.
+// hasEnded reports whether a running node has the final state and serves it to others.
 func (c *Cluster) hasEnded() bool {
 	return slices.ContainsFunc(c.running(), func(p *process) bool { return p.host.Node().Ended() })
 }
 
-// servesState is called when a donor is asked for a part of its state. A node that has that state already must not copy it.
+// servesState is called when a part of a donor's state is requested. A node must not copy a state that it already has.
 func (k *checks) servesState(p, donor *process, r wire.FollowRequest) {
 	begins := !r.Begin && r.Lo == r.Hi // a copy in a view
 	if begins && k.c.flipDonor {
 		k.c.flipIn(donor)
 	}
-	if !begins && r.Lo == r.Hi || r.Transition != donor.state().Transition { // the head alone; or for an earlier process at that address
+	if !begins && r.Lo == r.Hi || r.Transition != donor.state().Transition { // only the header, or meant for an earlier process at that address
 		return
 	}
 	if p.state().Transition != donor.state().Transition || k.flipped.mayDiffer(p) || k.flipped.mayDiffer(donor) {
 		return
 	}
 	if quickDigest(p.state()) == quickDigest(donor.state()) {
-		k.fail("copy", "%s copies the state of version %d from %s, and has it already", p.name(), p.state().Transition, donor.name())
+		k.fail("copy", "%s copies the state of version %d from %s, but already has it", p.name(), p.state().Transition, donor.name())
 	}
 }
 
-// endLimit is how long all nodes may take to exit once they are asked to.
+// endLimit is the time within which all nodes must exit after they are asked to.
 const endLimit = 10 * time.Second
