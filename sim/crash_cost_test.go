@@ -54,8 +54,8 @@ func TestCrashCost(t *testing.T) {
 			}
 		}
 	})
-	// One survivor has committed the round, and the others have not received its whole result. They have to copy the state, and
-	// replica gives such members no work in the first round of a view. So one node may compute all virtual workers of that round.
+	// One survivor has committed the round, and the others have not received its whole result. They have to copy the state,
+	// and must still get their share of the next round.
 	t.Run("between the commits of a round", func(t *testing.T) {
 		var seed uint64
 		var delay float64
@@ -63,7 +63,7 @@ func TestCrashCost(t *testing.T) {
 			delay = max(delay, maxCrashDelay(t, crash{how: killed, round: 2 * time.Second, atCommit: true}, nodes, &seed))
 		}
 		if delay > 2 {
-			t.Skipf("known violation of the bound: the delay is up to %.2f rounds, want at most 2", delay)
+			t.Errorf("the delay is up to %.2f rounds, want at most 2", delay)
 		}
 	})
 }

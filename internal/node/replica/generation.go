@@ -132,7 +132,7 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	}
 	var r shard.Range
 	if micro > 0 {
-		g.ranges = g.assign(a, micro)
+		g.ranges = g.assign(n.task, a, micro)
 		r = g.ranges[g.rank]
 	}
 	if a.Kind == step.Update && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
@@ -143,10 +143,10 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 }
 
 // assign returns the microbatches of each rank. In the first step of a view, members that have to copy the state get none: the
-// others compute meanwhile.
-func (g *generation) assign(a *step.Attempt, micro int) []shard.Range {
-	donors := g.start.Donors
-	if a.Transition > g.start.Transition || len(donors) == g.view.World() {
+// others compute meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it.
+func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) []shard.Range {
+	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
+	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round {
 		return g.pace.Assign(micro, a.NonfiniteRetries)
 	}
 	ranges := make([]shard.Range, g.view.World())
