@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // check compares the results, journals and checkpoints of the nodes with the outcome of one process alone. Their disks must
@@ -49,7 +49,7 @@ func (p *play) check() error {
 	return nil
 }
 
-func (p *play) journals() ([]proc.Incarnation, []train.Flaw, error) {
+func (p *play) journals() ([]proc.Incarnation, []journal.Flaw, error) {
 	var names []string
 	for _, n := range p.fleet.nodes {
 		names = append(names, n.id)

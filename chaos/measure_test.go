@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 var begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -17,23 +17,23 @@ var begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func at(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
 
 // incarnation returns the journal of a process.
-func incarnation(node string, entries ...[]train.Record) proc.Incarnation {
-	l := proc.Incarnation{Node: node, Records: []train.Record{{T: "open", Time: begin}}}
+func incarnation(node string, entries ...[]journal.Record) proc.Incarnation {
+	l := proc.Incarnation{Node: node, Records: []journal.Record{{T: "open", Time: begin}}}
 	for _, w := range entries {
 		l.Records = append(l.Records, w...)
 	}
 	return l
 }
 
-func stepping(generation uint64, from, to int) (all []train.Record) {
+func stepping(generation uint64, from, to int) (all []journal.Record) {
 	for ms := from; ms <= to; ms += 10 {
-		all = append(all, train.Record{T: "step", Kind: "update", Time: at(ms), Generation: generation})
+		all = append(all, journal.Record{T: "step", Kind: "update", Time: at(ms), Generation: generation})
 	}
 	return all
 }
 
-func opening(kind string, generation uint64, ms, after int) []train.Record {
-	return []train.Record{{T: "event", Kind: kind, Time: at(ms), Generation: generation, View: fmt.Sprint(generation), Millis: float64(after)}}
+func opening(kind string, generation uint64, ms, after int) []journal.Record {
+	return []journal.Record{{T: "event", Kind: kind, Time: at(ms), Generation: generation, View: fmt.Sprint(generation), Millis: float64(after)}}
 }
 
 // killed is a run in which node-3 is killed at 1000 ms. The others know after 30 and 50 ms, complete a step after 80 and 90, and

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -50,7 +50,7 @@ func TestANodeInWhichABitFlipsIsExpelledAndJoinsAgain(t *testing.T) {
 }
 
 // fault returns the other nodes' record of a node's fault, and the first step that the node completed after it was expelled.
-func (f *fleet) fault(faulty string) (fault train.Record, back uint64) {
+func (f *fleet) fault(faulty string) (fault journal.Record, back uint64) {
 	f.t.Helper()
 	expelled := false
 	for _, i := range f.journals() {

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // The others go on without a frozen node within seconds, and it joins again by itself.
@@ -56,7 +56,7 @@ func firstAfter(all []proc.Incarnation, node string, moment time.Time) (at time.
 		if i.Node != node {
 			continue
 		}
-		i.Steps(func(r train.Record) {
+		i.Steps(func(r journal.Record) {
 			switch {
 			case r.Time.Before(moment):
 				old = max(old, r.Generation)

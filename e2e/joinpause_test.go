@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 var (
@@ -83,7 +83,7 @@ func joinGaps(i proc.Incarnation, started, ended []time.Time) (usual, copying, p
 	var at time.Time
 	var world int
 	var entered []time.Duration
-	i.Steps(func(r train.Record) {
+	i.Steps(func(r journal.Record) {
 		gap := r.Time.Sub(at)
 		switch {
 		case r.Kind != "update" || at.IsZero() || r.Step < 4:

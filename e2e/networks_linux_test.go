@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // machines are two machines, a and b, as network namespaces with a link and names of their own.
@@ -85,7 +85,7 @@ func (m *machines) train(j job, a, b []string) {
 func (f *fleet) together() {
 	f.t.Helper()
 	for _, r := range f.journals() {
-		if i := slices.IndexFunc(r.Records, func(r train.Record) bool { return r.T == "step" && r.World != 2 }); i >= 0 {
+		if i := slices.IndexFunc(r.Records, func(r journal.Record) bool { return r.T == "step" && r.World != 2 }); i >= 0 {
 			f.t.Errorf("%s completed step %d in a view of %d nodes", r.Node, r.Records[i].Step, r.Records[i].World)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // testdata/d352bc2.tar.gz was written by that commit: a finished run on a table, on texts and on images, one of each that
@@ -51,7 +51,7 @@ func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
 	for kind, step := range map[string]uint64{"table": 192, "texts": 206, "images": 311} {
 		run := "half-" + kind
 		dlnode("launch", "-n", "2", "--dir", run, run+".yaml")
-		j, err := train.ReadJournal(filepath.Join(dir, run, "node-1", train.JournalName))
+		j, err := journal.Read(filepath.Join(dir, run, "node-1", journal.FileName))
 		if err != nil || len(j.Flaws) > 0 {
 			t.Fatalf("the journal of %s: %v, flaws %v", run, err, j.Flaws)
 		}

@@ -9,8 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // slowShares are the nodes' shares of a CPU. In proportion, the 48 microbatches are 20.6, 20.6 and 6.9.
@@ -93,7 +94,7 @@ func eachAlone(t *testing.T, j job) (want outcome, ideal float64) {
 
 // runSlowed trains on three nodes, one of which is slow. It returns the mean time of a step in seconds, and the first step in
 // which the slow node has less than half the microbatches of each other.
-func runSlowed(t *testing.T, j job, want outcome, env []string) (step float64, less uint64) {
+func runSlowed(t *testing.T, j job, want outcome, env []string) (stepTime float64, less uint64) {
 	t.Helper()
 	f, q := newFleet(t, j), newQuotas(t, slowShares)
 	for i := range slowShares {
@@ -103,8 +104,8 @@ func runSlowed(t *testing.T, j job, want outcome, env []string) (step float64, l
 	all := f.audit(want)
 	counts := map[uint64][]int{} // microbatches by step and node
 	for _, i := range all {
-		i.Steps(func(r train.Record) {
-			if r.Kind == string(train.Update) {
+		i.Steps(func(r journal.Record) {
+			if r.Kind == string(step.Update) {
 				counts[r.Step] = append(counts[r.Step], r.Hi-r.Lo)
 			}
 		})
@@ -122,8 +123,8 @@ func runSlowed(t *testing.T, j job, want outcome, env []string) (step float64, l
 // stepTimes returns the times between updates in a process, after a step.
 func stepTimes(i proc.Incarnation, after uint64) (times []time.Duration) {
 	var at time.Time
-	i.Steps(func(r train.Record) {
-		if r.Kind == string(train.Update) && r.Step > after {
+	i.Steps(func(r journal.Record) {
+		if r.Kind == string(step.Update) && r.Step > after {
 			times = append(times, r.Time.Sub(at))
 		}
 		at = r.Time

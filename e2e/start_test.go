@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // Measures the time from the start of dlnode launch to the first step of four nodes.
@@ -53,7 +53,7 @@ func launchTime(f *fleet, n int) time.Duration {
 func firstStep(t *testing.T, all []proc.Incarnation, n int) (first time.Time) {
 	t.Helper()
 	for _, i := range all {
-		i.Steps(func(r train.Record) {
+		i.Steps(func(r journal.Record) {
 			if r.World == n && (first.IsZero() || r.Time.Before(first)) {
 				first = r.Time
 			}

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // All nodes stop early at the same step and restore the best weights, also when they are killed while waiting for a better
@@ -50,7 +50,7 @@ func stopping(epochs int) job {
 // furthest returns the last step in any journal.
 func furthest(all []proc.Incarnation) (step uint64) {
 	for _, i := range all {
-		i.Steps(func(r train.Record) { step = max(step, r.Step) })
+		i.Steps(func(r journal.Record) { step = max(step, r.Step) })
 	}
 	return step
 }

@@ -14,10 +14,10 @@ func writeSteps(b *testing.B, dir string, n int) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	w.Write(train.Record{T: "start", Time: begin, Text: "01"})
+	w.Write(journal.Record{T: "start", Time: begin, Text: "01"})
 	loss := train.Number(0.15934755998763908)
 	for i := 1; i <= n; i++ {
-		w.Write(train.Record{
+		w.Write(journal.Record{
 			T: "step", Time: begin.Add(time.Duration(i) * 5 * time.Millisecond), Kind: "update", Generation: 1, World: 3, Transition: uint64(i), Step: uint64(i),
 			Hi: 2, Samples: 128, Millis: 4.931, Waited: 0.086, Read: 0.083, Loss: &loss,
 			Watch: "d97e3995e1cb0042", Gradient: "000bfc2073da53a2", Own: "000093596465829f",

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/train"
 )
 
 // History is a run as recorded in the journals of its nodes. It can follow a run in progress, and needs a few hundred kilobytes
@@ -20,10 +20,10 @@ type History struct {
 // merged aggregates the records of all journals, and tracks what Poll has returned.
 type merged struct {
 	journals []*nodeJournal
-	start    train.Record // the latest start record
-	newest   time.Time    // time of the latest record
-	over     bool         // the run is finished
-	result   Result       // if it is
+	start    journal.Record // the latest start record
+	newest   time.Time      // time of the latest record
+	over     bool           // the run is finished
+	result   Result         // if it is
 	spans    []*span
 	steps    curve
 	epochs   epochs
@@ -82,7 +82,7 @@ type nodeJournal struct {
 	work  float64 // microbatches that it computes in a step, as a moving average
 }
 
-func (h *History) add(s *journal.Source, r *train.Record) {
+func (h *History) add(s *journal.Source, r *journal.Record) {
 	j := h.journal(s)
 	h.measure(j, r)
 	j.ended = r.T == "end"
@@ -107,7 +107,7 @@ func (h *History) add(s *journal.Source, r *train.Record) {
 	}
 }
 
-func (h *History) addStep(j *nodeJournal, r *train.Record) {
+func (h *History) addStep(j *nodeJournal, r *journal.Record) {
 	took := time.Duration(r.Millis * float64(time.Millisecond))
 	if !j.step.IsZero() {
 		took = max(took, r.Time.Sub(j.step)) // with attempts that a failure has interrupted
@@ -117,20 +117,20 @@ func (h *History) addStep(j *nodeJournal, r *train.Record) {
 		return
 	}
 	switch r.Kind {
-	case string(train.Update):
+	case string(step.Update):
 		j.computed(r)
 		h.steps.add(r, took)
-	case string(train.Finish):
+	case string(step.Finish):
 		h.over = true
 	}
 }
 
-func (h *History) isUndone(j *nodeJournal, r *train.Record) bool {
+func (h *History) isUndone(j *nodeJournal, r *journal.Record) bool {
 	return h.merger.Superseded(j.Run, r) || h.merger.RolledBack(r)
 }
 
 // Flaws lists the journal lines that were changed, removed, inserted or moved. History ignores them.
-func (h *History) Flaws() []train.Flaw { return h.merger.Flaws() }
+func (h *History) Flaws() []journal.Flaw { return h.merger.Flaws() }
 
 // Torn returns the number of lines that killed nodes left incomplete. It can include the last line of a run in progress.
 func (h *History) Torn() int {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // span is an interval in which a node was running.
@@ -14,7 +14,7 @@ type span struct{ begin, end time.Time }
 const minPause = 10 * time.Second
 
 // measure extends the span of a journal's node, or begins another one.
-func (m *merged) measure(j *nodeJournal, r *train.Record) {
+func (m *merged) measure(j *nodeJournal, r *journal.Record) {
 	began := r.T == "open" || r.T == "start"
 	if j.span == nil || began && r.Time.Sub(j.span.end) >= minPause {
 		j.span = &span{r.Time, r.Time}

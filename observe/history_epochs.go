@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -13,7 +14,7 @@ import (
 type epochs []*epoch
 
 type epoch struct {
-	train.Record
+	journal.Record
 	at      time.Time // when the first node reported its end
 	world   int       // number of nodes in its last step; 0 if no journal has it
 	seen    bool      // by a node that took part
@@ -21,7 +22,7 @@ type epoch struct {
 }
 
 // add adds an epoch. A node that missed its end also reports it, but only when the node stops.
-func (all *epochs) add(r *train.Record, world int) {
+func (all *epochs) add(r *journal.Record, world int) {
 	i, found := slices.BinarySearchFunc(*all, r.Epoch, func(e *epoch, n int) int { return cmp.Compare(e.Epoch, n) })
 	if !found {
 		*all = slices.Insert(*all, i, &epoch{})

@@ -50,7 +50,7 @@ type event struct {
 	changed bool // since the last Poll
 }
 
-func (all *events) add(node string, r *train.Record) {
+func (all *events) add(node string, r *journal.Record) {
 	e, vague, ok := NewEvent(node, train.Event{
 		Time: r.Time, Kind: r.Kind, Generation: r.Generation, View: r.View, Step: r.Step, Node: r.About, Text: r.Text,
 	})

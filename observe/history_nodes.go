@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // Roles of a node that is known only from its journal. A node that exited at the end of the run is finished.
@@ -16,7 +16,7 @@ const (
 )
 
 // computed records a node's share of a step.
-func (j *nodeJournal) computed(r *train.Record) {
+func (j *nodeJournal) computed(r *journal.Record) {
 	n := float64(r.Hi - r.Lo)
 	if j.world == 0 {
 		j.work = n

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -33,7 +34,7 @@ type point struct {
 }
 
 // add adds a step, from 1, or a round of local steps, which counts as its last step. Each node that took part has a record of it.
-func (c *curve) add(r *train.Record, took time.Duration) {
+func (c *curve) add(r *journal.Record, took time.Duration) {
 	p := c.point(r.Step)
 	group, bit := r.Step/64, uint64(1)<<(r.Step%64)
 	if c.seen[group]&bit != 0 {

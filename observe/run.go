@@ -34,6 +34,7 @@ type Run struct {
 	Samples  *Predictions   `json:"predictions,omitempty"`
 	Layers   []Layer        `json:"layers,omitempty"`
 	Settings map[string]any `json:"settings,omitempty"` // hyperparameters: "batch", "optimizer.learning_rate"
+	Given    []string       `json:"given,omitempty"`    // paths of the fields that the job file sets, as job.Job.Given returns them
 }
 
 // Progress is the progress of a run. Times are in seconds since its start, excluding the pauses in which no node was running.

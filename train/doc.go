@@ -1,28 +1,23 @@
-// Package train trains a model, in this process alone or together with other nodes. The final
-// model is the same to the byte for any number of nodes and any history of failures.
+// Package train trains a neural network, in one process or data-parallel on a fault-tolerant, elastic cluster. Training is
+// reproducible: the final model is bit-identical for any number of nodes and threads, and any sequence of failures.
 //
-// A job (package job) and its data make a Task. Fit trains it in this process:
+// [Run] does what "dlnode run" does. Given a job and a run directory, it opens the dataset, trains and writes checkpoints. If the
+// directory has checkpoints of the job, it resumes from the latest one:
 //
-//	task, err := train.NewTask(j, samples, test)
+//	j, err := job.Load("houses.yaml")
 //	...
-//	fit, err := train.Fit(ctx, task, 0, nil)
+//	result, err := train.Run(ctx, train.Config{Job: j, Dir: "runs/houses"})
+//
+// Package [github.com/dlnode/dlnode/infer] loads the trained model, and predicts from raw input such as a table row or an image:
+//
+//	model, err := infer.Load("runs/houses")
 //	...
-//	scores, err := task.Evaluate(ctx, fit.Params, test)
-//	outputs, err := task.Predict(ctx, fit.Params, x)
+//	p, err := model.Predict(ctx, infer.Row{"rooms": 3, "town": "Ulm"})
 //
-// Run trains the same task as a node of a cluster, and writes checkpoints:
+// To train on several machines, set [Config.Gossip] on each. To follow a run, add an [Observer].
 //
-//	result, err := train.Run(ctx, train.Config{
-//		Task:        task,
-//		Gossip:      cluster.Config{Name: "b", Bind: ":7946", Join: []string{"10.0.0.1:7946"}, Secret: secret},
-//		Dir:         "run",
-//		Checkpoints: "run/checkpoints",
-//	})
+// For data that the program provides itself, [NewTask] combines a job with datasets. [Fit] trains such a [Task] in memory, without
+// network or files, and Run accepts it in place of a job.
 //
-// NewPredictor loads the model of a checkpoint. docs/guides/use-from-go.md has complete programs.
-//
-// Most types are aliases of types in internal packages. This shows their fields and methods:
-//
-//	go doc github.com/dlnode/dlnode/internal/engine/step.Task
-//	go doc github.com/dlnode/dlnode/internal/node/agent.Config
+// Package [github.com/dlnode/dlnode/tune/search] runs a hyperparameter search. docs/guides/use-from-go.md has complete programs.
 package train

@@ -9,15 +9,110 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/train"
 )
 
-// A Go program trains without a job file or a cluster. Run, with a
-// cluster.Config, makes the same task a distributed one.
+// housesJob is a job file for the table that writeHouses writes.
+const housesJob = `
+data: {csv: {path: houses.csv, target: price}}
+model: [dense: {units: 16, activation: relu}, dense: {units: 1}]
+loss: mean_squared_error
+optimizer: {adam: {learning_rate: 0.01}}
+batch: 16
+epochs: 10
+`
+
+// writeHouses writes houses.csv to a new temporary directory. A house costs 50,000 per room, and 80,000 more in Bonn.
+func writeHouses() (dir string) {
+	table := "rooms,town,price\n"
+	for i := range 200 {
+		rooms, town := 1+i%7, i%2
+		table += fmt.Sprintf("%d,%s,%d\n", rooms, []string{"Ulm", "Bonn"}[town], 50000*rooms+80000*town+i)
+	}
+	dir, err := os.MkdirTemp("", "houses")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "houses.csv"), []byte(table), 0o644)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	return dir
+}
+
+// Train a regression model on a CSV file, resume for more epochs, and predict the price for one row.
 func Example() {
+	ctx, dir := context.Background(), writeHouses()
+	defer os.RemoveAll(dir)
+	j, err := job.Parse("houses.yaml", []byte(housesJob)) // or job.Load
+	if err != nil {
+		log.Fatal(err)
+	}
+	cfg := train.Config{Job: j, Dir: filepath.Join(dir, "run"), Data: dataset.Env{Dir: dir, CacheDir: dir}}
+	result, err := train.Run(ctx, cfg)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("finished at step", result.Step)
+
+	j.Epochs = 30
+	cfg.Line = func(l train.Line) {
+		if l.Epoch != nil && l.Epoch.Epoch%10 == 0 {
+			fmt.Println("epoch", l.Epoch.Epoch, "of", l.Epoch.Epochs)
+		}
+	}
+	if result, err = train.Run(ctx, cfg); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("finished at step", result.Step)
+
+	model, err := infer.Load(cfg.Dir)
+	if err != nil {
+		log.Fatal(err)
+	}
+	p, err := model.Predict(ctx, infer.Row{"rooms": 3, "town": "Bonn"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("price: %.0f thousand\n", p.Values[0]/1000)
+	// Output:
+	// finished at step 130
+	// epoch 20 of 30
+	// epoch 30 of 30
+	// finished at step 390
+	// price: 231 thousand
+}
+
+// Observers are independent of each other. Here one prints the loss, and another the size of the model.
+func ExampleObserver() {
+	dir := writeHouses()
+	defer os.RemoveAll(dir)
+	j, err := job.Parse("houses.yaml", []byte(housesJob))
+	if err != nil {
+		log.Fatal(err)
+	}
+	loss := train.Observer{Epoch: func(e train.EpochState) {
+		if e.Epoch.Epoch%5 == 0 {
+			fmt.Printf("epoch %d: loss %.4f\n", e.Epoch.Epoch, e.Task.Monitored(e.Epoch, "loss"))
+		}
+	}}
+	size := train.Observer{Task: func(t *train.Task) { fmt.Println(len(t.Model.Tensors()), "tensors") }}
+	cfg := train.Config{Job: j, Dir: filepath.Join(dir, "run"), Data: dataset.Env{Dir: dir, CacheDir: dir}}
+	cfg.Observers = []train.Observer{loss, size}
+	if _, err := train.Run(context.Background(), cfg); err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// 4 tensors
+	// epoch 5: loss 0.0035
+	// epoch 10: loss 0.0011
+}
+
+// Fit trains in memory, without a job file, a run directory or a cluster.
+func ExampleFit() {
 	data := &dataset.Synthetic{Samples: 600, TestSamples: 200, Features: 8, Classes: 3, Seed: 1}
 	samples, test, err := data.Generate()
 	if err != nil {
@@ -86,8 +181,7 @@ func ExampleFitStates() {
 	// 2 dense_1 bias [2] 2 2
 }
 
-// A trained model is saved as a checkpoint. A Predictor reads it, and another
-// task starts from its weights. The job needs no section data for that.
+// Save the result of Fit as a checkpoint, which package infer and the dlnode command can load.
 func ExampleFitted_Snapshot() {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
@@ -115,34 +209,17 @@ func ExampleFitted_Snapshot() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	saved, err := store.Save(fit.Snapshot())
+	if _, err := store.Save(fit.Snapshot()); err != nil {
+		log.Fatal(err)
+	}
+	model, err := infer.Load(dir)
 	if err != nil {
 		log.Fatal(err)
 	}
-	snapshot, err := store.Load(saved.Path)
+	p, err := model.Predict(context.Background(), infer.Values([]float32{1, 0, 0, 0}))
 	if err != nil {
 		log.Fatal(err)
 	}
-	model, err := train.NewPredictor(snapshot, []int{4})
-	if err != nil {
-		log.Fatal(err)
-	}
-	y, err := model.Predict(context.Background(), []float32{1, 0, 0, 0})
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("outputs:", len(y))
-
-	next, err := task.LoadWeights(filepath.Join(saved.Path, "model.safetensors"))
-	if err != nil {
-		log.Fatal(err)
-	}
-	first, err := next.LoadModel(next.ForkStart())
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("the next run begins with the same weights:", first[0] == fit.Params[0])
-	// Output:
-	// outputs: 2
-	// the next run begins with the same weights: true
+	fmt.Println(len(p.Classes), "classes after", model.Step, "steps")
+	// Output: 2 classes after 60 steps
 }

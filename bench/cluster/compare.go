@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/train"
 )
 
 // comparison compares a cluster with one of its machines, for a job.
@@ -16,7 +15,7 @@ type comparison struct {
 	*bench
 	model
 	job   jobFile
-	task  *train.Task
+	task  *step.Task
 	steps []uint64 // at which the time of the run is shown
 	one   window   // of one machine without sync
 }

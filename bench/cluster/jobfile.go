@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -55,7 +56,7 @@ func (f jobFile) parse() (*job.Job, error) {
 }
 
 // task opens the job's data, so the nodes find them downloaded and decoded.
-func (f jobFile) task(ctx context.Context) (*train.Task, error) {
+func (f jobFile) task(ctx context.Context) (*step.Task, error) {
 	j, err := f.parse()
 	if err != nil {
 		return nil, err
@@ -64,7 +65,7 @@ func (f jobFile) task(ctx context.Context) (*train.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	return train.NewTask(j, samples, test)
+	return step.NewTask(j, samples, test)
 }
 
 // localSteps returns the number of steps in an update of full length.

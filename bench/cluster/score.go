@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -50,7 +51,7 @@ func (t *target) count(ctx context.Context, f jobFile) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	printHead("step", t.metric, "reached")
-	_, err = train.Fit(ctx, task, 0, func(e train.Epoch) {
+	_, err = step.Fit(ctx, task, 0, func(e train.Epoch) {
 		score := float64(e.Validation[i])
 		if ctx.Err() != nil || e.WithinRound {
 			return

@@ -1,15 +1,15 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
@@ -20,40 +20,28 @@ import (
 // aboutName is the file in the directory of a node that has what a page shows of the job: its settings, and the layers of the model.
 const aboutName = "about.json"
 
-// describeRun passes on what a page shows of the job, as soon as the node has its data. save writes it to about.json: the node calls it when
-// it is ready, and no other process uses its directory.
-func describeRun(j *job.Job, cfg *train.Config, show func(observe.Run)) (save func()) {
-	var about observe.Run
-	describe := func(t *train.Task) {
-		var err error
-		if about, err = aboutOf(j, t); err != nil {
-			cfg.Log.Warn("a page of this run will lack the settings", "error", err)
-		}
-		show(about)
-	}
-	if cfg.Task != nil {
-		describe(cfg.Task)
-	} else {
-		open := cfg.FromPeers.Open
-		cfg.FromPeers.Open = func(ctx context.Context, others dataset.Source) (*train.Task, error) {
-			t, err := open(ctx, others)
-			if err == nil {
-				describe(t)
+// describeRun returns an observer that passes on what a page shows of the job, as soon as the node has its data. It writes that to
+// about.json when the node is ready, since no other process uses its directory then.
+func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run)) train.Observer {
+	var known atomic.Pointer[observe.Run]
+	return train.Observer{
+		Task: func(t *train.Task) {
+			settings, err := web.Settings(t.Job.Canonical())
+			if err != nil {
+				log.Warn("the live page will not show the settings", "error", err)
 			}
-			return t, err
-		}
+			about := observe.Run{Job: j.Name, Layers: web.Layers(t.Model), Settings: settings, Given: j.Given()}
+			known.Store(&about)
+			show(about)
+		},
+		Line: func(l train.Line) {
+			if about := known.Load(); about != nil && l.Ready != nil {
+				if err := saveAbout(dir, *about); err != nil {
+					log.Warn("'dlnode view' will not show the settings and layers of this run", "error", err)
+				}
+			}
+		},
 	}
-	return func() {
-		if err := saveAbout(cfg.Dir, about); err != nil {
-			cfg.Log.Warn("'dlnode view' will lack settings and layers of this run", "error", err)
-		}
-	}
-}
-
-func aboutOf(j *job.Job, t *train.Task) (about observe.Run, err error) {
-	about = observe.Run{Job: j.Name, Layers: web.Layers(t.Model)}
-	about.Settings, err = web.Settings(j.Canonical())
-	return about, err
 }
 
 func saveAbout(dir string, about observe.Run) error {

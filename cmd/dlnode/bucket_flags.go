@@ -1,17 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"path/filepath"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -52,22 +53,11 @@ func (p *checkpointPlace) Type() string { return "string" }
 
 // of returns where a node with the run directory run keeps the checkpoints of a job, and the bucket to copy them to, if there is one.
 func (p checkpointPlace) of(j *job.Job, run string) (dir, address string) {
-	dir, address = p.dir, p.bucket
-	switch {
-	case dir != "":
-		return dir, address
-	case bucket.IsAddress(j.Checkpoint.Dir):
-		if address == "" {
-			address = j.Checkpoint.Dir
-		}
-		dir = "checkpoints"
-	default:
-		dir = j.Checkpoint.Dir
+	if p.dir != "" {
+		return p.dir, p.bucket
 	}
-	if !filepath.IsAbs(dir) {
-		dir = filepath.Join(run, dir)
-	}
-	return dir, address
+	dir, address = startup.CheckpointDir(j, run)
+	return dir, cmp.Or(p.bucket, address)
 }
 
 // args returns the flag by which a node that launch starts copies to the same bucket.
@@ -112,18 +102,10 @@ func bucketError(err error) error {
 	return err
 }
 
-// findBegun is findBegun for a run that has begun in dir or, if it has not, in the bucket.
-func (c copies) findBegun(ctx context.Context, j *job.Job, dir string) (begun, error) {
-	b, err := findBegun(j, dir)
-	if err != nil || len(b.same) > 0 || c.mirror == nil {
-		return b, err
-	}
-	store, failed, err := mirror.Store(ctx, c.objects)
-	if err == nil {
-		_, b.same, err = runsOf(j, store)
-		b.sameIn = store
-	}
-	return b, errors.Join(bucketError(failed()), err)
+// bucketStore is like mirror.Store, but the errors of failed have their exit codes.
+func bucketStore(ctx context.Context, objects *bucket.Bucket) (store *checkpoint.Store, failed func() error, err error) {
+	store, transport, err := mirror.Store(ctx, objects)
+	return store, func() error { return bucketError(transport()) }, err
 }
 
 // close waits until the last checkpoint is copied. The end of ctx shortens that. The error says that a finished run is only on this

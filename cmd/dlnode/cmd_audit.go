@@ -117,7 +117,7 @@ func (r *recompute) auditableSteps(fromStart bool) ([]uint64, error) {
 		return all, nil
 	}
 	oldest := ^uint64(0)
-	for _, e := range r.checkpoints.entries {
+	for _, e := range r.checkpoints.Entries {
 		if e.Err == nil {
 			oldest = min(oldest, e.Manifest.Step)
 		}

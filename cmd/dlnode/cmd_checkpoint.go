@@ -59,10 +59,10 @@ func (m *Main) listCheckpoints(dir string, quick, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	rows := make([]checkpointRow, len(found.entries))
-	for i, e := range found.entries {
+	rows := make([]checkpointRow, len(found.Entries))
+	for i, e := range found.Entries {
 		rows[i] = rowOf(e)
-		if damage := found.verify(e, quick); damage != nil {
+		if damage := verifyCheckpoint(found, e, quick); damage != nil {
 			rows[i].Damage = locate.Corruption(e.Path, damage)
 		}
 	}
@@ -125,8 +125,8 @@ func (m *Main) verifyCheckpoints(dir string) error {
 		return err
 	}
 	damaged := 0
-	for _, e := range found.entries {
-		if err := found.verify(e, false); err != nil {
+	for _, e := range found.Entries {
+		if err := verifyCheckpoint(found, e, false); err != nil {
 			damaged++
 			fmt.Fprintf(m.Stdout, "damaged: %s\n", locate.Corruption(e.Path, err))
 			continue
@@ -134,7 +134,7 @@ func (m *Main) verifyCheckpoints(dir string) error {
 		fmt.Fprintf(m.Stdout, "ok:      %s\n", e.Path)
 	}
 	if damaged > 0 {
-		return exit(codeFailed, fmt.Errorf("%d of %d checkpoints are damaged", damaged, len(found.entries)))
+		return exit(codeFailed, fmt.Errorf("%d of %d checkpoints are damaged", damaged, len(found.Entries)))
 	}
 	return nil
 }

@@ -175,7 +175,7 @@ func (m *Main) printTest(ctx context.Context, j *job.Job, path string) error {
 	if err != nil {
 		return err
 	}
-	t, err := m.openTask(ctx, j)
+	t, err := m.openTask(ctx, j, m.dataEnv())
 	if err != nil || t.Test == nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -112,7 +113,7 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 }
 
 // evaluate returns the loss, the metrics and the confusion matrix of a checkpoint on a dataset.
-func evaluate(ctx context.Context, t *train.Task, snap *checkpoint.Snapshot, data dataset.Dataset) ([]train.Value, [][]uint64, error) {
+func evaluate(ctx context.Context, t *step.Task, snap *checkpoint.Snapshot, data dataset.Dataset) ([]train.Value, [][]uint64, error) {
 	params, err := t.LoadModel(snap)
 	if err != nil {
 		return nil, nil, exit(codeForeign, err)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/observe"
 )
@@ -62,7 +62,7 @@ func (f *tableFlags) write(w io.Writer, t *ui.Table) error {
 
 func (m *Main) history(dirs []string, f tableFlags) error {
 	if len(dirs) == 1 {
-		s, results, err := tuner.Load(tuner.Dir(dirs[0]))
+		s, results, err := locate.LoadSearch(dirs[0])
 		if err == nil {
 			rows := trialRows(s, results)
 			if f.csv || f.json {

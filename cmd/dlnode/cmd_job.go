@@ -10,8 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 func (m *Main) newJobCommand() *cobra.Command {
@@ -44,10 +45,10 @@ func (m *Main) newJobShowCommand() *cobra.Command {
 }
 
 // localTask is openTask without the network.
-func (m *Main) localTask(ctx context.Context, j *job.Job) (*train.Task, error) {
+func (m *Main) localTask(ctx context.Context, j *job.Job) (*step.Task, error) {
 	env := m.dataEnv()
 	env.Offline = true
-	return m.plainTask(ctx, j, nil, env)
+	return m.openTask(ctx, j, env)
 }
 
 // showJob prints a job, below comments on its data. Data that are missing or can't be read are such a comment, too: the
@@ -77,7 +78,7 @@ func (m *Main) dataComments(ctx context.Context, j *job.Job) (lines []string, er
 		return []string{fmt.Sprintf("A run of this job fails: %v", err)}, nil
 	}
 	if t.LacksWeights() {
-		if loaded, err := m.loadWeights(t); err != nil {
+		if loaded, err := startup.LoadWeights(t); err != nil {
 			lines = append(lines, fmt.Sprintf("A run of this job fails: %v", err))
 		} else {
 			t = loaded
@@ -92,11 +93,11 @@ func (m *Main) dataComments(ctx context.Context, j *job.Job) (lines []string, er
 
 // shapesTask is localTask for what depends on the shapes of the data alone. Those of published data sets are known before
 // the data are fetched.
-func (m *Main) shapesTask(ctx context.Context, j *job.Job) (*train.Task, error) {
+func (m *Main) shapesTask(ctx context.Context, j *job.Job) (*step.Task, error) {
 	t, err := m.localTask(ctx, j)
 	if spec, ok := j.Data.(dataset.Spec); ok && errors.Is(err, dataset.ErrOffline) {
 		if d, ok := dataset.Blank(spec); ok {
-			t, err = train.NewTask(j, d, nil)
+			t, err = step.NewTask(j, d, nil)
 		}
 	}
 	return t, exit(codeUsage, err)

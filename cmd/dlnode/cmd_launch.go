@@ -358,24 +358,25 @@ func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data
 	if f.data.source != fromPeers && f.data.cache != 0 {
 		return data, nil
 	}
-	b, err := f.copies.findBegun(ctx, j, fleet.Layout(f.dir).Checkpoints())
+	l := m.loader(f.data.env(m.dataEnv(), f.dir), f.copies)
+	existing, err := l.FindRun(ctx, j, fleet.Layout(f.dir).Checkpoints())
 	if err != nil {
 		return data, err
 	}
-	from, err := m.forkFrom(f.fork, b)
+	from, err := l.InitialState(existing, f.fork)
 	if err != nil {
-		return data, err
+		return data, loadError(ctx, err)
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	t, err := m.task(ctx, j, from, f.data.env(m.dataEnv(), f.dir))
+	t, err := l.Task(ctx, j, from)
 	if err != nil {
-		return data, err
+		return data, loadError(ctx, err)
 	}
 	data.notes, err = t.Notes()
 	data.skipped = dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil {
-		data.forked, err = b.keepStart(t)
+		data.forked, err = existing.KeepStart(t)
 	}
 	return data, err
 }

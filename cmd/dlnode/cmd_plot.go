@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
-	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/observe"
 )
@@ -35,7 +35,7 @@ func (m *Main) newPlotCommand() *cobra.Command {
 }
 
 func (m *Main) plot(dirs []string, out string) error {
-	if s, results, err := tuner.Load(tuner.Dir(dirs[0])); len(dirs) == 1 && !errors.Is(err, fs.ErrNotExist) {
+	if s, results, err := locate.LoadSearch(dirs[0]); len(dirs) == 1 && !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +19,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/bridge"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
@@ -145,7 +147,9 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	}
 	defer stopHealth()
 	cfg.Health = health
-	live, err := m.openPage(f, &cfg)
+	past := agent.NewPast()
+	bridge.Of(&cfg).Add(func(c *startup.Config) error { c.Past = past; return nil })
+	live, err := m.openPage(ctx, f, past, &cfg)
 	if err != nil {
 		return err
 	}
@@ -157,77 +161,50 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 		return err
 	}
 	cfg.Mirror = copies.mirror
-	var notes []dataset.Note
-	var saveAbout func()
-	prepare := func() error {
-		if err := m.setTask(ctx, j, f, copies, &cfg); err != nil {
-			return err
+	bridge.Of(&cfg).Add(func(c *startup.Config) error {
+		c.Loader = m.loader(cfg.Data, copies)
+		if !f.named {
+			c.BaseName = f.name
 		}
-		saveAbout = describeRun(j, &cfg, live.describe)
-		if cfg.Task == nil {
-			return nil // with --data peers, the notes are logged when the data have come
+		if err := m.configureFlips(&c.Config); err != nil {
+			return usage("DLNODE_FLIP: %w", err)
 		}
-		notes, err = cfg.Task.Notes()
-		return dataError(ctx, err)
-	}
-	if err := prepare(); err != nil {
-		return err
-	}
-	defer m.reserveProcessor(&cfg)()
-	if err := m.configureFlips(&cfg); err != nil {
-		return usage("DLNODE_FLIP: %w", err)
-	}
-	if err := agent.Brake(&cfg, m.brake); err != nil {
-		return err
-	}
-	logKernels(log)
-	logNotes(log, notes)
+		return agent.Brake(&c.Config, m.brake)
+	})
+	var task *train.Task
+	kernels := sync.OnceFunc(func() { logKernels(log) })
+	cfg.Observers = append(cfg.Observers, describeRun(j, cfg.Dir, log, live.describe), train.Observer{
+		Task: func(t *train.Task) { kernels(); task = t },
+		Line: func(l train.Line) {
+			switch {
+			case l.Ready != nil:
+				kernels()
+				logReady(log, l.Ready)
+				if f.supervised { // launch has a directory for all its nodes
+					return
+				}
+				if err := rememberJobFile(cfg.Dir, path); err != nil {
+					log.Warn("the run directory does not say where the job file is", "err", err)
+				}
+			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
+				ended.Store(true)
+				if !f.supervised {
+					m.drawOwnCurves(cfg.Dir)
+				}
+			}
+		},
+	}, train.Observer{Line: out.line})
 	var events *tensorboard.Writer
 	if f.tensorboard {
 		if events, err = writeEventFiles(&cfg, j); err != nil {
 			return err
 		}
 	}
-	live.watch(ctx, &cfg)
-	cfg.Line = func(l train.Line) {
-		if l.Ready != nil {
-			saveAbout()
-			log.Info("listening", "gossip", l.Ready.Gossip, "grpc", l.Ready.GRPC)
-			if l.Ready.HTTP != "" {
-				log.Info("live page", "url", l.Ready.HTTP)
-			}
-		}
-		if l.Ready != nil && !f.supervised { // launch has a directory for all its nodes
-			if err := rememberJobFile(cfg.Dir, path); err != nil {
-				log.Warn("the run directory does not say where the job file is", "err", err)
-			}
-		}
-		if l.Event != nil && l.Event.EventKind() == report.EventFinished {
-			ended.Store(true)
-			if !f.supervised {
-				m.drawOwnCurves(cfg.Dir)
-			}
-		}
-		out.line(l)
-		if events != nil {
-			events.Line(l)
-		}
-	}
 	result, err := train.Run(ctx, cfg)
-	if other := (*train.StrangerError)(nil); errors.As(err, &other) && j.CanResume(other.Numerics) {
-		log.Info("the other nodes train under another numerics version; starting again with it", "numerics", other.Numerics)
-		j.Resume(other.Numerics)
-		if err := prepare(); err != nil {
-			return err
-		}
-		logNotes(log, notes) // the data are read by other rules now
-		result, err = train.Run(ctx, cfg)
+	if f.data.source == "" && errors.As(err, new(startup.DataError)) && dataset.Missing(err) {
+		err = fmt.Errorf("%w (--data peers gets the data from other nodes)", err)
 	}
-	for i := 2; !f.named && errors.As(err, new(*train.NameTakenError)); i++ {
-		cfg.Gossip.Name = numbered(f.name, i)
-		log.Info("another node has the name of this one; starting again with a number", "name", cfg.Gossip.Name)
-		result, err = train.Run(ctx, cfg)
-	}
+	err = loadError(ctx, err)
 	if events != nil {
 		events.Close(result.Finished)
 	}
@@ -244,8 +221,8 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	if result.Finished && !f.supervised { // launch draws the curves of all its nodes
 		m.drawOwnCurves(cfg.Dir)
 	}
-	if cfg.Task != nil {
-		if skipped := dataset.SkippedText(cfg.Task.Train); skipped != "" {
+	if task != nil && !cfg.DataFromPeers {
+		if skipped := dataset.SkippedText(task.Train); skipped != "" {
 			log.Warn(skipped)
 		}
 	}
@@ -262,69 +239,12 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	return left
 }
 
-// setTask opens the data of a job and puts its task into cfg. With --data peers, train does that
-// when it has found nodes with the data.
-func (m *Main) setTask(ctx context.Context, j *job.Job, f runFlags, copies copies, cfg *train.Config) (err error) {
-	env := f.data.env(m.dataEnv(), cfg.Dir)
-	b, err := copies.findBegun(ctx, j, cfg.Checkpoints)
-	if err != nil {
-		return err
+// logReady logs the addresses of a node.
+func logReady(log *slog.Logger, r *train.Ready) {
+	log.Info("listening", "gossip", r.Gossip, "grpc", r.GRPC)
+	if r.HTTP != "" {
+		log.Info("live page", "url", r.HTTP)
 	}
-	from, err := m.forkFrom(f.fork, b)
-	if err != nil {
-		return err
-	}
-	ownData, awaits := f.data.source != fromPeers, m.awaitsWeights(j, from, f.join)
-	if ownData && !awaits {
-		cfg.Task, err = m.task(ctx, j, from, env)
-		if f.data.source == "" && dataset.Missing(err) {
-			err = exit(codeData, fmt.Errorf("%w (--data peers gets the data from other nodes)", err))
-		}
-		return err
-	}
-	spec, ok := j.Data.(dataset.Spec)
-	if !ok {
-		return usage("--data peers: %T is not a data set of package dataset", j.Data)
-	}
-	task := m.task
-	if awaits {
-		cfg.Log.Info("the weights are not on this machine: the starting state comes from another node", "from", j.Weights.From)
-		task = m.plainTask
-	}
-	cfg.FromPeers = &train.FromPeers{
-		Job: j, Kept: dataset.KeptFromPeers(env.KeepDir, spec) && !awaits, OwnData: ownData,
-		Forget: func() error { return dataset.ForgetPeers(env.KeepDir) },
-		Open: func(ctx context.Context, others dataset.Source) (*train.Task, error) {
-			env := env
-			if !ownData {
-				env.Peers = others
-			}
-			t, err := task(ctx, j, from, env)
-			if err != nil {
-				return nil, err
-			}
-			notes, err := t.Notes()
-			if err != nil {
-				return nil, dataError(ctx, err)
-			}
-			logNotes(cfg.Log, notes)
-			return t, nil
-		},
-	}
-	return nil
-}
-
-// reserveProcessor sets GOMAXPROCS to one more than the threads that compute. Otherwise, while all
-// of them compute, Go's scheduler polls the network only every 10 ms. It leaves GOMAXPROCS alone if
-// the environment sets it, as launch does for nodes that share a machine. restore undoes it.
-func (m *Main) reserveProcessor(cfg *train.Config) (restore func()) {
-	was := runtime.GOMAXPROCS(0)
-	cfg.Threads = cmp.Or(cfg.Threads, was)
-	if m.getenv("GOMAXPROCS") != "" || cfg.Threads < was {
-		return func() {}
-	}
-	runtime.GOMAXPROCS(cfg.Threads + 1)
-	return func() { runtime.GOMAXPROCS(was) }
 }
 
 // logKernels logs which kernels compute, as a warning if only the slow ones run on this CPU.
@@ -385,10 +305,10 @@ func (m *Main) runConfig(j *job.Job, f runFlags, log *slog.Logger) (train.Config
 		gossip.Secret, gossip.Accept = secrets[0], secrets[1:]
 	}
 	return train.Config{
-		Gossip: gossip, TLS: protection,
+		Job: j, Data: f.data.env(m.dataEnv(), dir), DataFromPeers: f.data.source == fromPeers, Fork: f.fork, Gossip: gossip, TLS: protection,
 		GRPC: f.grpc, AdvertiseGRPC: f.advertiseGRPC, Zone: f.zone, Dir: dir, Checkpoints: checkpoints, Threads: f.threads,
 		MinNodes: f.minNodes, Expect: f.expect, ExpectFor: f.expectFor, Stay: f.end.stays(), NoStandby: f.noStandby,
-		Past: train.NewPast(), Log: log,
+		Log: log, ReserveProc: m.getenv("GOMAXPROCS") == "", // launch sets it for nodes that share a machine
 	}, nil
 }
 

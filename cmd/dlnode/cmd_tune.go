@@ -19,7 +19,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/rundir"
@@ -79,18 +78,12 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	if f, err = f.settle(s); err != nil {
 		return err
 	}
-	lock, err := rundir.Acquire(f.dir, "tune")
-	if errors.As(err, new(*rundir.InUseError)) {
-		return exit(codeUsage, err)
-	}
+	dir := tuner.Dir(f.dir)
+	lock, err := dir.Open(s, text)
 	if err != nil {
-		return err
+		return searchError(ctx, err)
 	}
 	defer lock.Release() // the end of the process releases it in any case
-	dir := tuner.Dir(f.dir)
-	if err := dir.Begin(s, text); err != nil {
-		return exit(codeForeign, err)
-	}
 	program, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("finding the path of this program, to start trials: %w", err)
@@ -114,20 +107,18 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	if f.tensorboard {
 		more = append(more, "--tensorboard")
 	}
-	data := &searchData{open: m}
-	origin, err := data.fit(ctx, s, dir)
-	if err != nil {
-		return errors.Join(err, data.close(), d.Close())
-	}
 	results, err := tuner.Run(ctx, tuner.Config{
-		Search: s, Dir: dir, Origin: origin, Workers: f.workers, Threads: f.threads, Program: program, Env: m.Env, Args: more, Build: data.build, Gossip: gossip,
+		Search: s, Dir: dir, Workers: f.workers, Threads: f.threads, Program: program, Env: m.Env, Args: more, Gossip: gossip,
+		Data:     m.loader(m.dataEnv(), copies{}),
 		Ended:    func(e tuner.Ended) { d.Event(endedLine(s, e)) },
 		Progress: progress,
 		Warn:     func(err error) { d.Event("warning: " + err.Error()) },
 	})
-	m.drawSearch(s, results, f.dir)
-	if err = errors.Join(err, data.close(), d.Close()); err != nil {
-		return runError(err)
+	if err == nil || len(results) > 0 {
+		m.drawSearch(s, results, f.dir)
+	}
+	if err = errors.Join(err, d.Close()); err != nil {
+		return searchError(ctx, err)
 	}
 	if ctx.Err() != nil {
 		fmt.Fprintf(m.Stdout, "stopped; to continue:\n  %s\n", f.command)
@@ -137,6 +128,17 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 		fmt.Fprintf(m.Stdout, "the ranges have no other values that can be trained than those of %s\n", ui.Plural(len(results), "trial"))
 	}
 	return m.printBest(s, results, f.dir)
+}
+
+// searchError gives an error of package tuner its exit code.
+func searchError(ctx context.Context, err error) error {
+	switch {
+	case errors.As(err, new(*rundir.InUseError)):
+		return exit(codeUsage, err)
+	case errors.As(err, new(tuner.MismatchError)):
+		return exit(codeForeign, err)
+	}
+	return runError(loadError(ctx, err))
 }
 
 // tuneGossip returns how the search finds other machines, nil if it searches alone.
@@ -178,12 +180,7 @@ func (f tuneFlags) settle(s *tune.Search) (tuneFlags, error) {
 	case f.threads < 0:
 		return f, usage("--threads: %d is not allowed (want at least 1, or 0 for a share of the CPUs)", f.threads)
 	}
-	if f.workers == 0 {
-		f.workers = min(supervise.Processors(), s.Trials)
-	}
-	if f.threads == 0 {
-		f.threads = max(1, supervise.Processors()/f.workers)
-	}
+	f.workers, f.threads = tuner.Parallelism(s, f.workers, f.threads)
 	if f.dir == "" {
 		f.dir = searchDir(s)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/tune"
@@ -181,7 +182,7 @@ func (m *Main) printBest(s *tune.Search, results []tune.Result, dir string) erro
 
 // loadSearch reads the directory of a search.
 func loadSearch(dir string) (*tune.Search, []tune.Result, error) {
-	s, results, err := tuner.Load(tuner.Dir(dir))
+	s, results, err := locate.LoadSearch(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil, exit(codeData, fmt.Errorf("tune: %s is not the run directory of a search, such as runs/NAME-tune: %w", dir, err))
 	}

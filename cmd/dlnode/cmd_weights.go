@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/exchange/weights/fit"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/startup"
 )
 
 func (m *Main) newWeightsCommand() *cobra.Command {
@@ -58,8 +59,8 @@ type shownTensor struct {
 }
 
 func (m *Main) showWeights(ctx context.Context, path, jobFile string, asJSON bool) (err error) {
-	if path, err = m.weightsFile(path); err != nil {
-		return exit(codeData, err)
+	if path, err = startup.WeightsFile(path); err != nil {
+		return exit(codeData, loadError(ctx, err))
 	}
 	var plan *fit.Plan
 	var f *weights.File

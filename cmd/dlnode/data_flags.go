@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"math"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -11,18 +10,16 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/node/startup"
 )
 
 // dataFlags say where a node reads its data. They don't change the result.
 type dataFlags struct {
 	source string // "": as the job says; fromPeers; or the directory or URL of a packed data set
-	cache  size   // most bytes to keep of data from elsewhere; 0: peersCache from peers, all from a URL
+	cache  size   // most bytes to keep of data from elsewhere; 0: 16 GiB from peers, all from a URL
 }
 
-const (
-	fromPeers  = "peers"
-	peersCache = 16 << 30
-)
+const fromPeers = "peers"
 
 // add adds --data and --data-cache to a command. With peers, --data peers is possible, and peers
 // says what it does.
@@ -37,14 +34,11 @@ func (f *dataFlags) add(c *cobra.Command, peers string) {
 
 // env returns what is needed to open the data of a node with the run directory dir.
 func (f *dataFlags) env(env dataset.Env, dir string) dataset.Env {
-	env.KeepDir, env.KeepBytes = filepath.Join(dir, "data"), int64(f.cache)
-	switch {
-	case f.source == fromPeers && f.cache == 0:
-		env.KeepBytes = peersCache
-	case f.source != fromPeers:
+	env.KeepBytes = int64(f.cache)
+	if f.source != fromPeers {
 		env.Packed = f.source
 	}
-	return env
+	return startup.DataEnv(env, dir, f.source == fromPeers)
 }
 
 // argsOf returns the flags for a node that launch starts. With --data peers the first node reads

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"context"
-	"log/slog"
-
 	"github.com/dlnode/dlnode/dataset"
 )
 
@@ -13,15 +10,4 @@ func noteLine(n dataset.Note) string {
 		return "warning: " + n.Text
 	}
 	return n.Text
-}
-
-// logNotes logs how the data of a task were understood.
-func logNotes(log *slog.Logger, notes []dataset.Note) {
-	for _, n := range notes {
-		level := slog.LevelInfo
-		if n.Warning {
-			level = slog.LevelWarn
-		}
-		log.Log(context.Background(), level, n.Text)
-	}
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/evaluation"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 // evalData is what a checkpoint is evaluated on.
 type evalData struct {
-	task *train.Task
+	task *step.Task
 	data dataset.Dataset
 	spec dataset.Spec // nil if a Go program supplied the data
 	env  dataset.Env  // in which the data were opened
@@ -31,7 +31,7 @@ func (m *Main) jobData(ctx context.Context, snap *checkpoint.Snapshot, at string
 	if err != nil {
 		return nil, err
 	}
-	t, err := m.openTask(ctx, j)
+	t, err := m.openTask(ctx, j, m.dataEnv())
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (m *Main) externalData(ctx context.Context, snap *checkpoint.Snapshot, at s
 	for _, n := range notes {
 		fmt.Fprintf(m.Stderr, "dlnode: %s\n", noteLine(n))
 	}
-	t, err := train.NewTask(external.Job, data, nil)
+	t, err := step.NewTask(external.Job, data, nil)
 	if err != nil {
 		return nil, exit(codeForeign, err)
 	}
@@ -91,7 +91,7 @@ func selectData(external *evaluation.External, on string) (err error) {
 
 // checkPreprocessing checks that the data of a task are preprocessed as in training. With a different
 // vocabulary, for example, the token ids would refer to different words.
-func checkPreprocessing(t *train.Task, snap *checkpoint.Snapshot, at string) error {
+func checkPreprocessing(t *step.Task, snap *checkpoint.Snapshot, at string) error {
 	there, err := dataset.DecodePreprocessing(snap.Data)
 	if err != nil {
 		return exit(codeData, fmt.Errorf("%s: data.json: %w", at, err))
@@ -153,7 +153,7 @@ func jobFrom(file string, snap *checkpoint.Snapshot, at string) (*job.Job, error
 }
 
 // splitOf returns the split of a task's data that --data names.
-func splitOf(t *train.Task, part string) (dataset.Dataset, error) {
+func splitOf(t *step.Task, part string) (dataset.Dataset, error) {
 	parts := map[string]dataset.Dataset{"train": t.Train, "validation": t.Validation, "test": t.Test}
 	if d := parts[part]; d != nil {
 		return d, nil

@@ -9,25 +9,16 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 )
 
-// checkpoints are the checkpoints that a path on the command line refers to.
-type checkpoints struct {
-	*locate.Checkpoints
-	store   *checkpoint.Store
-	entries []checkpoint.Entry
-	single  bool
-}
-
 // located adds the exit code to an error of package locate.
-func located(c *locate.Checkpoints, err error) (*checkpoints, error) {
+func located(c *locate.Checkpoints, err error) (*locate.Checkpoints, error) {
 	switch {
 	case err == nil:
-		return &checkpoints{c, c.Store, c.Entries, c.Single}, nil
+		return c, nil
 	case errors.As(err, new(locate.AmbiguousError)):
 		return nil, exit(codeUsage, err)
 	case errors.As(err, new(locate.SearchError)):
@@ -37,13 +28,13 @@ func located(c *locate.Checkpoints, err error) (*checkpoints, error) {
 }
 
 // findCheckpoints finds the checkpoints at a local path.
-func findCheckpoints(path string) (*checkpoints, error) { return located(locate.Find(path)) }
+func findCheckpoints(path string) (*locate.Checkpoints, error) { return located(locate.Find(path)) }
 
 // runSuffix matches the end of a bucket URL that names one run or one checkpoint within a store.
 var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
 
 // find finds the checkpoints at a local path or a bucket URL.
-func (m *Main) find(path string) (*checkpoints, error) {
+func (m *Main) find(path string) (*locate.Checkpoints, error) {
 	if !bucket.IsAddress(path) {
 		if err := bucket.CheckPath(path); err != nil {
 			return nil, exit(codeUsage, err)
@@ -55,7 +46,7 @@ func (m *Main) find(path string) (*checkpoints, error) {
 	if err != nil {
 		return nil, exit(codeUsage, err)
 	}
-	store, failed, err := mirror.Store(context.Background(), objects)
+	store, failed, err := bucketStore(context.Background(), objects)
 	if err != nil {
 		return nil, bucketError(err)
 	}
@@ -71,16 +62,16 @@ func (m *Main) find(path string) (*checkpoints, error) {
 }
 
 // findRunCheckpoints is like find for a path that must refer to a single run.
-func (m *Main) findRunCheckpoints(path string) (*checkpoints, error) {
+func (m *Main) findRunCheckpoints(path string) (*locate.Checkpoints, error) {
 	found, err := m.find(path)
 	if err != nil {
 		return nil, err
 	}
-	return located(found.Checkpoints, found.SelectRun())
+	return located(found, found.SelectRun())
 }
 
-// verify returns nil if a checkpoint is intact. With quick, it checks only the manifest.
-func (c *checkpoints) verify(e checkpoint.Entry, quick bool) error {
+// verifyCheckpoint returns nil if a checkpoint is intact. With quick, it checks only the manifest.
+func verifyCheckpoint(c *locate.Checkpoints, e checkpoint.Entry, quick bool) error {
 	if e.Err != nil || quick {
 		return e.Err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 const (
@@ -56,12 +55,12 @@ func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	t, err := train.NewTask(j, batch, nil)
+	t, err := step.NewTask(j, batch, nil)
 	if err != nil {
 		return 0, err
 	}
 	threads := supervise.Processors()
-	r, err := train.NewRecomputer(t, nil, threads)
+	r, err := step.NewRecomputer(t, nil, threads)
 	if err != nil {
 		return 0, err
 	}
@@ -72,7 +71,7 @@ func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 
 // stepTime returns how long a step takes while no other program is busy: the time of the fastest, or for long steps, all of
 // which wait for a processor now and then, their mean CPU time on each thread.
-func stepTime(ctx context.Context, r *train.Recomputer, threads int) (time.Duration, error) {
+func stepTime(ctx context.Context, r *step.Solo, threads int) (time.Duration, error) {
 	fastest := time.Duration(math.MaxInt64)
 	start, used := time.Now(), cputime.Used()
 	steps := 0

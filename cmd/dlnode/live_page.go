@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/samples"
 	"github.com/dlnode/dlnode/observe/web"
@@ -22,8 +23,9 @@ type livePage struct {
 	done   chan struct{} // closed when node.Run has ended
 }
 
-// openPage serves the page of a node, if that is wanted. cfg gets what the node has to report. The caller closes the page, which may be nil.
-func (m *Main) openPage(f runFlags, cfg *train.Config) (*livePage, error) {
+// openPage serves the page of a node, if that is wanted. It adds the page to the observers in cfg; its predictions stop
+// when ctx ends. The caller closes the page, which may be nil.
+func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *train.Config) (*livePage, error) {
 	if f.http.addr == "" {
 		return nil, nil
 	}
@@ -37,7 +39,7 @@ func (m *Main) openPage(f runFlags, cfg *train.Config) (*livePage, error) {
 	}
 	p := &livePage{peers: peers, said: samples.New(cfg.Dir, cfg.Log), log: cfg.Log, done: make(chan struct{})}
 	p.node = web.NewNode(web.NodeConfig{
-		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: cfg.Past.Ask, Samples: p.said, Log: cfg.Log,
+		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: past.Ask, Samples: p.said, Log: cfg.Log,
 	})
 	p.server, err = m.servePage(f.http, access, f.insecure, web.Config{
 		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: hostOf(cmp.Or(f.http.advertise, f.advertiseGRPC)), Log: cfg.Log,
@@ -47,14 +49,15 @@ func (m *Main) openPage(f runFlags, cfg *train.Config) (*livePage, error) {
 		peers.Close()
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(context.Background())
+	running, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	go func() {
 		defer close(p.done)
-		p.node.Run(ctx)
+		p.node.Run(running)
 	}()
-	cfg.HTTP, cfg.Status = p.server.URL(f.http.advertise), p.node.Report
-	cfg.Past.Tell(web.PastName, p.node.Past)
+	cfg.HTTP = p.server.URL(f.http.advertise)
+	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Epoch: p.said.Watch(ctx)})
+	past.Tell(web.PastName, p.node.Past)
 	return p, nil
 }
 
@@ -62,22 +65,6 @@ func (m *Main) openPage(f runFlags, cfg *train.Config) (*livePage, error) {
 func (p *livePage) describe(about observe.Run) {
 	if p != nil {
 		p.node.Describe(about)
-	}
-}
-
-// watch makes the node ask the model of each epoch about some samples, beside what others do with the epoch. It stops with ctx.
-func (p *livePage) watch(ctx context.Context, cfg *train.Config) {
-	if p == nil {
-		return
-	}
-	ask, others := p.said.Watch(ctx), cfg.Epoch
-	if others == nil {
-		cfg.Epoch, cfg.WithoutGradient = ask, true
-		return
-	}
-	cfg.Epoch = func(e train.EpochState) {
-		ask(e)
-		others(e)
 	}
 }
 

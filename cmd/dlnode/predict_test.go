@@ -63,7 +63,7 @@ func (s *session) outputs(run, jobFile string) (all []prediction) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	task, err := m.openTask(s.t.Context(), j)
+	task, err := m.openTask(s.t.Context(), j, m.dataEnv())
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -11,11 +11,13 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 // This file has what replay and audit share: opening a run, and recomputing a part of it.
@@ -54,8 +56,8 @@ type recompute struct {
 	m           *Main
 	f           recomputeFlags
 	log         *runlog.Log
-	checkpoints *checkpoints
-	task        *train.Task
+	checkpoints *locate.Checkpoints
+	task        *step.Task
 }
 
 // openRecompute opens the journals, checkpoints, job and data of a run, and checks that they belong
@@ -99,15 +101,15 @@ func (f *recomputeFlags) runDir() string {
 }
 
 func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.Snapshot, at string) error {
-	from, err := forkStart(r.checkpoints.store, snap.Trajectory)
+	from, err := startup.ForkStart(r.checkpoints.Store, snap.Trajectory)
 	if r.f.fork != "" {
 		from, _, err = r.m.loadCheckpoint(r.f.fork)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		r.task, err = r.m.loader(r.f.data.env(r.m.dataEnv(), r.log.Dir), copies{}).Task(ctx, j, from)
 	}
-	if r.task, err = r.m.task(ctx, j, from, r.f.data.env(r.m.dataEnv(), r.log.Dir)); err != nil {
-		return err
+	if err != nil {
+		return loadError(ctx, err)
 	}
 	if err := checkPreprocessing(r.task, snap, at); err != nil {
 		return err
@@ -146,7 +148,7 @@ func (m *Main) openLog(dir string) (*runlog.Log, error) {
 const maxFlaws = 8
 
 // reportFlaws prints which journal lines were changed after they were written.
-func (m *Main) reportFlaws(flaws []train.Flaw) {
+func (m *Main) reportFlaws(flaws []journal.Flaw) {
 	for _, f := range flaws[:min(maxFlaws, len(flaws))] {
 		fmt.Fprintf(m.Stderr, "dlnode: %v\n", f)
 	}
@@ -180,22 +182,22 @@ func (b base) String() string {
 
 // baseOf returns the newest undamaged checkpoint before a step, or the initial state if there is none.
 func (r *recompute) baseOf(step uint64) (base, error) {
-	for _, e := range slices.Backward(r.checkpoints.entries) {
+	for _, e := range slices.Backward(r.checkpoints.Entries) {
 		if e.Err == nil && e.Manifest.Step >= step {
 			continue
 		}
-		snap, err := r.checkpoints.store.Load(e.Path)
+		snap, err := r.checkpoints.Store.Load(e.Path)
 		if err == nil {
 			return base{e.Path, snap.Step, snap}, nil
 		}
-		if r.checkpoints.single {
+		if r.checkpoints.Single {
 			return base{}, exit(codeData, err)
 		}
 		r.m.reportSkipped(e.Path, err)
 	}
-	if r.checkpoints.single {
+	if r.checkpoints.Single {
 		return base{}, usage("%s is of step %d, which is not before step %d (want an older checkpoint, or the run directory)",
-			r.f.checkpoints, r.checkpoints.entries[0].Manifest.Step, step)
+			r.f.checkpoints, r.checkpoints.Entries[0].Manifest.Step, step)
 	}
 	return base{}, nil
 }
@@ -203,13 +205,13 @@ func (r *recompute) baseOf(step uint64) (base, error) {
 // replay recomputes the run from a base up to a step, or up to the first difference. On a terminal
 // it shows its progress, with note behind it.
 func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) (*runlog.Replay, *runlog.Difference, error) {
-	run, err := train.NewRecomputer(r.task, b.snap, r.f.threads)
+	run, err := step.NewRecomputer(r.task, b.snap, r.f.threads)
 	if err != nil {
 		return nil, nil, exit(codeData, err)
 	}
 	defer run.Close()
 	p := &runlog.Replay{Log: r.log, Run: run, Checkpoints: map[uint64][32]byte{}}
-	for _, e := range r.checkpoints.entries {
+	for _, e := range r.checkpoints.Entries {
 		if e.Err == nil && e.Path != b.path {
 			p.Checkpoints[e.Transition] = e.Manifest.Digest()
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -86,7 +87,7 @@ func TestReleasedJSONFieldsStay(t *testing.T) {
 		"bench step --json":      bench.StepReport{},
 		"checkpoint ls --json":   []checkpointRow{},
 		"eval --json":            evalResult{},
-		"journal.jsonl":          train.Record{},
+		"journal.jsonl":          journal.Record{},
 		"nodes.json":             fleet.Roster{},
 		"predict --format json":  prediction{},
 		"replay --json":          replayResult{},

@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/node/bridge"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -29,21 +31,18 @@ func (m *Main) ownConfig(j *job.Job, f runFlags, log *slog.Logger) (cfg train.Co
 		}
 		lock, err := rundir.Acquire(cfg.Dir, "node "+f.name)
 		if err == nil {
-			cfg.Locked = true
+			bridge.Of(&cfg).Add(func(c *startup.Config) error { c.Locked = true; return nil })
 			return cfg, lock.Release, nil
 		}
 		used := (*rundir.InUseError)(nil)
 		if !errors.As(err, &used) {
 			return cfg, nil, err
 		}
-		f.name = numbered(first, i)
+		f.name = startup.Numbered(first, i)
 		log.Warn("another node uses the default run directory; this one gets another name, and a run directory of its own", // it may be meant to resume that run
 			"dir", used.Dir, "used_by", used.Holder, "name", f.name)
 	}
 }
-
-// numbered returns the name of the node that is number i of those with the same name.
-func numbered(name string, i int) string { return fmt.Sprintf("%s-%d", name, i) }
 
 // lockLaunch locks the run directory of a launch. The nodes lock their own.
 func lockLaunch(dir string) (*rundir.Lock, error) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -11,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// A restart while the process before is still leaving would otherwise begin anew without a word.
+// A restart while the process before is still leaving would otherwise silently restart from scratch.
 func TestASecondNodeWithTheDefaultNameSaysThatItGetsAnother(t *testing.T) {
 	t.Chdir(t.TempDir()) // the default directory is a relative path
 	j := job.Default()
@@ -28,8 +29,9 @@ func TestASecondNodeWithTheDefaultNameSaysThatItGetsAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	if cfg.Gossip.Name != "host-2" || cfg.Dir != first+"-2" || !cfg.Locked {
-		t.Errorf("the second node is %s in %s, locked: %v", cfg.Gossip.Name, cfg.Dir, cfg.Locked)
+	_, err = rundir.Acquire(cfg.Dir, "test")
+	if locked := errors.As(err, new(*rundir.InUseError)); cfg.Gossip.Name != "host-2" || cfg.Dir != first+"-2" || !locked {
+		t.Errorf("the second node is %s in %s, locked: %v", cfg.Gossip.Name, cfg.Dir, locked)
 	}
 	for _, part := range []string{"level=WARN", "dir=" + first, "(node host, since", "name=host-2"} {
 		if !strings.Contains(log.String(), part) {

@@ -216,7 +216,7 @@ func saved(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	found, err := findCheckpoints(ts.MkAbs(args[0]))
 	ts.Check(err)
-	newest := found.entries[len(found.entries)-1]
+	newest := found.Entries[len(found.Entries)-1]
 	ts.Setenv("T", filepath.Base(filepath.Dir(newest.Path)))
 	ts.Setenv("N", filepath.Base(newest.Path))
 	ts.Setenv("M", fmt.Sprintf("%x", newest.Manifest.ModelDigest()))

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
@@ -45,7 +46,7 @@ func (v *searchView) read() (*observe.Search, error) {
 	if time.Since(v.at) < searchEvery {
 		return v.shown, nil
 	}
-	s, results, err := tuner.Load(v.dir)
+	s, results, err := locate.LoadSearch(string(v.dir))
 	if s == nil {
 		return nil, err
 	}

@@ -15,16 +15,14 @@ import (
 
 const tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logdir runs' shows all runs"
 
-// writeEventFiles makes a node write event files for TensorBoard. The caller passes the node's lines to the writer, and closes
-// it after train.Run.
+// writeEventFiles makes a node write event files for TensorBoard. The caller closes the writer after train.Run.
 func writeEventFiles(cfg *train.Config, j *job.Job) (*tensorboard.Writer, error) {
 	settings, err := hyperparameters(j.Canonical())
 	if err != nil {
 		return nil, fmt.Errorf("hyper-parameters for TensorBoard: %w", err)
 	}
-	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: pictures, Ask: cfg.Past.Ask, Log: cfg.Log})
-	cfg.Past.Tell(tensorboard.PastName, w.Past)
-	cfg.AllLosses, cfg.Epoch = true, w.Epoch
+	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: pictures, Log: cfg.Log})
+	w.Attach(cfg)
 	return w, nil
 }
 

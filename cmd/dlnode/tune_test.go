@@ -15,6 +15,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
@@ -75,7 +76,7 @@ func ended(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: ended RUN N")
 	}
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if _, results, err := tuner.Load(tuner.Dir(ts.MkAbs(args[0]))); err == nil && len(results) >= number(ts, args[1]) {
+		if _, results, err := locate.LoadSearch(ts.MkAbs(args[0])); err == nil && len(results) >= number(ts, args[1]) {
 			return
 		}
 	}
@@ -154,7 +155,7 @@ func harass(ts *testscript.TestScript, neg bool, args []string) {
 
 // reached reports whether enough trials have ended for the next kill.
 func reached(dir tuner.Dir, killed, kills int) bool {
-	s, results, err := tuner.Load(dir)
+	s, results, err := locate.LoadSearch(string(dir))
 	return err == nil && len(results)*kills >= killed*(s.Trials-1)
 }
 

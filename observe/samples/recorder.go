@@ -44,7 +44,7 @@ func New(dir string, log *slog.Logger) *Recorder {
 	return r
 }
 
-// Watch returns a function for train.Config.Epoch. The function stops early when ctx is canceled.
+// Watch returns a function for train.Observer.Epoch. The function stops early when ctx is canceled.
 func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	return func(e train.EpochState) {
 		ctx, cancel := context.WithTimeout(ctx, epochTimeout)

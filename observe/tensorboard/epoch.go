@@ -27,7 +27,7 @@ const gradientEnd = "/gradient/histogram"
 func (e entry) isGradient() bool { return strings.HasSuffix(e.tag, gradientEnd) }
 
 // Epoch writes the results, histograms and images of an epoch. If e has no parameters, the histograms and images are copied from other
-// nodes. Use it as train.Config.Epoch.
+// nodes. Writer.Attach sets it as train.Observer.Epoch.
 func (w *Writer) Epoch(e train.EpochState) {
 	if w.knows(e) {
 		return

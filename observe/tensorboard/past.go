@@ -10,13 +10,13 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/node/agent"
 )
 
 // Nodes send each other the histograms and images of epochs that one of them missed. An answer is a message with the events as they are in
 // the files: those of the run "train" in field 1, those of "validation" in field 2.
 
-// PastName is the name of the payload with histograms and images in a train.Past.
+// PastName is the name of the payload with histograms and images that nodes exchange.
 const PastName = "tensorboard"
 
 const (
@@ -30,7 +30,7 @@ const (
 	awaitTimeout = 5 * time.Second  // for the requested node to write the epoch
 )
 
-// Past returns the histograms and images of an epoch and of later ones. It is the train.Teller for PastName.
+// Past returns the histograms and images of an epoch and of later ones. It serves PastName to other nodes.
 func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -91,7 +91,7 @@ func (l *log) summaries(from, through int64, field protowire.Number) (of map[int
 			if !e.summary || e.step < from || e.step > through {
 				return nil
 			}
-			if size >= train.MaxTold/2 && of[e.step] == nil {
+			if size >= agent.MaxTold/2 && of[e.step] == nil {
 				through = e.step - 1
 				return errStop
 			}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/bridge"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -78,7 +79,9 @@ func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 			}
 		case 4: // the late node has joined after the last step, and is missing its gradient; its parameters are others so that the test sees whose it writes
 			old.events.Epoch(e)
-			late.events.Epoch(step.NewEpochState(task, e.Epoch, task.Start(), nil))
+			state := bridge.Of(&e)
+			*state = step.NewEpochState(state.Task, e.Epoch, state.Task.Start(), nil)
+			late.events.Epoch(e)
 		}
 	}); err != nil {
 		t.Fatal(err)

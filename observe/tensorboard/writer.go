@@ -1,7 +1,7 @@
 // Package tensorboard writes the losses, metrics, histograms and images of a run as TensorBoard event files.
 //
 //	journal ─► losses of steps ──┐
-//	Config.Epoch ─► EpochState ──┼─► Writer ─► train/, validation/ ─► events.out.tfevents.*
+//	Observer.Epoch ─► EpochState ┼─► Writer ─► train/, validation/ ─► events.out.tfevents.*
 //	settings, images ────────────┘
 //
 // A node's files contain each value of the run exactly once, regardless of crashes, recomputed steps and the time at which the node joined.
@@ -17,9 +17,13 @@ import (
 	"log/slog"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/bridge"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -35,7 +39,7 @@ type Config struct {
 	// Pictures, if not nil, returns the images of an epoch. It is called for up to twenty evenly spaced epochs that ended on this node.
 	Pictures func(train.EpochState) ([]Picture, error)
 
-	// Ask, if not nil, requests the result of Writer.Past from other nodes. Use train.Past.Ask.
+	// Ask, if not nil, requests the result of Writer.Past from other nodes. Writer.Attach sets it.
 	Ask func(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool))
 
 	Log *slog.Logger // receives the first error, after which nothing more is written; optional
@@ -50,17 +54,15 @@ type Picture struct {
 
 // Writer writes event files. It starts when the node is ready. Connect it to a node like this:
 //
-//	cfg.Past = train.NewPast()
-//	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Ask: cfg.Past.Ask})
-//	cfg.Past.Tell(tensorboard.PastName, w.Past)
-//	cfg.AllLosses, cfg.Epoch, cfg.Line = true, w.Epoch, w.Line
+//	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir})
+//	w.Attach(&cfg)
 //	result, err := train.Run(ctx, cfg)
 //	w.Close(result.Finished)
 type Writer struct {
 	cfg Config
 
 	mu          sync.Mutex
-	journal     *train.Losses
+	journal     *journal.Losses
 	changes     int    // Losses.Changes, as far as the logs know
 	started     bool   // the logs are open
 	fingerprint string // of the run, in hex
@@ -81,13 +83,25 @@ func New(cfg Config) *Writer {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Writer{cfg: cfg, news: make(chan struct{}), journal: train.NewLosses(filepath.Join(cfg.Dir, train.JournalName))}
+	return &Writer{cfg: cfg, news: make(chan struct{}), journal: journal.NewLosses(filepath.Join(cfg.Dir, journal.FileName))}
+}
+
+// Attach adds w to the observers of a node. It also makes the node backfill the losses, histograms and images that it has missed from
+// other nodes, and serve its own to them.
+func (w *Writer) Attach(cfg *train.Config) {
+	cfg.AllLosses = true
+	cfg.Observers = append(slices.Clip(cfg.Observers), train.Observer{Line: w.Line, Epoch: w.Epoch, Gradients: true})
+	bridge.Of(cfg).Add(func(c *startup.Config) error {
+		w.cfg.Ask = c.Past.Ask
+		c.Past.Tell(PastName, w.Past)
+		return nil
+	})
 }
 
 // writeEvery is the interval at which the journal is read.
 const writeEvery = time.Second
 
-// Line receives a report of the node; use it as train.Config.Line. About once a second, it writes the new losses.
+// Line receives a report of the node, as train.Observer.Line. About once a second, it writes the new losses.
 func (w *Writer) Line(l train.Line) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

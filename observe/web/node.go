@@ -23,7 +23,7 @@ type Node struct {
 	read    chan struct{} // signals that the page was read while the node is on standby
 
 	mu    sync.Mutex
-	about observe.Run // what doesn't change: Job, Layers, Settings
+	about observe.Run // what doesn't change: Job, Layers, Settings, Given
 }
 
 // NodeConfig configures the data sources of a Node.
@@ -31,7 +31,7 @@ type NodeConfig struct {
 	Dir     string                                                                                                 // run directory of the node
 	Open    func() (History, error)                                                                                // opens this node's journal; the error wraps fs.ErrNotExist while there is none
 	Status  func(ctx context.Context, addr string) (*train.Status, error)                                          // requests the status of the node with this gRPC address
-	Ask     func(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool)) // train.Past.Ask
+	Ask     func(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool)) // requests a payload from other nodes
 	Samples Samples                                                                                                // optional
 	Log     *slog.Logger
 }
@@ -53,14 +53,14 @@ func NewNode(cfg NodeConfig) *Node {
 	return n
 }
 
-// Describe sets the constant fields of the run: Job, Layers and Settings.
+// Describe sets the constant fields of the run: Job, Layers, Settings and Given.
 func (n *Node) Describe(about observe.Run) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.about = about
 }
 
-// Report receives the latest Status of this node, and never blocks. Use it as train.Config.Status.
+// Report receives the latest Status of this node, and never blocks. Use it as train.Observer.Status.
 func (n *Node) Report(s *train.Status) {
 	if last := n.status.Swap(s); last == nil || !sameNodes(last, s) {
 		n.peers.changed(s, time.Now())
@@ -95,7 +95,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	}
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.mu.Lock()
-	r.Job, r.Layers, r.Settings = n.about.Job, n.about.Layers, n.about.Settings
+	r.Job, r.Layers, r.Settings, r.Given = n.about.Job, n.about.Layers, n.about.Settings, n.about.Given
 	n.mu.Unlock()
 	describe(&r, s)
 	n.addSamples(&r)

@@ -115,6 +115,21 @@ func TestAPageShowsAllNodesAndWhereElseItIs(t *testing.T) {
 }
 
 // The page of node-2 fails over to this node, which nobody has watched yet.
+func TestAPageGetsTheSettingsThatTheUserWrote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		about := observe.Run{Settings: map[string]any{"epochs": 3, "seed": 0}, Given: []string{"epochs"}}
+		n := startNode(t, &cluster{}, observe.Run{})
+		n.Describe(about)
+		n.Report(statusOf(map[int]uint64{1: 1}))
+		synctest.Wait()
+		for name, s := range map[string]Source{"node": n, "files": &Files{Runs: []*File{{ID: "run", About: about, History: &book{}}}}} {
+			if got := runChanges(observe.Run{}, s.Read(t.Context()).Runs[0]).Given; !slices.Equal(got, about.Given) {
+				t.Errorf("%s: the stream has %q, want %q", name, got, about.Given)
+			}
+		}
+	})
+}
+
 func TestANodeKnowsThePageOfADeadOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, &cluster{}, observe.Run{})

@@ -24,7 +24,7 @@ type past struct {
 	Shift float64     `json:"seconds_before_the_journal"` // offset from the time in this node's journal to the time of the run
 }
 
-// PastName is the name of the live page's payload in a train.Past.
+// PastName is the name of the live page's payload that nodes exchange.
 const PastName = "page"
 
 const (
@@ -151,7 +151,7 @@ func loadPast(dir string) (*past, error) {
 	return p, nil
 }
 
-// Past returns the history of the run so far, for nodes that join later. It is the train.Teller for PastName.
+// Past returns the history of the run so far, for nodes that join later. It serves PastName.
 func (n *Node) Past(ctx context.Context, _ int64) ([]byte, error) {
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.addSamples(&r)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/train"
 )
 
 // Log holds the journals of all nodes of a run.
@@ -16,10 +15,10 @@ type Log struct {
 	Dir         string
 	Fingerprint string // of the run that started last, in hex; "" if no node has started training
 	Nodes       []string
-	Records     []Record     // ordered by time, without those in Flaws
-	Flaws       []train.Flaw // lines that were changed, moved or removed after they were written
-	Torn        int          // number of lines that a killed process left incomplete
-	Old         int          // number of lines that old versions wrote without a checksum
+	Records     []Record       // ordered by time, without those in Flaws
+	Flaws       []journal.Flaw // lines that were changed, moved or removed after they were written
+	Torn        int            // number of lines that a killed process left incomplete
+	Old         int            // number of lines that old versions wrote without a checksum
 
 	steps map[uint64][]Record // by the state version that they produced, without those that were rolled back
 }
@@ -27,7 +26,7 @@ type Log struct {
 // Record is a line of a node's journal.
 type Record struct {
 	Node string
-	train.Record
+	journal.Record
 	source *journal.Source
 	run    string // fingerprint of the run that the process trained; "" before it started
 }
@@ -42,7 +41,7 @@ func Exists(dir string) bool {
 // journal.ErrSeveralRuns if they belong to different jobs or datasets.
 func Open(dir string) (*Log, error) {
 	l, m := &Log{Dir: dir, steps: map[uint64][]Record{}}, journal.NewMerger(dir)
-	err := m.ReadAll(func(s *journal.Source, r *train.Record) { l.Records = append(l.Records, Record{"", *r, s, s.Run}) })
+	err := m.ReadAll(func(s *journal.Source, r *journal.Record) { l.Records = append(l.Records, Record{"", *r, s, s.Run}) })
 	if err := cmp.Or(err, m.CheckOneRun()); err != nil {
 		return nil, err
 	}
@@ -66,7 +65,7 @@ func Open(dir string) (*Log, error) {
 }
 
 // IsUpdate reports whether a record is that of a training step, not of an evaluation or the like.
-func IsUpdate(r train.Record) bool { return r.T == "step" && r.Kind == string(step.Update) }
+func IsUpdate(r journal.Record) bool { return r.T == "step" && r.Kind == string(step.Update) }
 
 // Steps returns the steps that can be compared with a recomputation, in ascending order.
 func (l *Log) Steps() (all []uint64) {

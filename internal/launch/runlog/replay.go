@@ -10,13 +10,12 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/train"
 )
 
 // Replay recomputes a part of a run and compares it with the journals and checkpoints.
 type Replay struct {
 	Log         *Log
-	Run         *train.Recomputer
+	Run         *step.Solo
 	Checkpoints map[uint64][32]byte // digests to compare with, by state version
 	Progress    func(step uint64)   // called after each update; may be nil
 
@@ -24,7 +23,7 @@ type Replay struct {
 	Unrecorded int               // state changes found in none
 	ByNode     map[string]uint64 // state changes found in the journal of each node
 	Identical  []uint64          // state versions of the checkpoints that were reached and are equal
-	Last       train.Recomputed  // the last update
+	Last       step.Recomputed   // the last update
 }
 
 // Difference is the first state change that differs from the journals or a checkpoint.
@@ -75,7 +74,7 @@ func (p *Replay) count(records []Record) {
 }
 
 // compare compares a recomputed state change with the records of the nodes.
-func (p *Replay) compare(ctx context.Context, got train.Recomputed, records []Record) (*Difference, error) {
+func (p *Replay) compare(ctx context.Context, got step.Recomputed, records []Record) (*Difference, error) {
 	d := &Difference{Step: firstStep(got)}
 	d.add("%s (state version %d) differs", title(got), got.Transition)
 	same := true
@@ -103,17 +102,17 @@ func (p *Replay) compare(ctx context.Context, got train.Recomputed, records []Re
 }
 
 // firstStep returns the first step of a round, and the step of any other state change.
-func firstStep(got train.Recomputed) uint64 { return got.Step + 1 - max(1, got.Steps) }
+func firstStep(got step.Recomputed) uint64 { return got.Step + 1 - max(1, got.Steps) }
 
 // units returns the name of a state change's units of work.
-func units(got train.Recomputed) string {
+func units(got step.Recomputed) string {
 	if got.Virtual {
 		return "virtual workers"
 	}
 	return "microbatches"
 }
 
-func title(got train.Recomputed) string {
+func title(got step.Recomputed) string {
 	if got.Steps > 1 {
 		return fmt.Sprintf("the round of steps %d to %d", firstStep(got), got.Step)
 	}
@@ -178,7 +177,7 @@ func partsAddUp(records []Record) bool {
 }
 
 // compareParts recomputes each node's part of a gradient, and adds to d which parts are incorrect.
-func (p *Replay) compareParts(ctx context.Context, d *Difference, got train.Recomputed, records []Record) error {
+func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recomputed, records []Record) error {
 	all := groups(records)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		group := all[key]
@@ -201,7 +200,7 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got train.Reco
 	return nil
 }
 
-func (p *Replay) comparePart(ctx context.Context, d *Difference, got train.Recomputed, r Record) error {
+func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomputed, r Record) error {
 	where := fmt.Sprintf("    %s, %s [%d, %d)", r.Node, units(got), r.Lo, r.Hi)
 	switch {
 	case r.Lo < 0 || r.Hi < r.Lo || r.Hi > got.Microbatches:
@@ -225,7 +224,7 @@ func (p *Replay) comparePart(ctx context.Context, d *Difference, got train.Recom
 
 // compareState compares the state after a state change with its checkpoint, if there is one, and
 // with the state before the next change in the journals.
-func (p *Replay) compareState(got train.Recomputed) *Difference {
+func (p *Replay) compareState(got step.Recomputed) *Difference {
 	version := p.Run.Transition()
 	d := &Difference{Step: firstStep(got)}
 	if want, ok := p.Checkpoints[version]; ok {

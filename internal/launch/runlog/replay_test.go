@@ -9,14 +9,14 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
-	"github.com/dlnode/dlnode/train"
 )
 
 // small returns a task with four updates.
-func small(t *testing.T) *train.Task {
+func small(t *testing.T) *step.Task {
 	t.Helper()
 	spec := &dataset.Synthetic{Samples: 64, TestSamples: 8, Features: 5, Classes: 3, Seed: 5}
 	data, test, err := spec.Generate()
@@ -28,16 +28,16 @@ func small(t *testing.T) *train.Task {
 	j.Model = []job.Section{nn.NewDense(8, "relu"), nn.NewDense(3, "softmax")}
 	j.Optimizer, _ = optim.NewSpec("adam")
 	j.Batch, j.Epochs = job.Batch{Global: 32, Microbatch: 8}, 2
-	task, err := train.NewTask(j, data, test)
+	task, err := step.NewTask(j, data, test)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return task
 }
 
-func recomputer(t *testing.T, task *train.Task) *train.Recomputer {
+func recomputer(t *testing.T, task *step.Task) *step.Solo {
 	t.Helper()
-	r, err := train.NewRecomputer(task, nil, 1)
+	r, err := step.NewRecomputer(task, nil, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func recomputer(t *testing.T, task *train.Task) *train.Recomputer {
 
 // recorded returns the journals of two nodes that have trained a task: a has computed the first
 // microbatch of each step, b the others.
-func recorded(t *testing.T, task *train.Task) *Log {
+func recorded(t *testing.T, task *step.Task) *Log {
 	t.Helper()
 	l := &Log{Nodes: []string{"a", "b"}, steps: map[uint64][]Record{}}
 	for run := recomputer(t, task); !run.Done(); run.Commit() {
@@ -56,7 +56,7 @@ func recorded(t *testing.T, task *train.Task) *Log {
 			t.Fatal(err)
 		}
 		for i, node := range l.Nodes {
-			r := Record{Node: node, Record: train.Record{
+			r := Record{Node: node, Record: journal.Record{
 				T: "step", Kind: string(got.Kind), Transition: got.Transition, Step: got.Step, Generation: 1, World: 2, Samples: got.Samples,
 				Watch: got.Watch, Gradient: got.Gradient, Lo: i, Hi: 1 + i*(got.Microbatches-1),
 			}}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/tune"
@@ -20,7 +21,7 @@ import (
 
 // Dir is the run directory of a search:
 //
-//	DIR/search.yaml             the search file with which it was begun or continued
+//	DIR/search.yaml             the search file with which it was started or resumed
 //	DIR/origin.json             what it depends on beside that file, see Origin
 //	DIR/trials/007/job.yaml     job of a trial
 //	DIR/trials/007/result.json  its result, once it has ended or is paused
@@ -33,7 +34,7 @@ const originName = "origin.json"
 
 // Origin is what a search depends on beside its file.
 type Origin struct {
-	Numerics int    `json:"numerics"`    // version with which it began, and which it keeps
+	Numerics int    `json:"numerics"`    // version with which it started, and which it keeps
 	Data     string `json:"data_sha256"` // fingerprint of the data of its first trial
 }
 
@@ -49,8 +50,8 @@ func (d Dir) Origin() (o Origin, err error) {
 	return o, err
 }
 
-// SaveOrigin is called before the first trial.
-func (d Dir) SaveOrigin(o Origin) error {
+// saveOrigin is called before the first trial.
+func (d Dir) saveOrigin(o Origin) error {
 	b, err := json.Marshal(o)
 	if err != nil {
 		return err
@@ -66,10 +67,6 @@ func (d Dir) Trial(trial int) fleet.Layout { return fleet.Layout(locate.TrialDir
 
 // Job returns the path of a trial's job file.
 func (d Dir) Job(trial int) string { return filepath.Join(string(d.Trial(trial)), locate.TrialJobName) }
-
-// Load reads the search file and the results of a directory. The error is fs.ErrNotExist if it has no search. It lists the results
-// that can't be read.
-func Load(d Dir) (*tune.Search, []tune.Result, error) { return locate.LoadSearch(string(d)) }
 
 // results reads all results, sorted by trial. The trials of corrupt ones are trained again.
 func (d Dir) results() (all []tune.Result, corrupt []error, err error) {
@@ -134,13 +131,27 @@ func write(path string, text []byte) error {
 
 // Has reports whether the directory has this search, perhaps with another number of trials.
 func (d Dir) Has(s *tune.Search) bool {
-	before, _, err := Load(d)
+	before, _, err := locate.LoadSearch(string(d))
 	return err == nil && len(s.Changes(before)) == 0
 }
 
-// Begin begins a search in the directory or continues the one that is there. text is the search file. It returns an error that
-// names the differences if the directory has another search.
-func (d Dir) Begin(s *tune.Search, text []byte) error {
+// MismatchError reports a directory that has a different search, or one that started with different data.
+type MismatchError struct{ error }
+
+// Open locks the directory, and starts a search in it or resumes the one that is there. text is the search file.
+func (d Dir) Open(s *tune.Search, text []byte) (*rundir.Lock, error) {
+	lock, err := rundir.Acquire(string(d), "tune")
+	if err != nil {
+		return nil, err
+	}
+	if err := d.saveSearch(s, text); err != nil {
+		return nil, errors.Join(MismatchError{err}, lock.Release())
+	}
+	return lock, nil
+}
+
+// saveSearch writes the search file, unless the directory has a different search.
+func (d Dir) saveSearch(s *tune.Search, text []byte) error {
 	old, err := os.ReadFile(d.Search())
 	if errors.Is(err, fs.ErrNotExist) {
 		return write(d.Search(), text)

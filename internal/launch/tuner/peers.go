@@ -41,7 +41,7 @@ func (t *Tuner) connect(ctx context.Context, cfg cluster.Config) (*peers, error)
 	p := &peers{
 		t: t, mail: make(chan []byte, 1024), wake: make(chan struct{}, 1), known: map[string]view.Node{}, lack: map[string]view.Node{},
 	}
-	run := sha256.Sum256(fmt.Appendf(nil, "%s %+v", t.cfg.Search.ID(), t.cfg.Origin))
+	run := sha256.Sum256(fmt.Appendf(nil, "%s %+v", t.cfg.Search.ID(), t.origin))
 	cfg.Label = fmt.Sprintf("tune/%x", run[:16]) // other searches on the network are strangers
 	cfg.Wait = true
 	cfg.Receive = func(msg []byte) {

@@ -12,9 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -131,7 +133,10 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		case again && strings.Contains(err.Error(), "ended by signal: killed"):
 			return r.failed("the system kills its process again and again: the memory may be too small"), nil
 		}
-		return nil, fmt.Errorf("trial %d: %w\nLogs: %s", r.number, err, r.t.cfg.Dir.Trial(r.number).Logs())
+		if r.t.cfg.Program != "" {
+			err = fmt.Errorf("%w\nLogs: %s", err, r.t.cfg.Dir.Trial(r.number).Logs())
+		}
+		return nil, fmt.Errorf("trial %d: %w", r.number, err)
 	}
 }
 
@@ -160,9 +165,9 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 	if err != nil {
 		return r.failed(plain(err)), nil
 	}
-	task, err := r.t.cfg.Build(ctx, r.job)
-	if failed := (*BuildError)(nil); errors.As(err, &failed) {
-		return r.failed(plain(failed.Err)), nil
+	task, err := r.t.data.build(ctx, r.job)
+	if failed, ok := errors.AsType[buildError](err); ok {
+		return r.failed(plain(failed.error)), nil
 	}
 	if err != nil {
 		return nil, err
@@ -176,9 +181,11 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the job of trial %d can't be saved: %w", r.number, err)
 	}
-	r.pace.mu.Lock()
-	r.pace.width = r.job.Units()
-	r.pace.mu.Unlock()
+	if r.t.cfg.Program != "" { // no node joins a trial in this process
+		r.pace.mu.Lock()
+		r.pace.width = r.job.Units()
+		r.pace.mu.Unlock()
+	}
 	r.remember()
 	return nil, nil
 }
@@ -188,9 +195,9 @@ func checkpointEvery(epoch uint64) uint64 { return min(max(epoch, 100), 2000) }
 
 // remember reads the epochs that earlier processes of the trial have completed.
 func (r *trial) remember() {
-	j, err := train.ReadJournal(filepath.Join(r.t.cfg.Dir.Trial(r.number).Node(fleet.NodeID(1)), train.JournalName))
+	j, err := journal.Read(filepath.Join(r.t.cfg.Dir.Trial(r.number).Node(fleet.NodeID(1)), journal.FileName))
 	if err != nil {
-		return // the trial has not begun, or its journal is damaged: its end has the whole curve in any case
+		return // the trial has not started, or its journal is corrupt: its end has the whole curve in any case
 	}
 	for _, rec := range j.Records {
 		if rec.T == "epoch" && !rec.Flawed {
@@ -220,6 +227,9 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 		return fleet.Outcome{}, nil
 	}
 	cfg := r.t.cfg
+	if cfg.Program == "" {
+		return r.inProcess(ctx)
+	}
 	c := fleet.Config{
 		Program: cfg.Program, Env: append([]string{"GOMAXPROCS=" + strconv.Itoa(cfg.Threads)}, cfg.Env...),
 		Job: cfg.Dir.Job(r.number), JobName: r.job.Name, Dir: cfg.Dir.Trial(r.number), Nodes: 1, Threads: cfg.Threads,
@@ -228,6 +238,28 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 	}
 	r.reach(&c)
 	return fleet.Run(ctx, c)
+}
+
+// inProcess is like fleet.Run for one node in this process. It writes the same run directory, except for the logs.
+func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
+	cfg, id := r.t.cfg, fleet.NodeID(1)
+	j, err := job.Load(cfg.Dir.Job(r.number))
+	if err != nil {
+		return fleet.Outcome{}, err
+	}
+	dir := cfg.Dir.Trial(r.number)
+	result, err := train.Run(ctx, train.Config{
+		Job: j, Data: cfg.Data.Env, Dir: dir.Node(id), Checkpoints: dir.Checkpoints(), Threads: cfg.Threads, Gossip: cluster.Config{Name: id},
+		Line: func(l train.Line) {
+			if l.Epoch != nil {
+				r.EndEpoch(fleet.DisplayEpoch(l.Epoch))
+			}
+		},
+	})
+	if errors.As(err, new(*train.FatalError)) {
+		err = &fleet.Failure{Status: 5, Text: err.Error()}
+	}
+	return fleet.Outcome{Finished: result.Finished, Result: result, Nodes: map[string]*train.Result{id: &result}}, err
 }
 
 // result returns what the run has shown.

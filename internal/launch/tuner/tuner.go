@@ -1,15 +1,16 @@
-// Package tuner carries out a search for good hyper-parameters. Package tune decides which trials there are and which one comes
-// next; this package trains each as a run of its own, in processes of its own, and keeps the results.
+// Package tuner runs a hyperparameter search. Package tune decides which trials there are and which one comes
+// next; this package trains each as a run of its own, by default in processes of its own, and stores the results.
 //
 //	worker 1 ─► tune.Next ─► trial ─► fleet ─► dlnode run      RUN/trials/007/result.json
 //	worker 2 ─►    ▲                               │                 ▲
 //	               └────────── facts ◄─────────────┴─ learn ─────────┘
 //
 // All that a search knows is in files that appear whole or not at all, so any process may be killed at any time: the next start
-// reads the results, and trials that had begun go on from their checkpoints.
+// reads the results, and unfinished trials resume from their checkpoints.
 package tuner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,8 +21,8 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
-	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -29,17 +30,14 @@ import (
 type Config struct {
 	Search  *tune.Search
 	Dir     Dir
-	Origin  Origin
-	Workers int      // trials that are trained at the same time
-	Threads int      // of each
-	Program string   // path of dlnode
-	Env     []string // "key=value", for the processes, in addition to the environment of this one
-	Args    []string // further arguments of their command, dlnode run
+	Data    startup.Loader // opens the dataset
+	Workers int            // trials that are trained at the same time
+	Threads int            // of each
+	Program string         // path of dlnode; "" trains the trials in this process, and requires a nil Gossip
+	Env     []string       // "key=value", for the processes, in addition to the environment of this one
+	Args    []string       // further arguments of their command, dlnode run
 	// Gossip finds the workers of other machines; nil: there are none. It needs Name, Incarnation, Bind and Join.
 	Gossip *cluster.Config
-	// Build builds the model of a trial with its data, so that one that can't be built is a result. The error is a
-	// *BuildError then; others end the search.
-	Build func(context.Context, *job.Job) (*train.Task, error)
 	// Ended is called with each trial that has ended, one at a time.
 	Ended func(Ended)
 	// Progress is called, if it is there, when a trial has come further: with the trials that run on this machine and how far
@@ -49,11 +47,11 @@ type Config struct {
 	Warn func(error)
 }
 
-// BuildError says why no model can be built for a job.
-type BuildError struct{ Err error }
-
-func (e *BuildError) Error() string { return e.Err.Error() }
-func (e *BuildError) Unwrap() error { return e.Err }
+// Parallelism returns the number of workers and the threads of each, with defaults in place of 0.
+func Parallelism(s *tune.Search, workers, threads int) (int, int) {
+	workers = cmp.Or(workers, min(supervise.Processors(), s.Trials))
+	return workers, cmp.Or(threads, max(1, supervise.Processors()/workers))
+}
 
 // Ended is a trial that has ended.
 type Ended struct {
@@ -65,7 +63,9 @@ type Ended struct {
 
 // Tuner is a running search.
 type Tuner struct {
-	cfg Config
+	cfg    Config
+	data   *searchData
+	origin Origin
 
 	mu      sync.Mutex
 	board   *tune.Board
@@ -76,19 +76,24 @@ type Tuner struct {
 	apart   bool   // it takes no part in trials of other machines
 }
 
-// Run carries out a search until all trials have ended, and returns the results by trial. When ctx ends, the trials that run save
-// their state, and Run returns the results so far; the next call continues.
-func Run(ctx context.Context, cfg Config) ([]tune.Result, error) {
+// Run runs a search until all trials have ended, and returns the results by trial. When ctx ends, the trials that run save
+// their state, and Run returns the results so far; the next call resumes. The caller has opened Config.Dir.
+func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 	name := ""
 	if cfg.Gossip != nil {
 		name = view.Node{ID: cfg.Gossip.Name, Incarnation: cfg.Gossip.Incarnation}.String()
 	}
 	t := &Tuner{cfg: cfg, board: tune.NewBoard(name), running: map[int]*trial{}, changed: make(chan struct{}), pruned: map[int]bool{}}
-	known, damaged, err := cfg.Dir.results()
+	t.data = &searchData{loader: cfg.Data}
+	defer func() { err = errors.Join(err, t.data.close()) }()
+	if t.origin, err = t.data.fit(ctx, cfg.Search, cfg.Dir); err != nil {
+		return nil, err
+	}
+	known, corrupt, err := cfg.Dir.results()
 	if err != nil {
 		return nil, err
 	}
-	for _, err := range damaged {
+	for _, err := range corrupt {
 		cfg.Warn(fmt.Errorf("a result is damaged, the trial is trained again: %w", err))
 	}
 	for _, r := range known {
@@ -136,8 +141,8 @@ func (t *Tuner) searchWithOthers(ctx context.Context) error {
 	return errors.Join(err, talk.Wait())
 }
 
-// task is what a worker does next.
-type task struct {
+// assignment is what a worker does next.
+type assignment struct {
 	verb    tune.Verb
 	trial   *trial          // of Train and Join
 	helps   bool            // Join: this machine trains the trial already
@@ -178,12 +183,12 @@ func (t *Tuner) work(ctx context.Context) error {
 const lookEvery = time.Second
 
 // next returns the next piece of work. A trial is taken for the caller.
-func (t *Tuner) next() (task, error) {
+func (t *Tuner) next() (assignment, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for {
 		w := t.look()
-		next := task{verb: w.Verb, trial: t.running[w.Trial], changed: t.changed}
+		next := assignment{verb: w.Verb, trial: t.running[w.Trial], changed: t.changed}
 		switch {
 		case w.Verb == tune.Add:
 			if err := t.learn(w.Result, 0); err != nil {

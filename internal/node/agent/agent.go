@@ -30,82 +30,42 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// Config configures one node of a cluster. Only Task affects the trained model.
+// Config configures one node of a cluster. train.Config documents the exported fields.
 type Config struct {
-	Task      *step.Task // what to train; nil if FromPeers is set
-	FromPeers *FromPeers // builds the task from data that other nodes serve
+	Task      *step.Task // nil if FromPeers is set
+	FromPeers *FromPeers
 
-	// Gossip holds the node's name, its addresses and the nodes to join. If Incarnation is 0, Run chooses a random one.
-	Gossip        cluster.Config
-	GRPC          string // listen address of the gRPC server; "" means a free port on the host of Gossip.Bind
-	AdvertiseGRPC string // host:port at which other nodes reach the server; "" means the listen address
-	Zone          string // rack or region; nodes in one zone are neighbours in the all-reduce
+	Gossip                    cluster.Config // if Incarnation is 0, Run chooses a random one
+	GRPC, AdvertiseGRPC, Zone string
+	TLS                       *tls.Config
 
-	// TLS secures the calls between nodes. It is used for both client and server, and must require mutual authentication. If it is nil,
-	// certificates are derived from Gossip.Secret, if that is set. Processes of the same user on one machine don't use TLS.
-	TLS *tls.Config
+	Dir, Checkpoints string
+	Locked           bool // the caller has locked Dir
+	Mirror           *mirror.Mirror
 
-	Dir         string // run directory of this node, for its journal; no other process may use it
-	Locked      bool   // the caller has locked Dir
-	Checkpoints string // checkpoint directory; training resumes from the latest checkpoint
-	Threads     int    // number of compute threads; 0 means GOMAXPROCS
-	MinNodes    int    // training pauses while there are fewer nodes; 0 means the job's min_nodes
-	Expect      int    // number of nodes to wait for before the first step of the run
-
-	// ExpectFor is how long to wait for Expect nodes, and for an answer from Gossip.Join, before training starts without them. 0 means 10
-	// s, except that the first step of a run then waits indefinitely for Gossip.Join, since the addresses may be incorrect.
-	ExpectFor time.Duration
-
-	// Mirror, if not nil, uploads checkpoints to remote storage, and downloads newer ones from there. The caller must close it after Run,
-	// which does not wait for the last upload.
-	Mirror *mirror.Mirror
-
-	// Stay keeps the node up after the run is finished, until the context of Run is canceled. The node then serves the final state to late
-	// nodes, and answers status requests. Without Stay, Run returns when the run is finished.
-	Stay bool
-
-	// NoStandby makes all nodes train. By default, stragglers go on standby: they leave the all-reduce, keep a recent state, and take over
-	// when needed. A node with NoStandby never goes on standby, and never puts another node on standby.
-	NoStandby bool
+	Threads, MinNodes, Expect int
+	ExpectFor                 time.Duration
+	Stay, NoStandby           bool
 
 	Flip *fault.Flip // fault to inject, for tests; optional
 	Even bool        // split microbatches evenly regardless of speed, for benchmarks; must be the same on all nodes
 
-	Health *Health // receives the node's liveness and readiness; optional
-
-	// AllLosses makes the journal hold the loss of every step of the run. The losses of steps that this node missed, because it joined late
-	// or was offline, are copied from the journals of other nodes.
-	AllLosses bool
-
-	// Epoch, if not nil, is called after each epoch and its validation, on every node and in order, with the current parameters and the
-	// last gradient. Only the results are available for epochs that this process missed, such as those before it joined or resumed, and for
-	// some epochs that end while an earlier call is still running. After a rollback, an epoch can be reported again. Calls run on a
-	// separate goroutine: training waits only for a copy of the parameters, and Run returns after the last call. The gradient and the
-	// copies use 12 bytes per parameter, and 8 more while an earlier call is running. A panic in Epoch is logged, and training continues.
-	Epoch func(step.EpochState)
-	// WithoutGradient omits the gradients from the calls of Epoch, which reduces that memory to a third.
+	Line            func(Line)            // called on a goroutine of its own
+	Epoch           func(step.EpochState) // likewise; see epochWatcher
+	Status          func(*report.Status)  // called by the loop
 	WithoutGradient bool
-
-	// HTTP is the URL of the node's live page, such as http://127.0.0.1:7001. The node only reports it, and doesn't serve the page. A
-	// wildcard host is replaced by the host of the gRPC server.
-	HTTP string
-
-	// Status, if not nil, is called with the node's status twenty times a second, on the training goroutine. It must not block or modify
-	// the status.
-	Status func(*report.Status)
-
-	// Past lets the caller exchange the history of the run with other nodes. nil means a new Past.
-	Past *Past
-
-	Log  *slog.Logger // nil disables logging
-	Line func(Line)   // if not nil, receives each report, always on the same goroutine; it may block
+	AllLosses       bool
+	HTTP            string
+	Health          *Health
+	Past            *Past // exchanges the history of the run with other nodes; nil means a new Past
+	Log             *slog.Logger
 
 	fs    checkpoint.FS // for tests; nil is the operating system's
 	brake brake.Wait    // for tests; nil is none
 	fork  *joinedFork   // set if this node was started for another run and now joins a fork
 }
 
-// Brake lets a test slow down a node. It is not a method, which train.Config would export.
+// Brake lets a test slow down a node.
 func Brake(cfg *Config, f brake.File) (err error) {
 	cfg.brake, err = f.For(cfg.Dir)
 	return err
@@ -149,7 +109,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		}
 	}
 	if (cfg.Task == nil) == (cfg.FromPeers == nil) {
-		return cfg, &ConfigError{errors.New("set either Task or FromPeers")}
+		return cfg, &ConfigError{errors.New("set exactly one of Job, Task and FromPeers")}
 	}
 	if cfg.Task != nil && cfg.Task.LacksWeights() {
 		return cfg, &ConfigError{step.ErrNoWeights}

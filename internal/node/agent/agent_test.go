@@ -288,10 +288,10 @@ func TestTheResultHasTheState(t *testing.T) {
 	<-f.seed
 	f.wg.Wait()
 	o := f.out["a"]
-	if o.err != nil || o.Snapshot() == nil {
-		t.Fatalf("%v, snapshot %v", o.err, o.Snapshot())
+	if o.err != nil || o.Snapshot == nil {
+		t.Fatalf("%v, snapshot %v", o.err, o.Snapshot)
 	}
-	if got := checkpoint.Digest(o.Snapshot()); hex.EncodeToString(got[:]) != o.StateSHA256 {
+	if got := checkpoint.Digest(o.Snapshot); hex.EncodeToString(got[:]) != o.StateSHA256 {
 		t.Errorf("the snapshot is of state %x, want %s", got, o.StateSHA256)
 	}
 }

@@ -10,22 +10,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // Incarnation is what one process wrote into its node's journal.
 type Incarnation struct {
 	Node    string
-	Records []train.Record
+	Records []journal.Record
 }
 
 // ReadJournals reads the journals of the given nodes, each in the subdirectory of dir with its name. A node that was killed early may have
 // none. flaws lists the corrupt lines of all journals in dir.
-func ReadJournals(dir string, nodes []string) (all []Incarnation, flaws []train.Flaw, err error) {
+func ReadJournals(dir string, nodes []string) (all []Incarnation, flaws []journal.Flaw, err error) {
 	m, byNode := journal.NewMerger(dir), map[string][]Incarnation{}
-	if err := m.ReadAll(func(s *journal.Source, r *train.Record) {
+	if err := m.ReadAll(func(s *journal.Source, r *journal.Record) {
 		id := filepath.Base(s.Dir)
 		if r.T == "open" || byNode[id] == nil {
 			byNode[id] = append(byNode[id], Incarnation{Node: id})
@@ -42,7 +42,7 @@ func ReadJournals(dir string, nodes []string) (all []Incarnation, flaws []train.
 }
 
 // Steps calls visit with the record of each state version that the process reached by itself.
-func (i Incarnation) Steps(visit func(train.Record)) {
+func (i Incarnation) Steps(visit func(journal.Record)) {
 	for _, r := range i.Records {
 		if r.T == "step" {
 			visit(r)
@@ -91,7 +91,7 @@ func wentBack(all []Incarnation) (bad []string) {
 func incomplete(all []Incarnation, versions uint64) (bad []string) {
 	digests := map[uint64]string{}
 	for _, i := range all {
-		i.Steps(func(r train.Record) {
+		i.Steps(func(r journal.Record) {
 			if d, ok := digests[r.Transition]; ok && d != r.Watch {
 				bad = append(bad, fmt.Sprintf("%s has a different state at version %d", i.Node, r.Transition))
 			}
@@ -115,14 +115,14 @@ type attempt struct {
 // computedTwice checks that the ranks of a step computed disjoint ranges of microbatches. A step belongs to the view that
 // the process entered last.
 func computedTwice(all []Incarnation, microbatches int) (bad []string) {
-	ranks := map[attempt][]train.Record{}
+	ranks := map[attempt][]journal.Record{}
 	for _, i := range all {
 		view := ""
 		for _, r := range i.Records {
 			switch {
 			case r.T == "event" && r.View != "":
 				view = r.View
-			case r.T == "step" && r.Kind == string(train.Update):
+			case r.T == "step" && r.Kind == string(step.Update):
 				a := attempt{r.Transition, view}
 				ranks[a] = append(ranks[a], r)
 			}
@@ -131,7 +131,7 @@ func computedTwice(all []Incarnation, microbatches int) (bad []string) {
 	whole := 0
 	for a, rs := range ranks {
 		computed, at, overlap := 0, 0, false
-		slices.SortFunc(rs, func(a, b train.Record) int { return a.Lo - b.Lo })
+		slices.SortFunc(rs, func(a, b journal.Record) int { return a.Lo - b.Lo })
 		for _, r := range rs {
 			overlap = overlap || r.Hi > r.Lo && r.Lo < at
 			at = max(at, r.Hi)
@@ -155,11 +155,11 @@ func wrongEpochs(all []Incarnation, samples int) (bad []string) {
 	used := map[uint64]uint64{} // samples, by state version
 	ends := map[uint64]bool{}   // state versions that end an epoch
 	for _, i := range all {
-		i.Steps(func(r train.Record) {
+		i.Steps(func(r journal.Record) {
 			switch r.Kind {
-			case string(train.Update):
+			case string(step.Update):
 				used[r.Transition] = r.Samples
-			case string(train.Evaluate):
+			case string(step.Evaluate):
 				ends[r.Transition] = true
 			}
 		})
@@ -192,7 +192,7 @@ func RecoveryFrom(all []Incarnation, killed time.Time, victims ...string) (rec R
 			continue
 		}
 		rec.Known = append(rec.Known, known.Sub(killed))
-		i.Steps(func(r train.Record) {
+		i.Steps(func(r journal.Record) {
 			if took := r.Time.Sub(killed); r.Time.After(killed) && r.Generation >= event.Generation && (!rec.OK || took < rec.Next) {
 				rec.Next, rec.OK = took, true
 			}
@@ -203,9 +203,9 @@ func RecoveryFrom(all []Incarnation, killed time.Time, victims ...string) (rec R
 
 // lost returns the first loss of a victim that the process reported after a moment, and when the process knew of it. A
 // process that started later lost nothing.
-func (i Incarnation) lost(after time.Time, victims []string) (event train.Record, known time.Time, ok bool) {
+func (i Incarnation) lost(after time.Time, victims []string) (event journal.Record, known time.Time, ok bool) {
 	if i.Records[0].Time.After(after) {
-		return train.Record{}, time.Time{}, false
+		return journal.Record{}, time.Time{}, false
 	}
 	for _, r := range i.Records {
 		known = r.Time.Add(-time.Duration(r.Millis * float64(time.Millisecond)))
@@ -214,13 +214,13 @@ func (i Incarnation) lost(after time.Time, victims []string) (event train.Record
 			return r, known, true
 		}
 	}
-	return train.Record{}, time.Time{}, false
+	return journal.Record{}, time.Time{}, false
 }
 
 // StepTimes returns when steps were completed, in order.
 func StepTimes(all []Incarnation) (times []time.Time) {
 	for _, i := range all {
-		i.Steps(func(r train.Record) { times = append(times, r.Time) })
+		i.Steps(func(r journal.Record) { times = append(times, r.Time) })
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	return times

@@ -5,22 +5,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
-// step is an update of two samples, in which a rank computed microbatches [lo, hi) of four.
-func step(version uint64, world, lo, hi int) train.Record {
-	return train.Record{T: "step", Kind: "update", Transition: version, Generation: 1, World: world, Lo: lo, Hi: hi, Samples: 2, Watch: "w"}
+// update is a step of two samples, in which a rank computed microbatches [lo, hi) of four.
+func update(version uint64, world, lo, hi int) journal.Record {
+	return journal.Record{T: "step", Kind: "update", Transition: version, Generation: 1, World: world, Lo: lo, Hi: hi, Samples: 2, Watch: "w"}
 }
 
-func enters(view string) train.Record { return train.Record{T: "event", Kind: "view", View: view} }
+func enters(view string) journal.Record { return journal.Record{T: "event", Kind: "view", View: view} }
 
 // divided is a run of two nodes that trained together, and then each alone, in views of one generation.
 func divided() []Incarnation {
-	evaluate := train.Record{T: "step", Kind: "evaluate", Transition: 3, Watch: "w"}
+	evaluate := journal.Record{T: "step", Kind: "evaluate", Transition: 3, Watch: "w"}
 	return []Incarnation{
-		{"node-1", []train.Record{enters("a"), step(1, 2, 0, 2), enters("b"), step(2, 1, 0, 4), evaluate}},
-		{"node-2", []train.Record{enters("a"), step(1, 2, 2, 4), enters("c"), step(2, 1, 0, 4), evaluate}},
+		{"node-1", []journal.Record{enters("a"), update(1, 2, 0, 2), enters("b"), update(2, 1, 0, 4), evaluate}},
+		{"node-2", []journal.Record{enters("a"), update(1, 2, 2, 4), enters("c"), update(2, 1, 0, 4), evaluate}},
 	}
 }
 

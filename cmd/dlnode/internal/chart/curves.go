@@ -13,6 +13,7 @@ import (
 	"gonum.org/v1/plot/vg/draw"
 
 	"github.com/dlnode/dlnode/observe"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Sizes, in points of 1/72 inch.
@@ -288,10 +289,10 @@ func nodes(s *observe.Steps, unit float64) (points plotter.XYs) {
 }
 
 // glyphs of the marks.
-var glyphs = map[string]draw.GlyphStyle{
-	"lost":   {Color: red, Radius: 3.5, Shape: cross{}},
-	"joined": {Color: green, Radius: 3.5, Shape: draw.PyramidGlyph{}},
-	"left":   {Color: faint, Radius: 3.5, Shape: draw.BoxGlyph{}},
+var glyphs = map[report.EventKind]draw.GlyphStyle{
+	report.EventLost:   {Color: red, Radius: 3.5, Shape: cross{}},
+	report.EventJoined: {Color: green, Radius: 3.5, Shape: draw.PyramidGlyph{}},
+	report.EventLeft:   {Color: faint, Radius: 3.5, Shape: draw.BoxGlyph{}},
 }
 
 // cross is draw.CrossGlyph with thicker lines.
@@ -308,7 +309,7 @@ func (cross) DrawGlyph(c *draw.Canvas, s draw.GlyphStyle, at vg.Point) {
 func (p *panel) marks(r *observe.Run, unit float64) {
 	p.faults(r, unit)
 	for _, e := range r.Events {
-		glyph, drawn := glyphs[e.Kind]
+		glyph, drawn := glyphs[report.EventKind(e.Kind)]
 		if y := float64(worldAt(r.Steps, e.At)); drawn && y > 0 {
 			p.plot.Add(&plotter.Scatter{XYs: plotter.XYs{{X: e.At / unit, Y: y}}, GlyphStyle: glyph})
 		}
@@ -330,7 +331,7 @@ func worldAt(s *observe.Steps, t float64) int {
 // faults draws a vertical line where a node was lost.
 func (p *panel) faults(r *observe.Run, unit float64) {
 	for _, e := range r.Events {
-		if x := e.At / unit; e.Kind == "lost" && x <= p.plot.X.Max {
+		if x := e.At / unit; e.Kind == string(report.EventLost) && x <= p.plot.X.Max {
 			p.plot.Add(&plotter.Line{
 				XYs:       plotter.XYs{{X: x, Y: p.plot.Y.Min}, {X: x, Y: p.plot.Y.Max}},
 				LineStyle: draw.LineStyle{Color: red, Width: 0.6, Dashes: []vg.Length{2, 2}},
@@ -459,12 +460,12 @@ func legend(runs []*observe.Run) (all []entry) {
 	case validated:
 		all = append(all, entry{text: "training", colour: hue(0)}, entry{text: "validation", colour: hue(1)})
 	}
-	for _, kind := range []string{"lost", "joined", "left"} {
+	for _, kind := range []report.EventKind{report.EventLost, report.EventJoined, report.EventLeft} {
 		if slices.ContainsFunc(runs, func(r *observe.Run) bool {
-			return slices.ContainsFunc(r.Events, func(e observe.Event) bool { return e.Kind == kind })
+			return slices.ContainsFunc(r.Events, func(e observe.Event) bool { return e.Kind == string(kind) })
 		}) {
 			style := glyphs[kind]
-			all = append(all, entry{text: "node " + kind, glyph: &style})
+			all = append(all, entry{text: "node " + string(kind), glyph: &style})
 		}
 	}
 	return all

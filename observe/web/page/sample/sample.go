@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // shape holds the parameters of a synthetic run.
@@ -155,21 +156,21 @@ func (s shape) epoch(number, step int, at float64, r *rand.Rand) observe.Epoch {
 
 // happened returns the events of a step.
 func happened(step int, at float64, lost, back, each int) (all []observe.Event) {
-	add := func(kind, node, text string) {
-		all = append(all, observe.Event{ID: fmt.Sprintf("%s-%d", kind, step), At: at, Step: uint64(step), Kind: kind, Node: node, Text: text})
+	add := func(kind report.EventKind, node, text string) {
+		all = append(all, observe.Event{ID: fmt.Sprintf("%s-%d", kind, step), At: at, Step: uint64(step), Kind: string(kind), Node: node, Text: text})
 	}
 	switch step {
 	case 1:
-		add("view", "", "generation 1: 4 nodes (node-1, node-2, node-3, node-4) start with step 0")
+		add(report.EventView, "", "generation 1: 4 nodes (node-1, node-2, node-3, node-4) start with step 0")
 	case lost:
-		add("lost", "node-3", fmt.Sprintf("node-3 lost at step %d: stream reset after 107ms of silence; 3 nodes (node-1, node-2, node-4) continue with step %d after 36 ms", step, step))
+		add(report.EventLost, "node-3", fmt.Sprintf("node-3 lost at step %d: stream reset after 107ms of silence; 3 nodes (node-1, node-2, node-4) continue with step %d after 36 ms", step, step))
 	case back - 40:
-		add("caught up", "node-3", fmt.Sprintf("node-3: caught up at step %d (215 log entries from node-1, node-4)", step))
+		add(report.EventCaughtUp, "node-3", fmt.Sprintf("node-3: caught up at step %d (215 log entries from node-1, node-4)", step))
 	case back:
-		add("joined", "node-3", fmt.Sprintf("node-3 joined at step %d; 4 nodes (node-1, node-2, node-4, node-3) continue with step %d after 41 ms", step, step))
+		add(report.EventJoined, "node-3", fmt.Sprintf("node-3 joined at step %d; 4 nodes (node-1, node-2, node-4, node-3) continue with step %d after 41 ms", step, step))
 	}
 	if step%(2*each) == 0 {
-		add("checkpoint", "node-1", fmt.Sprintf("runs/mnist-cnn/checkpoints/%08d", step))
+		add(report.EventCheckpoint, "node-1", fmt.Sprintf("runs/mnist-cnn/checkpoints/%08d", step))
 	}
 	return all
 }

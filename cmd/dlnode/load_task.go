@@ -2,16 +2,20 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/interrupt"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 // loadJob reads a job file. Its errors are errors of use.
@@ -30,40 +34,35 @@ func loadJob(path string) (*job.Job, error) {
 	return j, exit(codeUsage, err)
 }
 
-// task opens the data of a job, fetching them if needed, and builds the model, for training. The state is that
-// of the checkpoint from; if from is nil, that of the job's weights, or the initial one. Errors have their exit codes.
-func (m *Main) task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot, env dataset.Env) (*train.Task, error) {
-	t, err := m.plainTask(ctx, j, from, env)
-	if err == nil && t.LacksWeights() {
-		return m.loadWeights(t)
-	}
-	if err == nil && j.Weights != nil && j.Weights.From != "" {
-		fmt.Fprintf(m.Stderr, "dlnode: the run has its starting state already; weights.from, %s, is not read\n", j.Weights.From)
-	}
-	return t, err
-}
-
-// plainTask is task without the job's weights.
-func (m *Main) plainTask(ctx context.Context, j *job.Job, from *checkpoint.Snapshot, env dataset.Env) (*train.Task, error) {
+// loader returns a loader that prints its progress and its remarks, and also finds checkpoints in buckets.
+func (m *Main) loader(env dataset.Env, c copies) startup.Loader {
 	meter := newMeter(m.Stderr)
-	defer meter.end()
 	env.Progress = meter.show
-	data, test, err := train.OpenData(ctx, j, env)
-	if err != nil {
-		return nil, dataError(ctx, err)
+	l := startup.Loader{Env: env, Opened: meter.end, Find: m.findRunCheckpoints}
+	l.Notify = func(text string) { fmt.Fprintf(m.Stderr, "dlnode: %s\n", text) }
+	if c.objects != nil {
+		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return bucketStore(ctx, c.objects) }
 	}
-	var t *train.Task
-	if from == nil {
-		t, err = train.NewTask(j, data, test)
-	} else {
-		t, err = train.Fork(j, data, test, from)
-	}
-	return t, exit(codeUsage, err)
+	return l
 }
 
-// openTask is task for commands that don't train.
-func (m *Main) openTask(ctx context.Context, j *job.Job) (*train.Task, error) {
-	return m.plainTask(ctx, j, nil, m.dataEnv())
+// openTask opens the data of a job and builds its model, for commands that don't train.
+func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step.Task, error) {
+	t, err := m.loader(env, copies{}).TaskWithoutWeights(ctx, j, nil)
+	return t, loadError(ctx, err)
+}
+
+// loadError gives an error of package startup its exit code.
+func loadError(ctx context.Context, err error) error {
+	switch {
+	case errors.As(err, new(*agent.ConfigError)), errors.As(err, new(locate.AmbiguousError)):
+		return exit(codeUsage, err)
+	case errors.As(err, new(startup.DataError)):
+		return dataError(ctx, err)
+	case errors.As(err, new(startup.StateError)):
+		return exit(codeData, err)
+	}
+	return err
 }
 
 // dataError gives an error in reading data its exit code, unless the user has interrupted it.

@@ -1,4 +1,4 @@
-package main
+package tuner
 
 import (
 	"context"
@@ -9,45 +9,45 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
 )
 
-// searchData holds the data of the trials open. They are mostly the same for all.
+// searchData keeps the dataset of the trials open. It is usually the same for all.
 type searchData struct {
-	open *Main
+	loader startup.Loader
 
 	mu          sync.Mutex
 	job         *job.Job // that they were opened for
 	train, test dataset.Dataset
 }
 
-// fit makes the search suggest only values whose model can be built for the samples. It returns what the search depends on beside
-// its file, and an error if a search that has begun had other data.
-func (d *searchData) fit(ctx context.Context, s *tune.Search, dir tuner.Dir) (tuner.Origin, error) {
+// fit restricts the search to values whose model can be built for the samples. It returns what the search depends on besides its
+// file, and a MismatchError if the search started with different data.
+func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	begun, err := dir.Origin()
+	stored, err := dir.Origin()
 	if err != nil {
-		return begun, err
+		return stored, err
 	}
-	s.Pin(begun.Numerics)
+	s.Pin(stored.Numerics)
 	j, err := s.Job(s.Suggest(0, nil))
 	if err != nil {
-		return begun, exit(codeUsage, err)
+		return stored, &train.ConfigError{Err: err}
 	}
 	s.Pin(j.Numerics)
 	if err := d.of(ctx, j); err != nil {
-		return begun, err
+		return stored, err
 	}
-	now := tuner.Origin{Numerics: j.Numerics, Data: fmt.Sprintf("%x", d.train.Fingerprint())}
+	now := Origin{Numerics: j.Numerics, Data: fmt.Sprintf("%x", d.train.Fingerprint())}
 	switch {
-	case begun == tuner.Origin{}:
-		err = dir.SaveOrigin(now)
-	case begun != now:
-		err = exit(codeForeign, fmt.Errorf("tune: the data have changed since the search in %s began; choose another directory with --dir, or undo the change", dir))
+	case stored == Origin{}:
+		err = dir.saveOrigin(now)
+	case stored != now:
+		err = MismatchError{fmt.Errorf("tune: the data have changed since the search in %s began; choose another directory with --dir, or undo the change", dir)}
 	}
 	if err != nil {
 		return now, err
@@ -56,13 +56,16 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir tuner.Dir) (tu
 	shape := tune.Shape{Input: info.Input, Target: info.Target, Classes: info.Classes, Sequence: info.Sequence}
 	spec, err := j.NetworkFor(info)
 	if err != nil {
-		return now, exit(codeUsage, err)
+		return now, &train.ConfigError{Err: err}
 	}
 	shape.Inputs = spec.Inputs
 	for _, o := range spec.Outputs {
 		shape.Labels = append(shape.Labels, o.Target)
 	}
-	return now, exit(codeUsage, s.Fit(shape))
+	if err := s.Fit(shape); err != nil {
+		return now, &train.ConfigError{Err: err}
+	}
+	return now, nil
 }
 
 // of opens the data of a job, unless they are open. The caller holds mu.
@@ -77,17 +80,16 @@ func (d *searchData) of(ctx context.Context, j *job.Job) error {
 	if err := d.closeLocked(); err != nil {
 		return err
 	}
-	meter := newMeter(d.open.Stderr)
-	defer meter.end()
-	env := d.open.dataEnv()
-	env.Progress = meter.show
 	var err error
-	if d.train, d.test, err = train.OpenData(ctx, j, env); err != nil {
-		return dataError(ctx, err)
+	if d.train, d.test, err = d.loader.OpenData(ctx, j); err != nil {
+		return err
 	}
 	d.job = j
 	return nil
 }
+
+// buildError reports that no model can be built for the job of a trial, which is a result of that trial.
+type buildError struct{ error }
 
 // build builds the model of a trial.
 func (d *searchData) build(ctx context.Context, j *job.Job) (*train.Task, error) {
@@ -98,7 +100,7 @@ func (d *searchData) build(ctx context.Context, j *job.Job) (*train.Task, error)
 	}
 	t, err := train.NewTask(j, d.train, d.test)
 	if err != nil {
-		return nil, &tuner.BuildError{Err: err}
+		return nil, buildError{err}
 	}
 	return t, nil
 }

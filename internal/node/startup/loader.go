@@ -1,0 +1,119 @@
+// Package startup turns a job and a run directory into a running node, for the command and for package train. A [Loader] finds the
+// run to resume and builds its task; [Run] passes that task to package agent.
+package startup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/job"
+)
+
+// Loader builds the task of a job. Its functions are optional.
+type Loader struct {
+	Env    dataset.Env
+	Opened func()            // called after opening a dataset, which ends the calls of Env.Progress
+	Notify func(text string) // receives remarks for the user, such as the checkpoint that a fork starts from
+
+	// Find replaces locate.Find for the path of a fork.
+	Find func(path string) (*locate.Checkpoints, error)
+	// Remote opens the store to which checkpoints are uploaded, like mirror.Store.
+	Remote func(context.Context) (store *checkpoint.Store, failed func() error, err error)
+}
+
+// DataError reports a dataset that can't be read.
+type DataError struct{ error }
+
+// Unwrap returns the cause.
+func (e DataError) Unwrap() error { return e.error }
+
+// StateError reports an initial state that can't be read: a checkpoint or a weights file.
+type StateError struct{ error }
+
+// Unwrap returns the cause.
+func (e StateError) Unwrap() error { return e.error }
+
+func (l Loader) notify(format string, args ...any) {
+	if l.Notify != nil {
+		l.Notify(fmt.Sprintf(format, args...))
+	}
+}
+
+// OpenData opens the dataset of a job, downloading it if necessary. The error is a DataError.
+func (l Loader) OpenData(ctx context.Context, j *job.Job) (train, test dataset.Dataset, err error) {
+	if l.Opened != nil {
+		defer l.Opened()
+	}
+	if train, test, err = task.OpenData(ctx, j, l.Env); err != nil {
+		return nil, nil, DataError{err}
+	}
+	return train, test, nil
+}
+
+// Task opens the dataset of a job and builds its model. The initial state is the checkpoint from; if that is nil, it is the job's
+// pretrained weights, or else random. The caller closes the task's datasets.
+func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (*step.Task, error) {
+	t, err := l.TaskWithoutWeights(ctx, j, from)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.LacksWeights():
+		loaded, err := LoadWeights(t)
+		if err != nil {
+			_ = dataset.Close(t.Train, t.Test) // err is what the user has to fix
+		}
+		return loaded, err
+	case j.Weights != nil && j.Weights.From != "":
+		l.notify("the run already has its initial state; weights.from, %s, is not read", j.Weights.From)
+	}
+	return t, nil
+}
+
+// TaskWithoutWeights is like Task, but doesn't load pretrained weights. If the model doesn't fit the data, the error is an
+// *agent.ConfigError.
+func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (*step.Task, error) {
+	train, test, err := l.OpenData(ctx, j)
+	if err != nil {
+		return nil, err
+	}
+	t, err := step.Fork(j, train, test, from)
+	if err != nil {
+		_ = dataset.Close(train, test) // err is what the user has to fix
+		return nil, &agent.ConfigError{Err: err}
+	}
+	return t, nil
+}
+
+// CheckpointDir returns the directory in which a node with the given run directory keeps the checkpoints of a job, and the URL of the
+// bucket to upload them to, if the job names one.
+func CheckpointDir(j *job.Job, run string) (dir, url string) {
+	dir = j.Checkpoint.Dir
+	if bucket.IsAddress(dir) {
+		dir, url = "checkpoints", dir
+	}
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(run, dir)
+	}
+	return dir, url
+}
+
+// peersCache is the default limit, in bytes, of the data from other nodes that a node caches.
+const peersCache = 16 << 30
+
+// DataEnv returns env with the defaults of a node that has the given run directory.
+func DataEnv(env dataset.Env, run string, fromPeers bool) dataset.Env {
+	env.KeepDir = cmp.Or(env.KeepDir, filepath.Join(run, "data"))
+	if fromPeers {
+		env.KeepBytes = cmp.Or(env.KeepBytes, peersCache)
+	}
+	return env
+}

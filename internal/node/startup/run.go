@@ -1,0 +1,173 @@
+package startup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"runtime"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/job"
+)
+
+// Config is the internal form of train.Config, which documents the fields.
+type Config struct {
+	agent.Config
+	Loader        Loader
+	Job           *job.Job // modified by Run; nil if the caller provides Task or FromPeers
+	Fork          string
+	DataFromPeers bool
+	ReserveProc   bool
+	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
+	Built         func(*step.Task) // called with each task that is built from Job
+}
+
+// Options are the hidden part of a train.Config (see package bridge): changes that this module's packages make to its internal form.
+type Options []func(*Config) error
+
+// Add appends an option, without affecting copies of the train.Config.
+func (o *Options) Add(f func(*Config) error) { *o = append(slices.Clip(*o), f) }
+
+// Numbered returns the name of the i-th node with the same default name.
+func Numbered(name string, i int) string { return fmt.Sprintf("%s-%d", name, i) }
+
+// node is a call of Run.
+type node struct {
+	Config
+	opened []dataset.Dataset
+}
+
+// Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
+// job under a different numerics version, or if its default name is taken.
+func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
+	if cfg.Job == nil {
+		return cfg.train(ctx)
+	}
+	n := &node{Config: cfg}
+	defer func() { _ = dataset.Close(n.opened...) }() // they were only read
+	if err := n.setDefaults(); err != nil {
+		return result, &agent.ConfigError{Err: err}
+	}
+	if err := n.setTask(ctx); err != nil {
+		return result, err
+	}
+	result, err = n.train(ctx)
+	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Job.CanResume(other.Numerics) {
+		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", other.Numerics)
+		n.Job.Resume(other.Numerics)
+		if err := n.setTask(ctx); err != nil {
+			return result, err
+		}
+		result, err = n.train(ctx)
+	}
+	for i := 2; n.BaseName != "" && errors.As(err, new(*agent.NameTakenError)); i++ {
+		n.Gossip.Name = Numbered(n.BaseName, i)
+		n.Log.Info("another node has the same name; restarting with a numbered name", "name", n.Gossip.Name)
+		result, err = n.train(ctx)
+	}
+	return result, err
+}
+
+// train calls agent.Run, with GOMAXPROCS raised if ReserveProc is set.
+func (c Config) train(ctx context.Context) (agent.Result, error) {
+	procs := runtime.GOMAXPROCS(0)
+	if c.Threads = cmp.Or(c.Threads, procs); c.ReserveProc && c.Threads >= procs {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(c.Threads + 1))
+	}
+	return agent.Run(ctx, c.Config)
+}
+
+func (n *node) setDefaults() error {
+	switch {
+	case n.Task != nil || n.FromPeers != nil:
+		return errors.New("set exactly one of Job, Task and FromPeers")
+	case n.Dir == "":
+		return errors.New("a node with a Job needs a run directory: set Dir")
+	case n.Checkpoints == "":
+		var url string
+		if n.Checkpoints, url = CheckpointDir(n.Job, n.Dir); url != "" && n.Mirror == nil {
+			return fmt.Errorf("checkpoint.dir is the bucket %s: set Mirror to upload checkpoints, or Checkpoints to keep them locally", url)
+		}
+	}
+	if n.Gossip.Name == "" {
+		n.Gossip.Name, _ = os.Hostname() // agent.Run rejects an empty name
+		n.BaseName = n.Gossip.Name
+	}
+	n.Log = cmp.Or(n.Log, slog.New(slog.DiscardHandler))
+	if n.Loader.Notify == nil {
+		n.Loader.Notify = func(text string) { n.Log.Info(text) }
+	}
+	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
+	return nil
+}
+
+// setTask sets Task, or FromPeers if the dataset or the initial state has to come from other nodes.
+func (n *node) setTask(ctx context.Context) error {
+	existing, err := n.Loader.FindRun(ctx, n.Job, n.Checkpoints)
+	if err != nil {
+		return err
+	}
+	from, err := n.Loader.InitialState(existing, n.Fork)
+	if err != nil {
+		return err
+	}
+	awaits := awaitsWeights(n.Job, from, n.Gossip.Join)
+	open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
+		l, build := n.Loader, Loader.Task
+		if n.DataFromPeers {
+			l.Env.Peers = others
+		}
+		if awaits {
+			build = Loader.TaskWithoutWeights
+		}
+		t, err := build(l, ctx, n.Job, from)
+		if err != nil {
+			return nil, err
+		}
+		n.opened = append(n.opened, t.Train, t.Test)
+		return t, n.announce(ctx, t)
+	}
+	n.Task, n.FromPeers = nil, nil
+	if !n.DataFromPeers && !awaits {
+		n.Task, err = open(ctx, nil)
+		return err
+	}
+	spec, ok := n.Job.Data.(dataset.Spec)
+	if !ok {
+		return &agent.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset of package dataset", n.Job.Data)}
+	}
+	if awaits {
+		n.Log.Info("the weights are not on this machine; copying the initial state from another node", "from", n.Job.Weights.From)
+	}
+	n.FromPeers = &agent.FromPeers{
+		Job: n.Job, Open: open, Kept: dataset.KeptFromPeers(n.Loader.Env.KeepDir, spec) && !awaits, OwnData: !n.DataFromPeers,
+		Forget: func() error { return dataset.ForgetPeers(n.Loader.Env.KeepDir) },
+	}
+	return nil
+}
+
+// announce passes a task to Built, and logs the summary of its dataset.
+func (n *node) announce(ctx context.Context, t *step.Task) error {
+	notes, err := t.Notes()
+	if err != nil {
+		return DataError{err}
+	}
+	if n.Built != nil {
+		n.Built(t)
+	}
+	for _, note := range notes {
+		level := slog.LevelInfo
+		if note.Warning {
+			level = slog.LevelWarn
+		}
+		n.Log.Log(ctx, level, note.Text)
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
+)
+
+// LoadWeights returns a task that starts from the pretrained weights that its job names. The error is a StateError.
+func LoadWeights(t *step.Task) (*step.Task, error) {
+	if t.Job.Weights.From == "" { // the job was restored from a checkpoint
+		return nil, StateError{errors.New("the run directory is missing the initial state: specify the job file with --job, so that the weights are loaded again")}
+	}
+	path, err := WeightsFile(t.Job.Weights.From)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%v (a node with --join gets the initial state from the others)", err) // not wrapped: no dataset is missing
+	}
+	if err != nil {
+		return nil, StateError{t.Job.Blame("weights.from", err)}
+	}
+	loaded, err := t.LoadWeights(path)
+	if err != nil {
+		return nil, StateError{err}
+	}
+	return loaded, nil
+}
+
+// WeightsFile returns the path of a weights file. For a run directory, that is the model in its newest checkpoint.
+func WeightsFile(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err != nil && (strings.HasPrefix(path, "https://") || strings.HasPrefix(path, "http://")) {
+		return "", fmt.Errorf("expected a file, not a URL: download it first\n  curl -LO '%s'", path)
+	}
+	if err != nil || !info.IsDir() {
+		return path, err
+	}
+	found, err := findRun(path)
+	if err != nil {
+		return "", err
+	}
+	for _, e := range slices.Backward(found.Entries) {
+		if e.Err == nil {
+			return filepath.Join(e.Path, "model.safetensors"), nil
+		}
+	}
+	return "", fmt.Errorf("no intact checkpoint in %s", path)
+}
+
+// awaitsWeights reports whether a node must get the initial state from other nodes: its run has none yet, and the weights file is not
+// on this machine.
+func awaitsWeights(j *job.Job, from *checkpoint.Snapshot, join []string) bool {
+	if j.Weights == nil || from != nil || len(join) == 0 {
+		return false
+	}
+	_, err := WeightsFile(j.Weights.From)
+	return errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,54 @@
+package train_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// go doc shows neither the fields nor the methods of an alias, and users can't look up an internal package.
+func TestAnAliasIsPublicOrDeprecated(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	aliases := 0
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
+		}
+		internal := map[string]bool{}
+		for _, i := range file.Imports {
+			path := strings.Trim(i.Path.Value, `"`)
+			if i.Name != nil {
+				internal[i.Name.Name] = strings.Contains(path, "/internal/")
+			} else {
+				internal[filepath.Base(path)] = strings.Contains(path, "/internal/")
+			}
+		}
+		var group *ast.GenDecl
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.GenDecl:
+				group = n
+			case *ast.TypeSpec:
+				if !n.Assign.IsValid() || !n.Name.IsExported() {
+					break
+				}
+				aliases++
+				target, ok := n.Type.(*ast.SelectorExpr)
+				if public := ok && !internal[target.X.(*ast.Ident).Name]; !public && !strings.Contains(group.Doc.Text()+n.Doc.Text(), "Deprecated: ") {
+					t.Errorf("%s: %s must be a real type, an alias for a type of a public package, or deprecated", name, n.Name)
+				}
+			}
+			return true
+		})
+	}
+	if aliases == 0 {
+		t.Error("no alias was found")
+	}
+}

@@ -1,0 +1,103 @@
+package train
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/bridge"
+)
+
+// An Observer follows a run, like a callback in Keras. All its functions are optional, and none affects the trained model. A run can
+// have any number of observers, which are called in the order of [Config.Observers]. Each function is called serially, but different
+// functions can be called concurrently.
+type Observer struct {
+	// Task is called when [Run] has built the task of [Config.Job], before training starts, and again if it rebuilds the task. Its
+	// datasets are valid until Run returns.
+	Task func(*Task)
+
+	// Line receives each report of the node: progress, epoch results and events. It may block without stalling training.
+	Line func(Line)
+
+	// Epoch is called after each epoch and its validation, on every node and in order, with the current parameters. Only the results
+	// are available for epochs that this process missed, such as those before it joined or resumed, and for some epochs that end while
+	// an earlier call is still running. After a rollback, an epoch can be reported again.
+	//
+	// Training waits only for a copy of the parameters, and Run returns after the last call. The copies use 4 bytes per parameter, and
+	// twice that while an earlier call is running. A panic is logged, later observers miss that epoch, and training continues.
+	Epoch func(EpochState)
+
+	// Gradients requests [EpochTensor.Gradient] for Epoch, which uses up to three times as much memory.
+	Gradients bool
+
+	// Status receives the node's status twenty times a second, on the training goroutine. It must not block or modify the status.
+	Status func(*Status)
+}
+
+// fanOut returns a function that calls one hook of all observers, or nil if none has that hook.
+func fanOut[T any](observers []Observer, hook func(Observer) func(T)) func(T) {
+	hooks := slices.DeleteFunc(convert(observers, hook), func(f func(T)) bool { return f == nil })
+	if len(hooks) == 0 {
+		return nil
+	}
+	return func(v T) {
+		for _, f := range hooks {
+			f(v)
+		}
+	}
+}
+
+// A Line is one report of a running node. Exactly one field is set. "dlnode run --events" prints each Line as a line of JSON.
+type Line struct {
+	Ready    *Ready    `json:"ready,omitempty"`    // when the node has started
+	Progress *Progress `json:"progress,omitempty"` // about five times a second
+	Epoch    *EpochEnd `json:"epoch,omitempty"`    // after each epoch
+	Event    *Event    `json:"event,omitempty"`    // when something happens, such as a node failure
+	Result   *Result   `json:"result,omitempty"`   // when the node has stopped
+}
+
+// hidden is embedded in the types that have an internal part for other packages of this module.
+type hidden[T any] = bridge.Hidden[T]
+
+// EpochState is the state of a run at the end of an epoch, after its validation. It must not be modified, and the results of its
+// methods are valid only until the callback returns.
+type EpochState struct {
+	Epoch       // the loss and the metrics of the epoch
+	Task  *Task // what is trained
+
+	hidden[step.EpochState]
+}
+
+func publicEpoch(e step.EpochState, t *Task) EpochState {
+	state := EpochState{Epoch: e.Epoch, Task: t}
+	*bridge.Of(&state) = e
+	return state
+}
+
+// Tensors returns all parameters, in the order of the layers. It is nil if only the results of the epoch are known.
+func (e EpochState) Tensors() []EpochTensor {
+	return convert(bridge.Of(&e).Tensors(), func(t step.EpochTensor) EpochTensor { return EpochTensor(t) })
+}
+
+// Predictor returns the model at the end of the epoch. It is nil if only the results of the epoch are known.
+func (e EpochState) Predictor() *Predictor { return publicPredictor(bridge.Of(&e).Predictor()) }
+
+// Last reports whether the run ends with this epoch, as far as this process knows.
+func (e EpochState) Last() bool { return bridge.Of(&e).Last() }
+
+// Restored returns the final model and its epoch if early stopping restores the best weights after this epoch. Otherwise m is nil.
+func (e EpochState) Restored() (m *Predictor, epoch int) {
+	best, epoch := bridge.Of(&e).Restored()
+	return publicPredictor(best), epoch
+}
+
+// An EpochTensor is one parameter tensor of a layer.
+type EpochTensor struct {
+	Layer string    // such as "dense_1"
+	Name  string    // such as "kernel", or "forward_lstm/kernel" in a bidirectional layer
+	Shape []int     // Data and Gradient are row-major
+	Data  []float32 // the values at the end of the epoch
+
+	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil unless it was requested, for
+	// frozen tensors and batch statistics, if that step was skipped, in rounds of local steps, and if this process joined after that step.
+	Gradient []float32
+}

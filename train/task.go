@@ -1,0 +1,126 @@
+package train
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Numerics is the numerics version of new runs: the version of the rules that determine each bit of the result. Nodes train together
+// only under the same version.
+const Numerics = step.Numerics
+
+// A Task is a job with its datasets, its model and its initial state: everything that determines the trained model. Create it with
+// [NewTask] or [Fork]. Training doesn't modify it, and it is safe for concurrent use.
+type Task struct {
+	Job        *job.Job        // the job, with the full names of losses and metrics
+	Train      dataset.Dataset // the training set, without the validation samples
+	Validation dataset.Dataset // the validation set; nil if there is none
+	Test       dataset.Dataset // the test set; nil if there is none. It does not affect training
+	Model      *nn.Model       // the architecture; it holds no parameters
+	Optimizer  optim.Optimizer // the optimizer; it holds no state
+	Plan       shard.Plan      // which samples each step trains on
+	EvalPlan   shard.EvalPlan  // the microbatches of Validation
+	Trajectory [32]byte        // the run fingerprint; nodes and checkpoints with a different one are rejected
+
+	built *step.Task
+}
+
+// OpenData opens the dataset of a job, downloading it if necessary. test is nil if there is no test set. The zero Env uses the
+// default cache directory. Release the datasets with [dataset.Close].
+func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
+	return task.OpenData(ctx, j, env)
+}
+
+// NewTask builds the model of a job and checks that it fits the data. The job's validation split is held out from the end of train.
+// test may be nil. If the job has pretrained weights, call [Task.LoadWeights] next.
+func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
+	return taskOrError(step.NewTask(j, train, test))
+}
+
+// Fork is like [NewTask], but training starts from the weights in a checkpoint of another run, and from its optimizer state if both
+// use the same optimizer. The tensor shapes must match.
+func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
+	return taskOrError(step.Fork(j, train, test, from))
+}
+
+func taskOrError(t *step.Task, err error) (*Task, error) { return publicTask(t), err }
+
+func publicTask(t *step.Task) *Task {
+	if t == nil {
+		return nil
+	}
+	return &Task{t.Job, t.Train, t.Validation, t.Test, t.Model, t.Optimizer, t.Plan, t.EvalPlan, t.Trajectory, t}
+}
+
+// engine returns the internal task with the current values of t's fields, since a program may have replaced a dataset by a wrapper.
+func (t *Task) engine() *step.Task {
+	if t == nil {
+		return nil
+	}
+	e := *cmp.Or(t.built, &step.Task{})
+	e.Job, e.Train, e.Validation, e.Test, e.Model = t.Job, t.Train, t.Validation, t.Test, t.Model
+	e.Optimizer, e.Plan, e.EvalPlan, e.Trajectory = t.Optimizer, t.Plan, t.EvalPlan, t.Trajectory
+	return &e
+}
+
+// Evaluation holds the loss and the metrics of a model on a dataset.
+type Evaluation struct {
+	// Scalars holds the loss and the metrics, in the order of [Task.Scalars]. A value is NaN if it is not finite for some sample.
+	Scalars []float64
+	// Confusion is the confusion matrix, indexed [true class][predicted class]. It is nil unless the job has that metric.
+	Confusion [][]uint64
+}
+
+// Evaluate returns the loss and the metrics of the model on a dataset: Test, Validation, Train, or any other with samples of the
+// same shape. params is [Fitted.Params] or the result of [Task.LoadModel]. It uses all cores; the result doesn't depend on their number.
+func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Dataset) (*Evaluation, error) {
+	e, err := t.engine().Evaluate(ctx, params, data)
+	return (*Evaluation)(e), publicError(err)
+}
+
+// Predict is like [Predictor.Predict], with the parameters params: [Fitted.Params] or the result of [Task.LoadModel].
+func (t *Task) Predict(ctx context.Context, params, x []float32) ([]float32, error) {
+	return t.engine().Predict(ctx, params, x)
+}
+
+// LoadModel returns the parameters in a checkpoint as one vector, in the order of [nn.Model.Tensors].
+func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
+	return t.engine().LoadModel(snap)
+}
+
+// LacksWeights reports whether the job has pretrained weights that are not loaded yet. Such a task can't be trained.
+func (t *Task) LacksWeights() bool { return t.engine().LacksWeights() }
+
+// LoadWeights returns a task that starts from the pretrained weights in a file, matched to the layers as the job's weights section
+// specifies. Layers without weights in the file are randomly initialized. [Task.Notes] reports what was loaded.
+func (t *Task) LoadWeights(path string) (*Task, error) {
+	return taskOrError(t.engine().LoadWeights(path))
+}
+
+// Notes summarizes the dataset and the pretrained weights, and warns of likely mistakes.
+func (t *Task) Notes() ([]dataset.Note, error) { return t.engine().Notes() }
+
+// Scalars returns the names of the scalar results of an epoch: "loss", then the job's metrics except confusion_matrix.
+func (t *Task) Scalars() []string { return t.engine().Scalars() }
+
+// Monitored returns a result of an epoch by name, such as "loss" or "val_accuracy", or NaN if the epoch doesn't have it.
+func (t *Task) Monitored(e Epoch, name string) Number { return t.engine().Monitored(e, name) }
+
+// ClassNames returns the names of the classes, which label the rows and columns of the confusion matrix. For a model with several
+// outputs, it returns those of the output that has a confusion matrix.
+func (t *Task) ClassNames() []string { return t.engine().ClassNames() }
+
+// StepsPerEpoch returns the number of optimizer steps in an epoch: the job's steps_per_epoch, or else one pass over the training set.
+func (t *Task) StepsPerEpoch() uint64 { return t.engine().StepsPerEpoch() }
+
+// TotalSteps returns the number of optimizer steps of the job, if it doesn't stop early.
+func (t *Task) TotalSteps() uint64 { return t.engine().TotalSteps() }
