@@ -39,6 +39,15 @@ func TestExportedNamesOfReleasesRemain(t *testing.T) {
 	if err != nil || len(releases) == 0 {
 		t.Fatalf("no released API in testdata (%v)", err)
 	}
+	t.Run("added", func(t *testing.T) {
+		released := api{}
+		for _, file := range releases {
+			maps.Copy(released, parse(t, file))
+		}
+		for _, b := range unlisted(released, now, packages, exceptions(t, addedFile)) {
+			t.Error(b)
+		}
+	})
 	for _, file := range releases {
 		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
 			for _, b := range breaks(parse(t, file), now, packages, exceptions(t, filepath.Dir(file)+"/api-exceptions.txt")) {
@@ -46,6 +55,31 @@ func TestExportedNamesOfReleasesRemain(t *testing.T) {
 			}
 		})
 	}
+}
+
+// addedFile lists the exported names that no release has yet.
+const addedFile = "testdata/added.txt"
+
+// unlisted returns the differences between the new exported names and those that are listed on purpose. A listed package stands
+// for all its names. The fields and methods of an alias for a public type are listed with that type.
+func unlisted(released, now api, packages map[string]*types.Package, listed []string) (bad []string) {
+	for _, name := range slices.Sorted(maps.Keys(now)) {
+		parts := strings.Split(name, ".")
+		if _, old := released[name]; old || slices.Contains(listed, name) || slices.Contains(listed, parts[0]) {
+			continue
+		}
+		declared := text(packages[parts[0]].Scope().Lookup(parts[1]).Type())
+		if _, public := now[declared]; len(parts) == 3 && public && declared != parts[0]+"."+parts[1] {
+			continue
+		}
+		bad = append(bad, fmt.Sprintf("%s is new: unexport it, move it to an internal package, or list it in %s", name, addedFile))
+	}
+	for _, name := range listed {
+		if _, old := released[name]; old || now[name] == "" && packages[name] == nil {
+			bad = append(bad, fmt.Sprintf("%s is released or doesn't exist: remove it from %s", name, addedFile))
+		}
+	}
+	return bad
 }
 
 // api maps each exported name, such as "train.Config.Threads", to its kind and type. Types of this module are written
@@ -76,7 +110,7 @@ func parse(t *testing.T, file string) api {
 	return a
 }
 
-// exceptions reads the names that may change or go, one a line. A name stands for its fields and methods too.
+// exceptions reads a list of names, separated by whitespace, with comments after #.
 func exceptions(t *testing.T, file string) (names []string) {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -62,3 +62,21 @@ func TestWhatBreaksAProgramIsFound(t *testing.T) {
 		t.Errorf("exceptions are reported: %q", bad)
 	}
 }
+
+func TestANewExportedNameMustBeListed(t *testing.T) {
+	old := describe(check(t, `type T struct { A int }`))
+	packages := check(t, `type T struct { A, B int }; type U = T; func F() {}; func f() {}`)
+	for listed, want := range map[string]string{
+		"p.T.B p.U p.F":       "",
+		"p":                   "",
+		"p.U p.F":             "p.T.B is new",
+		"p.T.B p.U":           "p.F is new",
+		"p.T.B p.U p.F p.G":   "p.G is released or doesn't exist",
+		"p.T.B p.U p.F p.T.A": "p.T.A is released or doesn't exist",
+	} {
+		bad := strings.Join(unlisted(old, describe(packages), packages, strings.Fields(listed)), "\n")
+		if (want == "") != (bad == "") || !strings.Contains(bad, want) {
+			t.Errorf("the list %q is reported as %q, want %q", listed, bad, want)
+		}
+	}
+}

@@ -4,7 +4,9 @@
 //   - api.txt lists every exported name of its packages, with types, fields and methods;
 //   - api-exceptions.txt names what users were never promised, with the reason.
 //
-// For a new release, write its api.txt with
+// New code is internal by default: testdata/added.txt must list each exported name that no release has yet.
+//
+// For a new release, remove those names from added.txt, and write its api.txt with
 //
 //	go test ./internal/testutil/release -run ExportedNames -record testdata/COMMIT/api.txt
 //
