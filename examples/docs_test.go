@@ -16,15 +16,26 @@ import (
 // program matches a Go program in a page and the output that the page shows for it.
 var program = regexp.MustCompile("(?s)```go\n(package main\n.*?)```\n.*?```text\n(.*?)```")
 
-// The programs run one after another in one directory, because the last one reads what
-// the one before has saved.
+// jobFile matches the job file that the first program reads.
+var jobFile = regexp.MustCompile("(?s)```yaml\n(.*?)```")
+
 func TestProgramsInTheDocsPrintWhatTheDocsShow(t *testing.T) {
 	longtest.Only(t) // links each program
-	programs := program.FindAllSubmatch([]byte(read(t, "../docs/guides/use-from-go.md")), -1)
-	if len(programs) != 4 {
-		t.Fatalf("%d programs in docs/guides/use-from-go.md, want 4", len(programs))
+	page := read(t, "../docs/guides/use-from-go.md")
+	programs := program.FindAllSubmatch([]byte(page), -1)
+	if len(programs) != 3 {
+		t.Fatalf("%d programs in docs/guides/use-from-go.md, want 3", len(programs))
 	}
-	dir := t.TempDir()
+	dir, table := t.TempDir(), "rooms,town,price\n"
+	for i := range 200 {
+		rooms, town := 1+i%7, i%2
+		table += fmt.Sprintf("%d,%s,%d\n", rooms, []string{"Ulm", "Bonn"}[town], 50000*rooms+80000*town+i)
+	}
+	for name, text := range map[string]string{"houses.csv": table, "houses.yaml": jobFile.FindStringSubmatch(page)[1]} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for i, p := range programs {
 		source, binary := filepath.Join(dir, fmt.Sprintf("%d.go", i)), filepath.Join(dir, fmt.Sprint(i))
 		if err := os.WriteFile(source, p[1], 0o644); err != nil {
@@ -34,7 +45,7 @@ func TestProgramsInTheDocsPrintWhatTheDocsShow(t *testing.T) {
 			t.Fatalf("go build: %v\n%s", err, out)
 		}
 		run := exec.Command(binary)
-		run.Dir = dir
+		run.Dir, run.Env = dir, append(os.Environ(), "HOME="+dir, "XDG_CACHE_HOME="+dir) // for the dataset cache
 		out, err := run.CombinedOutput()
 		if err != nil || string(out) != string(p[2]) {
 			t.Errorf("program %d prints (%v)\n%s\nwant\n%s", i+1, err, out, p[2])
