@@ -1,5 +1,5 @@
 # make            build, test and lint
-# make help       what else there is
+# make help       list the other targets
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -15,7 +15,7 @@ RACED ?= ./allreduce/rpc ./internal/net/samehost ./infer ./chaos ./checkpoint ./
 	./cmd/dlnode ./cmd/dlnode/internal/bench ./internal/launch/...
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
-UNRACED = ^TestScripts$$|^TestReleased|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|errors|fork|homes|resume)$$|^TestEveryTestJobEndsInTheRecordedBits$$
+UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|errors|fork|homes|resume)$$|^TestEveryTestJobEndsInTheRecordedBits$$
 
 # Number of schedules of make sim.
 SEEDS ?= 2000
@@ -24,18 +24,18 @@ SEEDS ?= 2000
 all: build test lint
 
 .PHONY: build
-build: ## the static binary, bin/dlnode
+build: ## build the static binary, bin/dlnode
 	CGO_ENABLED=0 go build -trimpath -ldflags="-s -w -X main.version=$$(scripts/version.sh)" -o bin/dlnode ./cmd/dlnode
 
 # Platforms of make dist, as GOOS/GOARCH.
 PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64,windows/arm64
 
 .PHONY: dist
-dist: ## a release in dist/: archives, Debian packages, an image, checksums; PLATFORMS=linux/amd64 for some
+dist: ## build a release in dist/: archives, Debian packages, an image, checksums; PLATFORMS=linux/amd64 for some
 	cd packaging && go run . -out ../dist -platforms '$(PLATFORMS)'
 
 .PHONY: packages
-packages: ## build the packages for this machine twice, compare and try them
+packages: ## build the packages for this machine twice, compare and test them
 	cd packaging && go vet . && go test -count=1 .
 
 .PHONY: test
@@ -60,7 +60,7 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 		GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 go build -o /dev/null ./cmd/dlnode; \
 	done
 
-# The packages that the numbers of a training step go through.
+# The packages that compute the values of a training step.
 EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./internal/data/... ./optim ./nn ./tune ./internal/engine/...
 
 # What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer again and again.
@@ -69,9 +69,9 @@ arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-stati
 	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -skip 'Allocat|LaterNumerics|ThreadsThatShareMicrobatches/^layer-' -exec qemu-aarch64-static $(filter-out ./tune,$(EXACT))
 	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -exec qemu-aarch64-static -run Recorded ./tune
 
-# Nehalem has no AVX and no fused multiplication, Haswell has both but no AVX-512.
+# Nehalem has no AVX and no fused multiply-add, Haswell has both but no AVX-512.
 .PHONY: oldcpus
-oldcpus: ## the recorded bits on older amd64 processors, emulated (needs qemu-user-static)
+oldcpus: ## check the golden results on older amd64 processors, emulated (needs qemu-user-static)
 	for cpu in Nehalem Haswell; do \
 		run=(env CGO_ENABLED=0 go test -vet=off -short -timeout 30m -exec "qemu-x86_64-static -cpu $$cpu"); \
 		"$${run[@]}" -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim; \
@@ -80,11 +80,11 @@ oldcpus: ## the recorded bits on older amd64 processors, emulated (needs qemu-us
 
 # Tests divide what they do by variants; the others run everywhere.
 .PHONY: avx512
-avx512: ## the kernels for AVX-512 on an emulated Skylake-X; takes five minutes (needs bochs and a kernel, and says which)
+avx512: ## the kernels for AVX-512 on an emulated Skylake-X; takes five minutes (needs bochs and a Linux kernel image)
 	scripts/avx512.sh ./internal/compute/kernel -test.short -test.v -test.run /avx512
 
 .PHONY: goamd64
-goamd64: ## the recorded bits, compiled for newer amd64 processors, which have fused multiplication
+goamd64: ## check the golden results when compiled for amd64 processors with fused multiply-add
 	GOAMD64=v3 CGO_ENABLED=0 go test -vet=off -short -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim ./shard
 
 .PHONY: traps
@@ -98,7 +98,7 @@ lint: ## gofmt, vet, staticcheck
 	go tool staticcheck ./...
 
 .PHONY: arch
-arch: ## imports, pure packages, one rounding for each operation
+arch: ## check import rules, pure packages, and that the compiler fuses no operations
 	DLNODE_LONG_TESTS=1 go test -count=1 ./internal/testutil/arch
 
 .PHONY: bench
@@ -133,18 +133,18 @@ browser: ## the live page in a real browser, while its node is killed (needs chr
 	cd observe/web/browser && go vet ./... && go test -count=1 .
 
 .PHONY: generate-k8s
-generate-k8s: ## renew deploy/k8s/dlnode.yaml from its kustomization
+generate-k8s: ## regenerate deploy/k8s/dlnode.yaml from its kustomization
 	cd deploy/k8s/check && go run . -write
 
 .PHONY: generate-dashboard
-generate-dashboard: ## renew deploy/monitoring/dashboard.json
+generate-dashboard: ## regenerate deploy/monitoring/dashboard.json
 	cd deploy/monitoring/dashboard && go run .
 
 # K8S is a directory with a control plane for one machine, KUBECTL a command for another cluster: see deploy/k8s/try.sh.
 K8S ?=
 KUBECTL ?=
 .PHONY: k8s
-k8s: build ## train on a real Kubernetes cluster while pods come and go: K8S=DIR or KUBECTL='kubectl --context NAME'
+k8s: build ## train on a real Kubernetes cluster while pods are added and removed: K8S=DIR or KUBECTL='kubectl --context NAME'
 	K8S='$(if $(K8S),$(abspath $(K8S)),)' KUBECTL='$(KUBECTL)' deploy/k8s/try.sh
 
 .PHONY: e2e
@@ -178,11 +178,11 @@ tensorboard: build ## event files of nodes that are killed, read by TensorBoard 
 	"$$env/bin/python" observe/tensorboard/check/check.py bin/dlnode
 
 .PHONY: ways
-ways: ## one state for every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks
+ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks
 	go test ./internal/engine/step -count=1 -v -run '^TestEveryAllReduceGivesTheSameState$$' -variants
 
 .PHONY: mutants
-mutants: ## plant bugs and check that the simulator finds each; takes minutes; MUTANT=name for one
+mutants: ## inject bugs and check that the simulator finds each; takes minutes; MUTANT=name for one
 	go test ./sim -count=1 -v -timeout 0 -run '^TestMutantsAreFound$$' -mutants $(if $(MUTANT),-mutant $(MUTANT),)
 
 .PHONY: s3

@@ -13,7 +13,7 @@
 #                  for its ranks, as in RUN='go run ./exactness' NODES=2 bench/netns.sh 1gbit -processes 2
 #
 # Each end of each veth has a token bucket (tc tbf), so a link carries RATE in each
-# direction. A limit is a promise of the kernel's: where it lacks tbf, this says so and
+# direction. The kernel enforces the limit: if it has no tbf, this says so and
 # ends. It counts the headers of Ethernet, IP and TCP as well, those of segments that are
 # cut later among them: of packets of 1514 bytes, 1448 are payload, so that nobody can use
 # more than 95.6 % of a link.

@@ -18,16 +18,16 @@ import (
 )
 
 var (
-	seed    = flag.Uint64("seed", 1, "of the script")
-	faults  = flag.Int("faults", 0, "in the script; 0 skips the test")
+	seed    = flag.Uint64("seed", 1, "random seed of the fault script")
+	faults  = flag.Int("faults", 0, "number of faults to inject; 0 skips the test")
 	every   = flag.Duration("every", 2500*time.Millisecond, "mean time from one fault to the next")
-	nodes   = flag.Int("nodes", 5, "of the run, at least 3")
-	only    = flag.String("kinds", "", "of faults, comma-separated (default all that work here)")
+	nodes   = flag.Int("nodes", 5, "number of nodes, at least 3")
+	only    = flag.String("kinds", "", "kinds of faults, comma-separated (default all that work here)")
 	connect = flag.String("network", "", "netns or loopback (default the first that works here)")
-	epochs  = flag.Int("epochs", 0, "of the job; 0: as many as last longer than the script")
-	local   = flag.Int("local-steps", 0, "of the job's sync section; 0: a job without")
-	program = flag.String("program", "../bin/dlnode", "to test")
-	dir     = flag.String("dir", "", "for the files of the run (default a temporary one, deleted if the run was correct)")
+	epochs  = flag.Int("epochs", 0, "number of epochs; 0 trains long enough to outlast the script")
+	local   = flag.Int("local-steps", 0, "local steps per round; 0 omits the job's sync section")
+	program = flag.String("program", "../bin/dlnode", "path of the dlnode binary to test")
+	dir     = flag.String("dir", "", "directory for the files of the run (default a temporary one, deleted if the run was correct)")
 )
 
 // TestChaos is run by make chaos.

@@ -1,4 +1,4 @@
-// Package chaos trains a job on real processes, injects faults by a script, and checks that the model is the same to the bit.
+// Package chaos trains a job on real processes, injects scripted faults, and checks that the model is bit-identical.
 //
 //	make chaos SEED=7 FAULTS=500 EVERY=3s
 //
@@ -9,7 +9,7 @@
 //	 (pure)                    kill, stop, cut, fill …                  (pure)
 //
 // The model and the whole state must have the SHA-256 that one process alone computes. Besides, the journals must pass
-// proc.Check, no process may end with an error, checkpoints must be whole, and a node may not use more memory and files at
+// proc.Check, no process may end with an error, checkpoints must be intact, and a node may not use more memory and files at
 // the end than at the start.
 //
 // Times come from the journals, as all nodes share the machine's clock: from a fault until another node knows that its view

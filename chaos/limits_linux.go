@@ -59,13 +59,13 @@ func (l *limits) kinds() []Kind {
 	if l.disks != nil {
 		all = append(all, FullDisk)
 	}
-	if !l.lacks("no other clocks") {
+	if !l.isMissing("no other clocks") {
 		all = append(all, Clock)
 	}
 	return all
 }
 
-func (l *limits) lacks(what string) bool {
+func (l *limits) isMissing(what string) bool {
 	for _, w := range l.missing {
 		if strings.HasPrefix(w, what) {
 			return true

@@ -158,7 +158,7 @@ func TestReport(t *testing.T) {
 		"freeze to the next step, p99 0 ms, limit 5000 ms, n = 0: not measured", "p50 40 ms, p99 40 ms, max 40 ms (n = 1)", "abc node-1 equal",
 	} {
 		if !strings.Contains(fields, want) {
-			t.Errorf("the report lacks %q:\n%s", want, out.String())
+			t.Errorf("the report is missing %q:\n%s", want, out.String())
 		}
 	}
 	r.Problems = []string{"something"}

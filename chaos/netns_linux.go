@@ -65,15 +65,15 @@ func (n *netns) name() string { return "network namespaces, veth links, a bridge
 func (n *netns) kinds() []Kind {
 	all := []Kind{LinkDown, Partition, OneWay}
 	for _, k := range []Kind{Delay, Loss, Bandwidth} {
-		if n.lacks(k) == nil {
+		if n.unsupported(k) == nil {
 			all = append(all, k)
 		}
 	}
 	return all
 }
 
-// lacks returns why a kind of fault can't be injected; nil if it can.
-func (n *netns) lacks(k Kind) error {
+// unsupported returns why a kind of fault can't be injected; nil if it can.
+func (n *netns) unsupported(k Kind) error {
 	for _, e := range n.missing {
 		if e.kind == k {
 			return e.err

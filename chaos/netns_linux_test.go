@@ -137,7 +137,7 @@ func TestCutsBetweenNamespaces(t *testing.T) {
 
 func TestDelayAndLossBetweenNamespaces(t *testing.T) {
 	p := newSockets(t)
-	if err := p.lacks(Delay); err != nil {
+	if err := p.unsupported(Delay); err != nil {
 		t.Skip(err)
 	}
 	p.open()
@@ -157,7 +157,7 @@ func TestDelayAndLossBetweenNamespaces(t *testing.T) {
 
 func TestBandwidthBetweenNamespaces(t *testing.T) {
 	p := newSockets(t)
-	if err := p.lacks(Bandwidth); err != nil {
+	if err := p.unsupported(Bandwidth); err != nil {
 		t.Skip(err)
 	}
 	l, err := inNetns(p.Name(1), func() (net.Listener, error) { return net.Listen("tcp", p.IP(1)+":0") })

@@ -124,9 +124,9 @@ func (cfg Config) fleet(name string, g network, l *limits, nodes int) (*fleet, e
 	return newFleet(cfg, dir, job, g, l, nodes), nil
 }
 
-// spare is the length of the job relative to what the nodes would compute during the script without faults. With faults they
+// jobFraction is the length of the job relative to what the nodes would compute during the script without faults. With faults they
 // compute about 0.6 of that.
-const spare = 0.9
+const jobFraction = 0.9
 
 // measureJob chooses the number of epochs by the speed of the nodes.
 func (cfg *Config) measureJob(ctx context.Context, g network) error {
@@ -148,7 +148,7 @@ func (cfg *Config) measureJob(ctx context.Context, g network) error {
 		return err
 	}
 	script := cfg.Every * time.Duration(cfg.Faults)
-	cfg.Job.Epochs = 2 + int(spare*rate*script.Seconds()/float64(cfg.Job.Steps()))
+	cfg.Job.Epochs = 2 + int(jobFraction*rate*script.Seconds()/float64(cfg.Job.Steps()))
 	cfg.Log("%.0f steps a second without faults; the job gets %d epochs of %d steps", rate, cfg.Job.Epochs, cfg.Job.Steps())
 	return nil
 }

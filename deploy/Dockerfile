@@ -1,4 +1,4 @@
-# One static binary, the certificates it needs to fetch data sets, and two directories that any user may write: /data, the working
+# One static binary, the certificates it needs to download datasets, and two directories that any user may write: /data, the working
 # directory, and /tmp. Nothing else. 'make dist' makes the same image for amd64 and arm64 without Docker.
 #
 #	docker build -f deploy/Dockerfile --build-arg VERSION=$(scripts/version.sh) -t dlnode .

@@ -2,7 +2,7 @@
 // result.
 //
 // Every test compares SHA-256 of the model and of the whole state with those of one process alone in an empty directory.
-// They must be equal whatever happened to the run: kills, freezes, joins, damaged checkpoints, another number of nodes.
+// They must be equal whatever happened to the run: kills, freezes, joins, corrupt checkpoints, another number of nodes.
 // The journals must show that every state version was reached, no node went back, each microbatch was computed by one rank,
 // and each epoch used every sample once.
 //

@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
-// The others go on without a frozen node within seconds, and it joins again by itself.
+// The others continue without a frozen node within seconds, and it joins again by itself.
 func TestAFrozenNodeIsLeftBehindAndJoinsAgain(t *testing.T) {
 	if !*full {
 		longtest.Only(t)

@@ -15,9 +15,9 @@ import (
 )
 
 var (
-	joins = flag.Int("joins", 0, "how many nodes join, one after another (default 1, with -full 20)")
-	units = flag.Int("units", 0, "of the model's wide layer, with a thousand parameters each (default 1000, with -full 19300)")
-	rate  = flag.String("rate", "", "of each node's link in tc's notation, such as 1gbit: nodes get network namespaces (needs root); default: loopback")
+	joins = flag.Int("joins", 0, "number of nodes that join, one after another (default 1, with -full 20)")
+	units = flag.Int("units", 0, "units of the model's wide layer, with a thousand parameters each (default 1000, with -full 19300)")
+	rate  = flag.String("rate", "", "bandwidth of each node's link in tc's notation, such as 1gbit: nodes get network namespaces (needs root); default: loopback")
 )
 
 // A joining node copies the state while the others keep training.

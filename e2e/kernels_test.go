@@ -85,11 +85,11 @@ func TestOtherProcessorsComputeOneModel(t *testing.T) {
 			}
 		}
 	}
-	// Kernels that a processor can't run are refused.
+	// Kernels that the CPU does not support are rejected.
 	asked := exec.Command(old, "-cpu", "Nehalem", program, "version")
 	asked.Env = append(os.Environ(), "DLNODE_CPU=avx2")
 	out, err := asked.CombinedOutput()
-	if want := `DLNODE_CPU: kernel "avx2" is not among those this CPU runs: ["generic"], since this processor has no AVX2, FMA`; err == nil || !strings.Contains(string(out), want) {
+	if want := `DLNODE_CPU: kernel "avx2" is not available on this CPU, which supports ["generic"], since this processor has no AVX2, FMA`; err == nil || !strings.Contains(string(out), want) {
 		t.Errorf("AVX2 on a processor without it: %v, %s", err, out)
 	}
 }

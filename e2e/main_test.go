@@ -14,8 +14,8 @@ import (
 
 var (
 	full  = flag.Bool("full", false, "run all tests in full length")
-	seed  = flag.Uint64("seed", 1, "of the times and victims of random kills")
-	runs  = flag.Int("runs", 0, "how many runs with random kills (default 1, in long tests 3, with -full 30)")
+	seed  = flag.Uint64("seed", 1, "random seed for the times and victims of kills")
+	runs  = flag.Int("runs", 0, "number of runs with random kills (default 1, in long tests 3, with -full 30)")
 	only  = flag.String("victim", "", "kill only this kind of victim: worker, coordinator, pair or joiner")
 	given = flag.String("jobs", "", "`files`, comma-separated, of jobs that TestGivenJobsAreTheSameEverywhere trains")
 	keep  = flag.Bool("keep", false, "keep the run directories of tests that pass")

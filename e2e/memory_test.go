@@ -108,7 +108,7 @@ func measure(command []string) int {
 	return 0
 }
 
-var memoryLine = regexp.MustCompile(`(?m)^memory: ([0-9.]+) ([kMG]?B) with one thread, ([0-9.]+) ([kMG]?B) for each further`)
+var memoryLine = regexp.MustCompile(`(?m)^memory: ([0-9.]+) ([kMG]?B) with one thread, ([0-9.]+) ([kMG]?B) `)
 
 // predictedMemory returns what job show predicts, in bytes.
 func predictedMemory(t *testing.T, j job, threads int) float64 {

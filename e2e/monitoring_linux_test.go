@@ -16,7 +16,7 @@ import (
 // monitoring has the configuration of Prometheus, the alerts and the dashboard.
 const monitoring = "../deploy/monitoring/"
 
-// Prometheus, configured as the docs say, answers each query of the dashboard about a run that has lost a node. The run goes on until
+// Prometheus, configured as the docs say, answers each query of the dashboard about a run that has lost a node. The run continues until
 // the test is over.
 func TestPrometheusAnswersTheDashboard(t *testing.T) {
 	needsPrometheus(t)

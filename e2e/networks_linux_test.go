@@ -135,8 +135,8 @@ func TestIPv6AloneIsEnough(t *testing.T) {
 	}
 }
 
-// A node whose --join is wrong names the address and does not begin. It trains with a node that finds it.
-func TestAWrongJoinIsNamed(t *testing.T) {
+// A node whose --join is unreachable reports the address and does not start training. It trains with a node that finds it.
+func TestAnUnreachableJoinAddressIsReported(t *testing.T) {
 	m := twoMachines(t)
 	j := brief()
 	want := j.oracle(t)
@@ -158,7 +158,7 @@ func TestAWrongJoinIsNamed(t *testing.T) {
 }
 
 // A firewall lets gossip through, and no calls.
-func TestANodeThatCallsDoNotReachIsNamed(t *testing.T) {
+func TestANodeWithAnUnreachableRPCPortIsReported(t *testing.T) {
 	m := twoMachines(t)
 	f := newFleet(t, brief())
 	f.start("a", options{through: m.on(0), alone: true, more: []string{"--bind=a.lan", "--grpc=127.0.0.1:7947", "--advertise-grpc=a.lan:7947", "--insecure", "--expect=2", "--expect-for=60s"}})

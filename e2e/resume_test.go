@@ -77,8 +77,8 @@ var damages = []struct {
 	{"deleted", os.Remove},
 }
 
-// If the newest checkpoint is damaged, the node reports it and continues from the one before.
-func TestADamagedCheckpointIsSkipped(t *testing.T) {
+// If the newest checkpoint is corrupt, the node reports it and continues from the one before.
+func TestACorruptCheckpointIsSkipped(t *testing.T) {
 	j := small()
 	want := j.oracle(t)
 	source := interrupted(t, j, want)
@@ -106,7 +106,7 @@ func TestADamagedCheckpointIsSkipped(t *testing.T) {
 	}
 }
 
-// skipped checks that the node reported the checkpoint and the file that was damaged, and continued from an older one.
+// skipped checks that the node reported the checkpoint and the corrupt file, and continued from an older one.
 func (f *fleet) skipped(victim, file string) {
 	f.t.Helper()
 	damage, resumed := "", ""
@@ -121,7 +121,7 @@ func (f *fleet) skipped(victim, file string) {
 		}
 	}
 	if !strings.Contains(damage, filepath.Base(victim)) || !strings.Contains(damage, file) || resumed == "" {
-		f.t.Errorf("%s of %s was damaged; the node reported %q, then %q", file, victim, damage, resumed)
+		f.t.Errorf("%s of %s was corrupted; the node reported %q, then %q", file, victim, damage, resumed)
 	}
 	f.t.Logf("%s; then: %s", strings.ReplaceAll(damage, f.dir, "…"), resumed)
 }

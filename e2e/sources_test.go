@@ -50,7 +50,7 @@ const larger = 4
 type source struct {
 	name    string
 	flags   func(p *prepared, i int) []string // of the i-th node
-	missing func(i int) bool                  // whether the i-th node lacks the data that the job file names
+	missing func(i int) bool                  // whether the i-th node is missing the data that the job file names
 }
 
 var sources = []source{

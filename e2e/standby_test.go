@@ -15,19 +15,19 @@ func TestANodeOnStandbyFinishesTheRunOfOneThatIsKilled(t *testing.T) {
 	f := newFleet(t, j)
 	f.brake(want)
 	nodes := f.launch(2, options{more: []string{"--no-standby=false"}})
-	var trainer, spare *process
+	var trainer, standby *process
 	f.until("a node that trains alone", func() bool {
 		for i, p := range nodes {
 			if _, chosen := p.Output().Event("standby"); chosen && p.progress().World == 1 {
-				trainer, spare = p, nodes[1-i]
+				trainer, standby = p, nodes[1-i]
 			}
 		}
 		return trainer != nil
 	})
 	trainer.kill()
-	if lost := spare.event("lost"); lost.Node != trainer.ID {
-		t.Errorf("%s was killed, and %s reports: %s", trainer.ID, spare.ID, lost.Text)
+	if lost := standby.event("lost"); lost.Node != trainer.ID {
+		t.Errorf("%s was killed, and %s reports: %s", trainer.ID, standby.ID, lost.Text)
 	}
-	spare.await("a view of its own", func(o proc.Output) bool { return o.Progress.World == 1 })
+	standby.await("a view of its own", func(o proc.Output) bool { return o.Progress.World == 1 })
 	f.finish(want)
 }

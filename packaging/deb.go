@@ -50,14 +50,15 @@ func writeDeb(dir string, s *source, p program, g generated) error {
 		Section:       "science",
 		Priority:      "optional",
 		Maintainer:    "The dlnode authors <dlnode@localhost>",
-		Description: "trains neural networks on machines that may fail\n" +
-			"dlnode trains one network on any number of machines without GPUs.\n" +
-			"Machines may fail, leave and join at any time: the final model is byte for\n" +
-			"byte the one that a single machine would have computed.",
+		Description: "fault-tolerant distributed deep learning on CPUs\n" +
+			"dlnode is an elastic, data-parallel trainer for neural networks that runs\n" +
+			"on any number of machines without GPUs. Nodes may fail, leave and join at\n" +
+			"any time. Training is reproducible: the final model is bit-identical to\n" +
+			"the one that a single machine computes.",
 		License: "Apache-2.0",
 		MTime:   s.time,
 		Overridables: nfpm.Overridables{
-			Suggests: []string{"ca-certificates"}, // to download data sets; machines without Internet must be able to install
+			Suggests: []string{"ca-certificates"}, // to download datasets; machines without Internet must be able to install
 			Contents: contents,
 			Scripts:  nfpm.Scripts{PostInstall: script("postinst"), PreRemove: script("prerm"), PostRemove: script("postrm")},
 			Deb:      nfpm.Deb{Compression: "gzip"},

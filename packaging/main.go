@@ -1,4 +1,4 @@
-// Command packaging makes what a release of dlnode consists of: archives for six platforms, Debian packages, a container image,
+// Command packaging builds the release artifacts of dlnode: archives for six platforms, Debian packages, a container image,
 // and their checksums. It runs in a checkout; make dist calls it.
 //
 // The same commit and the same release of Go give the same bytes, in any directory and on any machine: times are the commit's,
@@ -19,7 +19,7 @@ const platforms = "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd
 
 func main() {
 	root := flag.String("root", "..", "`directory` of the checkout")
-	out := flag.String("out", "../dist", "`directory` for the files; what it holds is deleted")
+	out := flag.String("out", "../dist", "output `directory`; the files of an earlier release in it are deleted")
 	only := flag.String("platforms", platforms, "`list` of GOOS/GOARCH")
 	flag.Parse()
 	if err := run(*root, *out, strings.Split(*only, ",")); err != nil {
@@ -88,7 +88,7 @@ func emptied(dir string) error {
 	old, err := os.ReadDir(dir)
 	for _, f := range old {
 		if name := f.Name(); !strings.HasPrefix(name, "dlnode_") && name != "SHA256SUMS" && name != "NOTES.md" {
-			return fmt.Errorf("%s has %s, which is no file of a release: choose another -out", dir, name)
+			return fmt.Errorf("%s contains %s, which is not a release artifact: choose another -out", dir, name)
 		}
 		err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // cable connects two tap devices, and delays the frames that go from the node to the switch. It stands in for netem, which some
-// kernels lack.
+// kernels do not have.
 type cable struct {
 	node, port *os.File
 	copying    sync.WaitGroup

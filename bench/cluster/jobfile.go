@@ -35,7 +35,7 @@ func (f jobFile) with(field string, value int) jobFile {
 	return f
 }
 
-// without returns a copy that lacks a field.
+// without returns a copy without a field.
 func (f jobFile) without(field string) jobFile {
 	f = maps.Clone(f)
 	delete(f, field)

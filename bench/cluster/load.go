@@ -30,7 +30,7 @@ func foreignCPUTime() (time.Duration, error) {
 
 // watchLoad calls measure, and says how long that took and how much other programs disturbed it.
 func watchLoad(measure func() error) error {
-	begun := time.Now()
+	started := time.Now()
 	before, err := foreignCPUTime()
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func watchLoad(measure func() error) error {
 	if err != nil {
 		return err
 	}
-	took := time.Since(begun)
+	took := time.Since(started)
 	fmt.Printf("\nMeasured in %.0f s, while other programs used %.2f CPUs.\n", took.Seconds(), max(0, float64(after-before)/float64(took)))
 	return nil
 }

@@ -76,8 +76,8 @@ func parseFlags() *options {
 	listFlag(&o.modes, "modes", "`modes` of -table: sync; without sync, standby or exact, in which both nodes train (default sync,standby)", oneOf("sync", "standby", "exact"))
 	listFlag(&o.links, "links", "`rates` of -table (default 1gbit,100mbit)", func(s string) (r rate, err error) { err = r.Set(s); return r, err })
 
-	flag.IntVar(&o.updates, "updates", 3, "least number of steps, or of rounds of full length, in a window")
-	flag.DurationVar(&o.duration, "duration", 3*time.Second, "least time of a window on this computer")
+	flag.IntVar(&o.updates, "updates", 3, "minimum number of steps, or of rounds of full length, in a window")
+	flag.DurationVar(&o.duration, "duration", 3*time.Second, "minimum duration of a window on this computer")
 	flag.IntVar(&o.settle, "settle", 0, "number of steps, or of rounds of full length, that the cluster takes before its window")
 	flag.DurationVar(&o.patience, "patience", 15*time.Second, "how long the machines may take to put a node on standby")
 	flag.BoolVar(&o.keep, "keep", false, "keep the nodes' directories and logs")

@@ -20,7 +20,7 @@ type change struct {
 
 // timeline is what the journals of all nodes say. Its times are those of the nodes' clock.
 type timeline struct {
-	begun    time.Time // when the first group of nodes started
+	started  time.Time // when the first group of nodes started
 	changes  []change  // by state version
 	epochs   []journal.Record
 	finished bool
@@ -28,8 +28,8 @@ type timeline struct {
 
 func (t *timeline) add(r *journal.Record) {
 	switch {
-	case r.T == "event" && r.Generation > 0 && r.Step == 0 && (t.begun.IsZero() || r.Time.Before(t.begun)):
-		t.begun = r.Time
+	case r.T == "event" && r.Generation > 0 && r.Step == 0 && (t.started.IsZero() || r.Time.Before(t.started)):
+		t.started = r.Time
 	case r.T == "epoch" && r.Epoch > len(t.epochs):
 		e := *r
 		e.Values = slices.Clone(r.Values)
@@ -56,11 +56,11 @@ type span struct {
 func (t *timeline) spans() (all []span) {
 	var before change
 	for i, c := range t.changes {
-		if c.end.IsZero() || t.begun.IsZero() {
+		if c.end.IsZero() || t.started.IsZero() {
 			break
 		}
 		if i == 0 {
-			before.end = t.begun
+			before.end = t.started
 		}
 		all = append(all, span{c, c.step - before.step, c.end.Sub(before.end)})
 		before = c

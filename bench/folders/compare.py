@@ -55,7 +55,7 @@ def dlnode(program, work, changes):
 
 
 def samples(folder, read):
-    """Returns what read makes of the files, without those for which that is None, and the numbers of their classes."""
+    """Returns read(file) and the class ID of each file, skipping files for which read returns None."""
     x, y = [], []
     for label, name in enumerate(sorted(p.name for p in folder.iterdir())):
         for file in sorted((folder / name).iterdir()):

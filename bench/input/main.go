@@ -42,11 +42,11 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.python, "python", "python3", "runs peer.py; \"\" for none")
+	flag.StringVar(&o.python, "python", "python3", "Python interpreter for peer.py; \"\" for none")
 	flag.StringVar(&o.data, "data", "", "`directory` with mnist/, dogs-vs-cats-2000.tar and aclImdb_v1_labelled.tar.gz")
 	flag.IntVar(&o.photos, "photos", 200, "number of photographs")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of measurements")
-	flag.Float64Var(&o.seconds, "seconds", 1, "of CPU time for each measurement")
+	flag.Float64Var(&o.seconds, "seconds", 1, "seconds of CPU time for each measurement")
 	flag.Parse()
 	runtime.GOMAXPROCS(1)
 	if err := run(context.Background(), o); err != nil {
@@ -213,13 +213,13 @@ func ours(o options, photos [][]byte, sets []stored, figures map[string][]float6
 
 // rate returns how many calls of f a second of CPU time allows.
 func rate(seconds float64, f func(i int)) float64 {
-	begun, n := cpu(), 0
+	started, n := cpu(), 0
 	for {
 		for range 16 {
 			f(n)
 			n++
 		}
-		if spent := cpu() - begun; spent.Seconds() >= seconds {
+		if spent := cpu() - started; spent.Seconds() >= seconds {
 			return float64(n) / spent.Seconds()
 		}
 	}
@@ -231,9 +231,9 @@ func firstTouch(dir string) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	begun, size := cpu(), int64(0)
+	started, size := cpu(), int64(0)
 	err = r.Verify(context.Background(), func(done, _ int64) { size = done })
-	spent := cpu() - begun
+	spent := cpu() - started
 	return float64(size) / 1e6 / spent.Seconds(), errors.Join(err, r.Close())
 }
 

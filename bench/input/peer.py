@@ -23,8 +23,8 @@ figures = {}
 def measure(row, work):
     for i in range(3):
         work(i)
-    begun, n = time.process_time(), 0
-    while (spent := time.process_time() - begun) < seconds:
+    started, n = time.process_time(), 0
+    while (spent := time.process_time() - started) < seconds:
         for _ in range(16):
             work(n)
             n += 1

@@ -38,14 +38,14 @@ func main() {
 	var o options
 	var limit int64
 	var models string
-	flag.Int64Var(&limit, "limit", 256, "of the process' memory in MiB")
+	flag.Int64Var(&limit, "limit", 256, "memory limit of the process in MiB")
 	flag.Float64Var(&o.times, "times", 4, "size of the large set, as a multiple of the limit")
 	flag.Float64Var(&o.fits, "fits", 0.25, "size of the small set, as a multiple of the limit")
 	flag.IntVar(&o.seconds, "seconds", 40, "duration of a run")
 	flag.IntVar(&o.rounds, "rounds", 2, "runs on each set")
-	flag.IntVar(&o.threads, "threads", 2, "of the process")
+	flag.IntVar(&o.threads, "threads", 2, "number of threads")
 	flag.StringVar(&models, "models", "cnn,light", "networks to train")
-	flag.StringVar(&o.dir, "dir", "", "for temporary files (default the system's)")
+	flag.StringVar(&o.dir, "dir", "", "directory for temporary files (default the system's)")
 	flag.Parse()
 	o.limit, o.models = limit<<20, strings.Split(models, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // so that temporary files are removed

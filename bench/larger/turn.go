@@ -133,8 +133,8 @@ func read(path string) (t turn, err error) {
 	if len(steps) < 4 {
 		return t, fmt.Errorf("%s: %d steps are too few for a rate", path, len(steps))
 	}
-	begun, end := steps[0].Time, steps[len(steps)-1].Time
-	middle := begun.Add(end.Sub(begun) / 2)
+	started, end := steps[0].Time, steps[len(steps)-1].Time
+	middle := started.Add(end.Sub(started) / 2)
 	var samples, late float64 // after the first step
 	for _, r := range steps[1:] {
 		samples += float64(r.Samples)
@@ -142,6 +142,6 @@ func read(path string) (t turn, err error) {
 			late += float64(r.Samples)
 		}
 	}
-	span := end.Sub(begun).Seconds()
+	span := end.Sub(started).Seconds()
 	return turn{rate: samples / span, half: late / (span / 2), waited: waited / took}, nil
 }

@@ -30,7 +30,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.python, "python", "python3", "runs peer.py")
+	flag.StringVar(&o.python, "python", "python3", "Python interpreter for peer.py")
 	flag.IntVar(&o.opset, "opset", onnx.DefaultOpset, "version of ONNX' operators")
 	flag.IntVar(&o.samples, "samples", 200, "number of samples for each model")
 	flag.StringVar(&o.models, "models", "", "regular expression of the models' names; all by default")

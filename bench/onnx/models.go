@@ -25,7 +25,7 @@ type model struct {
 	name  string
 	job   *job.Job
 	input []int
-	words int                 // inputs are whole numbers below it; 0: any numbers
+	words int                 // inputs are integers below it; 0: any floats
 	how   *dataset.Preprocess // nil: the model gets the numbers themselves
 
 	parts  []dataset.Part  // of a sample
@@ -117,7 +117,7 @@ loss: sparse_categorical_crossentropy
 	return all, nil
 }
 
-// severalOutputs returns a model with two inputs, a picture and the other columns of a table, and two outputs.
+// severalOutputs returns a model with two inputs, an image and the other columns of a table, and two outputs.
 func severalOutputs(t model) (m model, err error) {
 	m = t
 	columns := *m.how.Table

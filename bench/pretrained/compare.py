@@ -4,7 +4,7 @@
     python compare.py DLNODE PHOTOS [--rounds 3] [--threads 2]
 
 PHOTOS has a folder with .jpg files for each of two classes. A fifth of them is held out, the same in both programs, as are weights,
-pictures, last layer, optimizer and epochs. Both compute what the frozen layers make of a photo once. Times are those of the whole
+images, last layer, optimizer and epochs. Both cache the frozen backbone's features. Times are those of the whole
 process, reading the photos included.
 """
 import argparse
@@ -96,10 +96,10 @@ def run_dlnode(program, folder, threads):
     """Returns seconds, and the number of mistakes among the photos that were held out."""
     shutil.rmtree(folder / "run", ignore_errors=True)
     cache = tempfile.mkdtemp(dir=folder)  # so that no photo is decoded already
-    begun = time.monotonic()
+    started = time.monotonic()
     subprocess.run([program, "launch", "-n", "1", "--threads", str(threads), "--dir", "run", "job.yaml"], cwd=folder, check=True,
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env={**os.environ, "DLNODE_DATA": cache})
-    took = time.monotonic() - begun
+    took = time.monotonic() - started
     out = subprocess.run([program, "eval", "--json", "--data", "validation", "--job", "job.yaml", "run"], cwd=folder, check=True, stdout=subprocess.PIPE, text=True)
     scores = json.loads(out.stdout)
     accuracy = next(v["value"] for v in scores["values"] if v["name"] == "accuracy")
@@ -112,9 +112,9 @@ def held_out(folder):
 
 def run_torch(folder, threads):
     """The same in a process of its own."""
-    begun = time.monotonic()
+    started = time.monotonic()
     out = subprocess.run([sys.executable, __file__, "--torch", folder, str(threads)], check=True, stdout=subprocess.PIPE, text=True)
-    return time.monotonic() - begun, int(out.stdout.split()[-1])  # the library may greet first
+    return time.monotonic() - started, int(out.stdout.split()[-1])  # the library may greet first
 
 
 def torch_part(folder, threads):

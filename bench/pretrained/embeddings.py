@@ -41,14 +41,14 @@ def main():
     with tempfile.NamedTemporaryFile("w", suffix=".txt") as f:
         f.write("\n".join(lines))
         f.flush()
-        begun, before = time.monotonic(), os.times()
+        started, before = time.monotonic(), os.times()
         out = subprocess.run([args.dlnode, "embed", folder, f.name], check=True, stdout=subprocess.PIPE).stdout
         ours, after = np.array([json.loads(line) for line in out.splitlines()]), os.times()
-        print(f"dlnode: {time.monotonic() - begun:.1f} s, CPU {sum(after[2:4]) - sum(before[2:4]):.1f} s, with its start")
+        print(f"dlnode: {time.monotonic() - started:.1f} s, CPU {sum(after[2:4]) - sum(before[2:4]):.1f} s, with its start")
     encoder = SentenceTransformer(folder, device="cpu")
-    begun, before = time.monotonic(), time.process_time()
+    started, before = time.monotonic(), time.process_time()
     theirs = encoder.encode(lines)
-    print(f"sentence-transformers: {time.monotonic() - begun:.1f} s, CPU {time.process_time() - before:.1f} s, without its start")
+    print(f"sentence-transformers: {time.monotonic() - started:.1f} s, CPU {time.process_time() - before:.1f} s, without its start")
     print(f"{ours.shape} embeddings, greatest difference {np.abs(ours - theirs).max():.2g}, smallest cosine {(ours * theirs).sum(1).min():.7f}")
 
 

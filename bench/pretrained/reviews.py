@@ -82,8 +82,8 @@ def torch_part(folder, threads, seed):
         loss.backward()
         optimizer.step()
         if step % 50 == 0:
-            print(f"step {step}: loss {loss.item():.4f}, {time.monotonic() - BEGUN:.0f} s", file=sys.stderr, flush=True)
-    trained = time.monotonic() - BEGUN, time.process_time()
+            print(f"step {step}: loss {loss.item():.4f}, {time.monotonic() - STARTED:.0f} s", file=sys.stderr, flush=True)
+    trained = time.monotonic() - STARTED, time.process_time()
     texts, labels = read(folder / "reviews" / "test")
     with torch.no_grad():
         scores = torch.cat([logits(texts[i : i + 32]) for i in range(0, len(texts), 32)])
@@ -100,10 +100,10 @@ def run_dlnode(program, folder, threads, seed):
     shutil.rmtree(folder / "run", ignore_errors=True)
     (folder / "job.yaml").write_text(JOB.read_text() + f"seed: {seed}\n")
     environment = {**os.environ, "DLNODE_DATA": tempfile.mkdtemp(dir=folder)}  # so that no text is tokenized already
-    begun, before = time.monotonic(), resource.getrusage(resource.RUSAGE_CHILDREN)
+    started, before = time.monotonic(), resource.getrusage(resource.RUSAGE_CHILDREN)
     subprocess.run([program, "launch", "-n", "1", "--threads", str(threads), "--dir", "run", "job.yaml"], cwd=folder, check=True,
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=environment)
-    took, after = time.monotonic() - begun, resource.getrusage(resource.RUSAGE_CHILDREN)
+    took, after = time.monotonic() - started, resource.getrusage(resource.RUSAGE_CHILDREN)
     out = subprocess.run([program, "eval", "--json", "run"], cwd=folder, check=True, stdout=subprocess.PIPE, text=True, env=environment)
     accuracy = next(v["value"] for v in json.loads(out.stdout)["values"] if v["name"] == "accuracy")
     return {"accuracy": accuracy, "seconds": took, "cpu": after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime}
@@ -132,6 +132,6 @@ def main():
                     print(f"{name}, {threads} threads, seed {seed}: accuracy {result['accuracy']:.4f}, {result['seconds']:.0f} s, CPU {result['cpu']:.0f} s", flush=True)
 
 
-BEGUN = time.monotonic()
+STARTED = time.monotonic()
 if __name__ == "__main__":
     main()

@@ -3,7 +3,7 @@
     pip install torch torchvision onnx onnxruntime numpy
     python speed.py DLNODE [--rounds 3] [--networks resnet18 mobilenetv3]
 
-torchvision makes the networks, with random weights, and `dlnode import` turns them into jobs. ResNet-18 has 32×32 pictures, and its
+torchvision makes the networks, with random weights, and `dlnode import` turns them into jobs. ResNet-18 has 32×32 images, and its
 first layer is that for small ones; MobileNetV3 has 224×224. Samples a second; the programs take turns.
 """
 import argparse
@@ -68,12 +68,12 @@ def predict(program, job, name, size, count):
         subprocess.run([program, "launch", "-n", "1", "--dir", run, str(short)], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         subprocess.run([program, "export", "--shape", f"{size},{size},3", run, name + "-out.onnx"], check=True, stdout=subprocess.DEVNULL)
         np.save(name + ".npy", np.random.default_rng(1).normal(size=(count, size, size, 3)).astype(np.float32))
-    begun = time.perf_counter()
+    started = time.perf_counter()
     subprocess.run([program, "predict", run, name + ".npy"], check=True, stdout=subprocess.DEVNULL)
-    ours = count / (time.perf_counter() - begun)
-    begun = time.perf_counter()
+    ours = count / (time.perf_counter() - started)
+    started = time.perf_counter()
     subprocess.run([sys.executable, __file__, "--onnx", name], check=True, stdout=subprocess.DEVNULL)
-    return ours, count / (time.perf_counter() - begun)
+    return ours, count / (time.perf_counter() - started)
 
 
 def onnx_part(name):
@@ -94,7 +94,7 @@ def main():
     parser.add_argument("dlnode", type=os.path.abspath)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--networks", nargs="*", default=list(NETWORKS))
-    parser.add_argument("--predictions", type=int, default=10_000, help="for 32×32 pictures; a tenth for larger ones")
+    parser.add_argument("--predictions", type=int, default=10_000, help="for 32×32 images; a tenth for larger ones")
     args = parser.parse_args()
     os.chdir(tempfile.mkdtemp())
     for name in args.networks:

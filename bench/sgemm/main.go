@@ -111,8 +111,8 @@ func (h *bench) compare(s shape) (ours, theirs, ratio float64) {
 // needs. How long they do depends on the build, 30 to 120 ms.
 func (h *bench) rest() {
 	const look = 10 * time.Millisecond
-	for begun, busy := time.Now(), h.threads > 1; busy; {
-		if time.Since(begun) > 5*time.Second {
+	for started, busy := time.Now(), h.threads > 1; busy; {
+		if time.Since(started) > 5*time.Second {
 			panic("sgemm: the threads of OpenBLAS never sleep; unset OMP_WAIT_POLICY")
 		}
 		before := cputime.Used()

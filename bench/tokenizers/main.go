@@ -35,7 +35,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.python, "python", "python3", "runs peer.py")
+	flag.StringVar(&o.python, "python", "python3", "Python interpreter for peer.py")
 	flag.IntVar(&o.count, "texts", 1_000_000, "number of texts")
 	flag.StringVar(&o.models, "models", "sentence-transformers/all-MiniLM-L6-v2,google-bert/bert-base-cased,google-bert/bert-base-multilingual-cased,"+
 		"openai-community/gpt2,FacebookAI/roberta-base,HuggingFaceTB/SmolLM2-135M-Instruct,distilbert/distilbert-base-uncased", "models on Hugging Face, or files")

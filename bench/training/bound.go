@@ -83,7 +83,7 @@ func memorySpeed(size float64, threads int) float64 {
 			copy(a, b)
 			copy(b, a) // so that the system has given all pages
 			var took []float64
-			for begun := time.Now(); time.Since(begun) < 50*time.Millisecond; a, b = b, a {
+			for started := time.Now(); time.Since(started) < 50*time.Millisecond; a, b = b, a {
 				for at := 0; at+min(piece, half) <= half; at += piece {
 					start := time.Now()
 					copy(a[at:min(at+piece, half)], b[at:])

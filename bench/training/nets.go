@@ -76,7 +76,7 @@ var nets = []net{
 	{
 		name: "resnet18", about: "ResNet-18, 32×32", batches: []int{32}, conv: true, slow: true, onlyTorch: true,
 		layers: resNet18,
-		loss:   oneOfMany, samples: 512, info: dataset.Info{Name: "pictures", Input: []int{32, 32, 3}, Target: 1, Classes: 10},
+		loss:   oneOfMany, samples: 512, info: dataset.Info{Name: "images", Input: []int{32, 32, 3}, Target: 1, Classes: 10},
 	},
 	{
 		name: "mobilenetv3", about: "MobileNetV3-Large, 224×224", batches: []int{32}, conv: true, slow: true, onlyTorch: true,

@@ -32,10 +32,10 @@ func train1(t *turn) (*report, error) {
 	}
 	ctx, stop := context.WithCancelCause(context.Background())
 	defer stop(nil)
-	begun := time.Now()
+	started := time.Now()
 	x, y := n.random(t.Samples)
 	w := &watch{turn: t, stop: func() { stop(errFull) }, report: report{
-		Version: runtime.Version() + " " + kernel.Name(), Data: time.Since(begun).Seconds(),
+		Version: runtime.Version() + " " + kernel.Name(), Data: time.Since(started).Seconds(),
 	}}
 	task, err := n.task(t, w, x, y)
 	if err != nil {
@@ -109,11 +109,11 @@ type watch struct {
 	report report
 	stop   func()
 
-	read  atomic.Uint64 // samples
-	begun time.Time     // of the window
-	step  uint64        // in which it began
-	until time.Time     // end of the window; zero during the first steps
-	first moment        // start of the first window, and later by all pauses
+	read    atomic.Uint64 // samples
+	started time.Time     // of the window
+	step    uint64        // in which it began
+	until   time.Time     // end of the window; zero during the first steps
+	first   moment        // start of the first window, and later by all pauses
 
 	profile bytes.Buffer // of the CPU time in all windows, if the process is alone
 }
@@ -149,7 +149,7 @@ func (w *watch) done(steps uint64) error {
 		return w.begin(steps)
 	case w.turn.Rank > 0: // rank 0 measures; the others train until it has finished
 	case steps > uint64(w.turn.WarmUp) && now.After(w.until):
-		w.report.Rates = append(w.report.Rates, float64((steps-w.step)*uint64(w.turn.Batch))/now.Sub(w.begun).Seconds())
+		w.report.Rates = append(w.report.Rates, float64((steps-w.step)*uint64(w.turn.Batch))/now.Sub(w.started).Seconds())
 		if len(w.report.Rates) == w.turn.Windows {
 			w.report.Busy = (cpuTime() - w.first.cpu).Seconds() / now.Sub(w.first.wall).Seconds()
 			pprof.StopCPUProfile()
@@ -170,8 +170,8 @@ func (w *watch) begin(steps uint64) error {
 		}
 		w.first.wall = w.first.wall.Add(paused)
 	}
-	w.begun, w.step = time.Now(), steps
-	w.until = w.begun.Add(time.Duration(w.turn.Seconds / float64(w.turn.Windows) * 1e9))
+	w.started, w.step = time.Now(), steps
+	w.until = w.started.Add(time.Duration(w.turn.Seconds / float64(w.turn.Windows) * 1e9))
 	return nil
 }
 

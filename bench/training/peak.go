@@ -9,9 +9,9 @@ func measurePeak() float64 {
 	for _, f := range multiplyAdds() {
 		const times = 1 << 16
 		for range 50 {
-			begun := time.Now()
+			started := time.Now()
 			f.run(times)
-			best = max(best, float64(f.flops)*times/float64(time.Since(begun)))
+			best = max(best, float64(f.flops)*times/float64(time.Since(started)))
 		}
 	}
 	return best

@@ -57,7 +57,7 @@ func (s *side) play(t turn) (*report, error) {
 // exception is the line of a Python traceback that says what went wrong; hints may follow it.
 var exception = regexp.MustCompile(`(?m)^[\w.]+(Error|Exception|Failure|Interrupt)\b.*$`)
 
-// reason returns the line of a program's complaints that tells the most.
+// reason returns the most informative line of a program's error output.
 func reason(text string) string {
 	if all := exception.FindAllString(text, -1); len(all) > 0 {
 		return all[len(all)-1]

@@ -88,7 +88,7 @@ class Characters(nn.Module):
 
 
 def resnet18():
-    """ResNet-18 with the first layer for small pictures."""
+    """ResNet-18 with the first layer for small images."""
     from torchvision import models  # takes a second, which the other nets don't need
 
     net = models.resnet18(num_classes=10)
@@ -154,9 +154,9 @@ NETS = {
 NETS["characters10"] = (lambda: Characters(10, 256, 8), *NETS["characters"][1:])
 
 make, samples, loss = NETS[turn["net"]]
-begun = time.perf_counter()
+started = time.perf_counter()
 X, Y = samples(turn["samples"])
-data = time.perf_counter() - begun
+data = time.perf_counter() - started
 net = make()
 if "channels_last" in switches:
     net = net.to(memory_format=torch.channels_last)
@@ -202,19 +202,19 @@ def pause():
     """Stops this process before a window if the turn has pauses; see process.go. Pauses don't count as time."""
     global wall
     if turn.get("pauses"):
-        begun = time.perf_counter()
+        started = time.perf_counter()
         signal.raise_signal(signal.SIGSTOP)
-        wall += time.perf_counter() - begun
+        wall += time.perf_counter() - started
 
 
 def window():
     """Trains for a window's time and returns samples per second."""
     pause()
-    begun, n = time.perf_counter(), 0
+    started, n = time.perf_counter(), 0
     while True:
         step()
         n += turn["batch"]
-        took = time.perf_counter() - begun
+        took = time.perf_counter() - started
         if took >= turn["seconds"] / turn["windows"]:
             return n / took
 
@@ -222,11 +222,11 @@ def window():
 def together(steps):
     """Does steps in all processes at the same time and returns samples per second."""
     dist.barrier()
-    begun = time.perf_counter()
+    started = time.perf_counter()
     for _ in range(steps):
         step()
     dist.barrier()
-    return steps * turn["batch"] / (time.perf_counter() - begun)
+    return steps * turn["batch"] / (time.perf_counter() - started)
 
 
 def agreed():

@@ -108,13 +108,13 @@ NETS = {
 
 make, forward, loss, shape, classes = NETS[turn["net"]]
 n, batch = turn["samples"], turn["batch"]
-begun = time.perf_counter()
+started = time.perf_counter()
 if turn["net"] == "lstm":
     X = jnp.asarray(rng.integers(0, 10000, (n, *shape), np.int32))
 else:
     X = jnp.asarray(2 * rng.random((n, *shape), np.float32) - 1)
 Y = jnp.asarray(rng.integers(0, classes, n, np.int32))
-data = time.perf_counter() - begun
+data = time.perf_counter() - started
 params = make()
 adam = optax.adam(1e-3)
 state = adam.init(params)
@@ -150,19 +150,19 @@ def pause():
     """Stops this process before a window if the turn has pauses; see process.go. Pauses don't count as time."""
     global wall
     if turn.get("pauses"):
-        begun = time.perf_counter()
+        started = time.perf_counter()
         signal.raise_signal(signal.SIGSTOP)
-        wall += time.perf_counter() - begun
+        wall += time.perf_counter() - started
 
 
 def window(count):
     """Trains for a window's time and returns samples per second."""
     pause()
-    begun, done = time.perf_counter(), 0
+    started, done = time.perf_counter(), 0
     while True:
         steps(count)
         done += count * batch
-        took = time.perf_counter() - begun
+        took = time.perf_counter() - started
         if took >= turn["seconds"] / turn["windows"]:
             return done / took
 
@@ -175,9 +175,9 @@ def peak():
 
 steps(1)
 first = time.time()
-begun = time.perf_counter()
+started = time.perf_counter()
 steps(turn["warm_up"] - 1)
-at_a_time = max(1, int(0.02 / ((time.perf_counter() - begun) / (turn["warm_up"] - 1))))  # steps are dispatched ahead for 20 ms
+at_a_time = max(1, int(0.02 / ((time.perf_counter() - started) / (turn["warm_up"] - 1))))  # steps are dispatched ahead for 20 ms
 wall, cpu = time.perf_counter(), time.process_time()
 rates = [window(at_a_time) for _ in range(turn["windows"])]
 busy = (time.process_time() - cpu) / (time.perf_counter() - wall)

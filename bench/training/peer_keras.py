@@ -62,8 +62,8 @@ class Watch(keras.callbacks.Callback):
         if self.steps == turn["warm_up"]:
             self.wall, self.cpu = now, time.process_time()
             self.begin()
-        elif self.steps > turn["warm_up"] and now - self.begun >= turn["seconds"] / turn["windows"]:
-            self.rates.append((self.steps - self.before) * turn["batch"] / (now - self.begun))
+        elif self.steps > turn["warm_up"] and now - self.started >= turn["seconds"] / turn["windows"]:
+            self.rates.append((self.steps - self.before) * turn["batch"] / (now - self.started))
             if len(self.rates) < turn["windows"]:
                 self.begin()
             else:
@@ -75,8 +75,8 @@ class Watch(keras.callbacks.Callback):
         paused = time.perf_counter()
         if turn.get("pauses"):
             signal.raise_signal(signal.SIGSTOP)
-        self.begun, self.before = time.perf_counter(), self.steps
-        self.wall += self.begun - paused
+        self.started, self.before = time.perf_counter(), self.steps
+        self.wall += self.started - paused
 
 
 def peak():
@@ -86,14 +86,14 @@ def peak():
 
 
 make, loss, shape, classes = NETS[turn["net"]]
-begun = time.perf_counter()
+started = time.perf_counter()
 rng = np.random.default_rng(0)
 if turn["net"] == "lstm":
     X = rng.integers(0, 10000, (turn["samples"], *shape), np.int32)
 else:
     X = 2 * rng.random((turn["samples"], *shape), np.float32) - 1
 Y = rng.integers(0, classes, (turn["samples"], 1), np.int32)
-data = time.perf_counter() - begun
+data = time.perf_counter() - started
 net = keras.Sequential([keras.Input(shape), *make()])
 net.compile(optimizer="adam", loss=loss)
 watch = Watch()

@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is a turn of a side that has begun. If the turn has Pauses, the process stops itself before each window, with all of
-// its threads, and window lets it go on. So the sides of a row take turns within seconds, in which a shared machine keeps its speed.
+// process is a turn of a side that has started. If the turn has Pauses, the process stops itself before each window, with all of
+// its threads, and window resumes it. So the sides of a row take turns within seconds, in which a shared machine keeps its speed.
 type process struct {
 	side           *side
 	turn           turn
 	cmd            *exec.Cmd
-	begun          time.Time
+	started        time.Time
 	out, complaint bytes.Buffer
 	ended          bool // it will not stop again
 }
@@ -30,7 +30,7 @@ func (s *side) start(t turn) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &process{side: s, turn: t, cmd: cmd, begun: time.Now()}
+	p := &process{side: s, turn: t, cmd: cmd, started: time.Now()}
 	cmd.Stdout, cmd.Stderr = &p.out, &p.complaint
 	if !t.Pauses {
 		return p, cmd.Start()
@@ -117,7 +117,7 @@ func (p *process) report() (*report, error) {
 	if len(r.Rates) != p.turn.Windows {
 		return nil, fmt.Errorf("%s: %d windows, want %d", name, len(r.Rates), p.turn.Windows)
 	}
-	r.First -= float64(p.begun.UnixNano()) / 1e9
+	r.First -= float64(p.started.UnixNano()) / 1e9
 	return r, nil
 }
 
@@ -129,11 +129,11 @@ func (p *process) kill() {
 	}
 }
 
-// pause stops this process until it may go on, and returns for how long.
+// pause stops this process until it is resumed, and returns for how long.
 func pause() (time.Duration, error) {
 	runtime.LockOSThread() // a signal to another thread would let this one run on for a moment
 	defer runtime.UnlockOSThread()
-	begun := time.Now()
+	started := time.Now()
 	err := unix.Tgkill(unix.Getpid(), unix.Gettid(), unix.SIGSTOP)
-	return time.Since(begun), err
+	return time.Since(started), err
 }

@@ -50,7 +50,7 @@ func (g *graph) join(a, b string, multiply bool) {
 	}
 }
 
-// resNet18 is the network of He et al. 2016. For pictures of 32×32 its first layer has a window of 3×3 and no
+// resNet18 is the network of He et al. 2016. For 32×32 images its first layer has a window of 3×3 and no
 // pooling after it.
 func resNet18() []job.Section {
 	g := new(graph)

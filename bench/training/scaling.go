@@ -180,7 +180,7 @@ func quotients(a, b []float64) string {
 }
 
 // playTogether runs a turn in several new processes and returns the report of rank 0. The
-// other nodes of dlnode would go on training, so they are killed.
+// other nodes of dlnode would continue training, so they are killed.
 func (s *side) playTogether(t turn, where []place) (r *report, err error) {
 	lead := *s
 	lead.prefix = where[0].prefix

@@ -36,7 +36,7 @@ var kinds = []struct {
 	{optimizer, regexp.MustCompile(`/internal/compute/kernel\.(adam|momentum|nesterov|rmsprop)|/optim\.`)},
 	{digests, regexp.MustCompile(`/internal/compute/kernel\.(foldCRC|CRC32C)|^hash/crc32\.|^crypto/|/internal/engine/step\.(\w*[cC]hecksum|WatchSum|AuditSum|FastDigest)`)},
 	{layers, regexp.MustCompile(`/nn\.`)},
-	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/engine/step\.\(\*samples\)|/internal/compute/kernel\.\(\*Scratch\)\.Prefetch|^main\.\(\*watch\)`)},
+	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/data/|/internal/engine/step\.\(\*samples\)|/internal/compute/kernel\.\(\*Scratch\)\.Prefetch|^main\.\(\*watch\)`)},
 	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/compute/team\.\(\*lookout\)`)},
 }
 

@@ -20,7 +20,7 @@ func TestTimeBelongsToTheInnermostKnownFunction(t *testing.T) {
 		{reading, []string{"runtime.memmove", module + "dataset.(*Memory).Read", "main.(*watch).Read", module + "internal/engine/step.(*worker).load"}},
 		{sums, []string{module + "internal/compute/kernel.sumF64AVX2", module + "allreduce/exact.(*Sum).AddBlock", module + "internal/engine/step.(*Engine).add"}},
 		{optimizer, []string{module + "internal/compute/kernel.adamAVX2", module + "internal/engine/step.Commit"}},
-		{digests, []string{module + "internal/compute/kernel.foldCRCAVX2", module + "internal/compute/kernel.CRC32C", module + "internal/engine/step.checksum.func1"}},
+		{digests, []string{module + "internal/compute/kernel.foldCRCAVX2", module + "internal/compute/kernel.CRC32C", module + "internal/engine/step.Checksum.func1"}},
 		{waiting, []string{"runtime.futex", "runtime.futexwakeup", "runtime.chansend", module + "internal/engine/step.(*Pool).computeAndWait"}},
 		{waiting, []string{"time.Since", module + "internal/compute/team.(*lookout).poll", module + "internal/compute/team.(*loop).close", module + "nn.(*conv).forward"}},
 		{rest, []string{"runtime.mallocgc", module + "internal/engine/step.(*Solo).try"}},

@@ -1,7 +1,7 @@
 """Compares the samplers of `dlnode tune` with those of Optuna, on functions and on a table of trained networks.
 
     python compare.py data      # writes digits.npz, which go run ./tune -train digits.yaml needs; its table is there already
-    python compare.py run --program SUGGEST --out runs.jsonl      # may be interrupted, and goes on by the same command
+    python compare.py run --program SUGGEST --out runs.jsonl      # may be interrupted, and the same command resumes it
     python compare.py report runs.jsonl
 
 SUGGEST is the program of this directory (go build -o SUGGEST ./tune). A run is one study: a problem, a sampler, a seed. Its
@@ -55,7 +55,7 @@ def run(args):
         out.write_text(whole)
         done = {identity(json.loads(line)) for line in whole.splitlines()}
     todo = [s for s in studies(args) if identity(s) not in done]
-    print(f"{len(done)} studies are there, {len(todo)} to run", file=sys.stderr)
+    print(f"{len(done)} studies are done, {len(todo)} to run", file=sys.stderr)
     with concurrent.futures.ProcessPoolExecutor(args.processes) as pool, out.open("a") as file:
         for number, finished in enumerate(pool.map(one, todo, [args] * len(todo), chunksize=1), 1):
             print(json.dumps(finished), file=file, flush=True)

@@ -47,7 +47,7 @@ func (r row) key() string {
 }
 
 // makeTable trains every configuration of a search file and writes the table. Until it is complete, the rows are in a file
-// with the extension .part, from which an interrupted command goes on.
+// with the extension .part, from which an interrupted command resumes.
 func makeTable(ctx context.Context, file, table string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -95,7 +95,7 @@ statefulset() {
 	k scale statefulset $name --replicas=0 >/dev/null
 	until_true 300 "scaled to 0" test -z "$(k wait --for=delete pod -l "app.kubernetes.io/name=$name" --timeout=280s >&2; running)"
 	k scale statefulset $name --replicas=3 >/dev/null
-	until_true 600 "scaled to 3, goes on" nodes 3
+	until_true 600 "scaled to 3, training continues" nodes 3
 
 	drain "$(running | tail -n 1)"
 	until_true 600 "the drained pod has come back" nodes 3
@@ -110,7 +110,7 @@ statefulset() {
 		until_true 300 "froze $pod: the liveness probe has started it again" restarted $pod
 		until_true 600 "it has joined, or has the final state" back
 	else
-		say "skipped: a frozen pod, for which the machine's root is needed"
+		say "skipped: a frozen pod, which requires root on the host"
 	fi
 	until_true 3600 "finished" finished
 	k rollout status statefulset $name --timeout=60s >/dev/null || fail "pods that stay are not ready"
@@ -125,7 +125,7 @@ statefulset() {
 	k delete -k "$work" --wait=false >/dev/null
 	k wait --for=delete pod -l "app.kubernetes.io/name=$name" --timeout=120s >/dev/null
 }
-# drain POD: the machine where it is, while the run goes on
+# drain POD: the machine where it is, while the run continues
 drain() {
 	local at
 	at=$(k get pod "$1" -o 'jsonpath={.spec.nodeName}')

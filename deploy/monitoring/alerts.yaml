@@ -24,14 +24,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.run }} has lost a node that has not come back"
-          description: "{{ $value }} nodes go on without it, more slowly. 'dlnode explain' names it and says why it was lost."
+          description: "{{ $value }} nodes continue without it, at lower throughput. 'dlnode explain' shows which node was lost and why."
 
       - alert: DlnodeCheckpointsFail
         expr: sum by (run, node_name) (increase(dlnode_node_checkpoint_failures_total[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node_name }} can't write checkpoints of {{ $labels.run }}"
-          description: "Training goes on, but its progress is lost if all nodes stop. The log of the node says why; often its disk is full."
+          description: "Training continues, but progress is lost if all nodes stop. See the node's log for the cause; often the disk is full."
 
       - alert: DlnodeCheckpointCopiesFail
         expr: max by (run, node_name) (dlnode_node_checkpoint_copy_failing) == 1
@@ -39,4 +39,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node_name }} can't copy checkpoints of {{ $labels.run }} to the bucket"
-          description: "The copies are made up for when the bucket answers again. 'dlnode status' says why it does not."
+          description: "Uploads resume when the bucket is reachable again. 'dlnode status' shows the error."

@@ -3,7 +3,7 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  # Training for ten minutes, then nothing until the 40th, where it goes on to the end.
+  # Training for ten minutes, then nothing until the 40th, where it continues to the end.
   - interval: 1m
     input_series:
       - {series: 'dlnode_run_completed_steps{run="a", node_name="n1"}', values: "0+10x10 100x29 400+100x6 1000x60"}
@@ -52,7 +52,7 @@ tests:
           - exp_labels: {run: a, severity: warning}
             exp_annotations:
               summary: a has lost a node that has not come back
-              description: "2 nodes go on without it, more slowly. 'dlnode explain' names it and says why it was lost."
+              description: "2 nodes continue without it, at lower throughput. 'dlnode explain' shows which node was lost and why."
       - {eval_time: 40m, alertname: DlnodeNodeLost}
 
   # The nodes of a finished run are in no view.
@@ -78,7 +78,7 @@ tests:
           - exp_labels: {run: a, node_name: n1, severity: warning}
             exp_annotations:
               summary: n1 can't write checkpoints of a
-              description: "Training goes on, but its progress is lost if all nodes stop. The log of the node says why; often its disk is full."
+              description: "Training continues, but progress is lost if all nodes stop. See the node's log for the cause; often the disk is full."
       - {eval_time: 12m, alertname: DlnodeCheckpointCopiesFail}
       - eval_time: 28m
         alertname: DlnodeCheckpointCopiesFail
@@ -86,5 +86,5 @@ tests:
           - exp_labels: {run: a, node_name: n1, severity: warning}
             exp_annotations:
               summary: n1 can't copy checkpoints of a to the bucket
-              description: "The copies are made up for when the bucket answers again. 'dlnode status' says why it does not."
+              description: "Uploads resume when the bucket is reachable again. 'dlnode status' shows the error."
       - {eval_time: 40m, alertname: DlnodeCheckpointCopiesFail}

@@ -28,9 +28,9 @@ for size in sizes:
     vector = torch.zeros(size // 4)  # 0 stays 0, however often it is added up
 
     def op():
-        begun = time.perf_counter()
+        started = time.perf_counter()
         dist.all_reduce(vector)
-        return time.perf_counter() - begun
+        return time.perf_counter() - started
 
     op(), op()
     took = largest(sorted(op() for _ in range(3))[1])

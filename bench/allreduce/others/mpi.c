@@ -12,9 +12,9 @@ static float *vector;
 
 static double op(int n)
 {
-	double begun = MPI_Wtime();
+	double started = MPI_Wtime();
 	MPI_Allreduce(MPI_IN_PLACE, vector, n, MPI_FLOAT, MPI_SUM, MPI_COMM_WORLD);
-	return MPI_Wtime() - begun;
+	return MPI_Wtime() - started;
 }
 
 static double cpu(void)

@@ -29,7 +29,7 @@ import (
 const limit = 1e-4
 
 func main() {
-	python := flag.String("python", "python3", "runs models.py")
+	python := flag.String("python", "python3", "Python interpreter for models.py")
 	keep := flag.String("keep", "", "`directory` that keeps the files, and is used as it is if it has some")
 	names := flag.String("models", "resnet18,mobilenet_v3_small,efficientnet_b0,convnext_tiny,enlarging,sequences", "`names` in torchvision.models, or in models.py")
 	flag.Parse()

@@ -18,21 +18,21 @@ func rows() []row {
 	panels := func(all ...cog.Builder[dashboard.Panel]) []cog.Builder[dashboard.Panel] { return all }
 	return []row{
 		{"", panels(
-			now("State", "", "What the nodes do.", `max by (state) (dlnode_node_state{run="$run"}) == 1`).
+			now("State", "", "Current state of the nodes.", `max by (state) (dlnode_node_state{run="$run"}) == 1`).
 				TextMode(common.BigValueTextModeName).DisplayName("${__field.labels.state}"),
 			now("Nodes", "", "Nodes that train together.", `max(dlnode_run_nodes{run="$run"})`),
-			now("Progress", "percentunit", "Steps that are done.", `max(dlnode_run_completed_steps{run="$run"}) / max(dlnode_run_planned_steps{run="$run"})`),
+			now("Progress", "percentunit", "Fraction of the steps completed.", `max(dlnode_run_completed_steps{run="$run"}) / max(dlnode_run_planned_steps{run="$run"})`),
 			now("Epoch", "", "The current epoch.", `max(dlnode_run_epoch{run="$run"})`),
 			now("Time left", "dtdurations", "At the speed of the last ten minutes.", left),
 			now("Done at", "dateTimeAsLocal", "At the speed of the last ten minutes.", "1000 * (time() + "+left+")"),
-			now("Validation loss", "", "Of the last epoch that was evaluated.", `avg(dlnode_run_metric{run="$run", name="val_loss"})`),
-			now("Newest checkpoint", "dtdurations", "Its age.", `time() - max(dlnode_node_checkpoint_timestamp_seconds{run="$run"})`),
+			now("Validation loss", "", "Validation loss of the last evaluated epoch.", `avg(dlnode_run_metric{run="$run", name="val_loss"})`),
+			now("Newest checkpoint", "dtdurations", "Age of the newest checkpoint.", `time() - max(dlnode_node_checkpoint_timestamp_seconds{run="$run"})`),
 		)},
 		{"Nodes", panels(timeline("State of each node", "A gap means that Prometheus got no answer."))},
 		{"Learning", panels(
-			curves("Loss", "", "Of the current epoch so far, and of the last validation.",
+			curves("Loss", "", "Running mean of the current epoch, and the last validation result.",
 				[2]string{`avg by (name) (dlnode_run_metric{run="$run", name=~"(val_)?loss"})`, "{{name}}"}),
-			curves("Metrics", "", "Of the current epoch so far, and of the last validation.",
+			curves("Metrics", "", "Running mean of the current epoch, and the last validation result.",
 				[2]string{`avg by (name) (dlnode_run_metric{run="$run", name!~"(val_)?loss"})`, "{{name}}"}),
 			curves("Learning rate", "", "", [2]string{`avg(dlnode_run_learning_rate{run="$run"})`, "learning rate"}),
 		)},
@@ -45,14 +45,14 @@ func rows() []row {
 				[2]string{spent("node_name", `, phase=~"data|compute"`) + " / " + steps("node_name", `, phase="compute"`), "{{node_name}}"}),
 		)},
 		{"Failures and checkpoints", panels(
-			curves("Nodes that come and go", "", "As another node has seen it.",
+			curves("Nodes that come and go", "", "Membership changes, as observed by the other nodes.",
 				[2]string{`max(increase(dlnode_node_members_lost_total{run="$run"}[$__rate_interval]))`, "lost"},
 				[2]string{`max(increase(dlnode_node_members_left_total{run="$run"}[$__rate_interval]))`, "left"},
 				[2]string{`max(increase(dlnode_node_members_joined_total{run="$run"}[$__rate_interval]))`, "joined"}),
 			curves("Steps computed again", "", "Interrupted by a failure, or repeated with larger exponents.",
 				[2]string{`max(increase(dlnode_node_interrupted_attempts_total{run="$run"}[$__rate_interval]))`, "interrupted"},
 				[2]string{`max(delta(dlnode_run_repeated_attempts{run="$run"}[$__rate_interval]))`, "repeated"}),
-			curves("Checkpoints", "", "Of all nodes together.",
+			curves("Checkpoints", "", "Summed over all nodes.",
 				[2]string{`sum(increase(dlnode_node_checkpoints_total{run="$run"}[$__rate_interval]))`, "written"},
 				[2]string{`sum(increase(dlnode_node_checkpoint_failures_total{run="$run"}[$__rate_interval]))`, "failed"},
 				[2]string{`sum(dlnode_node_checkpoint_copy_failing{run="$run"})`, "nodes that can't copy to the bucket"}),
@@ -60,9 +60,9 @@ func rows() []row {
 		{"Machines", panels(
 			curves("Network", "Bps", "Gradients that nodes send.",
 				[2]string{`sum by (node_name) (rate(dlnode_node_sent_bytes_total{run="$run", node_name=~"$node"}[$__rate_interval]))`, "{{node_name}}"}),
-			curves("CPU", "", "Processors that the process keeps busy.",
+			curves("CPU", "", "CPU cores used by the process.",
 				[2]string{ofNode("rate(process_cpu_seconds_total[$__rate_interval])"), "{{node_name}}"}),
-			curves("Memory", "bytes", "Of the process.", [2]string{ofNode("process_resident_memory_bytes"), "{{node_name}}"}),
+			curves("Memory", "bytes", "Resident memory of the process.", [2]string{ofNode("process_resident_memory_bytes"), "{{node_name}}"}),
 		)},
 	}
 }

@@ -1,6 +1,6 @@
 """Checks event files with TensorBoard's own readers: python check.py DLNODE
 
-Three nodes train. One after another is killed, then all at once; a second launch goes on with one node more. After that, each
+Three nodes train. One after another is killed, then all at once; a second launch resumes with one more node. After that, each
 node's directory must have every scalar of the run exactly once, with the value that the journals have, and every histogram and image
 of the run exactly once, the same on all nodes.
 """
@@ -156,12 +156,12 @@ def check_summaries(run):
     """Epochs that have histograms are chosen by the job; so the nodes have to have the same ones."""
     histograms = {("train", f"{layer}/{name}{part}/histogram", epoch) for layer in ("dense", "dense_1") for name in ("kernel", "bias")
                   for part in ("", "/gradient") for epoch in range(1, EPOCHS + 1)}
-    pictures = {("validation", "confusion_matrix", epoch) for epoch in range(1, EPOCHS + 1) if epoch == 1 or epoch % 3 == 0}
+    images = {("validation", "confusion_matrix", epoch) for epoch in range(1, EPOCHS + 1) if epoch == 1 or epoch % 3 == 0}
     first, bad = None, 0
     for node in sorted(run.glob("node-*")):
         found, number = summaries(node)
         first = first or found
-        missing = (histograms | pictures) - found.keys()
+        missing = (histograms | images) - found.keys()
         others = sum(found[key] != first.get(key) for key in found)
         print(f"{node.name}: {number} histograms and images")
         if number != len(found) or missing or others:

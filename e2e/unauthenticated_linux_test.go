@@ -25,9 +25,9 @@ func (f *fleet) withSecret(more ...string) options {
 	return options{more: append([]string{"--secret-file", file}, more...)}
 }
 
-// strangers opens n connections to an address of a node that this test has started. Each says the same and stays open until
-// the result is called.
-func strangers(t *testing.T, addr, say string, n int) (leave func()) {
+// dialWithoutSecret opens n unauthenticated connections to a node that this test has started. Each sends payload and stays open
+// until closeAll is called.
+func dialWithoutSecret(t *testing.T, addr, payload string, n int) (closeAll func()) {
 	t.Helper()
 	var opening sync.WaitGroup
 	conns := make([]net.Conn, n)
@@ -36,9 +36,9 @@ func strangers(t *testing.T, addr, say string, n int) (leave func()) {
 			for i := w; i < n; i += 50 {
 				c, err := net.DialTimeout("tcp", addr, 10*time.Second)
 				if err != nil {
-					continue // the node has reset it, or its system has no room for more: both are right
+					continue // the node has reset it, or the accept queue is full: both are acceptable
 				}
-				c.Write([]byte(say)) // likewise
+				c.Write([]byte(payload)) // likewise
 				conns[i] = c
 			}
 		})
@@ -53,7 +53,7 @@ func strangers(t *testing.T, addr, say string, n int) (leave func()) {
 	}
 }
 
-// processorTime returns what a process has used so far.
+// processorTime returns the CPU time that a process has used so far.
 func processorTime(t *testing.T, pid int) time.Duration {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
@@ -72,13 +72,13 @@ func processorTime(t *testing.T, pid int) time.Duration {
 	return time.Duration(ticks) * time.Second / 100
 }
 
-// callers is the number of connections that TestStrangersCostLittle opens to each port.
-var callers = flag.Int("strangers", 0, "measure what so many `connections` of strangers cost a node: 10000")
+// callers is the number of connections that TestUnauthenticatedPeersCostLittleCPU opens to each port.
+var callers = flag.Int("unauthenticated", 0, "measure the CPU cost of this many unauthenticated `connections`, such as 10000")
 
-// What 10,000 callers cost that say nothing, or rubbish: less than a twentieth of a core. It takes two minutes on a quiet machine.
-func TestStrangersCostLittle(t *testing.T) {
+// 10,000 connections that send nothing or garbage must cost less than 5% of a core. The test takes two minutes on an idle machine.
+func TestUnauthenticatedPeersCostLittleCPU(t *testing.T) {
 	if *callers == 0 {
-		t.Skip("a measurement: set -strangers")
+		t.Skip("a measurement: set -unauthenticated")
 	}
 	const during = 20 * time.Second
 	f := newFleet(t, small())
@@ -87,26 +87,26 @@ func TestStrangersCostLittle(t *testing.T) {
 	ready := p.Output().Ready
 	time.Sleep(2 * time.Second)
 	used := func(do func()) float64 {
-		begun, before := time.Now(), processorTime(t, ready.PID)
+		started, before := time.Now(), processorTime(t, ready.PID)
 		do()
-		time.Sleep(during - time.Since(begun))
-		return float64(processorTime(t, ready.PID)-before) / float64(time.Since(begun))
+		time.Sleep(during - time.Since(started))
+		return float64(processorTime(t, ready.PID)-before) / float64(time.Since(started))
 	}
 	idle := used(func() {})
 	for port, addr := range map[string]string{"calls": ready.GRPC, "gossip": ready.Gossip} {
-		for _, say := range []string{"", "rubbish, rubbish, rubbish"} {
-			leave := func() {}
-			more := used(func() { leave = strangers(t, addr, say, *callers) }) - idle
-			leave()
-			t.Logf("%d connections to the port for %s that say %q: %.1f %% of a core more than without", *callers, port, say, 100*more)
+		for _, payload := range []string{"", "rubbish, rubbish, rubbish"} {
+			closeAll := func() {}
+			more := used(func() { closeAll = dialWithoutSecret(t, addr, payload, *callers) }) - idle
+			closeAll()
+			t.Logf("%d connections to the port for %s that send %q: %.1f %% of a core more than without", *callers, port, payload, 100*more)
 			if more > 0.05 {
-				t.Errorf("%d connections to the port for %s that say %q cost %.1f %% of a core", *callers, port, say, 100*more)
+				t.Errorf("%d connections to the port for %s that send %q cost %.1f %% of a core", *callers, port, payload, 100*more)
 			}
 		}
 	}
 }
 
-func TestStrangersInterruptNoStep(t *testing.T) {
+func TestUnauthenticatedPeersInterruptNoStep(t *testing.T) {
 	j := small()
 	want := j.oracle(t)
 	f := newFleet(t, j)
@@ -115,8 +115,8 @@ func TestStrangersInterruptNoStep(t *testing.T) {
 	f.reach(1)
 	ready := nodes[0].Output().Ready
 	for _, addr := range []string{ready.GRPC, ready.Gossip} {
-		for _, say := range []string{"", "rubbish, rubbish, rubbish"} {
-			defer strangers(t, addr, say, longtest.Or(300, 4000))()
+		for _, payload := range []string{"", "rubbish, rubbish, rubbish"} {
+			defer dialWithoutSecret(t, addr, payload, longtest.Or(300, 4000))()
 		}
 	}
 	f.finish(want)
