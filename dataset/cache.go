@@ -56,7 +56,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 			return nil, nil, err
 		}
 	}
-	if err := cachefs.Sweep(filepath.Dir(dir)); err != nil {
+	if err := cachefs.Sweep(filepath.Dir(dir), os.RemoveAll); err != nil {
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {

@@ -268,8 +268,10 @@ func (t *Tokenizer) Ready() error {
 		return errors.New("maxlen: 0 is not allowed (want 1 or more)")
 	case t.Subwords != nil:
 		return t.checkSubwords()
-	case len(t.Words) >= maxWords || t.NumWords > 0 && len(t.Words) >= t.NumWords:
-		return fmt.Errorf("words: %d words are too many (must be fewer than num_words, %d, and than %d)", len(t.Words), t.NumWords, maxWords)
+	case len(t.Words) >= maxWords:
+		return fmt.Errorf("words: %d words are too many (must be fewer than %d)", len(t.Words), maxWords)
+	case t.NumWords > 0 && len(t.Words) >= t.NumWords:
+		return fmt.Errorf("words: %d words are too many (must be fewer than num_words, %d)", len(t.Words), t.NumWords)
 	case slices.Contains(t.Words, ""):
 		return fmt.Errorf("words: the word with id %d is empty", slices.Index(t.Words, "")+1)
 	}

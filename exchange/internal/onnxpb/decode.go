@@ -146,6 +146,7 @@ func Initializers(r io.ReaderAt, size int64, visit func(t *TensorProto, data *io
 // initializer decodes the fields that describe a tensor, and locates its elements.
 func (s *scanner) initializer(tensor field) (t *TensorProto, data *io.SectionReader, err error) {
 	var description []byte
+	var name string
 	err = s.each(tensor, func(f field) error {
 		switch f.name {
 		case "raw_data", "float_data", "double_data":
@@ -157,6 +158,9 @@ func (s *scanner) initializer(tensor field) (t *TensorProto, data *io.SectionRea
 			}
 			description = append(description, make([]byte, f.hi-f.start)...)
 			_, err := s.r.ReadAt(description[n:], f.start)
+			if f.name == "name" { // ONNX allows any bytes, while Unmarshal requires UTF-8
+				name, description = string(description[n+int(f.lo-f.start):]), description[:n]
+			}
 			return err
 		}
 		return nil
@@ -164,5 +168,6 @@ func (s *scanner) initializer(tensor field) (t *TensorProto, data *io.SectionRea
 	if t = new(TensorProto); err == nil {
 		err = proto.Unmarshal(description, t)
 	}
+	t.Name = name
 	return t, data, err
 }

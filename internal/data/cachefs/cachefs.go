@@ -24,8 +24,9 @@ func TempPattern(name string) string { return "." + name + ".*.part" }
 // StaleAfter is the age at which a temporary file is stale. It is far longer than any download takes.
 const StaleAfter = 24 * time.Hour
 
-// Sweep removes the stale temporary files and directories that killed processes left in a directory.
-func Sweep(above string) error {
+// Sweep removes the stale temporary entries that killed processes left in a directory. remove is os.Remove, or os.RemoveAll
+// where the caller creates temporary directories.
+func Sweep(above string, remove func(path string) error) (failed error) {
 	entries, err := os.ReadDir(above)
 	if IgnoreMissing(err) != nil {
 		return err
@@ -37,13 +38,11 @@ func Sweep(above string) error {
 		at := filepath.Join(above, d.Name())
 		last, err := lastWritten(at)
 		if err == nil && time.Since(last) > StaleAfter {
-			err = os.RemoveAll(at)
+			err = remove(at)
 		}
-		if IgnoreMissing(err) != nil { // another process may remove it, too
-			return err
-		}
+		failed = errors.Join(failed, IgnoreMissing(err)) // another process may remove it, too
 	}
-	return nil
+	return failed
 }
 
 // lastWritten returns the latest modification time at or below a path.

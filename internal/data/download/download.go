@@ -91,7 +91,7 @@ func (f *downloader) run(ctx context.Context, files []File) error {
 			f.Log.Warn("a cached file is corrupt; downloading it again", "error", cached)
 		}
 		if !swept {
-			if err := cachefs.Sweep(f.Dir); err != nil {
+			if err := cachefs.Sweep(f.Dir, os.Remove); err != nil {
 				f.Log.Warn("cannot remove a stale temporary file", "error", err)
 			}
 			swept = true

@@ -84,7 +84,7 @@ func parseHeader(header []byte, strict bool) (entries []Entry, err error) {
 		if !ok || strict && name == "" || seen[name] {
 			return nil, fmt.Errorf("tensor name %q is invalid or used twice", name)
 		}
-		seen[name] = true
+		seen[name] = strict || name != MetadataKey
 		switch {
 		case name != MetadataKey:
 			entries = append(entries, Entry{Name: name})
@@ -123,7 +123,7 @@ func (e *Entry) decode(dec *json.Decoder, strict bool) error {
 		return fmt.Errorf("dtype is %q, only F32 is supported", fields.DType)
 	case e.Type.Size == 0:
 		return fmt.Errorf("unknown dtype %q", fields.DType)
-	case e.Shape == nil || len(fields.Range) != 2:
+	case strict && e.Shape == nil || len(fields.Range) != 2:
 		return errors.New("shape or data_offsets is missing or malformed")
 	}
 	n, err := Elements(e.Shape, e.Type.Size)
