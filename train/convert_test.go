@@ -81,3 +81,11 @@ func compare(t *testing.T, got, want any) {
 		}
 	}
 }
+
+func TestTheZeroHealthWorks(t *testing.T) {
+	h := new(Health)
+	defer h.Close()
+	if !h.Live() || h.Ready() || h.Addr() != "" {
+		t.Errorf("before the start: live %v, ready %v, address %q", h.Live(), h.Ready(), h.Addr())
+	}
+}

@@ -83,7 +83,7 @@ func (c Config) internal() startup.Config {
 		node.Job = new(*c.Job)
 	}
 	if c.Health != nil {
-		node.Health = c.Health.node
+		node.Health = c.Health.get()
 	}
 	if p := c.FromPeers; p != nil {
 		open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {

@@ -44,8 +44,8 @@ type Result struct {
 // Run runs the search in a search file, which is a job file with ranges and a tune section. If Config.Dir already holds that search,
 // Run resumes it, or extends it if tune.trials was increased. It fails if the directory holds a different search.
 //
-// When ctx is canceled, the running trials save a checkpoint, and Run returns the results so far. A trial that fails, for example
-// because its loss is not finite, is a result and not an error.
+// When ctx is canceled, the running trials save a checkpoint, and Run returns the results so far; canceling before the dataset is open
+// is an error. A trial that fails, for example because its loss is not finite, is a result and not an error.
 func Run(ctx context.Context, file string, cfg Config) (Result, error) {
 	if cfg.Dir == "" || cfg.Workers < 0 || cfg.Threads < 0 {
 		return Result{}, errors.New("search: Dir must be set, and Workers and Threads must not be negative")

@@ -62,11 +62,11 @@ func (p *Predictor) newGenerator(prompt string, sampling Sampling) (*generator, 
 		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus")
 	}
 	if err := sampling.Validate(); err != nil {
-		return nil, fmt.Errorf("generate: %g", err)
+		return nil, fmt.Errorf("generate: %w", err)
 	}
 	decoder, err := nn.NewDecoder(p.spec, []int{p.text.Length}, 1)
 	if err != nil {
-		return nil, fmt.Errorf("generate: %g", err)
+		return nil, fmt.Errorf("generate: %w", err)
 	}
 	ids := p.text.Begin(prompt)
 	if len(ids) == 0 {

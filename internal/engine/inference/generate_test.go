@@ -68,6 +68,17 @@ func generated(t testing.TB, p *inference.Predictor, prompt string, how inferenc
 }
 
 // The text that is written token by token is the one that predictions for whole samples give.
+func TestInvalidSamplingIsNamed(t *testing.T) {
+	t.Parallel()
+	how := inference.Sampling{Temperature: -1}
+	var got error
+	for _, got = range writerModel(t).Generate(t.Context(), "Ein", how) {
+	}
+	if want := "generate: " + how.Validate().Error(); got == nil || got.Error() != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
 func TestGeneratedTextIsWhatTheModelPredicts(t *testing.T) {
 	t.Parallel()
 	p := writerModel(t)
