@@ -35,29 +35,29 @@ func (m *Main) clientConfig(f accessFlags) (rpc.ClientConfig, error) {
 	return cfg, err
 }
 
-// certFlags name certificates of an issuer, which calls use instead of those made from the secret.
+// certFlags name CA-issued certificates, which gRPC uses instead of those derived from the secret.
 type certFlags struct{ cert, key, ca string }
 
 func (f *certFlags) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.cert, "tls-cert", "", "`file` with a certificate for calls, if they shall not use one that is made from the secret")
-	fl.StringVar(&f.key, "tls-key", "", "`file` with the key of --tls-cert")
-	fl.StringVar(&f.ca, "tls-ca", "", "`file` with the certificates of the issuers that are accepted")
+	fl.StringVar(&f.cert, "tls-cert", "", "TLS certificate `file` for gRPC (default a certificate derived from the secret)")
+	fl.StringVar(&f.key, "tls-key", "", "private key `file` of --tls-cert")
+	fl.StringVar(&f.ca, "tls-ca", "", "`file` with the trusted CA certificates")
 }
 
-// config returns nil without the flags. log is told when the files have changed; it may be nil.
+// config returns nil if the flags are not set. Certificate reloads are logged to log, which may be nil.
 func (f certFlags) config(log *slog.Logger) (*tls.Config, error) {
 	if f.cert == "" && f.key == "" && f.ca == "" {
 		return nil, nil
 	}
 	if f.cert == "" || f.key == "" || f.ca == "" {
-		return nil, exit(codeUsage, errors.New("--tls-cert, --tls-key and --tls-ca belong together"))
+		return nil, exit(codeUsage, errors.New("--tls-cert, --tls-key and --tls-ca must be given together"))
 	}
 	files := &mutualtls.Files{Certificate: f.cert, Key: f.key, Authorities: f.ca}
 	if log != nil {
 		files.Changed = func(err error) {
 			if err != nil {
-				log.Warn("the certificates have changed, but can't be used; the former ones stay in use", "err", err)
+				log.Warn("the changed certificates can't be loaded; the previous ones stay in use", "err", err)
 				return
 			}
 			log.Info("new connections use the new certificates")

@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// bestEpoch describes the best epoch of a run by the number that early stopping watches, else by the loss of the
-// validation samples, else by that of training. A log may lack the line of that epoch. "" if there is none.
+// bestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation loss, or
+// else by the training loss. The log may have skipped that epoch's line. It returns "" if there is none.
 func bestEpoch(j *job.Job, r train.Result) string {
 	monitor, maximize := "loss", false
 	if len(r.History) > 0 && r.History[0].Validation != nil { // the job need not say so: data may name their validation samples
@@ -55,14 +55,14 @@ func bestEpoch(j *job.Job, r train.Result) string {
 	switch {
 	case !r.Finished:
 	case j.EarlyStopping != nil && j.EarlyStopping.RestoreBest:
-		text += "; the model has its weights"
+		text += "; its weights were restored"
 	case best < len(r.History)-1:
-		text += "; the model is that of the last epoch"
+		text += "; the saved model is from the last epoch"
 	}
 	return text
 }
 
-// stoppedEarly says why a run has finished before its last epoch. "" if it has not.
+// stoppedEarly returns why a run finished before its last epoch, or "" if it did not.
 func stoppedEarly(j *job.Job, r train.Result) string {
 	e := j.EarlyStopping
 	if e == nil || !r.Finished || len(r.History) >= j.Epochs {

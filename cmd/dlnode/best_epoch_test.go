@@ -29,13 +29,13 @@ func TestTheBestEpochIsThatOfTheMonitor(t *testing.T) {
 		history []train.Epoch
 		want    string
 	}{
-		{"validation loss", job.Maths{Validation: validated}, history, "2 of 4 (val_loss 0.6000, val_accuracy 0.6000); the model is that of the last epoch"},
-		{"data with validation samples of their own", job.Maths{}, history, "2 of 4 (val_loss 0.6000, val_accuracy 0.6000); the model is that of the last epoch"},
-		{"training loss", job.Maths{}, trained, "3 of 4 (loss 0.3000, accuracy 0.9000); the model is that of the last epoch"},
+		{"validation loss", job.Maths{Validation: validated}, history, "2 of 4 (val_loss 0.6000, val_accuracy 0.6000); the saved model is from the last epoch"},
+		{"data with validation samples of their own", job.Maths{}, history, "2 of 4 (val_loss 0.6000, val_accuracy 0.6000); the saved model is from the last epoch"},
+		{"training loss", job.Maths{}, trained, "3 of 4 (loss 0.3000, accuracy 0.9000); the saved model is from the last epoch"},
 		{
 			"accuracy, for early stopping",
 			job.Maths{Validation: validated, EarlyStopping: &job.EarlyStopping{Monitor: "val_accuracy", Mode: "auto", RestoreBest: true}}, history,
-			"3 of 4 (val_loss 0.7000, val_accuracy 0.7000); the model has its weights",
+			"3 of 4 (val_loss 0.7000, val_accuracy 0.7000); its weights were restored",
 		},
 	} {
 		r := train.Result{Finished: true, Scalars: []string{"loss", "accuracy"}, History: c.history}

@@ -16,10 +16,10 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// checkpointPlace is the flag --checkpoints: a directory, the address of a bucket, or, if it is given twice, both.
+// checkpointPlace is the flag --checkpoints: a directory, a bucket URL, or both if the flag is repeated.
 type checkpointPlace struct{ dir, bucket string }
 
-const bucketUsage = "the address of a bucket, s3://BUCKET/PREFIX, to which they are copied, and from which a node without them continues"
+const bucketUsage = "a bucket URL, s3://BUCKET/PREFIX, to upload them to and to resume from if the node has none"
 
 // Set implements pflag.Value.
 func (p *checkpointPlace) Set(text string) error {
@@ -29,7 +29,7 @@ func (p *checkpointPlace) Set(text string) error {
 		place, kind, check = &p.bucket, "bucket", bucket.Check
 	}
 	if *place != "" {
-		return fmt.Errorf("there is one %s already, %s", kind, *place)
+		return fmt.Errorf("only one %s is allowed, and %s was already given", kind, *place)
 	}
 	*place = text
 	return check(text)
@@ -51,7 +51,7 @@ func (p *checkpointPlace) String() string { return p.dir + p.bucket }
 // Type implements pflag.Value.
 func (p *checkpointPlace) Type() string { return "string" }
 
-// of returns where a node with the run directory run keeps the checkpoints of a job, and the bucket to copy them to, if there is one.
+// of returns the checkpoint directory of a job for a node with the run directory run, and the bucket to upload to, if any.
 func (p checkpointPlace) of(j *job.Job, run string) (dir, address string) {
 	if p.dir != "" {
 		return p.dir, p.bucket
@@ -60,7 +60,7 @@ func (p checkpointPlace) of(j *job.Job, run string) (dir, address string) {
 	return dir, cmp.Or(p.bucket, address)
 }
 
-// args returns the flag by which a node that launch starts copies to the same bucket.
+// args returns the flag that makes a node started by launch upload to the same bucket.
 func (p checkpointPlace) args() []string {
 	if p.bucket == "" {
 		return nil
@@ -68,14 +68,14 @@ func (p checkpointPlace) args() []string {
 	return []string{"--checkpoints", p.bucket}
 }
 
-// copies are the checkpoints of a run in a bucket. Without a bucket, its methods do nothing.
-type copies struct {
+// uploads are the checkpoints of a run in a bucket. Without a bucket, its methods do nothing.
+type uploads struct {
 	objects *bucket.Bucket
 	mirror  *mirror.Mirror
 }
 
-// openCopies checks that checkpoints can be written to a bucket, and begins to copy there. dir is the directory of the local ones.
-func (m *Main) openCopies(ctx context.Context, address, dir string, keep int, log *slog.Logger) (c copies, err error) {
+// openUploads checks that a bucket is writable, and starts uploading the checkpoints in dir to it.
+func (m *Main) openUploads(ctx context.Context, address, dir string, keep int, log *slog.Logger) (c uploads, err error) {
 	if address == "" {
 		return c, nil
 	}
@@ -94,7 +94,7 @@ func (m *Main) openCopies(ctx context.Context, address, dir string, keep int, lo
 	return c, bucketError(err)
 }
 
-// bucketError gives an error of a bucket its exit code: wrong use, unless it may pass.
+// bucketError gives a bucket error its exit code: a usage error, unless it is transient.
 func bucketError(err error) error {
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid) {
 		return exit(codeUsage, err)
@@ -108,9 +108,9 @@ func bucketStore(ctx context.Context, objects *bucket.Bucket) (store *checkpoint
 	return store, func() error { return bucketError(transport()) }, err
 }
 
-// close waits until the last checkpoint is copied. The end of ctx shortens that. The error says that a finished run is only on this
+// close waits until the last checkpoint is uploaded, or ctx is canceled. The error reports that a finished run is only on this
 // machine.
-func (c copies) close(ctx context.Context, finished bool, log *slog.Logger) error {
+func (c uploads) close(ctx context.Context, finished bool, log *slog.Logger) error {
 	if c.mirror == nil {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // bucket NAME [DIR] starts an object storage with a bucket, which has the files of a directory, and sets the variables by which
-// programs find it. While the file "full" exists, the bucket refuses checkpoints.
+// programs find it. While the file "full" exists, the bucket rejects checkpoints.
 func startBucket(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 1 || len(args) > 2 {
 		ts.Fatalf("usage: bucket NAME [DIR]")
@@ -32,7 +32,7 @@ func startBucket(ts *testscript.TestScript, neg bool, args []string) {
 			return err
 		}))
 	}
-	refuseUploads(ts, service)
+	rejectUploads(ts, service)
 	server := httptest.NewServer(service)
 	ts.Defer(server.Close)
 	ts.Setenv("AWS_ENDPOINT_URL", server.URL)
@@ -40,8 +40,8 @@ func startBucket(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 }
 
-// refuseUploads makes a service refuse all uploads but probes while the file "full" exists. Then it creates the file "refused".
-func refuseUploads(ts *testscript.TestScript, service *fakes3.Server) {
+// rejectUploads makes a service reject all uploads but probes while the file "full" exists. Then it creates the file "refused".
+func rejectUploads(ts *testscript.TestScript, service *fakes3.Server) {
 	full, refused := ts.MkAbs("full"), ts.MkAbs("refused")
 	service.Before = func(w http.ResponseWriter, r *http.Request) bool {
 		if _, err := os.Stat(full); err != nil || r.Method != http.MethodPut || strings.Contains(r.URL.Path, ".probe-") {

@@ -27,7 +27,7 @@ func (m *Main) newAuditCommand() *cobra.Command {
 	var f auditFlags
 	c := &cobra.Command{
 		Use:   "audit RUN",
-		Short: "Recompute random steps of a run and compare them with the journals",
+		Short: "Recompute random steps and compare them with the journals",
 		Long: "Choose random steps of a run and check each of them as 'dlnode replay' does. The steps are chosen\n" +
 			"among those after the run's oldest checkpoint, or among all with --from-start. The exit code is 1\n" +
 			"if a step differs.\n\n" +
@@ -40,7 +40,7 @@ func (m *Main) newAuditCommand() *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.IntVar(&f.sample, "sample", 20, "`number` of steps to check, 0 for all")
-	fl.Uint64Var(&f.seed, "seed", 0, "`number` that decides which steps are chosen (default random)")
+	fl.Uint64Var(&f.seed, "seed", 0, "random `seed` for choosing the steps (default random)")
 	fl.BoolVar(&f.fromStart, "from-start", false, "choose among all steps; recomputes the run from its start")
 	fl.StringVar(&f.checkpoints, "checkpoint", "", "`directory` with the run's checkpoints (default RUN)")
 	f.add(c)

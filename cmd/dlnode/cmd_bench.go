@@ -25,7 +25,7 @@ import (
 )
 
 func (m *Main) newBenchCommand() *cobra.Command {
-	return group("bench", "Measure the network and the steps of a job",
+	return group("bench", "Benchmark the network and the training steps of a job",
 		m.newBenchAllreduceCommand(), m.newBenchLinkCommand(), m.newBenchStepCommand(), m.newBenchWorkerCommand())
 }
 
@@ -39,9 +39,9 @@ type workerFlags struct {
 
 func (f *workerFlags) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringSliceVar(&f.workers, "workers", nil, "`host:port` of each 'dlnode bench worker' to measure, comma-separated (default new processes of this machine)")
+	fl.StringSliceVar(&f.workers, "workers", nil, "`host:port` of each 'dlnode bench worker' to measure, comma-separated (default new local processes)")
 	fl.StringVar(&f.secretFile, "secret-file", "", "`file` with the secret of the workers (default the environment variable DLNODE_SECRET)")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of threads of each new process (default its share of the CPUs)")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of threads per local process (default its share of the CPUs)")
 	fl.StringVar(&f.json, "json", "", jsonFileUsage)
 }
 
@@ -52,7 +52,7 @@ func (f *workerFlags) check() error {
 	case f.threads > 0 && len(f.workers) > 0:
 		return usage("--threads is not allowed with --workers: set it where the workers are started")
 	case len(f.workers) == 1:
-		return usage("--workers: want at least 2")
+		return usage("--workers: at least 2 are required")
 	}
 	return nil
 }
@@ -138,12 +138,12 @@ func (m *Main) newBenchAllreduceCommand() *cobra.Command {
 	var f benchAllreduceFlags
 	c := &cobra.Command{
 		Use:   "allreduce",
-		Short: "Measure the all-reduce of gradients by size and number of nodes",
+		Short: "Benchmark the all-reduce by gradient size and number of nodes",
 		Long: "Measure how long the all-reduce of a step's gradients takes, and compare it with plain sockets.\n" +
-			"The nodes are new processes of this machine, or other machines on which 'dlnode bench worker'\n" +
-			"runs. Kinds of measurements:\n\n" +
-			"  train  everything that training does between a gradient and its mean, with all checks\n" +
-			"  bare   only the all-reduce, from integers to the mean\n" +
+			"The nodes are new local processes, or other machines that run 'dlnode bench worker'.\n" +
+			"Kinds of measurements:\n\n" +
+			"  train  the full path from a gradient to its mean, as in training, with all checks\n" +
+			"  bare   only the all-reduce, from quantized gradients to the mean\n" +
 			"  tcp    the bytes of a float32 ring all-reduce through plain TCP connections\n" +
 			"  unix   the same through unix sockets, on one machine\n\n" +
 			"Sizes count 4 bytes per element. algbw is size/mean, busbw is algbw·2(n-1)/n, as in nccl-tests.\n" +
@@ -157,10 +157,10 @@ func (m *Main) newBenchAllreduceCommand() *cobra.Command {
 	fl.StringSliceVar(&f.sizes, "sizes", []string{"4KiB", "64KiB", "1MiB", "4MiB", "16MiB", "64MiB"}, "`sizes` of the gradient, comma-separated")
 	fl.StringSliceVar(&f.kinds, "kinds", []string{"train", "bare", "tcp"}, "`kinds` to measure, comma-separated: train, bare, tcp, unix")
 	fl.DurationVar(&f.time, "time", time.Second, "how long to measure each kind and size; at least 5 operations")
-	fl.IntVar(&f.rounds, "rounds", 3, "`number` of turns into which that time is divided")
+	fl.IntVar(&f.rounds, "rounds", 3, "`number` of interleaved rounds into which --time is divided")
 	fl.BoolVar(&f.tls, "tls", false, "encrypt the connections of train and bare")
 	fl.StringVar(&f.local, "transport", "memory", "fastest `transport` allowed between processes of one machine, for train and bare: memory, unix or tcp")
-	fl.StringVar(&f.rate, "rate", "", "`bits` per second of the links, such as 10G, to print which share of them is used")
+	fl.StringVar(&f.rate, "rate", "", "link speed in `bits` per second, such as 10G, to report link utilization")
 	return c
 }
 
@@ -203,7 +203,7 @@ func (m *Main) sweep(f benchAllreduceFlags) (s bench.Sweep, err error) {
 		s.Kinds = append(s.Kinds, bench.Kind(text))
 	}
 	if len(s.Sizes) == 0 || len(s.Kinds) == 0 {
-		return s, usage("--sizes and --kinds: want at least one of each")
+		return s, usage("--sizes and --kinds must not be empty")
 	}
 	s.Rate, err = bitRate(f.rate)
 	return s, err
@@ -281,8 +281,8 @@ func (m *Main) newBenchLinkCommand() *cobra.Command {
 		Use:   "link",
 		Short: "Measure latency and throughput between nodes",
 		Long: "Measure the round-trip time and the throughput of each link, in both directions: with plain TCP,\n" +
-			"and with the gRPC calls of nodes. Up to 4 workers are measured in all pairs, more workers only\n" +
-			"between neighbours. Start 'dlnode bench worker' on each machine first.",
+			"and with gRPC as nodes use it. Up to 4 workers are measured in all pairs, more workers only\n" +
+			"between neighbors. Start 'dlnode bench worker' on each machine first.",
 		Args: takes(),
 		RunE: func(c *cobra.Command, _ []string) error { return m.benchLink(c.Context(), f, nodes, during) },
 	}
@@ -322,9 +322,9 @@ func (m *Main) newBenchWorkerCommand() *cobra.Command {
 	var f benchWorkerFlags
 	c := &cobra.Command{
 		Use:   "worker",
-		Short: "Take part in the measurements of another machine",
+		Short: "Serve benchmarks started from another machine",
 		Long: "Wait for 'dlnode bench allreduce --workers' and 'dlnode bench link --workers' of another machine,\n" +
-			"until interrupted. Measurements use further free ports of the same address. With a secret, only\n" +
+			"until interrupted. Measurements use additional free ports on the same address. With a secret, only\n" +
 			"callers with the same secret can start measurements, and the all-reduce is encrypted as in training.",
 		Args: takes(),
 		RunE: func(c *cobra.Command, _ []string) error { return m.benchWorker(c.Context(), f) },
@@ -334,7 +334,7 @@ func (m *Main) newBenchWorkerCommand() *cobra.Command {
 	fl.IntVar(&f.threads, "threads", 0, "`number` of threads of an all-reduce (default the number of CPUs)")
 	fl.StringVar(&f.secretFile, "secret-file", "", "`file` with the secret that callers must have (default the environment variable DLNODE_SECRET)")
 	fl.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	fl.BoolVar(&f.supervised, "supervised", false, "end when standard input is closed")
+	fl.BoolVar(&f.supervised, "supervised", false, "exit when standard input is closed")
 	fl.StringVar(&f.profile, "profile", "", "`file` to write a CPU profile to")
 	return c
 }
@@ -361,9 +361,9 @@ func (m *Main) benchWorker(ctx context.Context, f benchWorkerFlags) (failed erro
 	ip := l.Addr().(*net.TCPAddr).IP
 	switch {
 	case ip.IsUnspecified():
-		err = usage("--bind: %s stands for all addresses of this machine (want one that the other machines reach)", f.bind)
+		err = usage("--bind: %s is a wildcard address: specify one that the other machines can reach", f.bind)
 	case !ip.IsLoopback() && protection == nil && !f.insecure:
-		err = usage("--bind: other machines can reach %s and start measurements: give all the same --secret-file, or accept the risk with --insecure", f.bind)
+		err = usage("--bind: other machines can reach %s and start measurements: give all workers the same --secret-file, or accept the risk with --insecure", f.bind)
 	}
 	if err != nil {
 		return errors.Join(err, l.Close())

@@ -31,14 +31,13 @@ func (m *Main) newBenchStepCommand() *cobra.Command {
 	var f benchStepFlags
 	c := &cobra.Command{
 		Use:   "step job.yaml",
-		Short: "Measure where the time of a job's steps goes, by number of processes",
-		Long: "Train a job for some seconds with different numbers of processes of this machine, and print where\n" +
-			"the time of a step goes. There is no validation, and nothing is saved. Columns:\n\n" +
+		Short: "Profile the training steps of a job by number of processes",
+		Long: "Train a job for a few seconds with different numbers of local processes, and print a breakdown\n" +
+			"of the step time. There is no validation, and nothing is saved. Columns:\n\n" +
 			"  speedup                  over the first row; without --threads, all rows share the same CPUs\n" +
-			"  compute, reduce, update  the parts of a step in ms; reduce has the checks of the state, and\n" +
-			"                           the wait for the slowest node\n" +
-			"  data, round              parts of compute: waiting for samples, and rounding (sum over threads)\n" +
-			"  cpu, allocs, sent        CPU time in ms, heap objects and bytes sent of one node in one step",
+			"  compute, reduce, update  the phases of a step in ms; reduce includes state checks and straggler wait\n" +
+			"  data, round              parts of compute: data loading and quantization (sum over threads)\n" +
+			"  cpu, allocs, sent        CPU time in ms, heap allocations and bytes sent, per node and step",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error { return m.benchStep(c.Context(), args[0], f) },
 	}
@@ -46,9 +45,10 @@ func (m *Main) newBenchStepCommand() *cobra.Command {
 	fl.IntSliceVarP(&f.nodes, "nodes", "n", []int{1, 2}, "`numbers` of nodes to measure, comma-separated")
 	fl.IntVar(&f.threads, "threads", 0, threadsUsage)
 	fl.BoolVar(&f.pin, "pin", true, pinUsage)
-	fl.Uint64Var(&f.warm, "warm", 20, "`number` of steps before the measured ones")
+	fl.Uint64Var(&f.warm, "warmup", 20, "`number` of warmup steps, which are not measured")
+	alias(fl, "warmup", "warm")
 	fl.DurationVar(&f.time, "time", 5*time.Second, "how long to measure each number of nodes")
-	fl.IntVar(&f.rounds, "rounds", 1, "`number` of times to measure it; the median is printed")
+	fl.IntVar(&f.rounds, "rounds", 1, "`number` of repetitions; the median is printed")
 	fl.StringVar(&f.json, "json", "", jsonFileUsage)
 	return c
 }
@@ -60,7 +60,7 @@ func (f benchStepFlags) check(j *job.Job) error {
 	case f.rounds < 1:
 		return usage("--rounds: %d is not allowed (want at least 1)", f.rounds)
 	case len(f.nodes) == 0:
-		return usage("--nodes: want at least one number")
+		return usage("--nodes must not be empty")
 	}
 	for _, n := range f.nodes {
 		if err := (launchFlags{nodes: n, threads: f.threads, minNodes: 1}).check(j); err != nil {

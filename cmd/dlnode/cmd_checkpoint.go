@@ -19,7 +19,7 @@ func (m *Main) newCheckpointCommand() *cobra.Command {
 }
 
 const (
-	checkpointDirHelp = "DIR is a checkpoint, a directory of checkpoints, a run directory, or the address of a bucket,\n" +
+	checkpointDirHelp = "DIR is a checkpoint, a directory of checkpoints, a run directory, or a bucket URL,\n" +
 		"s3://BUCKET/PREFIX."
 	checkpointHelp = "CHECKPOINT is a checkpoint, a run directory (its newest intact checkpoint is used), the directory\n" +
 		"of a search (its best trial is used), or a bucket URL, s3://BUCKET/PREFIX."
@@ -29,14 +29,14 @@ func (m *Main) newCheckpointLsCommand() *cobra.Command {
 	var asJSON, quick bool
 	c := &cobra.Command{
 		Use:   "ls DIR",
-		Short: "List checkpoints and their damage",
-		Long:  "List checkpoints, after reading every byte of them.\n" + checkpointDirHelp,
+		Short: "List checkpoints and report corrupt ones",
+		Long:  "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
 		Args:  takes("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return m.listCheckpoints(args[0], quick, asJSON)
 		},
 	}
-	c.Flags().BoolVar(&quick, "quick", false, "read only the manifests; damage to other files is not found")
+	c.Flags().BoolVar(&quick, "quick", false, "read only the manifests; corruption in other files is not detected")
 	c.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	return c
 }
@@ -77,7 +77,7 @@ func (m *Main) listCheckpoints(dir string, quick, asJSON bool) error {
 func rowOf(e checkpoint.Entry) checkpointRow {
 	r := checkpointRow{Path: e.Path, Version: e.Transition}
 	if e.Err != nil {
-		return r // the manifest is damaged
+		return r // the manifest is corrupt
 	}
 	state, model := e.Manifest.Digest(), e.Manifest.ModelDigest()
 	r.Run, r.Step, r.Epoch = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch
@@ -86,7 +86,7 @@ func rowOf(e checkpoint.Entry) checkpointRow {
 	return r
 }
 
-// printCheckpoints prints a table of checkpoints, then the damage.
+// printCheckpoints prints a table of checkpoints, then a line for each corrupt one.
 func (m *Main) printCheckpoints(rows []checkpointRow) error {
 	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "RUN FINGERPRINT\tVERSION\tSTEP\tEPOCH\tSIZE\tMODEL SHA-256")
@@ -102,7 +102,7 @@ func (m *Main) printCheckpoints(rows []checkpointRow) error {
 	}
 	for _, r := range rows {
 		if r.Damage != "" {
-			fmt.Fprintf(m.Stdout, "damaged: %s\n", r.Damage)
+			fmt.Fprintf(m.Stdout, "corrupt: %s\n", r.Damage)
 		}
 	}
 	return nil
@@ -113,7 +113,7 @@ func (m *Main) newCheckpointVerifyCommand() *cobra.Command {
 		Use:   "verify DIR",
 		Short: "Verify every byte of checkpoints",
 		Long: "Compare the size and SHA-256 of every file with the manifest. The exit code is 1 if a checkpoint\n" +
-			"is damaged. " + checkpointDirHelp,
+			"is corrupt. " + checkpointDirHelp,
 		Args: takes("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error { return m.verifyCheckpoints(args[0]) },
 	}
@@ -124,17 +124,17 @@ func (m *Main) verifyCheckpoints(dir string) error {
 	if err != nil {
 		return err
 	}
-	damaged := 0
+	corrupt := 0
 	for _, e := range found.Entries {
 		if err := verifyCheckpoint(found, e, false); err != nil {
-			damaged++
-			fmt.Fprintf(m.Stdout, "damaged: %s\n", locate.Corruption(e.Path, err))
+			corrupt++
+			fmt.Fprintf(m.Stdout, "corrupt: %s\n", locate.Corruption(e.Path, err))
 			continue
 		}
 		fmt.Fprintf(m.Stdout, "ok:      %s\n", e.Path)
 	}
-	if damaged > 0 {
-		return exit(codeFailed, fmt.Errorf("%d of %d checkpoints are damaged", damaged, len(found.Entries)))
+	if corrupt > 0 {
+		return exit(codeFailed, fmt.Errorf("%d of %d checkpoints are corrupt", corrupt, len(found.Entries)))
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
@@ -25,20 +24,20 @@ func (m *Main) newCheckpointPullCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "pull --from HOST:PORT DIR",
 		Short: "Copy the newest checkpoint of a running node",
-		Long: "Copy the newest checkpoint of a node to the directory DIR, and verify it. Of a finished run that is\n" +
-			"the final one, as long as a node of the run stays (dlnode run --after-end stay). DIR works with 'dlnode\n" +
+		Long: "Copy the newest checkpoint of a node to the directory DIR, and verify it. For a finished run that is\n" +
+			"the final one, as long as a node is still up (dlnode run --after-end stay). DIR works with 'dlnode\n" +
 			"eval' and 'predict', and with --checkpoints and --fork of 'dlnode run'.",
 		Args: takes("DIR"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if from == "" {
-				return usage("checkpoint pull: --from is missing: the host:port of a node's gRPC server, which it logs at its start")
+				return usage("checkpoint pull: --from is required: the host:port of a node's gRPC server, which it logs at startup")
 			}
 			ctx, stop := interruptible(c.Context())
 			defer stop()
 			return m.pull(ctx, from, access, args[0])
 		},
 	}
-	c.Flags().StringVar(&from, "from", "", "`host:port` of a node's gRPC server, which it logs at its start")
+	c.Flags().StringVar(&from, "from", "", "`host:port` of a node's gRPC server, which it logs at startup")
 	access.add(c)
 	return c
 }
@@ -64,7 +63,7 @@ func (m *Main) pull(ctx context.Context, addr string, access accessFlags, dir st
 	defer client.Close()
 	snap, skipped, err := pull.Newest(ctx, client, addr, [32]byte(run))
 	for _, k := range skipped {
-		fmt.Fprintf(m.Stderr, "dlnode: skipped a damaged checkpoint of %s: %s: %s\n", s.Node, k.Path, k.Reason)
+		m.notef("skipped a corrupt checkpoint of %s: %s: %s", s.Node, k.Path, k.Reason)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -89,9 +88,9 @@ func (m *Main) pull(ctx context.Context, addr string, access accessFlags, dir st
 func (m *Main) newCheckpointTarCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "tar [CHECKPOINT]",
-		Short: "Write a checkpoint to standard output as a tar",
-		Long: "Write a checkpoint to standard output as a tar, after verifying it. This gets a model out of a\n" +
-			"container without other programs:\n\n" +
+		Short: "Write a checkpoint to standard output as a tar archive",
+		Long: "Verify a checkpoint and write it to standard output as a tar archive. Use it to copy a model out of a\n" +
+			"container that has no other tools:\n\n" +
 			"  kubectl exec dlnode-0 -- /dlnode checkpoint tar /data/run | tar x\n\n" +
 			checkpointHelp + "\n\nWithout it, the newest checkpoint in the directory " + runsDir + " is used.",
 		Args: cobra.MaximumNArgs(1),
@@ -100,8 +99,8 @@ func (m *Main) newCheckpointTarCommand() *cobra.Command {
 }
 
 func (m *Main) writeTar(path string) error {
-	if f, is := m.Stdout.(*os.File); is && term.IsTerminal(int(f.Fd())) {
-		return usage("checkpoint tar: standard output is a terminal: write to a file (> model.tar) or unpack at once (| tar x)")
+	if isTerminal(m.Stdout) {
+		return usage("checkpoint tar: standard output is a terminal: redirect it to a file (> model.tar) or extract it (| tar x)")
 	}
 	if path == "" {
 		var err error
@@ -135,7 +134,7 @@ func newestRun(dir string) (newest string, err error) {
 		}
 	}
 	if newest == "" {
-		return "", exit(codeData, fmt.Errorf("no checkpoints below the directory %s: name a run directory", dir))
+		return "", exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", dir))
 	}
 	return newest, nil
 }

@@ -28,14 +28,14 @@ func (m *Main) newDataShowCommand() *cobra.Command {
 	var f dataShowFlags
 	c := &cobra.Command{
 		Use:   "show SPEC",
-		Short: "Show what a data set holds",
-		Long: "Show the shapes of a data set, the samples of each class, how the raw input becomes numbers,\n" +
-			"and the first texts as the model reads them.\n\n" + specHelp,
+		Short: "Inspect a dataset",
+		Long: "Show the shapes of a dataset, the number of samples per class, the preprocessing,\n" +
+			"and the first texts after tokenization.\n\n" + specHelp,
 		Args: takes("SPEC"),
 		RunE: func(c *cobra.Command, args []string) error { return m.showData(c.Context(), args[0], f) },
 	}
-	c.Flags().StringVar(&f.sheet, "sheet", "", "draw the first training images into a PNG `file`")
-	c.Flags().StringVar(&f.augmented, "augmented", "", "draw augmented training images into a PNG `file`: a row for each image, first the original, then as the model sees it in epochs 1 to 7")
+	c.Flags().StringVar(&f.sheet, "sheet", "", "save a grid of the first training images to a PNG `file`")
+	c.Flags().StringVar(&f.augmented, "augmented", "", "save augmented training images to a PNG `file`: one row per image, with the original and its versions in epochs 1 to 7")
 	c.Flags().IntVar(&f.samples, "samples", 0, "`number` of samples to show (default 64 with --sheet, 8 with --augmented, 5 texts)")
 	return c
 }
@@ -74,11 +74,11 @@ func (m *Main) showData(ctx context.Context, arg string, f dataShowFlags) error 
 // augmentingJob reads the job file that --augmented needs.
 func augmentingJob(spec string) (*job.Job, error) {
 	if !isJobFile(spec) {
-		return nil, usage("--augmented: %s is not a job file (want one with the field augment)", spec)
+		return nil, usage("--augmented: %s is not a job file; a job with an augment field is required", spec)
 	}
 	j, err := loadJob(spec)
 	if err == nil && j.Augment == nil {
-		err = usage("--augmented: %s has no field augment", spec)
+		err = usage("--augmented: %s has no augment field", spec)
 	}
 	return j, err
 }
@@ -203,7 +203,7 @@ func (m *Main) printNotes(arg string, data, test dataset.Dataset) error {
 	return nil
 }
 
-// printPreprocessing prints how raw input becomes numbers, and the first texts.
+// printPreprocessing prints the preprocessing and the first texts.
 func (m *Main) printPreprocessing(d dataset.Dataset, texts int) error {
 	p := d.Info().Preprocess
 	switch {
@@ -211,16 +211,16 @@ func (m *Main) printPreprocessing(d dataset.Dataset, texts int) error {
 	case p.Image != nil:
 		fmt.Fprintf(m.Stdout, "\nimages: %d×%d pixels, %s, divided by 255; images of other sizes are resized (%s)\n", p.Image.Height, p.Image.Width, p.Image.Color, p.Image.Filter)
 	case p.Text != nil:
-		fmt.Fprintf(m.Stdout, "\ntexts: rows of %d word ids below %d; the first ones, as the model reads them:\n", p.Text.MaxLen, p.Text.Vocabulary())
+		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples after tokenization:\n", p.Text.MaxLen, p.Text.Vocabulary())
 		return m.printTexts(d, texts)
 	case p.Windows != nil:
-		fmt.Fprintf(m.Stdout, "\ntexts: samples of %d tokens, of which there are %d; the first ones, each with the token after it:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
+		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples, each with its next token:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
 		return m.printWindows(d, texts)
 	case p.Table != nil:
 		w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(w, "\nCOLUMN\tINPUT")
 		for _, c := range p.Table.Pictures {
-			fmt.Fprintf(w, "%s\tpictures of %d×%d pixels, %s, divided by 255\n", c.Name, c.Steps.Height, c.Steps.Width, c.Steps.Color)
+			fmt.Fprintf(w, "%s\timages of %d×%d pixels, %s, divided by 255\n", c.Name, c.Steps.Height, c.Steps.Width, c.Steps.Color)
 		}
 		for _, c := range p.Table.Columns {
 			fmt.Fprintf(w, "%s\t%s\n", c.Name, c.Input())
@@ -261,7 +261,7 @@ func (m *Main) printWindows(d dataset.Dataset, n int) error {
 	return nil
 }
 
-// drawImages draws the first n images of a data set into a PNG file, augmented if there is a job
+// drawImages draws the first n images of a dataset into a PNG file, augmented if there is a job
 // that says how.
 func drawImages(path string, d dataset.Dataset, augmenting *job.Job, n int) error {
 	images, err := firstImages(d, n)

@@ -28,10 +28,10 @@ func (m *Main) newDemoCommand() *cobra.Command {
 	var f demoFlags
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Train MNIST with four processes, kill one, and compare with a single process",
-		Long: "Fetch MNIST and train the network of the Keras tutorial with four processes of this machine. On\n" +
-			"the way, kill the coordinator with SIGKILL and start a new node, which joins the others. Then\n" +
-			"train the same job with a single process and compare the two models byte for byte.",
+		Short: "Demonstrate fault tolerance and reproducibility on MNIST",
+		Long: "Download MNIST and train the network of the Keras tutorial with four local processes. During\n" +
+			"training, kill the coordinator with SIGKILL and start a new node, which joins the others. Then\n" +
+			"train the same job with a single process and check that the two models are bit-identical.",
 		Args: takes(),
 		RunE: func(c *cobra.Command, _ []string) error { return m.demo(c.Context(), f) },
 	}
@@ -39,7 +39,7 @@ func (m *Main) newDemoCommand() *cobra.Command {
 	fl.IntVarP(&f.nodes, "nodes", "n", 4, "`number` of nodes to start")
 	fl.IntVar(&f.epochs, "epochs", 0, "`number` of epochs to train (default that of the job)")
 	fl.IntVar(&f.threads, "threads", 0, threadsUsage)
-	fl.BoolVar(&f.noChaos, "no-chaos", false, "kill no node and start no new one")
+	fl.BoolVar(&f.noChaos, "no-chaos", false, "do not kill or add a node")
 	fl.StringVar(&f.job, "job", "", "job `file` to train instead of the built-in one")
 	fl.StringVar(&f.dir, "dir", "", "empty or new `directory` for the runs, which is kept (default a temporary one, which is removed)")
 	fl.BoolVar(&f.keep, "keep", false, "keep the temporary directory")
@@ -105,7 +105,7 @@ func (m *Main) demoDir(dir string) (path string, temporary bool, err error) {
 		}
 		inside, err := os.ReadDir(dir)
 		if err == nil && len(inside) > 0 {
-			err = usage("--dir: %s is not empty (want an empty or a new directory)", dir)
+			err = usage("--dir: %s is not empty: specify an empty or new directory", dir)
 		}
 		return dir, false, err
 	}
@@ -132,7 +132,7 @@ func (m *Main) runDemo(ctx context.Context, j *job.Job, f demoFlags, dir string)
 	if err := m.printTest(ctx, j, several.Result.Checkpoint); err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Stdout, "model SHA-256  %s\n\nthe same job again, from the start with a single process\n", several.Result.ModelSHA256)
+	fmt.Fprintf(m.Stdout, "model SHA-256  %s\n\nthe same job again, from scratch with a single process\n", several.Result.ModelSHA256)
 	flags.nodes, flags.dir, flags.http = 1, filepath.Join(dir, "one"), ""
 	one, err := m.trainDemo(ctx, j, path, flags, &demoFaults{off: true})
 	if err != nil {
@@ -153,7 +153,7 @@ func writeJob(j *job.Job, path string) error {
 
 // trainDemo trains a job to its end, with faults on the way.
 func (m *Main) trainDemo(ctx context.Context, j *job.Job, path string, f launchFlags, faults *demoFaults) (fleet.Outcome, error) {
-	d := m.display()
+	d := m.display(m.Stdout)
 	cfg, err := m.fleetConfig(j, path, f, d)
 	if err != nil {
 		return fleet.Outcome{}, errors.Join(err, d.Close())
@@ -241,7 +241,7 @@ func (d *demoFaults) summary() string {
 	case d.off:
 		return ""
 	case d.killed == "" && d.joined == "":
-		return " (too short to kill a node on the way: try more --epochs)"
+		return " (the run was too short to kill a node: try more --epochs)"
 	case d.killed == "":
 		return fmt.Sprintf("; %s joined", d.joined)
 	case d.joined == "":

@@ -41,7 +41,7 @@ func (m *Main) newEmbedCommand() *cobra.Command {
 const embedBatch = 4096
 
 func (m *Main) embed(ctx context.Context, folder string, files []string, encoding string) error {
-	if err := wantModel(folder); err != nil {
+	if err := checkModelPath(folder); err != nil {
 		return err
 	}
 	if err := checkTextFiles(files); err != nil { // before the encoder is loaded, which takes seconds
@@ -124,7 +124,7 @@ func (m *Main) eachLine(path, encoding string, use func(text string) error) (err
 	}
 	text, err := dataset.DecodeText(b, encoding)
 	if err != nil {
-		return exit(codeData, namesEncoding(fmt.Errorf("%s: %w", path, err)))
+		return exit(codeData, suggestEncoding(fmt.Errorf("%s: %w", path, err)))
 	}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" {

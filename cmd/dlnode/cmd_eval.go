@@ -24,7 +24,7 @@ func (m *Main) newEvalCommand() *cobra.Command {
 		Long: "Compute the loss and the metrics of a checkpoint on the data of its job. The paths of local data\n" +
 			"files are taken from the job file that started the run, or from --job.\n\n" +
 			"--on evaluates on other labeled data: a directory or an archive with one folder per class, a table\n" +
-			"with the columns of the training table, or a dataset as written in a job file. The data are preprocessed\n" +
+			"with the columns of the training table, or a dataset as written in a job file. The data is preprocessed\n" +
 			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT"),
@@ -32,11 +32,13 @@ func (m *Main) newEvalCommand() *cobra.Command {
 			return m.eval(c.Context(), args[0], f)
 		},
 	}
-	c.Flags().StringVar(&f.part, "data", "test", "`split` to evaluate on: train, validation or test")
+	c.Flags().StringVar(&f.part, "split", "test", "`split` to evaluate on: train, validation or test")
 	c.Flags().StringVar(&f.jobFile, "job", "", jobUsage)
 	c.Flags().StringVar(&f.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
 	c.Flags().IntVar(&f.worst, "worst", 0, "print this `number` of misclassified samples with their source files, the most confident first")
-	c.Flags().StringVar(&f.plotDir, "pictures", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
+	c.Flags().StringVar(&f.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
+	alias(c.Flags(), "split", "data")
+	alias(c.Flags(), "plots", "pictures")
 	c.Flags().BoolVar(&f.json, "json", false, "print a JSON object")
 	return c
 }
@@ -53,7 +55,7 @@ type evalFlags struct {
 
 func (f evalFlags) validate() error {
 	if f.part != "train" && f.part != "validation" && f.part != "test" {
-		return usage("--data: %q is not allowed (want train, validation or test)", f.part)
+		return usage("--split: %q is not allowed (want train, validation or test)", f.part)
 	}
 	if f.worst < 0 {
 		return usage("--worst: %d is not allowed (want at least 0)", f.worst)
@@ -74,7 +76,7 @@ type evalResult struct {
 	Worst      []mistake      `json:"worst,omitempty"`
 	Pictures   []string       `json:"pictures,omitempty"` // paths of the saved plots
 	ClassNames []string       `json:"class_names,omitempty"`
-	PerClass   []classFigures `json:"per_class,omitempty"` // if there is a confusion matrix
+	PerClass   []classMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
 }
 
 func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
@@ -100,7 +102,7 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 	if r.Values, r.Confusion, err = evaluate(ctx, t, snap, data); err != nil {
 		return err
 	}
-	r.PerClass = figuresOf(r.Confusion, r.ClassNames)
+	r.PerClass = metricsOf(r.Confusion, r.ClassNames)
 	if f.worst > 0 || f.plotDir != "" {
 		if err := m.findMistakes(ctx, snap, d, f, &r); err != nil {
 			return err
@@ -144,7 +146,7 @@ func (m *Main) printEval(r evalResult) error {
 		if err := writeConfusion(m.Stdout, "confusion matrix", r.Confusion, r.ClassNames); err != nil {
 			return err
 		}
-		if err := writeFigures(m.Stdout, r.PerClass); err != nil {
+		if err := writeClassMetrics(m.Stdout, r.PerClass); err != nil {
 			return err
 		}
 	}

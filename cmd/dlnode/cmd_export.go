@@ -18,23 +18,23 @@ func (m *Main) newExportCommand() *cobra.Command {
 	o := onnx.Options{Version: release()}
 	c := &cobra.Command{
 		Use:   "export CHECKPOINT FILE",
-		Short: "Write a model as an ONNX file, for other programs, or its weights",
-		Long: "Write the model of a checkpoint as an ONNX file, which runs in Python, C++, browsers and on phones.\n" +
-			"Pixels and numbers of tables are scaled in the model. FILE.safetensors gets the weights alone.\n" +
-			"Adapters are added to the weights that they belong to. An existing file is replaced.\n" +
+		Short: "Export a model to ONNX, or its weights to safetensors",
+		Long: "Export the model of a checkpoint to ONNX, for inference in Python, C++, browsers and on phones.\n" +
+			"Scaling of pixels and numeric columns is part of the exported model. FILE.safetensors exports only the\n" +
+			"weights. LoRA adapters are merged into their base weights. An existing file is replaced.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE"),
 		RunE: func(_ *cobra.Command, args []string) error { return m.export(args[0], args[1], o) },
 	}
-	c.Flags().IntVar(&o.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("`version` of ONNX' operators, %d to %d; older programs know only older ones", onnx.OldestOpset, onnx.NewestOpset))
-	c.Flags().IntSliceVar(&o.Input, "shape", nil, "`shape` of a sample, such as 28,28,1, for a checkpoint that does not hold it")
+	c.Flags().IntVar(&o.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
+	c.Flags().IntSliceVar(&o.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
 }
 
 func (m *Main) export(path, file string, o onnx.Options) error {
 	ext := filepath.Ext(file)
 	if ext != ".onnx" && ext != ".safetensors" { // it may be something that the user did not want to replace
-		return usage("%s is no name for an ONNX file (want one that ends in .onnx, or in .safetensors for the weights alone)", file)
+		return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights", file)
 	}
 	if o.Opset < onnx.OldestOpset || o.Opset > onnx.NewestOpset {
 		return usage("--opset: %d is not allowed (want %d to %d)", o.Opset, onnx.OldestOpset, onnx.NewestOpset)
@@ -49,7 +49,7 @@ func (m *Main) export(path, file string, o onnx.Options) error {
 	}
 	err = write(snap, at, file, o)
 	if errors.Is(err, onnx.ErrShape) {
-		return fmt.Errorf("%w (want it as --shape, such as 28,28,1)", err)
+		return fmt.Errorf("%w (specify it with --shape, such as 28,28,1)", err)
 	}
 	return err
 }

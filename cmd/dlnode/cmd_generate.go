@@ -72,7 +72,7 @@ func (m *Main) generate(ctx context.Context, path string, f generateFlags) error
 		return usage("--%w", err)
 	}
 	for _, text := range warnings {
-		fmt.Fprintf(m.Stderr, "dlnode: warning: %s\n", text)
+		m.notef("warning: %s", text)
 	}
 	var text strings.Builder
 	out := io.Writer(&text)

@@ -21,9 +21,9 @@ func (m *Main) newHistoryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "history RUN...",
 		Short: "Print loss and metrics of each epoch",
-		Long: "Print a table with a row for each epoch of a run, or of several: when it ended, with how many nodes,\n" +
-			"learning rate, loss and metrics. An epoch is there once, whatever failed. The run may still be in\n" +
-			"progress. For a search (dlnode tune): a row for each trial, the best first.\n" +
+		Long: "Print one row per epoch of one or more runs: end time, number of nodes, learning rate, loss and\n" +
+			"metrics. Each epoch appears once, even if it was repeated after a failure. The run may still be in\n" +
+			"progress. For a search (dlnode tune), print one row per trial, the best first.\n" +
 			runHelp,
 		Args: takes("RUN..."),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -47,7 +47,7 @@ func (f *tableFlags) add(c *cobra.Command, csv, json string) {
 
 func (f *tableFlags) check() error {
 	if f.json && f.csv {
-		return usage("--json and --csv exclude each other")
+		return usage("--json and --csv are mutually exclusive")
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (m *Main) history(dirs []string, f tableFlags) error {
 	if f.csv || f.json {
 		return f.write(m.Stdout, epochTable(epochs, names))
 	}
-	return peoplesTable(epochs, names, len(runs) > 1).WriteText(m.Stdout)
+	return summaryTable(epochs, names, len(runs) > 1).WriteText(m.Stdout)
 }
 
 // runEpoch is an epoch of one of several runs.
@@ -97,7 +97,7 @@ type runEpoch struct {
 	run string
 }
 
-// epochTable has all that is known of each epoch, for programs.
+// epochTable returns all fields of each epoch, for CSV and JSON.
 func epochTable(epochs []runEpoch, names []string) *ui.Table {
 	t := &ui.Table{Columns: append([]string{"run", "epoch", "step", "time", "seconds", "epoch_seconds", "samples", "nodes", "learning_rate"}, names...)}
 	for _, e := range epochs {
@@ -119,8 +119,8 @@ func epochTable(epochs []runEpoch, names []string) *ui.Table {
 // toMillis rounds seconds to milliseconds.
 func toMillis(seconds float64) float64 { return math.Round(seconds*1000) / 1000 }
 
-// peoplesTable has what people want to know of each epoch.
-func peoplesTable(epochs []runEpoch, names []string, several bool) *ui.Table {
+// summaryTable returns the main fields of each epoch, for text output.
+func summaryTable(epochs []runEpoch, names []string, several bool) *ui.Table {
 	t := &ui.Table{Columns: append([]string{"epoch", "step", "time", "nodes", "learning_rate"}, names...)}
 	for _, e := range epochs {
 		var at, nodes any
@@ -157,7 +157,7 @@ func valueNames(runs []*observe.Run) (names []string) {
 	return names
 }
 
-// valuesOf returns the values of an epoch with these names, nil for those that it lacks.
+// valuesOf returns the values of an epoch with these names, nil for missing ones.
 func valuesOf(e observe.Epoch, names []string) []any {
 	cells := make([]any, len(names))
 	for i, name := range names {

@@ -19,13 +19,13 @@ func (m *Main) newImportCommand() *cobra.Command {
 	var o onnx.ImportOptions
 	c := &cobra.Command{
 		Use:   "import FILE.onnx|MODEL [DIRECTORY]",
-		Short: "Make a job of an ONNX file or a model from Hugging Face",
-		Long: "Make a job file and a file of weights of the model in an ONNX file, to train it further on your data.\n" +
-			"They are written into a new directory, by default one with the name of the file. Channels, which\n" +
-			"PyTorch has first, are last in the new model.\n\n" +
-			"MODEL is the directory of a text encoder from Hugging Face: BERT, DistilBERT, RoBERTa, or one built like\n" +
-			"them, with config.json, model.safetensors and tokenizer.json. The job file is written into it, unless you\n" +
-			"name another directory, and uses its tokenizer and weights.",
+		Short: "Import an ONNX or Hugging Face model for fine-tuning",
+		Long: "Convert an ONNX model into a job file and a weights file, to fine-tune it on your data. They are\n" +
+			"written to a new directory, by default named after the file. PyTorch's channels-first layout is\n" +
+			"converted to channels-last.\n\n" +
+			"MODEL is the directory of a Hugging Face text encoder (BERT, DistilBERT, RoBERTa, or the same\n" +
+			"architecture) with config.json, model.safetensors and tokenizer.json. The job file uses its tokenizer\n" +
+			"and weights, and is written to that directory unless you specify another one.",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 2 {
 				return nil
@@ -43,19 +43,19 @@ func (m *Main) newImportCommand() *cobra.Command {
 			}
 			switch {
 			case isFolder && (o.Loss != "" || o.Input != nil):
-				return usage("--loss and --shape are for ONNX files (want none for a model from Hugging Face)")
+				return usage("--loss and --shape apply only to ONNX files, not to Hugging Face models")
 			case isFolder:
 				return m.importFolder(folder, dir)
 			case filepath.Ext(args[0]) != ".onnx":
-				if err := wantModel(args[0]); err != nil {
+				if err := checkModelPath(args[0]); err != nil {
 					return err
 				}
 			}
 			return m.importModel(args[0], dir, o)
 		},
 	}
-	c.Flags().StringVar(&o.Loss, "loss", "", "`loss` to train with (default the usual one for the end of the model)")
-	c.Flags().IntSliceVar(&o.Input, "shape", nil, "`shape` of a sample, channels last, such as 224,224,3, for a model that takes several")
+	c.Flags().StringVar(&o.Loss, "loss", "", "`loss` to train with (default inferred from the output layer)")
+	c.Flags().IntSliceVar(&o.Input, "shape", nil, "input `shape`, channels last, such as 224,224,3, for a model with dynamic dimensions")
 	return c
 }
 
@@ -69,11 +69,11 @@ func (m *Main) importModel(file, dir string, o onnx.ImportOptions) error {
 	if _, err := os.Stat(file); err != nil {
 		return exit(codeData, err)
 	}
-	if err := refuseWeights(file); err != nil {
+	if err := rejectWeights(file); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(dir); err == nil {
-		return usage("%s exists already: name another directory after %s", dir, file)
+		return usage("%s already exists: specify another directory after %s", dir, file)
 	}
 	model, err := readModel(file, o)
 	if err != nil {
@@ -106,7 +106,7 @@ func (m *Main) importModel(file, dir string, o onnx.ImportOptions) error {
 	return err
 }
 
-// samplesFor describes the samples that a model takes.
+// samplesFor describes the inputs of a model.
 func samplesFor(m *onnx.Imported) string {
 	if len(m.Inputs) == 0 {
 		return fmt.Sprintf("samples of shape %v", m.Input)
@@ -118,8 +118,8 @@ func samplesFor(m *onnx.Imported) string {
 	return "samples of " + strings.Join(all, " and ")
 }
 
-// refuseWeights returns an error for a file of tensors without layers, such as a state dictionary of PyTorch.
-func refuseWeights(file string) error {
+// rejectWeights returns an error for a file of tensors without layers, such as a state dictionary of PyTorch.
+func rejectWeights(file string) error {
 	f, err := weights.Open(file)
 	if err != nil {
 		return nil // it has no weights, or is an ONNX file with something else: readModel says what is wrong
@@ -128,8 +128,8 @@ func refuseWeights(file string) error {
 	if err := f.Close(); err != nil || format == "ONNX" {
 		return err
 	}
-	return exit(codeData, fmt.Errorf(`%s: the file (%s) has weights, but not the layers that they belong to.
-For a job with layers of your own, name it as weights: {from: %s}. To import the layers, too, export the model in Python, and import that file:
+	return exit(codeData, fmt.Errorf(`%s: the file (%s) contains weights, but no model architecture.
+To load it into your own model, add weights: {from: %s} to the job. To import the architecture too, export the model to ONNX in Python, and import that file:
   torch.onnx.export(model.eval(), torch.zeros(1, 3, 224, 224), "model.onnx", dynamo=False,
                     training=torch.onnx.TrainingMode.PRESERVE, do_constant_folding=False)`, file, format, file))
 }
@@ -150,7 +150,7 @@ func readModel(file string, o onnx.ImportOptions) (model *onnx.Imported, err err
 	defer func() { err = errors.Join(err, root.Close()) }()
 	model, err = onnx.Import(content, root.FS(), o)
 	if open := (*onnx.OpenShape)(nil); errors.As(err, &open) {
-		return nil, usage("%s: %w (want it as --shape, such as 224,224,3)", file, err)
+		return nil, usage("%s: %w (specify it with --shape, such as 224,224,3)", file, err)
 	}
 	if err != nil {
 		return nil, exit(codeData, fmt.Errorf("%s: %w", file, err))

@@ -33,13 +33,13 @@ func (m *Main) newInitCommand() *cobra.Command {
 	var f initFlags
 	c := &cobra.Command{
 		Use:   "init DATA",
-		Short: "Write a first job file for your data",
-		Long: "Write a job file with comments for your data: a folder of pictures or texts with a folder for each\n" +
-			"class, a table (CSV, TSV), arrays of NumPy, a published data set such as mnist, or an example (see\n" +
-			"--list). Texts without classes, a file or a folder of them, get a language model, which continues\n" +
-			"them. Network, loss and split are usual ones for such data. Check what the comments say, then train it.\n\n" +
-			"With --machines, the job gets a batch and a sync section for a cluster of that size on an ordinary\n" +
-			"network: a virtual worker for each machine, and local steps if the run is long enough for them.",
+		Short: "Create a starter job file for your data",
+		Long: "Create a commented job file for your data: images or texts with one folder per class, a table\n" +
+			"(CSV, TSV), NumPy arrays, a built-in dataset such as mnist, or an example (see --list). For unlabeled\n" +
+			"text, in a file or a folder, the job trains a language model. The network, loss and validation\n" +
+			"split are standard choices for the kind of data. Review the comments, then train the job.\n\n" +
+			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
+			"network: one virtual worker per machine, and local steps if the run is long enough.",
 		Args: func(c *cobra.Command, args []string) error {
 			if f.list {
 				return takes()(c, args)
@@ -54,21 +54,21 @@ func (m *Main) newInitCommand() *cobra.Command {
 		},
 	}
 	fl := c.Flags()
-	fl.BoolVar(&f.list, "list", false, "list the examples and the published data sets")
+	fl.BoolVar(&f.list, "list", false, "list the examples and the built-in datasets")
 	fl.StringVarP(&f.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
-	fl.StringVar(&f.target, "target", "", "`column` or array to predict (default the one that it probably is)")
-	fl.IntVar(&f.machines, "machines", 1, "`number` of machines that the job is to suit; it still runs on any number")
+	fl.StringVar(&f.target, "target", "", "`column` or array to predict (default inferred from the data)")
+	fl.IntVar(&f.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	f.encoding.add(c)
 	return c
 }
 
 func (m *Main) listExamples() error {
 	t := tabwriter.NewWriter(m.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "EXAMPLE\tWHAT IT IS")
+	fmt.Fprintln(t, "EXAMPLE\tDESCRIPTION")
 	for _, e := range examples.All() {
 		fmt.Fprintf(t, "%s\t%s\n", e.Name, e.Title)
 	}
-	fmt.Fprintln(t, "\t\nDATA SET\t")
+	fmt.Fprintln(t, "\t\nDATASET\t")
 	for _, e := range dataset.List() {
 		fmt.Fprintf(t, "%s\t%s\n", e.Name, e.Title)
 	}
@@ -83,14 +83,14 @@ func (m *Main) init(ctx context.Context, data string, f initFlags) error {
 	if err != nil {
 		return err
 	}
-	if f.output != "-" { // before the data are read
+	if f.output != "-" { // before the data is read
 		if _, err := os.Lstat(f.output); err == nil {
 			return existsAlready(f.output)
 		}
 	}
 	text, err := makeJob(ctx)
 	if err != nil {
-		return namesEncoding(err)
+		return suggestEncoding(err)
 	}
 	if _, err := job.Parse("the new job", []byte(text)); err != nil {
 		return fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
@@ -112,14 +112,14 @@ func (m *Main) init(ctx context.Context, data string, f initFlags) error {
 // jobSource returns the text of a job for some data.
 type jobSource func(context.Context) (string, error)
 
-// findSource finds files, an example or a published data set, and doesn't read them yet.
+// findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
 	_, err := os.Stat(data)
 	if errors.Is(err, fs.ErrNotExist) {
 		return sourceNamed(data, f)
 	}
 	if err == nil && isJobFile(data) {
-		return nil, usage("init: %s is no data, but probably a job already; to train it: dlnode launch -n 1 %[1]s", data)
+		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode launch -n 1 %[1]s", data)
 	}
 	return func(ctx context.Context) (string, error) { return m.draftJob(ctx, data, f) }, exit(codeData, err)
 }
@@ -159,7 +159,7 @@ func draftFor(ctx context.Context, d draft.Data, machines int) (string, error) {
 	return draft.ForMachines(draft.Job(d), d.Samples, machines)
 }
 
-// exampleFor returns the text of an example for a number of machines. Its data are not read.
+// exampleFor returns the text of an example for a number of machines. Its data is not read.
 func exampleFor(text string, machines int) (string, error) {
 	j, err := job.Parse("the example", []byte(text))
 	if err != nil {
@@ -174,17 +174,17 @@ func exampleFor(text string, machines int) (string, error) {
 	return draft.ForMachines(text, samples, machines)
 }
 
-// printReading prints how the files of a data set were understood.
+// printReading prints how the files of a dataset were interpreted.
 func (m *Main) printReading(train dataset.Dataset) {
 	for _, n := range dataset.Notes(train) {
 		fmt.Fprintln(m.Stdout, noteLine(n))
 	}
 	if skipped := dataset.SkippedText(train); skipped != "" {
-		fmt.Fprintln(m.Stdout, "warning: "+skipped)
+		m.printf(m.Stdout, "warning: %s\n", skipped)
 	}
 }
 
-// sourceNamed finds an example or a published data set.
+// sourceNamed finds an example or a published dataset.
 func sourceNamed(name string, f initFlags) (jobSource, error) {
 	var known []string
 	for _, e := range examples.All() {
@@ -203,7 +203,7 @@ func sourceNamed(name string, f initFlags) (jobSource, error) {
 		}
 	}
 	slices.Sort(known)
-	return nil, usage("init: there is no file or folder %s, and no example or data set of that name (want a path, or one of %s)", name, strings.Join(known, ", "))
+	return nil, usage("init: %s is not a file, a folder, an example or a built-in dataset (want a path, or one of %s)", name, strings.Join(known, ", "))
 }
 
 // jobFile returns the name of the job file for its comments.
@@ -216,7 +216,7 @@ func jobFile(output string) string {
 
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 
-// runName makes the name of a run of a path. Names in other letters than Latin ones get a number, so that each has a run directory
+// runName derives the name of a run from a path. Names in non-Latin scripts get a number, so that each has a run directory
 // of its own.
 func runName(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {

@@ -24,8 +24,8 @@ func (m *Main) newJobShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show job.yaml",
 		Short: "Print a job file with all defaults",
-		Long: "Print a job file with all defaults, below comments that say how its data are understood, if they are\n" +
-			"on this machine. Nothing is fetched.",
+		Long: "Print a job file with all defaults. If the data is on this machine, comments at the top describe\n" +
+			"how it is interpreted. Nothing is downloaded.",
 		Args: takes("job.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := interruptible(cmd.Context())
@@ -64,16 +64,16 @@ func (m *Main) showJob(ctx context.Context, j *job.Job) error {
 	return j.Show(m.Stdout)
 }
 
-// dataComments says how the data of a job are understood, in the words of the log of a run.
+// dataComments describes the data of a job, as the log of a run does.
 func (m *Main) dataComments(ctx context.Context, j *job.Job) (lines []string, err error) {
 	t, err := m.localTask(ctx, j)
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case errors.Is(err, dataset.ErrOffline):
-		return []string{"The data are not on this machine yet."}, nil
+		return []string{"The data is not on this machine yet."}, nil
 	case errors.Is(err, fs.ErrNotExist):
-		return []string{fmt.Sprintf("The data are not on this machine: %v", err)}, nil
+		return []string{fmt.Sprintf("The data is not on this machine: %v", err)}, nil
 	case err != nil:
 		return []string{fmt.Sprintf("A run of this job fails: %v", err)}, nil
 	}
@@ -91,8 +91,8 @@ func (m *Main) dataComments(ctx context.Context, j *job.Job) (lines []string, er
 	return lines, errors.Join(exit(codeData, err), dataset.Close(t.Train, t.Test))
 }
 
-// shapesTask is localTask for what depends on the shapes of the data alone. Those of published data sets are known before
-// the data are fetched.
+// shapesTask is like localTask, for uses that need only the shapes of the data. Those of built-in datasets are known
+// without a download.
 func (m *Main) shapesTask(ctx context.Context, j *job.Job) (*step.Task, error) {
 	t, err := m.localTask(ctx, j)
 	if spec, ok := j.Data.(dataset.Spec); ok && errors.Is(err, dataset.ErrOffline) {
@@ -110,7 +110,7 @@ func (m *Main) printSummary(ctx context.Context, j *job.Job) error {
 		return err
 	}
 	need := t.Memory()
-	_, err = fmt.Fprintf(m.Stdout, "%smemory: %s with one thread, %s for each further thread, %s less before the first checkpoint; the data and the program come on top\n",
+	_, err = fmt.Fprintf(m.Stdout, "%smemory: %s with one thread, %s per additional thread, %s less before the first checkpoint; excludes the data and the program\n",
 		t.Model.Table(), byteCount(need.Total(1)), byteCount(need.Worker), byteCount(need.Copy))
 	return errors.Join(err, dataset.Close(t.Train, t.Test))
 }

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,7 +31,7 @@ type launchFlags struct {
 	pin, tensorboard, noStandby           bool
 	data                                  dataFlags
 	checkpoints                           checkpointPlace
-	copies                                copies   // of the checkpoints, while the data are prepared
+	uploads                               uploads  // of the checkpoints, while the data is prepared
 	others                                []string // the flags given besides those that resumeCommand writes itself, as arguments
 }
 
@@ -46,10 +44,10 @@ func (m *Main) newLaunchCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:        "launch job.yaml",
 		SuggestFor: []string{"train", "fit", "start"},
-		Short:      "Train with several processes of this machine",
-		Long: "Start several nodes as processes of this machine, which train together. A node that dies is\n" +
-			"started again and joins the others. Logs, checkpoints and journals are in the run directory.\n\n" +
-			"Ctrl-C makes all nodes complete the current step, save their state and leave. The same command\n" +
+		Short:      "Train with several processes on this machine",
+		Long: "Start several nodes as local processes for data-parallel training. A node that dies is restarted\n" +
+			"and rejoins the others. Logs, checkpoints and journals are written to the run directory.\n\n" +
+			"On Ctrl-C all nodes complete the current step, save a checkpoint and exit. The same command\n" +
 			"with --dir resumes from there, with any number of nodes.",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -62,25 +60,25 @@ func (m *Main) newLaunchCommand() *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.IntVarP(&f.nodes, "nodes", "n", 4, "`number` of nodes to start")
-	fl.StringVar(&f.dir, "dir", "", "run `directory`; that of an earlier launch resumes it (default runs/JOB-TIME)")
-	fl.IntVar(&f.maxRestarts, "max-restarts", 3, "`number` of times that a node is started again after it died")
+	fl.StringVar(&f.dir, "dir", "", "run `directory`; if it contains an earlier run, that run is resumed (default runs/JOB-TIME)")
+	fl.IntVar(&f.maxRestarts, "max-restarts", 3, "maximum `number` of restarts of a node that dies")
 	fl.IntVar(&f.threads, "threads", 0, threadsUsage)
 	fl.BoolVar(&f.pin, "pin", true, pinUsage)
-	fl.IntVar(&f.minNodes, "min-nodes", 0, "`number` of nodes below which training pauses (default the job's min_nodes)")
+	fl.IntVar(&f.minNodes, "min-nodes", 0, minNodesUsage)
 	fl.BoolVar(&f.noStandby, "no-standby", false, noStandbyUsage)
 	fl.StringVar(&f.fork, "fork", "", forkUsage)
-	f.data.add(c, "the first node, which reads them as the job says")
-	fl.Var(&f.checkpoints, "checkpoints", "`address` of a bucket, s3://BUCKET/PREFIX: checkpoints are copied there, and a launch with an empty --dir continues from there")
-	fl.StringVar(&f.http, "http", "127.0.0.1:0", "`host:port` of the first node's live page; the others get the next ports, and 0 is any. 'off' for none")
+	f.data.add(c, "the first node, which reads the job's dataset")
+	fl.Var(&f.checkpoints, "checkpoints", "bucket `URL`, s3://BUCKET/PREFIX, to upload checkpoints to; a launch with an empty --dir resumes from there")
+	fl.StringVar(&f.http, "http", "127.0.0.1:0", "`host:port` of the first node's live page; the others use the following ports. Port 0 selects free ones, 'off' disables the pages")
 	fl.BoolVar(&f.tensorboard, "tensorboard", false, tensorboardUsage)
-	fl.StringVar(&f.logLevel, "log-level", "info", "lowest `level` of the nodes' logs: debug, info, warn or error")
-	fl.DurationVar(&f.leaveGrace, "leave-grace", 30*time.Second, "how long a node may take to leave before it is killed")
+	fl.StringVar(&f.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
+	fl.DurationVar(&f.leaveGrace, "leave-grace", 30*time.Second, "grace period for a node to shut down before it is killed")
 	return c
 }
 
 const (
-	threadsUsage = "`number` of threads that compute on each node (default its share of the CPUs)"
-	pinUsage     = "give each node CPUs of its own if the nodes have exactly as many threads as there are CPUs (Linux only)"
+	threadsUsage = "`number` of compute threads per node (default its share of the CPUs)"
+	pinUsage     = "pin each node to its own CPUs if the total number of threads equals the number of CPUs (Linux only)"
 )
 
 func (m *Main) launch(ctx context.Context, path string, f launchFlags) error {
@@ -101,24 +99,24 @@ func (m *Main) launch(ctx context.Context, path string, f launchFlags) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Release() // the end of the process releases it in any case
+	defer lock.Release() // also released when the process exits
 	if err := rememberJobFile(f.dir, path); err != nil {
 		return err
 	}
 	dir := fleet.Layout(f.dir).Checkpoints()
 	_, f.checkpoints.bucket = f.checkpoints.of(j, f.dir)
-	f.copies, err = m.openCopies(ctx, f.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
+	f.uploads, err = m.openUploads(ctx, f.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
 	if err != nil {
 		return err
 	}
 	data, err := m.prepareData(ctx, j, f)
-	if err = errors.Join(err, f.copies.close(ctx, false, nil)); err != nil { // the nodes open it again
+	if err = errors.Join(err, f.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
 		return err
 	}
 	if data.forked {
 		f.fork = ""
 	}
-	d := m.display()
+	d := m.display(m.Stdout)
 	for _, n := range data.notes {
 		d.Event(noteLine(n))
 	}
@@ -130,9 +128,9 @@ func (m *Main) launch(ctx context.Context, path string, f launchFlags) error {
 		m.drawOwnCurves(f.dir)
 	}
 	if data.skipped != "" {
-		fmt.Fprintln(m.Stdout, "warning: "+data.skipped)
+		m.printf(m.Stdout, "warning: %s\n", data.skipped)
 	}
-	return m.printOutcome(j, o, f, path)
+	return m.printOutcome(m.Stdout, outcome{o, j, data.train, f.dir, f.checkpoints.bucket, f.resumeCommand(path)})
 }
 
 // check returns an error if the nodes could never train the job.
@@ -158,10 +156,10 @@ func (f launchFlags) check(j *job.Job) error {
 	return nil
 }
 
-// loopbackPage returns an address for a live page that only this machine can read. The machine may have IPv6 alone.
+// loopbackPage returns an address for a live page that only this machine can read. The machine may be IPv6-only.
 func loopbackPage() string { return net.JoinHostPort(supervise.Loopback(), "0") }
 
-// isPage reports whether a value of --http can be one.
+// isPage reports whether addr is a valid value of --http.
 func isPage(addr string) bool {
 	_, port, err := net.SplitHostPort(addr)
 	return addr == "" || addr == "off" || err == nil && port != ""
@@ -183,7 +181,7 @@ func newRunDir(name string, now time.Time) string {
 func (m *Main) checkUnused(ctx context.Context, dir string) error {
 	r, err := fleet.ReadRoster(fleet.Layout(dir))
 	if err != nil {
-		return nil // no launch is running, or its file is damaged
+		return nil // no launch is running, or its file is corrupt
 	}
 	ask, err := m.statusCaller(accessFlags{})
 	if err != nil {
@@ -211,7 +209,7 @@ func (m *Main) train(ctx context.Context, j *job.Job, path string, f launchFlags
 func printStart(d *ui.Display, j *job.Job, f launchFlags) {
 	d.Event(fmt.Sprintf("%s: %s on this machine, run directory %s", j.Name, ui.Plural(f.nodes, "node"), f.dir))
 	if at := f.checkpoints.bucket; at != "" {
-		d.Event("checkpoints are copied to " + at)
+		d.Event("checkpoints are uploaded to " + at)
 	}
 	if v := j.Units(); v < f.nodes && j.Sync != nil {
 		d.Event(fmt.Sprintf("%d of %d nodes will be idle: the job has only %s (sync.virtual_workers)", f.nodes-v, f.nodes, ui.Plural(v, "virtual worker")))
@@ -268,7 +266,7 @@ func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display
 	}, nil
 }
 
-// printPage returns a function that prints the address of the first live page that there is. Any other one shows the same.
+// printPage returns a function that prints the address of the first available live page. All nodes serve the same content.
 func printPage(d *ui.Display) func(train.Ready) {
 	printed := false
 	return func(r train.Ready) {
@@ -279,86 +277,27 @@ func printPage(d *ui.Display) func(train.Ready) {
 	}
 }
 
-// printOutcome prints the result of a launch, or how to resume it. A finished run that may be missing from its bucket is an error.
-func (m *Main) printOutcome(j *job.Job, o fleet.Outcome, f launchFlags, path string) error {
-	r := o.Result
-	if best := bestEpoch(j, r); best != "" {
-		fmt.Fprintf(m.Stdout, "best epoch     %s\n", best)
-	}
-	if why := stoppedEarly(j, r); why != "" {
-		fmt.Fprintf(m.Stdout, "stopped early  %s\n", why)
-	}
-	if !o.Finished {
-		fmt.Fprintf(m.Stdout, "left at step %d after %s; to resume:\n  %s\n", r.Step, took(o.Took), f.resumeCommand(path))
-		return nil
-	}
-	fmt.Fprintf(m.Stdout, "finished at step %d after %s\n", r.Step, took(o.Took))
-	if r.Checkpoint != "" { // empty if an earlier launch wrote it
-		fmt.Fprintf(m.Stdout, "checkpoint     %s\n", r.Checkpoint)
-	}
-	var uncopied error
-	if at := f.checkpoints.bucket; at != "" && o.Unconfirmed != nil {
-		uncopied = fmt.Errorf("the run is finished, but its copy to %s is not: %w\nTo try again:\n  %s", at, o.Unconfirmed, f.resumeCommand(path))
-	} else if at != "" {
-		fmt.Fprintf(m.Stdout, "copied to      %s\n", at)
-	}
-	fmt.Fprintf(m.Stdout, "model SHA-256  %s\n", r.ModelSHA256)
-	var waited []string
-	for _, id := range slices.Sorted(maps.Keys(o.Nodes)) {
-		if p := o.Nodes[id].Phases; p.Compute > 0 {
-			waited = append(waited, id+" "+percent(p.Waiting()))
-		}
-	}
-	if len(waited) > 0 {
-		fmt.Fprintf(m.Stdout, "data wait      %s of the step time\n", strings.Join(waited, ", "))
-	}
-	if s := speedupOf(o); s != nil {
-		fmt.Fprintf(m.Stdout, "speedup        %s\n", s.Summary())
-		if advice := s.Advice(); advice != "" {
-			fmt.Fprintf(m.Stdout, "advice         %s\n", advice)
-		}
-	}
-	return errors.Join(writeConfusions(m.Stdout, r.History, r.ClassNames), uncopied)
-}
-
-// speedupOf returns the newest speedup that a node has measured, or nil.
-func speedupOf(o fleet.Outcome) (s *train.Speedup) {
-	for _, id := range slices.Sorted(maps.Keys(o.Nodes)) {
-		if r := o.Nodes[id]; r.Speedup != nil && (s == nil || r.Speedup.Step > s.Step) {
-			s = r.Speedup
-		}
-	}
-	return s
-}
-
-// resumeCommand returns the command that goes on with a launch, for a shell. It has no --fork: the run has begun.
+// resumeCommand returns the shell command that resumes a launch. It omits --fork, since the run has started.
 func (f launchFlags) resumeCommand(path string) string {
 	words := []string{"dlnode", "launch", "-n", strconv.Itoa(f.nodes), "--dir", f.dir}
 	return shellText(slices.Concat(words, f.checkpoints.args(), f.others, []string{path}))
 }
 
-// took writes how long a run took: "8.3s", "2m05s".
-func took(t time.Duration) string {
-	if t < time.Minute {
-		return fmt.Sprintf("%.1fs", t.Seconds())
-	}
-	return ui.Span(t)
-}
-
-// preparedData is what launch says about the data: before the first step, and at the end.
+// preparedData is what launch reports about the data, before the first step and at the end.
 type preparedData struct {
+	train   dataset.Dataset // closed; nil if the data was not opened
 	notes   []dataset.Note
 	skipped string // files or rows that were skipped, "" if none
 	forked  bool   // the run is a fork, and the nodes find its starting state without --fork
 }
 
-// prepareData fetches and decodes the data of a job into the cache, so that the nodes don't all do
+// prepareData downloads and decodes the data of a job into the cache, so that the nodes don't all do
 // it, and builds the model, so that an error appears once. With --data-cache each node has a cache of its own.
 func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data preparedData, err error) {
 	if f.data.source != fromPeers && f.data.cache != 0 {
 		return data, nil
 	}
-	l := m.loader(f.data.env(m.dataEnv(), f.dir), f.copies)
+	l := m.loader(f.data.env(m.dataEnv(), f.dir), f.uploads)
 	existing, err := l.FindRun(ctx, j, fleet.Layout(f.dir).Checkpoints())
 	if err != nil {
 		return data, err
@@ -374,28 +313,9 @@ func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data
 		return data, loadError(ctx, err)
 	}
 	data.notes, err = t.Notes()
-	data.skipped = dataset.SkippedText(t.Train)
+	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil {
 		data.forked, err = existing.KeepStart(t)
 	}
 	return data, err
-}
-
-// display returns a display on standard output, which redraws its last line if that is a terminal.
-func (m *Main) display() *ui.Display {
-	cfg := ui.Config{ASCII: !m.utf8()}
-	if f, ok := m.Stdout.(*os.File); ok && m.getenv("TERM") != "dumb" {
-		return ui.Open(f, cfg)
-	}
-	return ui.Start(m.Stdout, cfg, func() int { return 80 })
-}
-
-// utf8 reports whether the user's locale has the characters of the progress bar.
-func (m *Main) utf8() bool {
-	for _, key := range []string{"LC_ALL", "LC_CTYPE", "LANG"} {
-		if v := strings.ToLower(m.getenv(key)); v != "" {
-			return strings.Contains(v, "utf-8") || strings.Contains(v, "utf8")
-		}
-	}
-	return false
 }

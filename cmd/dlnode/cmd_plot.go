@@ -21,8 +21,8 @@ func (m *Main) newPlotCommand() *cobra.Command {
 	var out string
 	c := &cobra.Command{
 		Use:   "plot RUN...",
-		Short: "Draw the learning curves of runs",
-		Long: "Draw one run, or several in one picture, from their journals: loss, metrics and learning rate by\n" +
+		Short: "Plot the learning curves of runs",
+		Long: "Plot one or more runs in one figure, from their journals: loss, metrics and learning rate by\n" +
 			"epoch; throughput and number of nodes by time, with the nodes that were lost, joined or left.\n" +
 			"Pauses between two starts of a run are not shown. The run may still be in progress.\n" +
 			"For a search (dlnode tune): its trials and the effect of each parameter.\n" +
@@ -40,7 +40,7 @@ func (m *Main) plot(dirs []string, out string) error {
 			return err
 		}
 		if out != "" {
-			return usage("--out: a search has several pictures, which are written to its directory %s (leave --out away)", dirs[0])
+			return usage("--out is not allowed for a search: its plots are written to its directory %s", dirs[0])
 		}
 		paths, err := chart.SaveSearch(dirs[0], s, results)
 		for _, path := range paths {
@@ -48,7 +48,7 @@ func (m *Main) plot(dirs []string, out string) error {
 		}
 		return err
 	}
-	paths, err := picturePaths(dirs, out)
+	paths, err := plotPaths(dirs, out)
 	if err != nil {
 		return err
 	}
@@ -73,13 +73,13 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 	for _, dir := range dirs {
 		h, err := observe.Open(dir)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, exit(codeData, namesRun(err))
+			return nil, nil, exit(codeData, suggestRun(err))
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 		if n := h.Torn(); n > 0 {
-			fmt.Fprintf(m.Stderr, "dlnode: %s: skipped %s, which a killed node did not complete\n", dir, ui.Plural(n, "journal line"))
+			m.notef("%s: skipped %s, which a killed node did not complete", dir, ui.Plural(n, "journal line"))
 		}
 		m.reportFlaws(h.Flaws())
 		r := h.Run()
@@ -89,11 +89,11 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 	return runs, histories, nil
 }
 
-// curvesName is the name of a run's picture, without its extension.
+// curvesName is the file name of a run's plot, without its extension.
 const curvesName = "curves"
 
-// picturePaths returns the files to write.
-func picturePaths(dirs []string, out string) (paths []string, err error) {
+// plotPaths returns the files to write.
+func plotPaths(dirs []string, out string) (paths []string, err error) {
 	ext := filepath.Ext(out)
 	switch {
 	case slices.Contains(chart.Formats, ext):
@@ -142,7 +142,7 @@ func (m *Main) drawOwnCurves(dir string) {
 		if err != nil {
 			return err
 		}
-		paths, _ := picturePaths([]string{dir}, "") // can't fail without --out
+		paths, _ := plotPaths([]string{dir}, "") // can't fail without --out
 		r := h.Run()
 		return drawCurves([]*observe.Run{&r}, paths)
 	})
@@ -157,6 +157,6 @@ func (m *Main) drawOptional(what string, draw func() error) {
 		}
 	}()
 	if err := draw(); err != nil {
-		fmt.Fprintf(m.Stderr, "dlnode: %s could not be drawn: %v\n", what, err)
+		m.notef("%s could not be drawn: %v", what, err)
 	}
 }

@@ -46,17 +46,19 @@ func (m *Main) newPredictCommand() *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.StringVar(&f.format, "format", "table", "output `format`: table, or json for one object per line")
-	fl.IntVar(&f.TopK, "top", 1, "`number` of most probable classes to print")
+	fl.IntVar(&f.TopK, "top-k", 1, "`number` of most probable classes to print")
 	fl.StringVar(&f.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
 	fl.StringVar(&f.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
-	fl.StringVar(&f.ImageDir, "directory", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
+	fl.StringVar(&f.ImageDir, "image-dir", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
+	alias(fl, "top-k", "top")
+	alias(fl, "image-dir", "directory")
 	fl.StringVar(&f.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
 	return c
 }
 
 func (f predictFlags) validate() error {
 	if f.TopK < 1 {
-		return usage("--top: %d is not allowed (want at least 1)", f.TopK)
+		return usage("--top-k: %d is not allowed (want at least 1)", f.TopK)
 	}
 	if !slices.Contains([]string{"auto", "point", "comma"}, f.Decimal) {
 		return usage("--decimal: %q is not allowed (want auto, point or comma)", f.Decimal)
@@ -89,8 +91,8 @@ func (m *Main) predict(ctx context.Context, path string, files []string, f predi
 		return err
 	}
 	f.Stdin = m.Stdin
-	f.Note = func(file, text string) { fmt.Fprintf(m.Stderr, "dlnode: %s: %s\n", file, text) }
-	p := &predictionPrinter{out: newWriter(m.Stdout), stderr: m.Stderr, args: files}
+	f.Note = func(file, text string) { m.notef("%s: %s", file, text) }
+	p := &predictionPrinter{out: newWriter(m.Stdout), notef: m.notef, args: files}
 	for batch, err := range model.PredictFiles(ctx, files, f.FileOptions) {
 		if errors.Is(err, infer.ErrIncompatible) {
 			return exit(codeForeign, errors.New(commandTerms.Replace(err.Error())))
@@ -108,7 +110,7 @@ func (m *Main) predict(ctx context.Context, path string, files []string, f predi
 // predictionPrinter prints predictions to standard output, and their errors and warnings to standard error.
 type predictionPrinter struct {
 	out             predictionWriter
-	stderr          io.Writer
+	notef           func(format string, args ...any)
 	args            []string // the files on the command line
 	skipped, warned int
 }
@@ -131,13 +133,13 @@ func (p *predictionPrinter) print(batch []infer.Prediction) error {
 func (p *predictionPrinter) report(one infer.Prediction) {
 	if one.Err != nil {
 		if p.skipped++; p.skipped <= maxReported {
-			fmt.Fprintf(p.stderr, "dlnode: %s\n", commandTerms.Replace(suggestStdin(one.Err, "predict", p.args).Error()))
+			p.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", p.args).Error()))
 		}
 	}
 	if len(one.Warnings) > 0 {
 		if p.warned++; p.warned <= maxReported {
 			for _, text := range one.Warnings {
-				fmt.Fprintf(p.stderr, "dlnode: warning: %s\n", text)
+				p.notef("warning: %s", text)
 			}
 		}
 	}
@@ -146,7 +148,7 @@ func (p *predictionPrinter) report(one infer.Prediction) {
 // finish summarizes what was not reported individually. It returns an error if anything was skipped.
 func (p *predictionPrinter) finish() error {
 	if n := p.warned - maxReported; n > 0 {
-		fmt.Fprintf(p.stderr, "dlnode: warning: %d more samples contain unseen categories or out-of-vocabulary words\n", n)
+		p.notef("warning: %d more samples contain unseen categories or out-of-vocabulary words", n)
 	}
 	switch {
 	case p.skipped > maxReported:

@@ -18,10 +18,10 @@ func (m *Main) newReplayCommand() *cobra.Command {
 	var step uint64
 	c := &cobra.Command{
 		Use:   "replay --checkpoint DIR --step N",
-		Short: "Recompute a step of a run and compare it with the journals",
+		Short: "Recompute one step and compare it with the journals",
 		Long: "Recompute a run on this machine, from the newest checkpoint before step N up to step N. Compare\n" +
 			"each step with what all nodes wrote into their journals: the state before it, its gradient, and\n" +
-			"each node's part of the gradient. If a step differs, print which nodes computed it wrongly; the\n" +
+			"each node's part of the gradient. If a step differs, print which nodes computed it incorrectly; the\n" +
 			"exit code is then 1.\n\n" +
 			checkpointDirHelp,
 		Args: takes(),
@@ -37,9 +37,9 @@ func (m *Main) newReplayCommand() *cobra.Command {
 func (m *Main) replay(ctx context.Context, f recomputeFlags, step uint64) error {
 	switch {
 	case f.checkpoints == "":
-		return usage("replay: --checkpoint is missing (want a run directory or a checkpoint)")
+		return usage("replay: --checkpoint is required (a run directory or a checkpoint)")
 	case step == 0:
-		return usage("replay: --step is missing (want the number of a step, from 1)")
+		return usage("replay: --step is required (a step number, from 1)")
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()

@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/bridge"
@@ -31,9 +32,9 @@ import (
 type runFlags struct {
 	name, bind, grpc, advertise, advertiseGRPC, secretFile, label, zone string
 	join                                                                []string
-	joinsNobody                                                         bool // --join is there, and empty
+	emptyJoin                                                           bool // --join is given, but empty
 	insecure, events, supervised, tensorboard, noStandby                bool
-	named                                                               bool // --name is given
+	named, logFormatSet                                                 bool // --name, --log-format is given
 	dir, fork, logFormat, logLevel                                      string
 	checkpoints                                                         checkpointPlace
 	threads, minNodes, expect                                           int
@@ -50,45 +51,45 @@ func (m *Main) newRunCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run job.yaml",
 		Short: "Train as one node of a cluster",
-		Long: "Train as one node of a cluster. The node finds the others through --join, computes its share of\n" +
-			"each step, and exits when the job is finished. Without --join it trains alone until other nodes\n" +
-			"join it. With --join, the first step of a run waits until another node answers.\n\n" +
-			"SIGTERM or Ctrl-C makes the node complete the current step, save its state and exit with code 0, or\n" +
-			"that of --left-code. The same command resumes from there. A node that comes after the end of the run\n" +
-			"gets the final state from the others, if one of them is still there: see --after-end.",
+		Long: "Train as one node of a data-parallel cluster. The node finds the others through --join, computes\n" +
+			"its share of each step, and exits when the job is finished. Without --join it trains alone until\n" +
+			"other nodes join it. With --join, the first step of a run waits until another node responds.\n\n" +
+			"On SIGTERM or Ctrl-C the node completes the current step, saves a checkpoint and exits with code 0\n" +
+			"(see --left-code). The same command resumes from there. A node that joins after the run has finished\n" +
+			"copies the final state from the others, if one is still running: see --after-end.",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("bind") {
-				f.bind = "" // the loopback address of this machine, which may have IPv6 alone
+				f.bind = "" // the loopback address of this machine, which may be IPv6-only
 			}
 			if c.Flags().Changed("expect-for") {
 				f.expectFor = cmp.Or(f.expectFor, expectFor)
 			} else {
 				f.expectFor = 0 // wait for --join without a limit
 			}
-			f.joinsNobody = c.Flags().Changed("join") && len(f.join) == 0
-			f.named = c.Flags().Changed("name")
+			f.emptyJoin = c.Flags().Changed("join") && len(f.join) == 0
+			f.named, f.logFormatSet = c.Flags().Changed("name"), c.Flags().Changed("log-format")
 			return f.end.exit(m.run(c.Context(), args[0], f))
 		},
 	}
 	host, _ := os.Hostname() // without one, train asks for --name
 	fl := c.Flags()
-	fl.StringVar(&f.name, "name", host, "`name` of this node, unique in the cluster and the same after a restart; the default gets a number if it is taken")
+	fl.StringVar(&f.name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
 	fl.StringVar(&f.bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
-	fl.StringVar(&f.grpc, "grpc", "", "`host:port` for calls from other nodes and from 'dlnode status' (default a free port on the host of --bind)")
-	fl.StringVar(&f.advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if it is another")
-	fl.StringVar(&f.advertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if it is another")
-	fl.StringSliceVar(&f.join, "join", nil, "`host:port` of the gossip of other nodes, comma-separated; a DNS name stands for all its addresses")
+	fl.StringVar(&f.grpc, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
+	fl.StringVar(&f.advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
+	fl.StringVar(&f.advertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if different")
+	fl.StringSliceVar(&f.join, "join", nil, "gossip addresses of other nodes as `host:port`, comma-separated; a DNS name expands to all its addresses")
 	fl.StringVar(&f.secretFile, "secret-file", "", secretFileUsage)
 	fl.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without a secret")
 	fl.StringVar(&f.label, "label", "", "`name` of the cluster, if several clusters share a network")
-	fl.StringVar(&f.zone, "zone", "", "`name` of this node's rack or region; nodes of one zone are neighbours in the all-reduce")
+	fl.StringVar(&f.zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
 	fl.StringVar(&f.dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME)")
-	fl.Var(&f.checkpoints, "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; may be given for both")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of threads that compute (default the number of CPUs)")
-	fl.IntVar(&f.minNodes, "min-nodes", 0, "`number` of nodes below which training pauses (default the job's min_nodes)")
+	fl.Var(&f.checkpoints, "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
+	fl.IntVar(&f.minNodes, "min-nodes", 0, minNodesUsage)
 	fl.IntVar(&f.expect, "expect", 0, "`number` of nodes to wait for before the first step")
-	fl.DurationVar(&f.expectFor, "expect-for", expectFor, "how long to wait for them; if set, also how long the first step waits for an answer from --join")
+	fl.DurationVar(&f.expectFor, "expect-for", expectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
 	fl.BoolVar(&f.noStandby, "no-standby", false, noStandbyUsage)
 	fl.StringVar(&f.fork, "fork", "", forkUsage)
 	f.data.add(c, "the other nodes")
@@ -96,20 +97,22 @@ func (m *Main) newRunCommand() *cobra.Command {
 	f.certs.add(c)
 	f.health.add(c)
 	f.http.add(c)
-	fl.StringVar(&f.logFormat, "log-format", "text", "`format` of the log: text or json")
-	fl.StringVar(&f.logLevel, "log-level", "info", "lowest `level` of the log: debug, info, warn or error")
+	fl.StringVar(&f.logFormat, "log-format", "text", "log `format`: text or json; without this flag, a terminal shows plain messages and a progress bar")
+	fl.StringVar(&f.logLevel, "log-level", "info", "minimum log `level`: debug, info, warn or error")
 	fl.BoolVar(&f.events, "events", false, "print events, progress and the result as JSON lines to standard output")
 	fl.BoolVar(&f.tensorboard, "tensorboard", false, tensorboardUsage)
-	fl.BoolVar(&f.supervised, "supervised", false, "leave when standard input is closed")
+	fl.BoolVar(&f.supervised, "supervised", false, "leave the cluster and exit when standard input is closed")
 	return c
 }
 
 // expectFor is the default of --expect-for.
 const expectFor = 10 * time.Second
 
-const noStandbyUsage = "make all nodes train, even if fewer would be faster; without it, nodes that slow the others down go on standby"
-
-const forkUsage = "start a new run with the weights and the optimizer's state of a checkpoint, or of the newest one in a run `directory`"
+const (
+	minNodesUsage  = "minimum `number` of nodes; training pauses with fewer (default the job's min_nodes)"
+	noStandbyUsage = "train on all nodes even if fewer would be faster; by default, stragglers go on standby"
+	forkUsage      = "start a new run from the weights and optimizer state of a checkpoint, or of the latest one in a run `directory`"
+)
 
 func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	out, err := m.openConsole(f)
@@ -129,8 +132,11 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	if err != nil {
 		return err
 	}
-	defer release() // the end of the process does it in any case
-	if f.joinsNobody {
+	defer release() // also released when the process exits
+	if out.live {
+		log.Info(fmt.Sprintf("%s: node %s, run directory %s", j.Name, cfg.Gossip.Name, cfg.Dir))
+	}
+	if f.emptyJoin {
 		log.Warn("--join is empty: this node trains alone until others join it")
 	}
 	ctx, stop := m.untilStopped(ctx, f.supervised)
@@ -156,13 +162,13 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	defer live.close()
 	_, address := f.checkpoints.of(j, cfg.Dir)
 	bucketLog := out.eventLog(report.EventBucket)
-	copies, err := m.openCopies(ctx, address, cfg.Checkpoints, j.Checkpoint.Keep, bucketLog)
+	uploads, err := m.openUploads(ctx, address, cfg.Checkpoints, j.Checkpoint.Keep, bucketLog)
 	if err != nil {
 		return err
 	}
-	cfg.Mirror = copies.mirror
+	cfg.Mirror = uploads.mirror
 	bridge.Of(&cfg).Add(func(c *startup.Config) error {
-		c.Loader = m.loader(cfg.Data, copies)
+		c.Loader = m.loader(cfg.Data, uploads)
 		if !f.named {
 			c.BaseName = f.name
 		}
@@ -172,7 +178,7 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 		return agent.Brake(&c.Config, m.brake)
 	})
 	var task *train.Task
-	kernels := sync.OnceFunc(func() { logKernels(log) })
+	kernels := sync.OnceFunc(func() { logKernels(log, out.live) })
 	cfg.Observers = append(cfg.Observers, describeRun(j, cfg.Dir, log, live.describe), train.Observer{
 		Task: func(t *train.Task) { kernels(); task = t },
 		Line: func(l train.Line) {
@@ -184,7 +190,7 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 					return
 				}
 				if err := rememberJobFile(cfg.Dir, path); err != nil {
-					log.Warn("the run directory does not say where the job file is", "err", err)
+					log.Warn("cannot record the path of the job file in the run directory", "err", err)
 				}
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				ended.Store(true)
@@ -200,43 +206,59 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 			return err
 		}
 	}
+	start := time.Now()
 	result, err := train.Run(ctx, cfg)
 	if f.data.source == "" && errors.As(err, new(startup.DataError)) && dataset.Missing(err) {
-		err = fmt.Errorf("%w (--data peers gets the data from other nodes)", err)
+		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
 	}
 	err = loadError(ctx, err)
 	if events != nil {
 		events.Close(result.Finished)
 	}
-	left := copies.close(ctx, result.Finished, bucketLog)
+	left := uploads.close(ctx, result.Finished, bucketLog)
 	if err = errors.Join(err, out.close()); err != nil {
 		return runError(err)
-	}
-	if best := bestEpoch(j, result); best != "" {
-		log.Info("best epoch: " + best)
-	}
-	if why := stoppedEarly(j, result); why != "" {
-		log.Info("stopped early " + why)
 	}
 	if result.Finished && !f.supervised { // launch draws the curves of all its nodes
 		m.drawOwnCurves(cfg.Dir)
 	}
+	o := outcome{job: j, model: cfg.Dir, resume: shellText(append([]string{"dlnode"}, m.args...))}
+	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result, time.Since(start), map[string]*train.Result{cfg.Gossip.Name: &result}
+	if cfg.Checkpoints != fleet.Layout(cfg.Dir).Checkpoints() {
+		o.model = cmp.Or(result.Checkpoint, cfg.Checkpoints)
+	}
 	if task != nil && !cfg.DataFromPeers {
+		o.data = task.Train
 		if skipped := dataset.SkippedText(task.Train); skipped != "" {
 			log.Warn(skipped)
 		}
 	}
-	if r := result.Speedup; r != nil {
-		log.Info("speedup: " + r.Summary())
-		if advice := r.Advice(); advice != "" {
-			log.Info("advice: " + advice)
-		}
+	if out.live {
+		left = errors.Join(left, m.printOutcome(m.Stderr, o))
+	} else {
+		logResult(log, j, result)
 	}
-	log.Info(result.Reason, "step", result.Step, "model_sha256", result.ModelSHA256, "waited_for_data", percent(result.Phases.Waiting()))
 	if ctx.Err() != nil && !result.Finished {
 		return errLeft
 	}
 	return left
+}
+
+// logResult logs the result of a run.
+func logResult(log *slog.Logger, j *job.Job, r train.Result) {
+	if best := bestEpoch(j, r); best != "" {
+		log.Info("best epoch: " + best)
+	}
+	if why := stoppedEarly(j, r); why != "" {
+		log.Info("stopped early " + why)
+	}
+	if r.Speedup != nil {
+		log.Info("speedup: " + r.Speedup.Summary())
+		if advice := r.Speedup.Advice(); advice != "" {
+			log.Info("advice: " + advice)
+		}
+	}
+	log.Info(r.Reason, "step", r.Step, "model_sha256", r.ModelSHA256, "waited_for_data", percent(r.Phases.Waiting()))
 }
 
 // logReady logs the addresses of a node.
@@ -247,16 +269,16 @@ func logReady(log *slog.Logger, r *train.Ready) {
 	}
 }
 
-// logKernels logs which kernels compute, as a warning if only the slow ones run on this CPU.
-func logKernels(log *slog.Logger) {
-	level := slog.LevelInfo
+// logKernels logs which kernels are in use, as a warning if this CPU supports only the slow ones. quiet omits all but that warning.
+func logKernels(log *slog.Logger, quiet bool) {
 	if kernel.Lacks() != "" {
-		level = slog.LevelWarn
+		log.Warn("kernels: " + kernels())
+	} else if !quiet {
+		log.Info("kernels: " + kernels())
 	}
-	log.Log(context.Background(), level, "kernels: "+kernels())
 }
 
-// validate checks the numbers. 0 stands for the default.
+// validate checks the numeric flags. 0 selects the default.
 func (f runFlags) validate() error {
 	for _, n := range []struct {
 		flag  string

@@ -14,16 +14,16 @@ func (m *Main) newSecretCommand() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "secret",
-		Short: "Make a secret for a cluster, or a token to watch it",
-		Long: "Print a new secret: 256 random bits, as one line. All nodes of a cluster need the same:\n\n" +
-			"  (umask 077; dlnode secret > secret)    # for you alone; copy the file to all machines\n" +
+		Short: "Generate a cluster secret, or a token for monitoring",
+		Long: "Print a new secret: 256 random bits, as one line. All nodes of a cluster need the same secret:\n\n" +
+			"  (umask 077; dlnode secret > secret)    # copy the file to all machines\n" +
 			"  dlnode run --secret-file secret ...\n\n" +
-			"Who shall only watch needs a token that follows from it. The secret does not follow from the token:\n\n" +
+			"Read-only access needs only a token derived from the secret. The token does not reveal the secret:\n\n" +
 			"  dlnode secret --http-token --secret-file secret",
 		Args: takes(),
 		RunE: func(*cobra.Command, []string) error {
 			if token || authority {
-				return m.printForWatchers(file, authority)
+				return m.printMonitoringAccess(file, authority)
 			}
 			b := make([]byte, 32)
 			_, _ = rand.Read(b) // never fails
@@ -33,20 +33,20 @@ func (m *Main) newSecretCommand() *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.BoolVar(&token, "http-token", false, "print the token for the live pages and the metrics of a cluster that has a secret")
-	fl.BoolVar(&authority, "http-ca", false, "print the certificate by which browsers and scrapers recognize its nodes, as PEM")
+	fl.BoolVar(&authority, "http-ca", false, "print the CA certificate with which browsers and scrapers verify the nodes, as PEM")
 	fl.StringVar(&file, "secret-file", "", secretFileUsage)
 	c.MarkFlagsMutuallyExclusive("http-token", "http-ca")
 	return c
 }
 
-// printForWatchers prints the token of the pages of a cluster, or the certificate of their issuer.
-func (m *Main) printForWatchers(file string, authority bool) error {
+// printMonitoringAccess prints the token of the pages of a cluster, or the certificate of their issuer.
+func (m *Main) printMonitoringAccess(file string, authority bool) error {
 	secrets, err := m.secrets(file)
 	if err != nil {
 		return err
 	}
 	if len(secrets) == 0 {
-		return usage("secret: the secret of the cluster is missing: name its file with --secret-file, or set DLNODE_SECRET")
+		return usage("secret: the cluster secret is missing: specify --secret-file, or set DLNODE_SECRET")
 	}
 	out := []byte(web.Token(secrets[0]) + "\n")
 	if authority {

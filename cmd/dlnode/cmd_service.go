@@ -27,12 +27,12 @@ const serviceDir = "/etc/dlnode"
 func (m *Main) newServiceCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "service job.yaml",
-		Short: "Train as a node that systemd starts, now and after each boot",
-		Long: "Train as a node that systemd starts now and after each boot, as the unit dlnode@NAME for a job\n" +
-			"NAME.yaml. It needs Linux, root, and the unit, which packages install. The job, the secret and the flags\n" +
-			"are copied to " + serviceDir + ", and the run directory is /var/lib/dlnode/NAME. The same command\n" +
-			"with another job file or other flags replaces them and starts the node again; a secret is kept.\n\n" +
-			"  systemctl disable --now dlnode@NAME      # stop it for good; its run directory stays",
+		Short: "Run a node as a systemd service",
+		Long: "Run a node as a systemd service, now and after each boot: the unit dlnode@NAME for a job NAME.yaml.\n" +
+			"This requires Linux, root, and the unit file from the dlnode package. The job, the secret and the flags\n" +
+			"are copied to " + serviceDir + ", and the run directory is /var/lib/dlnode/NAME. Repeating the command\n" +
+			"with another job file or other flags replaces them and restarts the node; the secret is kept.\n\n" +
+			"  systemctl disable --now dlnode@NAME  # stop it; keeps the run directory",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return m.startService(c.Context(), args[0], c.Flags())
@@ -88,7 +88,7 @@ func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagS
 	table := tabwriter.NewWriter(m.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(table, "  dlnode status --addr %s\tprogress and the other nodes\n", calls)
 	fmt.Fprintf(table, "  journalctl -fu %s\tthe log\n", unit)
-	fmt.Fprintf(table, "  systemctl disable --now %s\tstop it for good\n", unit)
+	fmt.Fprintf(table, "  systemctl disable --now %s\tstop and disable it\n", unit)
 	return errors.Join(err, table.Flush())
 }
 
@@ -98,7 +98,7 @@ var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 func serviceName(path string) (string, error) {
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	if !plainName.MatchString(name) {
-		return "", usage("%s: the name of the job file becomes that of the service, and may have only letters, digits, and _ . -", path)
+		return "", usage("%s: the file name is used as the service name, and may contain only letters, digits, and _ . -", path)
 	}
 	return name, nil
 }
@@ -148,7 +148,7 @@ func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
 	return replaceFile(filepath.Join(dir, name+".env"), []byte(text), 0o644, -1)
 }
 
-// replaceFile writes a file whole or not at all. gid is its group, -1 for that of the process.
+// replaceFile writes a file atomically. gid is its group, -1 for that of the process.
 func replaceFile(path string, data []byte, mode fs.FileMode, gid int) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".new-")
 	if err != nil {
@@ -209,7 +209,7 @@ func quoted(args []string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(strings.Join(args, " ")) + `"`
 }
 
-// startTime is how long a new service is watched: most wrong settings show by then.
+// startTime is how long a new service is watched: most invalid settings fail by then.
 const startTime = 3 * time.Second
 
 // watchService returns an error with the log if a service ends or fails soon after its start.

@@ -47,12 +47,12 @@ func (m *Main) newStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [RUN]",
 		Short: "Show the state of a run that is in progress",
-		Long: "Ask a node for the state of its run: progress, members, how much faster they are than one node, where\n" +
-			"the time of a step goes, and the last events. Every node knows all of this.\n\n" +
-			"RUN is the run directory of a launch. Without it and\n" +
-			"--addr, ask a node of the newest launch in the directory " + runsDir + ".\n\n" +
-			"A node with a secret answers only callers with the same secret. The user who runs the node needs\n" +
-			"none on the node's machine, and neither does root.",
+		Long: "Query a node for the state of its run: progress, members, speedup over one node, a breakdown of\n" +
+			"the step time, and recent events. Any node can report all of this.\n\n" +
+			"RUN is the run directory of a launch. Without RUN and --addr, query the latest launch in\n" +
+			"the directory " + runsDir + ".\n\n" +
+			"A node with a secret responds only to callers with the same secret. On the node's own machine,\n" +
+			"root and the user who runs the node need no secret.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.schema {
@@ -60,16 +60,16 @@ func (m *Main) newStatusCommand() *cobra.Command {
 				return err
 			}
 			if f.addr != "" && len(args) > 0 {
-				return usage("status: either RUN or --addr")
+				return usage("status: specify either RUN or --addr, not both")
 			}
 			return m.status(c.Context(), strings.Join(args, ""), f)
 		},
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.addr, "addr", "", "`host:port` of a node's gRPC server, which it logs at its start")
+	fl.StringVar(&f.addr, "addr", "", "`host:port` of a node's gRPC server, which it logs at startup")
 	f.access.add(c)
 	fl.BoolVar(&f.json, "json", false, "print everything that the node reports, as JSON")
-	fl.BoolVar(&f.schema, "schema", false, "print the JSON Schema of the output of --json, without asking a node")
+	fl.BoolVar(&f.schema, "schema", false, "print the JSON Schema of the output of --json, without querying a node")
 	fl.IntVar(&f.events, "events", 10, "`number` of events to print")
 	return c
 }
@@ -129,14 +129,14 @@ func findStatus(ctx context.Context, run, addr string, ask statusCall) (*train.S
 
 // noLaunch returns the error that no launch is running in a run directory, or in any if run is "", and says where to look instead.
 func noLaunch(run string) error {
-	const byAddress = "name a node with --addr host:port (its log has the address as grpc=)"
+	const byAddress = "specify a node with --addr host:port (it logs the address as grpc=)"
 	if run == "" {
 		return usage("no launch is running in the directory %s: %s", runsDir, byAddress)
 	}
 	if _, err := os.Stat(run); err != nil {
 		return usage("no launch is running there: %w", err)
 	}
-	return usage("no launch is running in the directory %s: 'dlnode explain %s' says what happened; or %s", run, run, byAddress)
+	return usage("no launch is running in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
 }
 
 // statusCall returns the status of the node at an address.
@@ -150,7 +150,7 @@ func (m *Main) statusCaller(f accessFlags) (statusCall, error) {
 	}
 	return func(ctx context.Context, addr string) (*train.Status, error) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			return nil, usage("%q is no address of a node: want host:port, such as %s (a node logs it as grpc=)", addr, net.JoinHostPort(strings.Trim(addr, "[]"), "7947"))
+			return nil, usage("%q is not a node address: expected host:port, such as %s (a node logs it as grpc=)", addr, net.JoinHostPort(strings.Trim(addr, "[]"), "7947"))
 		}
 		client := rpc.NewClient(config)
 		defer client.Close()
@@ -159,7 +159,7 @@ func (m *Main) statusCaller(f accessFlags) (statusCall, error) {
 			return nil, exit(codeForeign, fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err))
 		}
 		if wire.KindOf(err) == wire.Unreachable {
-			return nil, fmt.Errorf("%w (want the port of --grpc, which a node logs as grpc=, not that of --bind)", err)
+			return nil, fmt.Errorf("%w (use the port of --grpc, which a node logs as grpc=, not that of --bind)", err)
 		}
 		if err != nil {
 			return nil, err
@@ -194,7 +194,7 @@ func writeStatus(w io.Writer, s *train.Status, events int, now time.Time) {
 		fmt.Fprintf(w, "waiting   for %s\n", p.Waiting)
 	}
 	if s.CopyError != "" {
-		fmt.Fprintf(w, "copies    of checkpoints fail: %s\n", ui.Clean(s.CopyError))
+		fmt.Fprintf(w, "uploads   of checkpoints are failing: %s\n", ui.Clean(s.CopyError))
 	}
 	if s.Model != "" {
 		fmt.Fprintf(w, "model     SHA-256 %s\n", s.Model)
@@ -240,7 +240,7 @@ func writeMembers(w io.Writer, s *train.Status) {
 	t.Flush() // w is in memory
 	for _, m := range s.Others {
 		if m.Role == "standby" {
-			fmt.Fprintf(w, "%s is on standby: its state is %.1f s behind, and is renewed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
+			fmt.Fprintf(w, "%s is on standby: its state is %.1f s behind, and is refreshed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
 		}
 	}
 }

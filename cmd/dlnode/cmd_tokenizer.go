@@ -17,7 +17,7 @@ import (
 )
 
 func (m *Main) newTokenizerCommand() *cobra.Command {
-	return group("tokenizer", "Make and show tokenizers, which turn texts into numbers", m.newTokenizerTrainCommand(), m.newTokenizerShowCommand())
+	return group("tokenizer", "Train and inspect subword tokenizers", m.newTokenizerTrainCommand(), m.newTokenizerShowCommand())
 }
 
 func (m *Main) newTokenizerTrainCommand() *cobra.Command {
@@ -27,10 +27,10 @@ func (m *Main) newTokenizerTrainCommand() *cobra.Command {
 	var encoding encodingFlag
 	c := &cobra.Command{
 		Use:   "train PATH...",
-		Short: "Make a tokenizer whose tokens are the frequent parts of words in your texts",
-		Long: "Make a tokenizer whose tokens are the frequent parts of words in your texts: text files, directories or\n" +
-			"archives of them, or patterns. The file is one that Hugging Face's tokenizers reads too. Use it in a job\n" +
-			"with the field tokenizer of the data.",
+		Short: "Train a subword tokenizer (BPE or WordPiece)",
+		Long: "Train a subword tokenizer (BPE or WordPiece) on text files, directories, archives or glob patterns.\n" +
+			"The output is compatible with Hugging Face's tokenizers library. To use it in a job, set the\n" +
+			"tokenizer field of the dataset.",
 		Args: takes("PATH..."),
 		RunE: func(c *cobra.Command, args []string) error {
 			o.Lowercase = !cased
@@ -39,11 +39,11 @@ func (m *Main) newTokenizerTrainCommand() *cobra.Command {
 			return m.trainTokenizer(ctx, args, string(encoding), o, out)
 		},
 	}
-	c.Flags().StringVar(&o.Type, "type", o.Type, "`kind` of tokenizer: bpe, as GPT-2 has it, or wordpiece, as BERT has it")
-	c.Flags().IntVar(&o.VocabSize, "vocab-size", o.VocabSize, "most tokens")
-	c.Flags().IntVar(&o.MinFrequency, "min-frequency", o.MinFrequency, "how often two parts have to be neighbours to become a token")
-	c.Flags().StringSliceVar(&o.SpecialTokens, "special-tokens", nil, "`tokens` with the first ids (default <|endoftext|>, or those of BERT)")
-	c.Flags().BoolVar(&cased, "cased", false, "wordpiece: keep capital letters and accents")
+	c.Flags().StringVar(&o.Type, "type", o.Type, "`kind` of tokenizer: bpe (as in GPT-2) or wordpiece (as in BERT)")
+	c.Flags().IntVar(&o.VocabSize, "vocab-size", o.VocabSize, "maximum vocabulary size")
+	c.Flags().IntVar(&o.MinFrequency, "min-frequency", o.MinFrequency, "minimum frequency of a pair to be merged into a token")
+	c.Flags().StringSliceVar(&o.SpecialTokens, "special-tokens", nil, "special `tokens`, which get the first ids (default <|endoftext|>, or those of BERT)")
+	c.Flags().BoolVar(&cased, "cased", false, "wordpiece: preserve case and accents")
 	encoding.add(c)
 	c.Flags().StringVarP(&out, "out", "o", "tokenizer.json", "`file` to write")
 	return c
@@ -67,10 +67,10 @@ func (m *Main) trainTokenizer(ctx context.Context, paths []string, encoding stri
 		err = errors.New("the texts are empty")
 	}
 	if err != nil {
-		return exit(codeData, namesEncoding(err))
+		return exit(codeData, suggestEncoding(err))
 	}
 	if encoding == "" && usual != "" {
-		fmt.Fprintf(m.Stdout, "the encoding seems to be %s (--encoding sets another)\n", usual)
+		fmt.Fprintf(m.Stdout, "detected the encoding %s (use --encoding to override)\n", usual)
 	}
 	made, err := t.Tokenizer()
 	if err != nil {
@@ -86,16 +86,16 @@ func (m *Main) trainTokenizer(ctx context.Context, paths []string, encoding stri
 	if err := writeOutput(out, file.Bytes()); err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Stdout, "%s: %s with %d tokens, made of %s\n", out, made.Type(), made.Size(), byteCount(int64(size)))
+	fmt.Fprintf(m.Stdout, "%s: %s with %d tokens, trained on %s\n", out, made.Type(), made.Size(), byteCount(int64(size)))
 	return nil
 }
 
 func (m *Main) newTokenizerShowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show FILE [TEXT]...",
-		Short: "Show what a tokenizer does, and the tokens of texts",
-		Long: "Show what a tokenizer does, and the tokens of texts. FILE is a tokenizer.json of Hugging Face, a vocab.txt\n" +
-			"of BERT, or the directory of a model that has one.",
+		Short: "Inspect a tokenizer, and tokenize texts",
+		Long: "Show the settings of a tokenizer, and the tokens of each TEXT. FILE is a Hugging Face tokenizer.json,\n" +
+			"a BERT vocab.txt, or a model directory that contains one.",
 		Args: takes("FILE [TEXT]..."),
 		RunE: func(_ *cobra.Command, args []string) error { return m.showTokenizer(args[0], args[1:]) },
 	}
@@ -113,10 +113,10 @@ func (m *Main) showTokenizer(path string, texts []string) error {
 		}
 		if id, ok := t.PaddingID(); ok {
 			token, _ := t.Token(id)
-			fmt.Fprintf(m.Stdout, "short texts are filled with %s, id %d\n", token, id)
+			fmt.Fprintf(m.Stdout, "short texts are padded with %s, id %d\n", token, id)
 		}
 		if n := t.MaxLength(); n > 0 {
-			fmt.Fprintf(m.Stdout, "texts are cut to %d tokens, unless maxlen says otherwise\n", n)
+			fmt.Fprintf(m.Stdout, "texts are truncated to %d tokens, unless maxlen is set\n", n)
 		}
 		return nil
 	}

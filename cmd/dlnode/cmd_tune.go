@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
@@ -39,10 +38,10 @@ func (m *Main) newTuneCommand() *cobra.Command {
 	var f tuneFlags
 	c := &cobra.Command{
 		Use:   "tune search.yaml",
-		Short: "Search for the best hyper-parameters of a job",
-		Long: "Train a job with many values of its hyper-parameters, and find the best. The search file is a job file in\n" +
-			"which values are ranges, with a section tune. The result is the same for any number of workers.\n\n" +
-			"The same command continues a search that was interrupted, killed or given more trials.",
+		Short: "Run a hyperparameter search",
+		Long: "Train a job with many hyperparameter values, and find the best. The search file is a job file with\n" +
+			"ranges in place of values, and a tune section. The result is the same for any number of workers.\n\n" +
+			"The same command resumes a search that was interrupted, killed or given more trials.",
 		Args: takes("search.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
@@ -52,12 +51,12 @@ func (m *Main) newTuneCommand() *cobra.Command {
 	}
 	host, _ := os.Hostname() // without one, the gossip asks for --name
 	fl := c.Flags()
-	fl.IntVarP(&f.workers, "workers", "n", 0, "`number` of trials that are trained at the same time (default the number of CPUs)")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of threads that compute for each trial (default its share of the CPUs)")
-	fl.StringVar(&f.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, by the name of the job or else of the search file)")
-	fl.StringSliceVar(&f.join, "join", nil, "`host:port` of other machines that search the same, comma-separated")
-	fl.StringVar(&f.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, there are none")
-	fl.StringVar(&f.advertise, "advertise", "", "`host` or host:port at which they reach --bind, if it is another")
+	fl.IntVarP(&f.workers, "workers", "n", 0, "`number` of trials to train in parallel (default the number of CPUs)")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of compute threads per trial (default its share of the CPUs)")
+	fl.StringVar(&f.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, after the job or else the search file)")
+	fl.StringSliceVar(&f.join, "join", nil, "`host:port` of other machines that run the same search, comma-separated")
+	fl.StringVar(&f.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, the search is local")
+	fl.StringVar(&f.advertise, "advertise", "", "`host` or host:port at which other machines reach --bind, if different")
 	fl.StringVar(&f.name, "name", host, "`name` of this machine, for messages")
 	fl.StringVar(&f.secretFile, "secret-file", "", secretFileUsage)
 	fl.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without a secret")
@@ -83,7 +82,7 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	if err != nil {
 		return searchError(ctx, err)
 	}
-	defer lock.Release() // the end of the process releases it in any case
+	defer lock.Release() // also released when the process exits
 	program, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("finding the path of this program, to start trials: %w", err)
@@ -94,13 +93,13 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	d := m.display()
+	d := m.display(m.Stdout)
 	d.Event(fmt.Sprintf("%s on %s, run directory %s", ui.Plural(s.Trials, "trial"), ui.Plural(f.workers, "worker"), f.dir))
 	if f.workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
 		d.Event(fmt.Sprintf("at most %s at the same time (tune.lag); the other workers join them", ui.Plural(s.Lag, "trial")))
 	}
 	var progress func(int, map[int]float64)
-	if out, ok := m.Stdout.(*os.File); ok && term.IsTerminal(int(out.Fd())) {
+	if m.interactive(m.Stdout) {
 		progress = func(ended int, running map[int]float64) { d.Progress(searchProgress(s, ended, running)) }
 	}
 	var more []string
@@ -109,7 +108,7 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	}
 	results, err := tuner.Run(ctx, tuner.Config{
 		Search: s, Dir: dir, Workers: f.workers, Threads: f.threads, Program: program, Env: m.Env, Args: more, Gossip: gossip,
-		Data:     m.loader(m.dataEnv(), copies{}),
+		Data:     m.loader(m.dataEnv(), uploads{}),
 		Ended:    func(e tuner.Ended) { d.Event(endedLine(s, e)) },
 		Progress: progress,
 		Warn:     func(err error) { d.Event("warning: " + err.Error()) },
@@ -121,11 +120,11 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 		return searchError(ctx, err)
 	}
 	if ctx.Err() != nil {
-		fmt.Fprintf(m.Stdout, "stopped; to continue:\n  %s\n", f.command)
+		fmt.Fprintf(m.Stdout, "stopped; to resume:\n  %s\n", f.command)
 		return nil
 	}
 	if len(results) < s.Trials {
-		fmt.Fprintf(m.Stdout, "the ranges have no other values that can be trained than those of %s\n", ui.Plural(len(results), "trial"))
+		fmt.Fprintf(m.Stdout, "the search space is exhausted after %s\n", ui.Plural(len(results), "trial"))
 	}
 	return m.printBest(s, results, f.dir)
 }
@@ -260,7 +259,7 @@ func givenFlags(c *cobra.Command, but ...string) (args []string) {
 	return args
 }
 
-// shellText joins words so that a shell splits them again.
+// shellText joins words into a shell command, quoting them where necessary.
 func shellText(words []string) string {
 	quoted := slices.Clone(words)
 	for i, w := range words {
@@ -271,7 +270,7 @@ func shellText(words []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// plainWord matches what no shell changes.
+// plainWord matches words that need no quoting.
 var plainWord = regexp.MustCompile(`^[\w./:,@%+=-]+$`)
 
 // flagText returns the value of a flag as it can be given again.

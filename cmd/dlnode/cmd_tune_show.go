@@ -72,7 +72,7 @@ func (m *Main) newTuneShowCommand() *cobra.Command {
 			rows := trialRows(s, results)
 			switch {
 			case asJSON && asCSV:
-				return usage("--json and --csv exclude each other")
+				return usage("--json and --csv are mutually exclusive")
 			case asJSON:
 				enc := json.NewEncoder(m.Stdout)
 				enc.SetIndent("", "  ")
@@ -84,7 +84,7 @@ func (m *Main) newTuneShowCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	c.Flags().BoolVar(&asCSV, "csv", false, "print a table with commas, a column for each parameter")
+	c.Flags().BoolVar(&asCSV, "csv", false, "print CSV, with one column per hyperparameter")
 	return c
 }
 
@@ -235,7 +235,7 @@ func loadBest(dir string) (*tune.Search, tune.Result, error) {
 
 // drawSearch draws the charts of a search into its directory.
 func (m *Main) drawSearch(s *tune.Search, results []tune.Result, dir string) {
-	m.drawOptional("the pictures of the search", func() error {
+	m.drawOptional("the plots of the search", func() error {
 		_, err := chart.SaveSearch(dir, s, results)
 		return err
 	})

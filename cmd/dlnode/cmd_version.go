@@ -18,7 +18,7 @@ func (m *Main) newVersionCommand() *cobra.Command {
 		Use:   "version",
 		Short: "Print the version, and the kernels for this CPU",
 		Long: "Print the version of the program, the version of its numerics, and the kernels that it uses on\n" +
-			"this CPU. New runs get this version of the numerics, and runs that have begun keep theirs. Kernels differ\n" +
+			"this CPU. New runs use this numerics version; runs that have started keep theirs. Kernels differ\n" +
 			"in speed, not in their results.",
 		Args: takes(),
 		RunE: func(*cobra.Command, []string) error {
@@ -52,7 +52,7 @@ func kernels() string {
 	case kernel.Lacks() != "":
 		return fmt.Sprintf("%s: %s, which makes training about 50 times slower (the results are the same)", using, kernel.Lacks())
 	case using != all[0]:
-		return fmt.Sprintf("%s, set by DLNODE_CPU (this processor also runs %s)", using, strings.Join(slices.DeleteFunc(all, func(name string) bool { return name == using }), ", "))
+		return fmt.Sprintf("%s, set by DLNODE_CPU (this processor also supports %s)", using, strings.Join(slices.DeleteFunc(all, func(name string) bool { return name == using }), ", "))
 	}
 	return using + ", the fastest for this processor"
 }

@@ -31,8 +31,8 @@ func (m *Main) newViewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "view RUN...",
 		Short: "Show runs or a search in a browser",
-		Long: "Serve a page with the curves, nodes and results of one run, or of several over one another, until\n" +
-			"Ctrl-C. It follows what is in progress. For a search (dlnode tune): its trials.\n" +
+		Long: "Serve a dashboard with the curves, nodes and results of one run, or of several overlaid, until\n" +
+			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n" +
 			runHelp,
 		Args: takes("RUN..."),
 		RunE: func(c *cobra.Command, args []string) error { return m.view(c.Context(), args, f) },
@@ -66,7 +66,7 @@ func (m *Main) view(ctx context.Context, dirs []string, f viewFlags) error {
 	return s.Close()
 }
 
-// reachable replaces a host that stands for all addresses of this machine by the one that others probably use.
+// reachable replaces a wildcard host with the address that other machines probably use.
 func reachable(addr string) string {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil || !at.Addr().IsUnspecified() {
@@ -90,7 +90,7 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 		search, err := openSearchView(tuner.Dir(dir))
 		switch {
 		case err == nil && source.Search != nil:
-			return nil, usage("view: %s is a second search: a page shows one", dir)
+			return nil, usage("view: %s is a second search, but only one can be shown", dir)
 		case err == nil:
 			source.Search = search.read
 			continue
@@ -113,7 +113,7 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 func openRunView(dir string, log *slog.Logger) (*web.File, error) {
 	h, err := observe.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, exit(codeData, fmt.Errorf("view: %w", namesRun(err)))
+		return nil, exit(codeData, fmt.Errorf("view: %w", suggestRun(err)))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("view: %w", err)

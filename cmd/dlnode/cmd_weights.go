@@ -18,7 +18,7 @@ import (
 )
 
 func (m *Main) newWeightsCommand() *cobra.Command {
-	return group("weights", "Show files with pretrained weights", m.newWeightsShowCommand())
+	return group("weights", "Inspect pretrained weights", m.newWeightsShowCommand())
 }
 
 func (m *Main) newWeightsShowCommand() *cobra.Command {
@@ -27,9 +27,9 @@ func (m *Main) newWeightsShowCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show FILE",
 		Short: "List the tensors of a file",
-		Long: "List the tensors of a file with weights: safetensors, .npz or .npy of NumPy, a state dictionary of\n" +
-			"PyTorch, or ONNX. FILE may also be a run directory. With --job, also list which layers of the job take\n" +
-			"them, by the rules in its section weights. No number is read.",
+		Long: "List the tensors of a weights file: safetensors, NumPy .npz or .npy, a PyTorch state dict,\n" +
+			"or ONNX. FILE may also be a run directory. With --job, also list which layers of the job load\n" +
+			"them, according to its weights section. Tensor values are not read.",
 		Args: takes("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := interruptible(c.Context())
@@ -37,7 +37,7 @@ func (m *Main) newWeightsShowCommand() *cobra.Command {
 			return m.showWeights(ctx, args[0], jobFile, asJSON)
 		},
 	}
-	c.Flags().StringVar(&jobFile, "job", "", "job `file` whose layers take the tensors")
+	c.Flags().StringVar(&jobFile, "job", "", "job `file` whose layers load the tensors")
 	c.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return c
 }
@@ -48,14 +48,14 @@ type shownWeights struct {
 	Format     string        `json:"format"`
 	Parameters int           `json:"parameters"`
 	Tensors    []shownTensor `json:"tensors"`
-	Job        []string      `json:"job,omitempty"` // what the model takes, in words
+	Job        []string      `json:"job,omitempty"` // describes what the model loads
 }
 
 type shownTensor struct {
 	Name  string `json:"name"`
 	Shape []int  `json:"shape"` // [] for a single number
 	Type  string `json:"type"`
-	Takes string `json:"takes,omitempty"` // the tensor of the model that takes it
+	Takes string `json:"takes,omitempty"` // the model tensor that it is loaded into
 }
 
 func (m *Main) showWeights(ctx context.Context, path, jobFile string, asJSON bool) (err error) {
@@ -88,7 +88,7 @@ func (m *Main) showWeights(ctx context.Context, path, jobFile string, asJSON boo
 	return misfit
 }
 
-// planWeights opens a file and finds out what the layers of a job take from it. See PlanWeights of a task about errors.
+// planWeights opens a file and determines what the layers of a job load from it. See Task.PlanWeights for the errors.
 func (m *Main) planWeights(ctx context.Context, path, jobFile string) (*weights.File, *fit.Plan, error) {
 	j, err := loadJob(jobFile)
 	if err != nil {
@@ -128,7 +128,7 @@ func (m *Main) printWeights(s shownWeights) error {
 	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
 	header := "TENSOR\tSHAPE\tTYPE"
 	if s.Job != nil {
-		header += "\tTAKEN BY"
+		header += "\tLOADED INTO"
 	}
 	fmt.Fprintln(w, header)
 	for _, t := range s.Tensors {

@@ -42,8 +42,8 @@ func writeConfusions(out io.Writer, history []train.Epoch, names []string) error
 	return nil
 }
 
-// classFigures are the figures of one class, as in scikit-learn's classification_report.
-type classFigures struct {
+// classMetrics are the metrics of one class, as in scikit-learn's classification_report.
+type classMetrics struct {
 	Class     int    `json:"class"`
 	Name      string `json:"name,omitempty"`
 	Samples   uint64 `json:"samples"`
@@ -52,15 +52,15 @@ type classFigures struct {
 	F1        real   `json:"f1_score"`  // harmonic mean of both
 }
 
-// figuresOf returns the figures of each class, given how often each was predicted for each.
-func figuresOf(rows [][]uint64, names []string) []classFigures {
+// metricsOf returns the per-class metrics of a confusion matrix.
+func metricsOf(rows [][]uint64, names []string) []classMetrics {
 	ratio := func(a, b float64) real {
 		if b == 0 {
 			return 0
 		}
 		return real(a / b)
 	}
-	all := make([]classFigures, len(rows))
+	all := make([]classMetrics, len(rows))
 	for i, row := range rows {
 		var samples, predicted uint64
 		for j := range rows {
@@ -68,7 +68,7 @@ func figuresOf(rows [][]uint64, names []string) []classFigures {
 			predicted += rows[j][i]
 		}
 		right := float64(row[i])
-		all[i] = classFigures{
+		all[i] = classMetrics{
 			Class: i, Name: choiceOf(i, 0, names).Name, Samples: samples,
 			Precision: ratio(right, float64(predicted)), Recall: ratio(right, float64(samples)), F1: ratio(2*right, float64(samples+predicted)),
 		}
@@ -76,8 +76,8 @@ func figuresOf(rows [][]uint64, names []string) []classFigures {
 	return all
 }
 
-// writeFigures writes the figures of the classes as a table.
-func writeFigures(out io.Writer, all []classFigures) error {
+// writeClassMetrics writes the per-class metrics as a table.
+func writeClassMetrics(out io.Writer, all []classMetrics) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "CLASS\tSAMPLES\tPRECISION\tRECALL\tF1 SCORE")
 	for _, c := range all {

@@ -4,64 +4,54 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"sync"
-
-	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train"
 )
 
-// console is what 'dlnode run' writes: the log to standard error and, beside it, what the node reports. For a
-// program (--events) that is JSON on standard output. For people it is the progress and a line for each epoch:
-// below the log on a terminal, otherwise as lines of the log.
+// console is the output of 'dlnode run': the log on standard error, and the reports of the node. With --events the reports are
+// JSON lines on standard output. On a terminal, both look like the output of launch. Otherwise the reports are log records.
 type console struct {
 	log     *slog.Logger
 	display *ui.Display // nil with --events
+	live    bool        // the display is a terminal, and shows the log
 
 	mu   sync.Mutex
 	json *json.Encoder // nil without --events
 	err  error         // the first of json; nothing is written after it
 }
 
-// openConsole checks the flags of the log. The caller has to close the console.
+// openConsole validates the logging flags. The caller must close the console.
 func (m *Main) openConsole(f runFlags) (*console, error) {
-	o := &slog.HandlerOptions{}
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(f.logLevel)); err != nil {
 		return nil, usage("--log-level: %q is not allowed (want debug, info, warn or error)", f.logLevel)
 	}
-	o.Level = level
-	c := &console{}
-	file, isFile := m.Stderr.(*os.File)
-	live := !f.events && f.logFormat == "text" && isFile && term.IsTerminal(int(file.Fd())) && m.getenv("TERM") != "dumb"
-	var to io.Writer = m.Stderr
+	c, o := &console{live: !f.events && !f.logFormatSet && m.interactive(m.Stderr)}, &slog.HandlerOptions{Level: level}
 	switch {
-	case f.logFormat != "text" && f.logFormat != "json":
+	case c.live:
+		c.display, c.log = m.display(m.Stderr), slog.New(plainHandler{level: level, handle: c.show})
+		return c, nil
+	case f.logFormat == "json":
+		c.log = slog.New(slog.NewJSONHandler(m.Stderr, o))
+	case f.logFormat == "text":
+		c.log = slog.New(slog.NewTextHandler(m.Stderr, o))
+	default:
 		return nil, usage("--log-format: %q is not allowed (want text or json)", f.logFormat)
-	case f.events:
+	}
+	if f.events {
 		c.json = json.NewEncoder(m.Stdout)
-	case live:
-		c.display = ui.Open(file, ui.Config{ASCII: !m.utf8()})
-		to = c.display
-	}
-	if f.logFormat == "json" {
-		c.log = slog.New(slog.NewJSONHandler(to, o))
 	} else {
-		c.log = slog.New(slog.NewTextHandler(to, o))
-	}
-	if !f.events && !live {
-		c.display = ui.Start(logLines{c.log}, ui.Config{}, func() int { return 0 })
+		c.display = m.display(logLines{c.log})
 	}
 	return c, nil
 }
 
-// logLines makes a log record of each line that a display writes.
+// logLines turns each line that a display writes into a log record.
 type logLines struct{ log *slog.Logger }
 
 func (l logLines) Write(lines []byte) (int, error) {

@@ -18,7 +18,7 @@ const (
 	sheetCell    = 64 // pixels: smaller images are enlarged to about this size
 )
 
-// firstImages returns the first n samples of d, or the pictures with which they begin.
+// firstImages returns the first n samples of d, or the image input of each.
 func firstImages(d dataset.Dataset, n int) (all [][]float32, err error) {
 	y := make([]float32, d.Info().Target)
 	shape, _ := d.Info().Images()
@@ -53,7 +53,7 @@ func augmentedImages(d dataset.Dataset, j *job.Job, originals [][]float32) (all 
 	return all, nil
 }
 
-// contactSheet draws images of one shape in rows of eight. Small images are enlarged by a whole
+// contactSheet draws images of one shape in rows of eight. Small images are enlarged by an integer
 // factor. Their values are from 0 to 1.
 func contactSheet(shape []int, all [][]float32) (image.Image, error) {
 	if len(shape) == 2 {
@@ -79,7 +79,7 @@ func contactSheet(shape []int, all [][]float32) (image.Image, error) {
 	return sheet, nil
 }
 
-// shade returns the colour of a pixel of one or three values.
+// shade returns the color of a pixel of one or three values.
 func shade(v []float32) color.NRGBA {
 	b := func(f float32) uint8 { return uint8(max(0, min(255, f*255+0.5))) }
 	return color.NRGBA{b(v[0]), b(v[len(v)/2]), b(v[len(v)-1]), 255}

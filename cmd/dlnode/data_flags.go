@@ -15,8 +15,8 @@ import (
 
 // dataFlags say where a node reads its data. They don't change the result.
 type dataFlags struct {
-	source string // "": as the job says; fromPeers; or the directory or URL of a packed data set
-	cache  size   // most bytes to keep of data from elsewhere; 0: 16 GiB from peers, all from a URL
+	source string // "": as the job says; fromPeers; or the directory or URL of a packed dataset
+	cache  size   // cache limit for remote data, in bytes; 0 is 16 GiB from peers, and unlimited from a URL
 }
 
 const fromPeers = "peers"
@@ -28,8 +28,8 @@ func (f *dataFlags) add(c *cobra.Command, peers string) {
 		peers = ", or \"peers\": " + peers
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.source, "data", "", "`source` of the data, instead of the one in the job: a directory, URL or s3:// address written by 'dlnode data pack'"+peers)
-	fl.Var(&f.cache, "data-cache", "most data from peers or a URL to keep in the run directory, such as 2GiB (default 16GiB from peers, everything from a URL)")
+	fl.StringVar(&f.source, "data", "", "data `source` that overrides the job's: a directory, URL or s3:// URL written by 'dlnode data pack'"+peers)
+	fl.Var(&f.cache, "data-cache", "size limit of the run directory's cache of remote data, such as 2GiB (default 16GiB from peers, unlimited from a URL)")
 }
 
 // env returns what is needed to open the data of a node with the run directory dir.

@@ -14,7 +14,7 @@ import (
 type encodingFlag string
 
 func (e *encodingFlag) add(c *cobra.Command) {
-	c.Flags().Var(e, "encoding", "`name` of the encoding of texts that are not in Unicode, such as windows-1252 or shift_jis (default the one that they show)")
+	c.Flags().Var(e, "encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)")
 }
 
 // Set implements pflag.Value.
@@ -32,10 +32,10 @@ func (e *encodingFlag) String() string { return string(*e) }
 // Type implements pflag.Value.
 func (e *encodingFlag) Type() string { return "name" }
 
-// namesEncoding adds to the error of a text that doesn't show its encoding how a command is told it.
-func namesEncoding(err error) error {
+// suggestEncoding adds a hint about --encoding to the error of a text whose encoding can't be detected.
+func suggestEncoding(err error) error {
 	if errors.Is(err, dataset.ErrEncoding) {
-		err = fmt.Errorf("%w\nFor this command it is a flag, for example: --encoding shift_jis", err)
+		err = fmt.Errorf("%w\nFor this command, use the flag, for example: --encoding shift_jis", err)
 	}
 	return err
 }

@@ -63,7 +63,7 @@ func (m *Main) externalData(ctx context.Context, snap *checkpoint.Snapshot, at s
 		return nil, err
 	}
 	for _, n := range notes {
-		fmt.Fprintf(m.Stderr, "dlnode: %s\n", noteLine(n))
+		m.notef("%s", noteLine(n))
 	}
 	t, err := step.NewTask(external.Job, data, nil)
 	if err != nil {
@@ -152,7 +152,7 @@ func jobFrom(file string, snap *checkpoint.Snapshot, at string) (*job.Job, error
 	return j, nil
 }
 
-// splitOf returns the split of a task's data that --data names.
+// splitOf returns the split of a task's data that --split names.
 func splitOf(t *step.Task, part string) (dataset.Dataset, error) {
 	parts := map[string]dataset.Dataset{"train": t.Train, "validation": t.Validation, "test": t.Test}
 	if d := parts[part]; d != nil {
@@ -164,5 +164,5 @@ func splitOf(t *step.Task, part string) (dataset.Dataset, error) {
 			have = append(have, name)
 		}
 	}
-	return nil, usage("the job has no %s data (want --data %s)", part, strings.Join(have, " or --data "))
+	return nil, usage("the job has no %s data (use --split %s)", part, strings.Join(have, " or --split "))
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
-// defaultWorst is the number of mistakes that --pictures plots if --worst is not given.
+// defaultWorst is the number of mistakes that --plots plots if --worst is not given.
 const defaultWorst = 24
 
 // mistake is a misclassified sample.
@@ -29,7 +29,7 @@ type mistake struct {
 	Source    string `json:"source,omitempty"` // the file, or the line of a table
 }
 
-// findMistakes predicts all samples of data for --worst and --pictures.
+// findMistakes predicts all samples of data for --worst and --plots.
 func (m *Main) findMistakes(ctx context.Context, snap *checkpoint.Snapshot, d *evalData, f evalFlags, r *evalResult) error {
 	data := d.data
 	p, err := inference.NewPredictor(snap, data.Info().Input)
@@ -37,13 +37,13 @@ func (m *Main) findMistakes(ctx context.Context, snap *checkpoint.Snapshot, d *e
 		return exit(codeForeign, err)
 	}
 	if len(p.Outputs()) > 0 {
-		return usage("--worst and --pictures require a model with a single output, but this one has %d", len(p.Outputs()))
+		return usage("--worst and --plots require a model with a single output, but this one has %d", len(p.Outputs()))
 	}
 	if data.Info().Sequence {
-		return usage("--worst and --pictures require one class per sample, but this model predicts a class per time step")
+		return usage("--worst and --plots require one class per sample, but this model predicts a class per time step")
 	}
 	if data.Info().Classes == 0 || len(p.Choices(make([]float32, p.Model.OutputLen()), 1)) == 0 {
-		return usage("--worst and --pictures require a classifier, but this is a regression model")
+		return usage("--worst and --plots require a classifier, but this is a regression model")
 	}
 	s := &mistakeFinder{p: p, data: data, keep: cmp.Or(f.worst, defaultWorst)}
 	if err := s.run(ctx); err != nil {
@@ -74,7 +74,7 @@ func (m *Main) addSources(ctx context.Context, d *evalData, all []mistake) error
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil: // the samples may have come from a cache or a peer
-		fmt.Fprintf(m.Stderr, "dlnode: can't determine the source files of the samples: %v\n", err)
+		m.notef("can't determine the source files of the samples: %v", err)
 	}
 	for i := range all {
 		all[i].Source = names[all[i].ID]
@@ -165,7 +165,7 @@ func (s *mistakeFinder) draw(dir, job, part string) (paths []string, err error) 
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	save := func(name string, p *chart.Picture, err error) error {
+	save := func(name string, p *chart.Figure, err error) error {
 		for _, ext := range chart.Formats {
 			path := filepath.Join(dir, name+ext)
 			if err == nil {

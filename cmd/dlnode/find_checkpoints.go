@@ -24,7 +24,7 @@ func located(c *locate.Checkpoints, err error) (*locate.Checkpoints, error) {
 	case errors.As(err, new(locate.SearchError)):
 		return nil, err
 	}
-	return nil, exit(codeData, namesRun(err))
+	return nil, exit(codeData, suggestRun(err))
 }
 
 // findCheckpoints finds the checkpoints at a local path.
@@ -95,7 +95,7 @@ func (m *Main) loadCheckpoint(path string) (*checkpoint.Snapshot, string, error)
 
 // reportSkipped prints that a corrupt checkpoint is not used.
 func (m *Main) reportSkipped(path string, err error) {
-	fmt.Fprintf(m.Stderr, "dlnode: skipped a corrupt checkpoint: %s\n", locate.Corruption(path, err))
+	m.notef("skipped a corrupt checkpoint: %s", locate.Corruption(path, err))
 }
 
 // loadModel is like infer.Load, but also accepts bucket URLs.

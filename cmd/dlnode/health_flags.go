@@ -16,7 +16,7 @@ func (f *healthFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.addr, "health", "", "`host:port` for health checks (grpc.health.v1), which need no secret: \"live\" if the node works, \"ready\" if it trains with the others")
 }
 
-// serve starts to answer, if that is wanted. The caller calls stop.
+// serve starts serving health checks, if --health is set. The caller must call stop.
 func (f *healthFlags) serve(log *slog.Logger) (h *train.Health, stop func(), err error) {
 	if f.addr == "" {
 		return nil, func() {}, nil

@@ -17,7 +17,7 @@ import (
 // httpFlags say where a live page is served, and to whom.
 type httpFlags struct{ addr, advertise string }
 
-const advertiseHTTPUsage = "`host:port` at which other machines reach --http, if it is another"
+const advertiseHTTPUsage = "`host:port` at which other machines reach --http, if different"
 
 func (f *httpFlags) add(c *cobra.Command) {
 	fl := c.Flags()

@@ -21,8 +21,8 @@ func modelFolder(path string) (folder string, ok bool) {
 	return path, err == nil && info.IsDir()
 }
 
-// wantModel returns an error if nothing is at the path of a model from Hugging Face. People type its name there, as in Python.
-func wantModel(path string) error {
+// checkModelPath returns an error if the path of a Hugging Face model does not exist. Users may pass a Hub name, as in Python.
+func checkModelPath(path string) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return nil // whoever reads it reports other errors
 	}
@@ -31,7 +31,7 @@ func wantModel(path string) error {
 		name = "sentence-transformers/all-MiniLM-L6-v2"
 	}
 	dir := filepath.Base(name)
-	return exit(codeData, fmt.Errorf("%s: there is no such directory (want that of a model, which `hf download %s --local-dir %s` fetches, for example)", path, name, dir))
+	return exit(codeData, fmt.Errorf("%s: no such directory (download the model first, for example with `hf download %s --local-dir %s`)", path, name, dir))
 }
 
 // hubName matches OWNER/MODEL.
@@ -42,9 +42,9 @@ func (m *Main) importFolder(folder, dir string) error {
 	model, err := transformers.ReadFolder(folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, noRun := findCheckpoints(folder); noRun == nil {
-			return exit(codeData, fmt.Errorf("%s: this is a run of dlnode (to start from its weights, write weights: {from: %[1]s} into a job)", folder))
+			return exit(codeData, fmt.Errorf("%s: this is a dlnode run (to start from its weights, add weights: {from: %[1]s} to a job)", folder))
 		}
-		return exit(codeData, fmt.Errorf("%s: want an ONNX file, or a directory with the %s of a model from Hugging Face", folder, transformers.ConfigFile))
+		return exit(codeData, fmt.Errorf("%s: expected an ONNX file, or a directory with the %s of a Hugging Face model", folder, transformers.ConfigFile))
 	}
 	if err != nil {
 		return exit(codeData, err)
@@ -55,7 +55,7 @@ func (m *Main) importFolder(folder, dir string) error {
 	}
 	text := filepath.Join(dir, importedJob)
 	if _, err := os.Lstat(text); err == nil {
-		return usage("%s exists already: name another directory after %s", text, folder)
+		return usage("%s already exists: specify another directory after %s", text, folder)
 	}
 	name := runName(dir)
 	command := fmt.Sprintf("dlnode launch -n 1 --dir runs/%s %s", name, text)

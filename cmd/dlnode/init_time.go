@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	measuredFor  = 300 * time.Millisecond // steps are measured
-	undisturbed  = 3 * time.Millisecond   // a step may take for which a busy system lets a program run
-	patienceFor  = 15 * time.Minute       // of a user who trains for the first time
+	measuredFor  = 300 * time.Millisecond // duration of the measurement
+	undisturbed  = 3 * time.Millisecond   // a step this short is rarely preempted, even on a busy system
+	patienceFor  = 15 * time.Minute       // target for the training time of a first job
 	smallestSide = 64                     // pixels, to which photos are resized if more would take too long
 	sideStep     = 32
 )
@@ -32,8 +32,8 @@ func timedJob(ctx context.Context, d draft.Data) (string, error) {
 	return draft.Job(d), nil
 }
 
-// trainingTime measures some steps of the job for the data, and returns how long all epochs take on this machine while no
-// other program is busy.
+// trainingTime measures a few steps of the job for the data, and returns the time of all epochs on this machine when it is
+// otherwise idle.
 func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 	j, err := job.Parse("the new job", []byte(draft.Job(d)))
 	if err != nil {
@@ -51,7 +51,7 @@ func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 	steps *= float64(j.Epochs)
 
 	j.Validation, j.EarlyStopping = nil, nil
-	batch, err := anyBatch(d.Info, j.Batch.Global)
+	batch, err := dummyBatch(d.Info, j.Batch.Global)
 	if err != nil {
 		return 0, err
 	}
@@ -69,8 +69,8 @@ func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 	return time.Duration(steps * float64(took)), err
 }
 
-// stepTime returns how long a step takes while no other program is busy: the time of the fastest, or for long steps, all of
-// which wait for a processor now and then, their mean CPU time on each thread.
+// stepTime returns the time of a step on an idle machine: that of the fastest step or, for long steps, which are all
+// preempted at times, their mean CPU time per thread.
 func stepTime(ctx context.Context, r *step.Solo, threads int) (time.Duration, error) {
 	fastest := time.Duration(math.MaxInt64)
 	start, used := time.Now(), cputime.Used()
@@ -93,9 +93,8 @@ func stepTime(ctx context.Context, r *step.Solo, threads int) (time.Duration, er
 	return fastest, nil
 }
 
-// anyBatch returns samples of the given shape. Their values are possible ones whatever they stand for: numbers, pixels or
-// words.
-func anyBatch(info dataset.Info, n int) (dataset.Dataset, error) {
+// dummyBatch returns dummy samples of the given shape, whose values are valid as features, pixels and token ids.
+func dummyBatch(info dataset.Info, n int) (dataset.Dataset, error) {
 	x, y := make([]float32, n*info.InputLen()), make([]float32, n*info.Target)
 	for i := range x {
 		x[i] = float32(i % 2)
@@ -106,7 +105,7 @@ func anyBatch(info dataset.Info, n int) (dataset.Dataset, error) {
 	return dataset.NewMemory(info, nil, x, y)
 }
 
-// fitPhotos sets the size of photos: the largest for which training doesn't try the user's patience.
+// fitPhotos sets the image size to the largest for which training takes at most patienceFor.
 func fitPhotos(ctx context.Context, g *dataset.Guess) error {
 	var size []int
 	var color string
@@ -142,7 +141,7 @@ func fitPhotos(ctx context.Context, g *dataset.Guess) error {
 	return nil
 }
 
-// roundedUp writes a time as people say it.
+// roundedUp formats a duration, rounded up to minutes or hours.
 func roundedUp(t time.Duration) string {
 	switch {
 	case t < time.Minute:

@@ -26,8 +26,8 @@ var encoders = map[string]func(io.Writer, image.Image) error{
 	"png": png.Encode,
 }
 
-// writePictures writes pictures in several formats into a folder for the reddish and one for the bluish.
-func writePictures(t *testing.T, dir string, side, each int) {
+// writeImages writes images in several formats into a folder for the reddish and one for the bluish.
+func writeImages(t *testing.T, dir string, side, each int) {
 	t.Helper()
 	for class, name := range []string{"blue", "red"} {
 		if err := os.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
@@ -54,11 +54,11 @@ func writePictures(t *testing.T, dir string, side, each int) {
 	}
 }
 
-// The first job for photos learns from its first steps on. If the colours are not centred, its loss stands still for hundreds.
+// The first job for photos learns from its first steps on. If the colors are not centred, its loss stands still for hundreds.
 func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
 	const side, each = 40, 7
-	writePictures(t, filepath.Join(dir, "photos"), side, each)
+	writeImages(t, filepath.Join(dir, "photos"), side, each)
 	env := dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")}
 	g, err := dataset.GuessSpec(ctx, "photos", dataset.Hints{}, env)
 	if err != nil {
@@ -90,10 +90,10 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	}
 }
 
-// Larger pictures are resized to what the machine trains in a bearable time.
+// Larger images are resized to what the machine trains in a bearable time.
 func TestPhotosGetASizeThatSuitsTheMachine(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
-	writePictures(t, filepath.Join(dir, "photos"), 300, 1)
+	writeImages(t, filepath.Join(dir, "photos"), 300, 1)
 	g, err := dataset.GuessSpec(ctx, "photos", dataset.Hints{}, dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")})
 	if err != nil {
 		t.Fatal(err)

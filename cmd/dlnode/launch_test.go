@@ -125,7 +125,7 @@ func applyBrake(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(brakeOf(ts).Apply(ts.MkAbs(args[0]), uint64(number(ts, args[1])), uint64(number(ts, args[2]))))
 }
 
-// release ends what brake has begun.
+// release ends what brake has started.
 func releaseBrake(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 0 {
 		ts.Fatalf("usage: release")
@@ -303,7 +303,7 @@ node-1    coordinator  127.0.0.1:40  a     0     413      -          generation 
 node-2 *  worker       127.0.0.1:41  -     1     413      9.15k      generation 1
 node-3    joining      127.0.0.1:42  -     -     0        -          -
 node-4    standby      127.0.0.1:43  -     -     300      -          -
-node-4 is on standby: its state is 2.5 s behind, and is renewed when it is about 6.0 s behind
+node-4 is on standby: its state is 2.5 s behind, and is refreshed when it is about 6.0 s behind
 
 node-2, mean of a step: compute 1.50 ms, all-reduce 0.75 ms, update 0.25 ms
   data         waited 0.09 ms (3.6 % of the step), read for 0.40 ms

@@ -14,16 +14,16 @@ import (
 
 // livePage is the live page of a node.
 type livePage struct {
-	node   *web.Node
-	server *web.Server
-	peers  peerClient
-	said   *samples.Recorder // by the models of the epochs
-	log    *slog.Logger
-	stop   context.CancelFunc
-	done   chan struct{} // closed when node.Run has ended
+	node     *web.Node
+	server   *web.Server
+	peers    peerClient
+	examples *samples.Recorder // example predictions after each epoch
+	log      *slog.Logger
+	stop     context.CancelFunc
+	done     chan struct{} // closed when node.Run has ended
 }
 
-// openPage serves the page of a node, if that is wanted. It adds the page to the observers in cfg; its predictions stop
+// openPage serves the live page of a node, if --http is set. It adds the page to the observers in cfg; its predictions stop
 // when ctx ends. The caller closes the page, which may be nil.
 func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *train.Config) (*livePage, error) {
 	if f.http.addr == "" {
@@ -37,9 +37,9 @@ func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *
 	if cfg.Health == nil {
 		cfg.Health = train.NewHealth()
 	}
-	p := &livePage{peers: peers, said: samples.New(cfg.Dir, cfg.Log), log: cfg.Log, done: make(chan struct{})}
+	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log, done: make(chan struct{})}
 	p.node = web.NewNode(web.NodeConfig{
-		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: past.Ask, Samples: p.said, Log: cfg.Log,
+		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
 	})
 	p.server, err = m.servePage(f.http, access, f.insecure, web.Config{
 		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: hostOf(cmp.Or(f.http.advertise, f.advertiseGRPC)), Log: cfg.Log,
@@ -56,7 +56,7 @@ func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *
 		p.node.Run(running)
 	}()
 	cfg.HTTP = p.server.URL(f.http.advertise)
-	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Epoch: p.said.Watch(ctx)})
+	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Epoch: p.examples.Watch(ctx)})
 	past.Tell(web.PastName, p.node.Past)
 	return p, nil
 }
@@ -68,14 +68,14 @@ func (p *livePage) describe(about observe.Run) {
 	}
 }
 
-// close sends the last news.
+// close sends the final update and stops the server.
 func (p *livePage) close() {
 	if p == nil {
 		return
 	}
-	p.said.Close()
+	p.examples.Close()
 	if err := p.server.Close(); err != nil {
-		p.log.Debug("the live page was not closed in order", "error", err)
+		p.log.Debug("the live page was not shut down cleanly", "error", err)
 	}
 	p.stop()
 	<-p.done

@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// loadJob reads a job file. Its errors are errors of use.
+// loadJob reads a job file. Its errors are usage errors.
 func loadJob(path string) (*job.Job, error) {
 	j, err := job.Load(path)
 	if err == nil {
@@ -28,18 +28,18 @@ func loadJob(path string) (*job.Job, error) {
 	}
 	if err != nil && !isJobFile(path) {
 		if _, missing := os.Stat(path); missing == nil {
-			err = fmt.Errorf("%w\nIf these are data, this writes a job for them: dlnode init %s", err, path)
+			err = fmt.Errorf("%w\nIf this is a dataset, create a job file for it with: dlnode init %s", err, path)
 		}
 	}
 	return j, exit(codeUsage, err)
 }
 
 // loader returns a loader that prints its progress and its remarks, and also finds checkpoints in buckets.
-func (m *Main) loader(env dataset.Env, c copies) startup.Loader {
-	meter := newMeter(m.Stderr)
+func (m *Main) loader(env dataset.Env, c uploads) startup.Loader {
+	meter := m.newMeter()
 	env.Progress = meter.show
 	l := startup.Loader{Env: env, Opened: meter.end, Find: m.findRunCheckpoints}
-	l.Notify = func(text string) { fmt.Fprintf(m.Stderr, "dlnode: %s\n", text) }
+	l.Notify = func(text string) { m.notef("%s", text) }
 	if c.objects != nil {
 		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return bucketStore(ctx, c.objects) }
 	}
@@ -48,7 +48,7 @@ func (m *Main) loader(env dataset.Env, c copies) startup.Loader {
 
 // openTask opens the data of a job and builds its model, for commands that don't train.
 func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step.Task, error) {
-	t, err := m.loader(env, copies{}).TaskWithoutWeights(ctx, j, nil)
+	t, err := m.loader(env, uploads{}).TaskWithoutWeights(ctx, j, nil)
 	return t, loadError(ctx, err)
 }
 
@@ -68,7 +68,7 @@ func loadError(ctx context.Context, err error) error {
 // dataError gives an error in reading data its exit code, unless the user has interrupted it.
 func dataError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return fmt.Errorf("%w while reading the data; the next start reads them again", errInterrupted)
+		return fmt.Errorf("%w while reading the data; it will be read again at the next start", errInterrupted)
 	}
 	return exit(codeData, err)
 }

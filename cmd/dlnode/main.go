@@ -1,24 +1,25 @@
-// Command dlnode trains a neural network on several nodes. Nodes may fail, join and leave
-// during the run; the final model is byte for byte the one that a single node makes.
+// Command dlnode is a fault-tolerant, data-parallel trainer for reproducible deep learning on CPUs. Nodes may fail, join and
+// leave during a run; the final model is bit-identical to the one that a single node trains.
 // 'dlnode --help' lists the commands.
 //
 // This package has the commands, their flags and their output. No other package reads the
-// environment or ends the process. Environment variables:
+// environment or exits the process. Environment variables:
 //
-//	DLNODE_DATA    directory of fetched data sets (default dlnode in the user's cache directory)
-//	DLNODE_SECRET  secret of the cluster, unless --secret-file names a file
-//	DLNODE_CPU     kernels to use: avx512, avx2 or generic (default the fastest; all give the same bits)
+//	DLNODE_DATA    cache directory for downloaded datasets (default dlnode in the user's cache directory)
+//	DLNODE_SECRET  cluster secret, unless --secret-file is given
+//	DLNODE_CPU     kernels to use: avx512, avx2 or generic (default the fastest; all are bit-identical)
+//	NO_COLOR       disables color on terminals
 //
-// Exit codes. A supervisor may restart a node that ended with 1; after 2 to 6 a restart fails
+// Exit codes. A supervisor may restart a node that exited with 1; after 2 to 6 a restart fails
 // in the same way:
 //
-//	0  finished, or left when asked to
-//	1  failed for a reason that may pass, or a check found a difference
-//	2  wrong use: a flag, an argument or the job file
-//	3  data or a checkpoint are missing or damaged
-//	4  the node, checkpoint or file belongs to another job or other data
+//	0  finished, or stopped on request
+//	1  transient failure, or a check found a difference
+//	2  invalid flag, argument or job file
+//	3  the data or a checkpoint is missing or corrupt
+//	4  the node, checkpoint or file belongs to a different job or dataset
 //	5  the run failed on all nodes: a result is not finite, or replicas differ without a majority
-//	6  the other nodes have proved that this machine computes wrongly
+//	6  the other nodes found that this machine computes incorrect results
 package main
 
 import (
@@ -61,6 +62,7 @@ type Main struct {
 	Stdout, Stderr io.Writer
 	Env            []string // "KEY=value", as os.Environ gives it
 
+	args  []string   // the command line, without the program's name
 	brake brake.File // of the node that this process runs; only tests have one
 }
 
@@ -72,6 +74,7 @@ func NewMain() *Main {
 // Run executes a command line (without the program's name), prints its error to Stderr, and
 // returns the exit code.
 func (m *Main) Run(ctx context.Context, args []string) int {
+	m.args = args
 	root := m.newRootCommand()
 	started := false
 	beforeRun(root, func() error {
@@ -83,7 +86,7 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 	if err == nil {
 		return codeDone
 	}
-	if !started { // cobra refused an argument or a flag
+	if !started { // cobra rejected an argument or a flag
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
 	}
 	return m.fail(err)
@@ -104,8 +107,8 @@ func beforeRun(c *cobra.Command, f func() error) {
 	}
 }
 
-// prepare checks the floating-point mode of the CPU, selects the kernels, and lets the garbage collector know how much memory
-// there is: otherwise the heap may grow to twice of what is needed, and the system would end the process.
+// prepare checks the floating-point mode of the CPU, selects the kernels, and sets the garbage collector's memory limit:
+// otherwise the heap may grow to twice the live size, and the system would kill the process.
 func (m *Main) prepare() error {
 	if m.getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memlimit.Bytes() / 10 * 9)
@@ -132,7 +135,7 @@ func (m *Main) getenv(key string) string {
 	return ""
 }
 
-// dataEnv returns where data sets are cached. Relative paths in a job file start at the
+// dataEnv returns where datasets are cached. Relative paths in a job file start at the
 // working directory.
 func (m *Main) dataEnv() dataset.Env {
 	return dataset.Env{CacheDir: m.getenv("DLNODE_DATA"), Buckets: m.openSource}
@@ -155,20 +158,22 @@ func exit(code int, err error) error {
 	return &exitError{code, err}
 }
 
-// usage returns an error for wrong use of the program.
+// usage returns a usage error.
 func usage(format string, args ...any) error {
 	return exit(codeUsage, fmt.Errorf(format, args...))
 }
 
-// fail prints an error and returns its exit code. Errors in a job file start with file and
-// line, so that editors find the place; all others start with the program's name.
+// fail prints an error and returns its exit code. On a terminal it starts with "error:". Elsewhere, errors in a job file start
+// with file and line, for editors, and all others with the program's name.
 func (m *Main) fail(err error) int {
 	prefix := "dlnode: "
-	if errors.As(err, new(*job.Error)) {
+	if m.interactive(m.Stderr) {
+		prefix = "error: "
+	} else if errors.As(err, new(*job.Error)) {
 		prefix = ""
 	}
 	if !errors.Is(err, errLeft) {
-		fmt.Fprintf(m.Stderr, "%s%v\n", prefix, err)
+		m.printf(m.Stderr, "%s%v\n", prefix, err)
 	}
 	if e := (*exitError)(nil); errors.As(err, &e) {
 		return e.code

@@ -26,7 +26,7 @@ type answer struct {
 	Class       *int     `json:"class,omitempty"` // the most probable; absent unless the model is a classifier
 	Name        string   `json:"name,omitempty"`  // of the class
 	Probability *real    `json:"probability,omitempty"`
-	Top         []choice `json:"top,omitempty"`   // the most probable classes, if --top is above 1
+	Top         []choice `json:"top,omitempty"`   // the most probable classes, if --top-k is above 1
 	Steps       []choice `json:"steps,omitempty"` // the most probable class of each time step, if the model labels sequences
 	Output      []real   `json:"output"`          // of the model
 }

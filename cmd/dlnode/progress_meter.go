@@ -3,15 +3,13 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
+	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// progressMeter shows how far a download, decoding or recomputing is: on a terminal in one line
+// progressMeter shows the progress of a download, decoding or recomputation: on a terminal in one line
 // that is redrawn, otherwise in one line for each file, and one every ten seconds.
 type progressMeter struct {
 	w            io.Writer
@@ -21,9 +19,8 @@ type progressMeter struct {
 	open         bool      // the line has no line end yet
 }
 
-func newMeter(w io.Writer) *progressMeter {
-	f, ok := w.(*os.File)
-	return &progressMeter{w: w, terminal: ok && term.IsTerminal(int(f.Fd()))}
+func (m *Main) newMeter() *progressMeter {
+	return &progressMeter{w: m.Stderr, terminal: m.interactive(m.Stderr)}
 }
 
 func (m *progressMeter) show(p dataset.Progress) {
@@ -33,7 +30,7 @@ func (m *progressMeter) show(p dataset.Progress) {
 	case !m.terminal && changed:
 		m.drawn = time.Now()
 		if p.Source != "" {
-			fmt.Fprintf(m.w, "fetching %s (%s) from %s\n", p.File, byteCount(p.Total), p.Source)
+			fmt.Fprintf(m.w, "downloading %s (%s) from %s\n", p.File, byteCount(p.Total), p.Source)
 		} else {
 			fmt.Fprintf(m.w, "%s %s\n", p.Doing, p.File)
 		}
@@ -52,7 +49,7 @@ func progressLine(p dataset.Progress) string {
 	if p.Doing == "fetching" || p.Doing == "checking" {
 		done, total = byteCount(p.Done), byteCount(p.Total)
 	}
-	return fmt.Sprintf("%s %s: %s of %s", p.Doing, p.File, done, total)
+	return fmt.Sprintf("%s %s: %s of %s", strings.Replace(p.Doing, "fetching", "downloading", 1), p.File, done, total)
 }
 
 // end ends the line that is redrawn, if there is one.

@@ -36,7 +36,7 @@ func (f *recomputeFlags) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.jobFile, "job", "", jobUsage)
 	fl.StringVar(&f.fork, "fork", "", "checkpoint `directory` that the run was started from with --fork")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of threads that compute (default the number of CPUs)")
+	fl.IntVar(&f.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
 	fl.BoolVar(&f.json, "json", false, "print a JSON object")
 	f.data.add(c, "")
 }
@@ -106,7 +106,7 @@ func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.S
 		from, _, err = r.m.loadCheckpoint(r.f.fork)
 	}
 	if err == nil {
-		r.task, err = r.m.loader(r.f.data.env(r.m.dataEnv(), r.log.Dir), copies{}).Task(ctx, j, from)
+		r.task, err = r.m.loader(r.f.data.env(r.m.dataEnv(), r.log.Dir), uploads{}).Task(ctx, j, from)
 	}
 	if err != nil {
 		return loadError(ctx, err)
@@ -115,11 +115,11 @@ func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.S
 		return err
 	}
 	if snap.Trajectory != r.task.Trajectory {
-		return exit(codeForeign, fmt.Errorf("%s is of the run with fingerprint %x, but its job with the data here has fingerprint %x: "+
+		return exit(codeForeign, fmt.Errorf("%s belongs to the run with fingerprint %x, but its job with the local data has fingerprint %x: "+
 			"the data, the numerics version or the initial state (--fork) differ", at, snap.Trajectory[:8], r.task.Trajectory[:8]))
 	}
 	if here := fmt.Sprintf("%x", r.task.Trajectory[:]); r.log.Fingerprint != "" && r.log.Fingerprint != here {
-		return exit(codeForeign, fmt.Errorf("the journals in %s are of the run with fingerprint %.16s, but the checkpoints of %.16s: name the run directory with --run",
+		return exit(codeForeign, fmt.Errorf("the journals in %s belong to the run with fingerprint %.16s, but the checkpoints to %.16s: specify the run directory with --run",
 			r.log.Dir, r.log.Fingerprint, here))
 	}
 	return nil
@@ -132,28 +132,28 @@ func (m *Main) openLog(dir string) (*runlog.Log, error) {
 		return nil, exit(codeForeign, err)
 	}
 	if err != nil {
-		return nil, exit(codeData, namesRun(err))
+		return nil, exit(codeData, suggestRun(err))
 	}
 	m.reportFlaws(l.Flaws)
 	if l.Torn > 0 {
-		fmt.Fprintf(m.Stderr, "dlnode: %s: skipped %s, which a killed node did not complete\n", dir, ui.Plural(l.Torn, "journal line"))
+		m.notef("%s: skipped %s, which a killed node did not complete", dir, ui.Plural(l.Torn, "journal line"))
 	}
 	if l.Old > 0 {
-		fmt.Fprintf(m.Stderr, "dlnode: %s: %s of an old version without checksums\n", dir, ui.Plural(l.Old, "journal line"))
+		m.notef("%s: %s of an old version without checksums", dir, ui.Plural(l.Old, "journal line"))
 	}
 	return l, nil
 }
 
-// maxFlaws is the most damaged journal lines that are printed.
+// maxFlaws is the maximum number of corrupt journal lines that are printed.
 const maxFlaws = 8
 
 // reportFlaws prints which journal lines were changed after they were written.
 func (m *Main) reportFlaws(flaws []journal.Flaw) {
 	for _, f := range flaws[:min(maxFlaws, len(flaws))] {
-		fmt.Fprintf(m.Stderr, "dlnode: %v\n", f)
+		m.notef("%v", f)
 	}
 	if n := len(flaws) - maxFlaws; n > 0 {
-		fmt.Fprintf(m.Stderr, "dlnode: and %s more like these\n", ui.Plural(n, "line"))
+		m.notef("and %s more like these", ui.Plural(n, "line"))
 	}
 }
 
@@ -180,7 +180,7 @@ func (b base) String() string {
 	return fmt.Sprintf("the checkpoint of step %d", b.step)
 }
 
-// baseOf returns the newest undamaged checkpoint before a step, or the initial state if there is none.
+// baseOf returns the newest intact checkpoint before a step, or the initial state if there is none.
 func (r *recompute) baseOf(step uint64) (base, error) {
 	for _, e := range slices.Backward(r.checkpoints.Entries) {
 		if e.Err == nil && e.Manifest.Step >= step {
@@ -196,7 +196,7 @@ func (r *recompute) baseOf(step uint64) (base, error) {
 		r.m.reportSkipped(e.Path, err)
 	}
 	if r.checkpoints.Single {
-		return base{}, usage("%s is of step %d, which is not before step %d (want an older checkpoint, or the run directory)",
+		return base{}, usage("%s is from step %d, which is not before step %d: specify an older checkpoint, or the run directory",
 			r.f.checkpoints, r.checkpoints.Entries[0].Manifest.Step, step)
 	}
 	return base{}, nil
@@ -216,7 +216,7 @@ func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) 
 			p.Checkpoints[e.Transition] = e.Manifest.Digest()
 		}
 	}
-	meter := newMeter(r.m.Stderr)
+	meter := r.m.newMeter()
 	defer meter.end()
 	if meter.terminal {
 		p.Progress = func(step uint64) {

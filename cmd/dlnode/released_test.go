@@ -66,6 +66,11 @@ func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 				line += " -" + f.Shorthand
 			}
 			offered = append(offered, line+" "+f.Value.Type())
+			if _, rest, ok := strings.Cut(f.Usage, "\n--"); ok { // see alias
+				if old := strings.Fields(rest)[0]; c.Flags().Lookup(old) == f {
+					offered = append(offered, strings.Replace(line, "--"+f.Name, "--"+old, 1)+" "+f.Value.Type())
+				}
+			}
 		})
 		for _, sub := range c.Commands() {
 			visit(sub)
@@ -168,7 +173,7 @@ func TestReleasedExitCodesOfARun(t *testing.T) {
 	}{
 		{errors.New("any other, such as a port that is taken"), 1},
 		{&train.ConfigError{Err: errors.New("a flag or field that does not fit")}, 2},
-		{exit(codeData, errors.New("data or a checkpoint missing or damaged")), 3},
+		{exit(codeData, errors.New("data or a checkpoint missing or corrupt")), 3},
 		{&train.StrangerError{}, 4},
 		{&train.OtherTrajectoryError{}, 4},
 		{cluster.ErrSecret, 4},

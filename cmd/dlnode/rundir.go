@@ -61,8 +61,8 @@ func rememberJobFile(dir, path string) error {
 	return os.WriteFile(filepath.Join(dir, locate.JobPointerName), []byte(path+"\n"), 0o644)
 }
 
-// namesRun adds the newest run to the error that there is none at a path.
-func namesRun(err error) error {
+// suggestRun adds the newest run to the error that there is none at a path.
+func suggestRun(err error) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -92,7 +92,7 @@ func addScore(t *observe.Trial, o tune.Objective, score train.Number) {
 	}
 }
 
-// running returns the trials that have begun on this machine and have not ended.
+// running returns the trials that have started on this machine and have not ended.
 func (v *searchView) running(s *tune.Search, results []tune.Result) (all []observe.Trial, bad error) {
 	ended := map[int]bool{}
 	for _, r := range results {
@@ -112,7 +112,7 @@ func (v *searchView) running(s *tune.Search, results []tune.Result) (all []obser
 	return all, bad
 }
 
-// trial returns a trial without a result. The error is fs.ErrNotExist if it has not begun.
+// trial returns a trial without a result. The error is fs.ErrNotExist if it has not started.
 func (v *searchView) trial(s *tune.Search, trial int) (t observe.Trial, err error) {
 	if v.values[trial] == nil {
 		j, err := job.Load(v.dir.Job(trial))

@@ -19,17 +19,17 @@ const tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logd
 func writeEventFiles(cfg *train.Config, j *job.Job) (*tensorboard.Writer, error) {
 	settings, err := hyperparameters(j.Canonical())
 	if err != nil {
-		return nil, fmt.Errorf("hyper-parameters for TensorBoard: %w", err)
+		return nil, fmt.Errorf("hyperparameters for TensorBoard: %w", err)
 	}
-	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: pictures, Log: cfg.Log})
+	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: epochImages, Log: cfg.Log})
 	w.Attach(cfg)
 	return w, nil
 }
 
 const (
 	sheetSamples = 4   // of which TensorBoard shows augmented versions
-	mostClasses  = 100 // with more, the picture of a confusion matrix would be huge
-	mostLayers   = 12  // with more, the table of hyper-parameters would have too many columns
+	maxClasses   = 100 // with more, the image of a confusion matrix would be huge
+	maxLayers    = 12  // with more, the table of hyperparameters would have too many columns
 )
 
 // layerSettings are the settings of layers that are often varied.
@@ -46,7 +46,7 @@ func hyperparameters(canonical []byte) (map[string]any, error) {
 	if err := json.Unmarshal(canonical, &j); err != nil {
 		return nil, err
 	}
-	if len(j.Model) <= mostLayers {
+	if len(j.Model) <= maxLayers {
 		for i, layer := range j.Model {
 			addLayerSettings(all, i, layer)
 		}
@@ -73,9 +73,9 @@ func addLayerSettings(all map[string]any, i int, layer map[string]any) {
 	}
 }
 
-// pictures draws what TensorBoard shows of an epoch: after the first one, how the model sees some samples in several epochs,
+// epochImages draws the TensorBoard images of an epoch: after the first one, augmented versions of a few samples,
 // and after each the confusion matrix.
-func pictures(e train.EpochState) (all []tensorboard.Picture, err error) {
+func epochImages(e train.EpochState) (all []tensorboard.Picture, err error) {
 	if e.Epoch.Epoch == 1 {
 		sheet, err := augmentedSamples(e.Task)
 		if err != nil {
@@ -85,7 +85,7 @@ func pictures(e train.EpochState) (all []tensorboard.Picture, err error) {
 			all = append(all, tensorboard.Picture{Tag: "samples/augmented", Image: sheet})
 		}
 	}
-	if n := len(e.Confusion); n > 0 && n <= mostClasses {
+	if n := len(e.Confusion); n > 0 && n <= maxClasses {
 		p, err := chart.Confusion(fmt.Sprintf("epoch %d", e.Epoch.Epoch), e.Confusion, e.Task.ClassNames())
 		if err != nil {
 			return nil, err
@@ -95,10 +95,10 @@ func pictures(e train.EpochState) (all []tensorboard.Picture, err error) {
 	return all, nil
 }
 
-// augmentedSamples returns nil if the samples are no images.
+// augmentedSamples returns nil if the samples are not images.
 func augmentedSamples(t *train.Task) (image.Image, error) {
 	shape, _ := t.Train.Info().Images()
-	if !isPicture(shape) {
+	if !isImage(shape) {
 		return nil, nil
 	}
 	images, err := firstImages(t.Train, sheetSamples)
@@ -111,7 +111,7 @@ func augmentedSamples(t *train.Task) (image.Image, error) {
 	return contactSheet(shape, images)
 }
 
-// isPicture reports whether samples of a shape look like pictures. Two dimensions can also be a time and what was measured then.
-func isPicture(shape []int) bool {
+// isImage reports whether samples of a shape look like images. Two dimensions can also be time steps and features.
+func isImage(shape []int) bool {
 	return len(shape) == 2 && shape[0] == shape[1] || len(shape) == 3 && (shape[2] == 1 || shape[2] == 3)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-const picturesJob = `
+const imagesJob = `
 data: {synthetic: {samples: 4}}
 model: [flatten, {dropout: {rate: 0.25}}, {dense: {units: 2, activation: softmax}}]
 loss: sparse_categorical_crossentropy
@@ -25,7 +25,7 @@ epochs: 2
 
 func TestHyperparametersForTensorBoard(t *testing.T) {
 	t.Parallel()
-	j, err := job.Parse("job", []byte(picturesJob))
+	j, err := job.Parse("job", []byte(imagesJob))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestHyperparametersForTensorBoard(t *testing.T) {
 	}
 }
 
-func TestPicturesForTensorBoard(t *testing.T) {
+func TestImagesForTensorBoard(t *testing.T) {
 	t.Parallel()
 	const side, n = 6, 8
 	x, y := make([]float32, n*side*side), make([]float32, n)
@@ -62,7 +62,7 @@ func TestPicturesForTensorBoard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j, err := job.Parse("job", []byte(picturesJob))
+	j, err := job.Parse("job", []byte(imagesJob))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestPicturesForTensorBoard(t *testing.T) {
 	var tags []string
 	sizes := map[string]image.Point{}
 	if _, err := train.FitStates(t.Context(), task, 1, func(e train.EpochState) {
-		all, err := pictures(e)
+		all, err := epochImages(e)
 		if err != nil {
 			t.Error(err)
 		}

@@ -270,7 +270,7 @@ func (f *Fleet) event(e supervise.Event) {
 
 // cause returns the first line of what a node reported or logged about its end.
 func (f *Fleet) cause(e supervise.Event) string {
-	message, err := lastWords(e.Exit, f.cfg.Dir.log(e.ID))
+	message, err := exitMessage(e.Exit, f.cfg.Dir.log(e.ID))
 	if r := f.out.Result(e.ID); r != nil && r.Error != "" {
 		message = r.Error
 	} else if err != nil {

@@ -118,7 +118,7 @@ func endReason(n supervise.Report, r *train.Result) string {
 	if r != nil && r.Error != "" {
 		return r.Error
 	}
-	message, err := lastWords(n.Last, n.Log)
+	message, err := exitMessage(n.Last, n.Log)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%v (%v)", n.Last, err)
@@ -128,8 +128,8 @@ func endReason(n supervise.Report, r *train.Result) string {
 	return n.Last.String()
 }
 
-// lastWords returns the log's message about an exit, or "" if a signal killed the process.
-func lastWords(e supervise.Exit, log string) (string, error) {
+// exitMessage returns the log's message about an exit, or "" if a signal killed the process.
+func exitMessage(e supervise.Exit, log string) (string, error) {
 	if e.Signal != "" {
 		return "", nil
 	}

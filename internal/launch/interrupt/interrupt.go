@@ -58,7 +58,7 @@ func Watch(f func(os.Signal), signals ...os.Signal) (stop func()) {
 	})
 }
 
-// requests tells new requests from echoes.
+// requests distinguishes new requests from echoes.
 type requests struct {
 	last time.Time // when the last request came
 }

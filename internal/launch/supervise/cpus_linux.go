@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mostCPUs is the size of a unix.CPUSet.
-const mostCPUs = 1024
+// maxCPUs is the size of a unix.CPUSet.
+const maxCPUs = 1024
 
 // allowedCPUs returns the CPUs that this process may use, in ascending order.
 func allowedCPUs() (all []int) {
@@ -21,7 +21,7 @@ func allowedCPUs() (all []int) {
 	if unix.SchedGetaffinity(0, &set) != nil {
 		return nil // more CPUs than a set has, or not permitted
 	}
-	for cpu := range mostCPUs {
+	for cpu := range maxCPUs {
 		if set.IsSet(cpu) {
 			all = append(all, cpu)
 		}
@@ -29,7 +29,7 @@ func allowedCPUs() (all []int) {
 	return all
 }
 
-// byCore sorts CPUs so that those of one core are neighbours, and the cores of one package.
+// byCore sorts CPUs so that those of one core are neighbors, and the cores of one package.
 func byCore(all []int) {
 	type place struct{ chip, core int }
 	at := make(map[int]place, len(all))

@@ -47,7 +47,7 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 	case stored == Origin{}:
 		err = dir.saveOrigin(now)
 	case stored != now:
-		err = MismatchError{fmt.Errorf("tune: the data have changed since the search in %s began; choose another directory with --dir, or undo the change", dir)}
+		err = MismatchError{fmt.Errorf("tune: the data has changed since the search in %s started; choose another directory with --dir, or undo the change", dir)}
 	}
 	if err != nil {
 		return now, err

@@ -27,7 +27,7 @@ import (
 //	DIR/trials/007/result.json  its result, once it has ended or is paused
 //	DIR/trials/007/...          run directory of its nodes, see fleet.Layout
 //
-// Each file appears whole or not at all, so the directory can be read while the search runs, and after a crash.
+// Each file is written atomically, so the directory can be read while the search runs, and after a crash.
 type Dir string
 
 const originName = "origin.json"
@@ -78,7 +78,7 @@ func (d Dir) save(r tune.Result) error {
 	return write(filepath.Join(string(d.Trial(r.Trial)), locate.TrialResultName), append(r.Canonical(), '\n'))
 }
 
-// saveJob writes the job file of a trial. What the directory has of another job is removed.
+// saveJob writes the job file of a trial. Files of a different job in its directory are removed.
 func (d Dir) saveJob(trial int, text []byte) error {
 	path := d.Job(trial)
 	old, err := os.ReadFile(path)
@@ -164,10 +164,10 @@ func (d Dir) saveSearch(s *tune.Search, text []byte) error {
 	}
 	before, err := tune.Parse(d.Search(), old)
 	if err != nil {
-		return fmt.Errorf("the search in %s can't be continued: %w", d, err)
+		return fmt.Errorf("the search in %s can't be resumed: %w", d, err)
 	}
 	if changes := s.Changes(before); len(changes) > 0 {
-		return fmt.Errorf("the search in %s has other trials (there) than %s (here); choose another directory with --dir, or undo:\n  %s",
+		return fmt.Errorf("the search in %s (there) has different trials than %s (here); choose another directory with --dir, or undo:\n  %s",
 			d, s.File, strings.Join(changes, "\n  "))
 	}
 	return write(d.Search(), text)

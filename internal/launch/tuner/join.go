@@ -11,12 +11,12 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// A worker without a trial of its own joins one that runs, with another node: dlnode's nodes come and go, and the result stays
-// the same. On the same machine, the trial's fleet gets the node. A trial of another machine is trained here as if it were this
-// one's, with nodes that join the others; so it goes on here if the other machine fails.
+// An idle worker adds a node to a running trial: training is elastic, so the result stays the same. On the same machine, the node
+// is added to the trial's fleet. A trial of another machine gets a local fleet whose nodes join the remote ones, so it continues
+// here if the other machine fails.
 
-// join trains a trial together with another machine, until it ends or there is a trial for this worker alone. If it can't, perhaps
-// because of a firewall, this machine goes on with trials of its own.
+// join trains a trial together with another machine, until it ends or a new trial is available for this worker. If that fails,
+// for example because of a firewall, this machine continues with its own trials.
 func (t *Tuner) join(ctx context.Context, one *trial) error {
 	attending := make(chan struct{})
 	go func() {
@@ -27,7 +27,7 @@ func (t *Tuner) join(ctx context.Context, one *trial) error {
 	err := t.train(ctx, one)
 	<-attending
 	if err != nil && ctx.Err() == nil {
-		t.cfg.Warn(fmt.Errorf("this machine can't take part in the trials of others: %w", err))
+		t.cfg.Warn(fmt.Errorf("this machine can't join the trials of other machines: %w", err))
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.apart = true

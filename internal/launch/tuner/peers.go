@@ -17,8 +17,8 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// peers exchanges results with the workers of other machines that search the same. Each sends the others what it learns, and from
-// time to time a sum of all that it knows: who has a different one answers with the whole list. So a lost message is harmless.
+// peers exchanges results with other machines that run the same search. Each sends its new results, and periodically a checksum
+// of all its results: a peer with a different checksum replies with the whole list, so a lost message is harmless.
 type peers struct {
 	t      *Tuner
 	gossip *cluster.Gossip
@@ -27,8 +27,8 @@ type peers struct {
 
 	// The mutex of the Tuner guards these.
 	unsent []tune.Result
-	known  map[string]view.Node // others that live, by name
-	lack   map[string]view.Node // of these: those that get the whole list
+	known  map[string]view.Node // live peers, by name
+	lack   map[string]view.Node // the peers that need the whole list
 }
 
 const (
@@ -36,13 +36,13 @@ const (
 	joinWithin = 10 * time.Second // how long the first trial waits for the others
 )
 
-// connect finds the other workers. It returns when it knows what they know, or after a while without them.
+// connect finds the other workers. It returns when it has their results, or after a timeout.
 func (t *Tuner) connect(ctx context.Context, cfg cluster.Config) (*peers, error) {
 	p := &peers{
 		t: t, mail: make(chan []byte, 1024), wake: make(chan struct{}, 1), known: map[string]view.Node{}, lack: map[string]view.Node{},
 	}
 	run := sha256.Sum256(fmt.Appendf(nil, "%s %+v", t.cfg.Search.ID(), t.origin))
-	cfg.Label = fmt.Sprintf("tune/%x", run[:16]) // other searches on the network are strangers
+	cfg.Label = fmt.Sprintf("tune/%x", run[:16]) // keeps other searches on the network apart
 	cfg.Wait = true
 	cfg.Receive = func(msg []byte) {
 		select {
@@ -108,7 +108,7 @@ func (p *peers) ring() {
 	}
 }
 
-// listen takes the messages of others in until ctx ends.
+// listen receives messages from peers until ctx ends.
 func (p *peers) listen(ctx context.Context) error {
 	for {
 		select {
@@ -122,16 +122,16 @@ func (p *peers) listen(ctx context.Context) error {
 	}
 }
 
-// hear takes a message in. It returns an error if a result can't be saved.
+// hear handles a message. It returns an error if a result can't be saved.
 func (p *peers) hear(msg []byte) error {
 	var m tune.Message
 	if err := json.Unmarshal(msg, &m); err != nil {
-		p.t.cfg.Warn(fmt.Errorf("a message of another worker is dropped: %w", err))
+		p.t.cfg.Warn(fmt.Errorf("dropped a message from another worker: %w", err))
 		return nil
 	}
 	for _, r := range m.Results {
 		if err := r.Check(); err != nil {
-			p.t.cfg.Warn(fmt.Errorf("a message of %s is dropped: %w", m.From, err))
+			p.t.cfg.Warn(fmt.Errorf("dropped a message from %s: %w", m.From, err))
 			return nil
 		}
 	}
@@ -142,7 +142,7 @@ func (p *peers) hear(msg []byte) error {
 	return err
 }
 
-// take takes a message onto the board. It returns the trials that this machine should leave to another one.
+// take merges a message into the board. It returns the trials that this machine should leave to another one.
 func (p *peers) take(m tune.Message) (twice []*trial, err error) {
 	t := p.t
 	t.mu.Lock()
@@ -184,7 +184,7 @@ func (p *peers) talk(ctx context.Context) error {
 	}
 }
 
-// tell sends the news to all, and the whole list to those that lack some of it.
+// tell sends new results to all peers, and the whole list to those that are missing some.
 func (p *peers) tell() {
 	p.t.mu.Lock()
 	runs := p.t.own()
@@ -208,7 +208,7 @@ func (p *peers) send(m tune.Message, to ...view.Node) {
 	_ = p.gossip.Send(b, to...) // who missed it gets the whole list later
 }
 
-// leave sends what is still unsent and says goodbye.
+// leave sends pending results and leaves the cluster.
 func (p *peers) leave() {
 	p.tell()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

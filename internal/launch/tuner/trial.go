@@ -33,7 +33,7 @@ type trial struct {
 
 	mu     sync.Mutex // taken before that of the Tuner
 	curve  []float64  // the objective after each epoch, as far as it is known
-	asked  int        // epochs after which the stopping rule has let the trial go on
+	asked  int        // epochs after which the stopping rule has let the trial continue
 	paused int        // epoch after which it has not; 0 if there is none
 	pause  func()     // makes the nodes leave
 
@@ -131,7 +131,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		case again && idle < maxIdle:
 			continue
 		case again && strings.Contains(err.Error(), "ended by signal: killed"):
-			return r.failed("the system kills its process again and again: the memory may be too small"), nil
+			return r.failed("the system repeatedly killed its process, possibly because it ran out of memory"), nil
 		}
 		if r.t.cfg.Program != "" {
 			err = fmt.Errorf("%w\nLogs: %s", err, r.t.cfg.Dir.Trial(r.number).Logs())
@@ -316,7 +316,7 @@ func (r *trial) judge() {
 	}
 }
 
-// reason returns why the trial fails on every machine that has no more memory, and "" if it may go on.
+// reason returns why the trial fails on every machine that has no more memory, and "" if it may continue.
 func (r *trial) reason(o fleet.Outcome, err error) string {
 	text := err.Error()
 	if failed := (*fleet.Failure)(nil); errors.As(err, &failed) && failed.Status == 5 {

@@ -5,7 +5,7 @@
 //	worker 2 ─►    ▲                               │                 ▲
 //	               └────────── facts ◄─────────────┴─ learn ─────────┘
 //
-// All that a search knows is in files that appear whole or not at all, so any process may be killed at any time: the next start
+// The state of a search is in atomically written files, so any process may be killed at any time: the next start
 // reads the results, and unfinished trials resume from their checkpoints.
 package tuner
 
@@ -40,10 +40,9 @@ type Config struct {
 	Gossip *cluster.Config
 	// Ended is called with each trial that has ended, one at a time.
 	Ended func(Ended)
-	// Progress is called, if it is there, when a trial has come further: with the trials that run on this machine and how far
-	// they are, from 0 to 1.
+	// Progress, if set, is called when a trial advances, with the completed fraction of each trial that runs on this machine.
 	Progress func(ended int, running map[int]float64)
-	// Warn is called with what should not happen, and does not end the search.
+	// Warn is called with non-fatal errors.
 	Warn func(error)
 }
 
@@ -94,7 +93,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 		return nil, err
 	}
 	for _, err := range corrupt {
-		cfg.Warn(fmt.Errorf("a result is damaged, the trial is trained again: %w", err))
+		cfg.Warn(fmt.Errorf("a result is corrupt, and its trial is trained again: %w", err))
 	}
 	for _, r := range known {
 		if _, err := t.board.Add(r); err != nil {
@@ -237,7 +236,7 @@ func (t *Tuner) own() (all []tune.Run) {
 
 // train trains a trial that next has taken.
 func (t *Tuner) train(ctx context.Context, one *trial) error {
-	begun := time.Now()
+	start := time.Now()
 	r, err := one.run(ctx)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -248,10 +247,10 @@ func (t *Tuner) train(ctx context.Context, one *trial) error {
 	if err != nil || r == nil { // without a result it was interrupted, or has yielded to another machine
 		return err
 	}
-	return t.learn(*r, time.Since(begun))
+	return t.learn(*r, time.Since(start))
 }
 
-// learn takes a new result in. The caller holds mu.
+// learn records a new result. The caller holds mu.
 func (t *Tuner) learn(r tune.Result, took time.Duration) error {
 	news, err := t.board.Add(r)
 	if err != nil {
@@ -333,7 +332,7 @@ func (t *Tuner) progress() {
 	t.cfg.Progress(t.known(), running)
 }
 
-// keeps asks the stopping rule whether a trial goes on at once. so is what it has reached.
+// keeps asks the stopping rule whether a trial continues immediately. so is its result so far.
 func (t *Tuner) keeps(so tune.Result) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

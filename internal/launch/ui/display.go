@@ -27,13 +27,14 @@ type Display struct {
 // to close it.
 func Open(f *os.File, cfg Config) *Display {
 	cfg.Live = term.IsTerminal(int(f.Fd()))
-	return Start(f, cfg, func() int { return terminalWidth(f) })
+	return Start(f, cfg, func() int { return TerminalWidth(f) })
 }
 
 // fallbackWidth is for terminals that don't report their width.
 const fallbackWidth = 80
 
-func terminalWidth(f *os.File) int {
+// TerminalWidth returns the number of columns of a terminal.
+func TerminalWidth(f *os.File) int {
 	if w, _, err := term.GetSize(int(f.Fd())); err == nil && w > 0 {
 		return w
 	}
@@ -107,10 +108,4 @@ func (d *Display) write(decide func(s *Screen, now time.Time, width int) []byte)
 		err = io.ErrShortWrite
 	}
 	d.err = errors.Join(d.err, err)
-}
-
-// Write shows its argument as an event, so that a logger can write to the display.
-func (d *Display) Write(line []byte) (int, error) {
-	d.Event(string(line))
-	return len(line), nil
 }

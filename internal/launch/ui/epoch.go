@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// EpochText writes the figures of an epoch in lines of at most width columns; 0 is no limit. It omits speed,
-// nodes and steps if they don't fit, then metrics that the validation has, too. What is still too long goes on
-// in a second line: loss and validation are never omitted.
+// EpochText formats the metrics of an epoch in lines of at most width columns; 0 is no limit. It omits throughput,
+// nodes and steps if they don't fit, then training metrics that have a validation counterpart. The rest continues
+// on a second line: the loss and the validation metrics are never omitted.
 func EpochText(e Epoch, rate float64, world, width int) string {
 	p := Progress{Epoch: e.Epoch, Epochs: e.Epochs, Step: e.Step, Steps: e.Steps, World: world}
 	parts := []part{{epochText(p), 0}, {stepText(p), rankSteps}}

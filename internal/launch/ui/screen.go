@@ -12,9 +12,11 @@ type Config struct {
 	Live bool
 	// ASCII draws the bar without box characters.
 	ASCII bool
-	// RedrawEvery is the least time between two redrawings; 0 means 100 ms.
+	// Color highlights warnings and errors, if Live is set.
+	Color bool
+	// RedrawEvery is the minimum time between two redraws; 0 means 100 ms.
 	RedrawEvery time.Duration
-	// LineEvery is the least time between two plain lines; 0 means 5 s.
+	// LineEvery is the minimum time between two plain lines; 0 means 5 s.
 	LineEvery time.Duration
 }
 
@@ -64,7 +66,7 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 	return s.Tick(now, width)
 }
 
-// EndEpoch leaves a line with the figures of an epoch. A plain one waits until the last line is old enough, and
+// EndEpoch writes a line with the metrics of an epoch. A plain one waits until the last line is old enough, and
 // is replaced if another epoch ends before.
 func (s *Screen) EndEpoch(now time.Time, e Epoch, width int) []byte {
 	if s.closed {
@@ -95,11 +97,14 @@ func (s *Screen) Tick(now time.Time, width int) []byte {
 	return nil
 }
 
-// Event writes lines above the live line.
+// Event writes lines above the live line. On a terminal they are wrapped between words.
 func (s *Screen) Event(now time.Time, text string, width int) []byte {
-	out := s.erase()
+	out, style := s.erase(), Style{}
+	if s.cfg.Live {
+		style = Style{Width: width, Color: s.cfg.Color}
+	}
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
-		out = append(append(out, Clean(line)...), '\n')
+		out = append(append(out, style.Format(Clean(line))...), '\n')
 	}
 	if s.cfg.Live && s.started && !s.closed {
 		out = append(out, s.redraw(now, width)...)
@@ -169,7 +174,7 @@ func (s *Screen) eta(now time.Time) time.Duration {
 	return 0
 }
 
-// Clean replaces control characters, since events have names and texts of other machines.
+// Clean replaces control characters, since events contain names and texts from other machines.
 func Clean(line string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

@@ -42,13 +42,13 @@ func (t *Table) WriteText(w io.Writer) error {
 	return tw.Flush()
 }
 
-// WriteCSV writes comma-separated values. Numbers that are not finite are NaN, Infinity and -Infinity. A text that a spreadsheet would
-// take for a formula gets an apostrophe in front.
+// WriteCSV writes comma-separated values. Non-finite numbers are NaN, Infinity and -Infinity. A text that a spreadsheet would
+// interpret as a formula is prefixed with an apostrophe.
 func (t *Table) WriteCSV(w io.Writer) error {
 	cw := csv.NewWriter(w)
 	line := make([]string, len(t.Columns))
 	for i, name := range t.Columns {
-		line[i] = harmless(name)
+		line[i] = escapeFormula(name)
 	}
 	if err := cw.Write(line); err != nil {
 		return err
@@ -70,7 +70,7 @@ func csvCell(c any) string {
 	case nil:
 		return ""
 	case string:
-		return harmless(c)
+		return escapeFormula(c)
 	case json.RawMessage:
 		return string(c)
 	case float64:
@@ -82,8 +82,8 @@ func csvCell(c any) string {
 	return fmt.Sprint(c)
 }
 
-// harmless returns a text that no spreadsheet takes for a formula.
-func harmless(text string) string {
+// escapeFormula escapes a text that a spreadsheet would interpret as a formula.
+func escapeFormula(text string) string {
 	if text != "" && strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return "'" + text
 	}

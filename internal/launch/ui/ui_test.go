@@ -401,7 +401,7 @@ func TestAPipeGetsPlainLines(t *testing.T) {
 	}
 	d := Open(w, Config{})
 	d.Progress(sample())
-	fmt.Fprintln(d, "a log line")
+	d.Event("a log line")
 	if err := errors.Join(d.Close(), d.Close(), w.Close()); err != nil {
 		t.Fatal(err)
 	}

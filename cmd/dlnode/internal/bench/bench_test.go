@@ -171,7 +171,7 @@ func TestAWorkerThatDiesEndsTheRunAndIsNamed(t *testing.T) {
 	}}
 	_, err := conduct(t, all).Run(t.Context(), s)
 	if w := (*workerError)(nil); !errors.As(err, &w) || w.worker != "b" {
-		t.Errorf("b is gone, and it is said: %v", err)
+		t.Errorf("b is gone, and it is examples: %v", err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestLinksAreMeasuredInBothDirections(t *testing.T) {
 	}
 }
 
-func TestAWorkerRefusesWhatCannotBe(t *testing.T) {
+func TestAWorkerRejectsInvalidRequests(t *testing.T) {
 	all, _ := workers(t, 2)
 	c := conduct(t, all)
 	for what, r := range map[string]request{

@@ -118,7 +118,7 @@ func (c *Conductor) all(ctx context.Context, n int, f func(ctx context.Context, 
 }
 
 // cause returns the error that explains the others; errs is by rank. A worker that dies may still report an error itself,
-// while its neighbours report that they have lost it.
+// while its neighbors report that they have lost it.
 func cause(errs []error) (first error) {
 	for _, kind := range []func(rank int) bool{
 		func(rank int) bool { return wire.KindOf(errs[rank]) == wire.Unreachable },

@@ -9,7 +9,7 @@
 // They use the calls of package rpc, so what suffices for training also suffices for measuring. A worker only performs
 // requests; sizes, turns and percentiles are up to the conductor.
 //
-// Measured are groups of package rpc with the ops of [step.Drill], as in training. Only group.go knows how a group is made.
+// The benchmarks use groups of package rpc with the ops of [step.Drill], as in training. Only group.go knows how a group is made.
 //
 // Bandwidths are defined as in nccl-tests; see [Row].
 package bench

@@ -44,7 +44,7 @@ type LinkReport struct {
 // fewWorkers is the greatest number of workers for which all pairs are measured.
 const fewWorkers = 4
 
-// Links measures the links between workers one at a time, in both directions: all pairs of a few workers, neighbours in a ring
+// Links measures the links between workers one at a time, in both directions: all pairs of a few workers, neighbors in a ring
 // of many. Each takes about the time during.
 func (c *Conductor) Links(ctx context.Context, during time.Duration, progress func(text string)) (*LinkReport, error) {
 	r := &LinkReport{When: time.Now(), Workers: c.Workers}

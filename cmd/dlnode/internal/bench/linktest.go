@@ -29,7 +29,7 @@ type farEnd struct {
 	blob []byte
 }
 
-// farAddr says how to call a farEnd. A worker tells it only to its conductor, since raw connections have no other protection.
+// farAddr says how to call a farEnd. A worker reveals it only to its conductor, since raw connections have no other protection.
 type farAddr struct {
 	Addr string `json:"addr"`
 	Key  []byte `json:"key"`
@@ -140,7 +140,7 @@ func (f *farEnd) close() {
 // measureLink measures the link from a far end to this worker.
 func measureLink(ctx context.Context, r *linkRequest, protection *tls.Config) (*linkReply, error) {
 	if r.During <= 0 || r.During > time.Hour {
-		return nil, fmt.Errorf("the time for a link is %s, more than 0 and at most 1h allowed", r.During)
+		return nil, fmt.Errorf("the time for a link must be above 0 and at most 1h, got %s", r.During)
 	}
 	var reply linkReply
 	var err error
@@ -174,7 +174,7 @@ func timed(during time.Duration, f func() error) (times []time.Duration, err err
 			return nil, err
 		}
 	}
-	for begun := time.Now(); len(times) < warmTrips || time.Since(begun) < during && len(times) < 20000; {
+	for start := time.Now(); len(times) < warmTrips || time.Since(start) < during && len(times) < 20000; {
 		at := time.Now()
 		if err := f(); err != nil {
 			return nil, err
@@ -215,7 +215,7 @@ func rawRoundTrips(ctx context.Context, addr farAddr, during time.Duration) ([]t
 	})
 }
 
-// rawThroughput returns the bytes a second from a far end. The first half of the time is not counted, since TCP needs it to find
+// rawThroughput returns the bytes per second from a far end. The first half of the time is not counted, since TCP needs it to find
 // the link's rate.
 func rawThroughput(ctx context.Context, addr farAddr, during time.Duration) (float64, error) {
 	c, release, err := dialFar(ctx, addr, pours)
@@ -229,21 +229,21 @@ func rawThroughput(ctx context.Context, addr farAddr, during time.Duration) (flo
 	return take(c, during/2)
 }
 
-// take reads for a while and returns the bytes a second.
+// take reads for a while and returns the bytes per second.
 func take(c net.Conn, during time.Duration) (perSecond float64, err error) {
 	b := make([]byte, pieceBytes)
-	begun, bytes := time.Now(), 0
-	for time.Since(begun) < during {
+	start, bytes := time.Now(), 0
+	for time.Since(start) < during {
 		n, err := c.Read(b)
 		if err != nil {
 			return 0, err
 		}
 		bytes += n
 	}
-	return float64(bytes) / time.Since(begun).Seconds(), nil
+	return float64(bytes) / time.Since(start).Seconds(), nil
 }
 
-// fetchThroughput returns the bytes a second of copying blobs. The size of a blob is what TCP sends in a third of the time; the
+// fetchThroughput returns the bytes per second of copying blobs. The size of a blob is what TCP sends in a third of the time; the
 // first one is not counted.
 func fetchThroughput(ctx context.Context, client *rpc.Client, addr string, guess float64, during time.Duration) (float64, error) {
 	size := uint64(min(max(guess*during.Seconds()/3, 1<<16), 64<<20))
@@ -254,12 +254,12 @@ func fetchThroughput(ctx context.Context, client *rpc.Client, addr string, guess
 	if err := fetch(); err != nil {
 		return 0, err
 	}
-	begun, bytes := time.Now(), uint64(0)
-	for bytes == 0 || time.Since(begun) < during/2 {
+	start, bytes := time.Now(), uint64(0)
+	for bytes == 0 || time.Since(start) < during/2 {
 		if err := fetch(); err != nil {
 			return 0, err
 		}
 		bytes += size
 	}
-	return float64(bytes) / time.Since(begun).Seconds(), nil
+	return float64(bytes) / time.Since(start).Seconds(), nil
 }

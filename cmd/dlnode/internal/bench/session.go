@@ -157,9 +157,9 @@ func (s *session) exchange(ctx context.Context, m *measureRequest) (op func() (t
 			return func() (time.Duration, error) {
 				total += e.ring.bytesSent(4 * m.Elements)
 				defer e.ring.within(ctx)()
-				begun := time.Now()
+				start := time.Now()
 				err := e.ring.do(4 * m.Elements)
-				return time.Since(begun), err
+				return time.Since(start), err
 			}, func() uint64 { return total }, nil
 		}
 	}
@@ -184,20 +184,20 @@ func (s *session) drop() {
 
 // trainOp performs the all-reduce of a step, from the gradient to its mean.
 func (s *session) trainOp(ctx context.Context) (time.Duration, error) {
-	begun := time.Now()
+	start := time.Now()
 	o, err := s.group.do(ctx, s.drill.Op, s.drill.Give)
 	if err == nil {
 		err = s.drill.Judge(o.headers, o.total)
 	}
-	return time.Since(begun), err
+	return time.Since(start), err
 }
 
 // bareOp performs only the group's part of it, from integers to the mean.
 func (s *session) bareOp(ctx context.Context) (time.Duration, error) {
 	s.drill.Round()
-	begun := time.Now()
+	start := time.Now()
 	_, err := s.group.do(ctx, s.drill.Bare, nil)
-	return time.Since(begun), err
+	return time.Since(start), err
 }
 
 // digest returns a checksum of a result.

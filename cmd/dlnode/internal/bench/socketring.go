@@ -26,7 +26,7 @@ const pieceBytes = 256 << 10
 // inlineBytes fit into the sockets' buffers, so they are sent without another goroutine.
 const inlineBytes = 32 << 10
 
-// openRaw connects to both neighbours. The left one connects to l, and shows by the world's fence that it is one of its ranks.
+// openRaw connects to both neighbors. The left one connects to l, and shows by the world's fence that it is one of its ranks.
 func openRaw(ctx context.Context, l net.Listener, o *openRequest, rightAddr string) (*socketRing, error) {
 	rank, world := o.Rank, o.World
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
@@ -52,7 +52,7 @@ func openRaw(ctx context.Context, l net.Listener, o *openRequest, rightAddr stri
 				c.Close()
 			}
 		}
-		return nil, fmt.Errorf("connecting %s to its neighbours, %s on the right: %w", rankName(rank), rankName((rank+1)%world), errors.Join(e, err))
+		return nil, fmt.Errorf("connecting %s to its neighbors, %s on the right: %w", rankName(rank), rankName((rank+1)%world), errors.Join(e, err))
 	}
 	r.left = left
 	go r.send()

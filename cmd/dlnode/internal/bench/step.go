@@ -84,7 +84,7 @@ func Steps(ctx context.Context, cfg StepConfig) (StepRow, error) {
 				continue
 			}
 		}
-		s, err := takeStock(ctx, cfg)
+		s, err := takeSnapshot(ctx, cfg)
 		if err == nil && first == nil {
 			first = s
 			continue
@@ -100,8 +100,8 @@ func Steps(ctx context.Context, cfg StepConfig) (StepRow, error) {
 	}
 }
 
-// takeStock returns the status of all nodes.
-func takeStock(ctx context.Context, cfg StepConfig) (*snapshot, error) {
+// takeSnapshot returns the status of all nodes.
+func takeSnapshot(ctx context.Context, cfg StepConfig) (*snapshot, error) {
 	r, err := fleet.ReadRoster(cfg.Fleet.Dir)
 	if err != nil {
 		return nil, err

@@ -114,7 +114,7 @@ func (w *worker) leave() {
 	}
 }
 
-// listenRing listens for the left neighbour in a socket ring. remove deletes the directory of a unix socket.
+// listenRing listens for the left neighbor in a socket ring. remove deletes the directory of a unix socket.
 func listenRing(network, host string) (l net.Listener, remove func(), err error) {
 	if network == "tcp" {
 		l, err = net.Listen("tcp", net.JoinHostPort(host, "0"))

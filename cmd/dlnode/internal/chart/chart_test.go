@@ -41,7 +41,7 @@ func run(name string, epochs int, validated bool) *observe.Run {
 }
 
 // svg returns a figure as text.
-func svg(t *testing.T, p *Picture, err error) string {
+func svg(t *testing.T, p *Figure, err error) string {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func curves(t *testing.T, runs ...*observe.Run) string {
 	return svg(t, p, err)
 }
 
-// colour is how a colour is written in an SVG file.
+// color is how a color is written in an SVG file.
 func colour(i int) string { return fmt.Sprintf("stroke:#%02X%02X%02X", hue(i).R, hue(i).G, hue(i).B) }
 
 func TestTheCurvesOfARunAreDrawn(t *testing.T) {
@@ -267,7 +267,7 @@ func TestTheWorstMistakesComeFirst(t *testing.T) {
 	}
 }
 
-// The middle of each image has the colour that it was given.
+// The middle of each image has the color that it was given.
 func TestASheetShowsTheColoursOfItsImages(t *testing.T) {
 	photos := []Photo{{Pixels: make([]float32, 12)}, {Pixels: make([]float32, 12), Caption: [2]string{"cat as dog", "sample 7"}}}
 	for i := 0; i < 12; i += 3 {

@@ -14,7 +14,7 @@ import (
 // Confusion draws a confusion matrix: counts[i][j] is the number of samples of class i that were
 // predicted as class j. Cells are shaded by their fraction of the row, so that the errors of small
 // classes are visible too. Classes without a name are numbered.
-func Confusion(title string, counts [][]uint64, names []string) (*Picture, error) {
+func Confusion(title string, counts [][]uint64, names []string) (*Figure, error) {
 	n := len(counts)
 	if n == 0 {
 		return nil, errors.New("confusion matrix: there are no classes")
@@ -39,7 +39,7 @@ func Confusion(title string, counts [][]uint64, names []string) (*Picture, error
 	left := margin + 16 + m.widest + 6
 	below := m.below()
 	width := max(left+side+2*margin, headStyle.Width(title)+2*margin)
-	return &Picture{width: width, height: 40 + side + below, draw: func(c draw.Canvas) {
+	return &Figure{width: width, height: 40 + side + below, draw: func(c draw.Canvas) {
 		m.draw(c, vg.Point{X: c.Min.X + left, Y: c.Max.Y - 40})
 	}}, nil
 }
@@ -115,7 +115,7 @@ func (m *matrix) column(c draw.Canvas, x, y vg.Length, name string) {
 	write(c, s, draw.XCenter, x, y-5, name)
 }
 
-// shade returns the colour of a cell: blue for correct predictions, vermilion for wrong ones, paler
+// shade returns the color of a cell: blue for correct predictions, vermilion for wrong ones, paler
 // for smaller shares. The square root keeps small shares visible.
 func shade(share float64, right bool) color.Color {
 	full := hue(1)

@@ -26,8 +26,8 @@ const (
 
 // Curves draws the learning curves of runs. Each scalar has a panel: loss, metrics and learning rate by epoch; throughput and
 // number of nodes by time, with markers for nodes that were lost, joined or left. Several runs share the panels and have one
-// colour each. It fails if no run has completed a step.
-func Curves(runs []*observe.Run) (*Picture, error) {
+// color each. It fails if no run has completed a step.
+func Curves(runs []*observe.Run) (*Figure, error) {
 	panels := epochPanels(runs)
 	if slices.ContainsFunc(runs, func(r *observe.Run) bool { return hasCurve(r) }) {
 		panels = append(panels, timePanels(runs)...)
@@ -42,7 +42,7 @@ func Curves(runs []*observe.Run) (*Picture, error) {
 	rows := (len(panels) + columns - 1) / columns
 	width := vg.Length(columns*panelWidth + 2*margin)
 	h := newHeader(runs, width-2*margin)
-	return &Picture{
+	return &Figure{
 		width: width, height: vg.Length(rows*panelHeight) + h.height + margin,
 		draw: func(c draw.Canvas) {
 			h.draw(c, vg.Point{X: c.Min.X + margin, Y: c.Max.Y - 1.5*margin})
@@ -156,7 +156,7 @@ func epochPanels(runs []*observe.Run) (all []*panel) {
 	return append(all, rate)
 }
 
-// colours returns the colours of run i of n. A single run has two, several runs have one each.
+// colors returns the colors of run i of n. A single run has two, several runs have one each.
 func colours(i, n int) (trained, validated color.Color) {
 	if n == 1 {
 		return hue(0), hue(1)

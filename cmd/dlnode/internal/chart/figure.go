@@ -1,7 +1,7 @@
 // Package chart draws learning curves, confusion matrices, hyperparameter searches, and contact sheets of captioned images.
 //
 //	observe.Run ─► Curves ─┐
-//	counts ─► Confusion ───┼─► Picture ─► Save: .svg, .png
+//	counts ─► Confusion ───┼─► Figure ─► Save: .svg, .png
 //	images ─► Sheet ───────┘
 //
 // The output is deterministic.
@@ -30,8 +30,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Picture is a figure of a fixed size.
-type Picture struct {
+// Figure is a figure of a fixed size.
+type Figure struct {
 	width, height vg.Length
 	draw          func(draw.Canvas)
 }
@@ -44,7 +44,7 @@ var Formats = []string{".svg", ".png"}
 
 // Save writes the figure to a file, in the format of the file name extension. If it fails, an existing
 // file is unchanged.
-func (p *Picture) Save(path string) error {
+func (p *Figure) Save(path string) error {
 	w, err := p.render(filepath.Ext(path))
 	var file bytes.Buffer
 	if err == nil {
@@ -60,13 +60,13 @@ func (p *Picture) Save(path string) error {
 }
 
 // Image rasterizes the figure.
-func (p *Picture) Image() image.Image {
+func (p *Figure) Image() image.Image {
 	c := vgimg.NewWith(vgimg.UseWH(p.width, p.height), vgimg.UseDPI(96))
 	p.paint(draw.New(c))
 	return c.Image()
 }
 
-func (p *Picture) render(ext string) (io.WriterTo, error) {
+func (p *Figure) render(ext string) (io.WriterTo, error) {
 	switch ext {
 	case ".svg":
 		c := vgsvg.New(p.width, p.height)
@@ -90,12 +90,12 @@ func substitutes(c *vgsvg.Canvas) (io.WriterTo, error) {
 	return strings.NewReader(strings.ReplaceAll(b.String(), ours, "font-family:Liberation Sans,Arial,Helvetica,sans-serif;")), nil
 }
 
-func (p *Picture) paint(c draw.Canvas) {
+func (p *Figure) paint(c draw.Canvas) {
 	rectangle(c, c.Rectangle, color.White)
 	p.draw(c)
 }
 
-// Colours: greys for text and frames, and for the data the palette of Okabe and Ito, which colour-blind
+// Colours: greys for text and frames, and for the data the palette of Okabe and Ito, which color-blind
 // people can distinguish.
 var (
 	ink   = color.Gray{0x22}

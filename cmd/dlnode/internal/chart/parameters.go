@@ -13,17 +13,17 @@ import (
 	"github.com/dlnode/dlnode/tune"
 )
 
-// mostPanels is the maximum number of parameters in a figure; the least important are omitted.
-const mostPanels = 12
+// maxPanels is the maximum number of parameters in a figure; the least important are omitted.
+const maxPanels = 12
 
 // parameters plots the scores against each parameter, the most important first, together with its marginal effect.
-func (g *search) parameters() *Picture {
+func (g *search) parameters() *Figure {
 	effects := g.Effects(g.all)
 	if len(effects) == 0 || len(g.scored) == 0 {
 		return nil
 	}
 	var panels []*panel
-	for _, e := range effects[:min(mostPanels, len(effects))] {
+	for _, e := range effects[:min(maxPanels, len(effects))] {
 		i := slices.IndexFunc(g.Params, func(p tune.Param) bool { return p.Name == e.Param })
 		panels = append(panels, g.effect(i, e))
 	}
@@ -169,7 +169,7 @@ func logTicks(low, high float64) (ticks []plot.Tick) {
 }
 
 // parallel draws a parallel coordinates plot: a line for each trial, with an axis for each parameter and one for the score.
-func (g *search) parallel() *Picture {
+func (g *search) parallel() *Figure {
 	if len(g.scored) < 2 || len(g.Params) == 0 {
 		return nil
 	}
@@ -177,17 +177,17 @@ func (g *search) parallel() *Picture {
 	for i, name := range g.ShortNames() {
 		params = append(params, axis{axisOf(&g.Params[i]), name})
 	}
-	if effects := g.Effects(g.all); len(params) > mostPanels && len(effects) > 0 {
+	if effects := g.Effects(g.all); len(params) > maxPanels && len(effects) > 0 {
 		all := params
 		params = nil
-		for _, e := range effects[:mostPanels] {
+		for _, e := range effects[:maxPanels] {
 			i := slices.IndexFunc(g.Params, func(p tune.Param) bool { return p.Name == e.Param })
 			params = append(params, all[i])
 		}
 	}
 	width := vg.Length(max(560, 130*(len(params)+1)))
 	h := headOf(g.title, []entry{{text: "best", colour: hue(1)}, {text: "good", colour: tone(1)}, {text: "bad", colour: tone(0.15)}}, width-2*margin)
-	return &Picture{width: width, height: 340 + h.height, draw: func(c draw.Canvas) {
+	return &Figure{width: width, height: 340 + h.height, draw: func(c draw.Canvas) {
 		h.draw(c, vg.Point{X: c.Min.X + margin, Y: c.Max.Y - 1.5*margin})
 		g.drawParallel(draw.Crop(c, besideAxes, -75, 34, -h.height-30), params)
 	}}

@@ -26,7 +26,7 @@ func SaveSearch(dir string, s *tune.Search, results []tune.Result) ([]string, er
 	var errs error
 	for _, one := range []struct {
 		name string
-		draw func() *Picture
+		draw func() *Figure
 	}{{"trials.svg", g.trials}, {"parameters.svg", g.parameters}, {"parallel.svg", g.parallel}} {
 		if p := one.draw(); p != nil {
 			path := filepath.Join(dir, one.name)
@@ -84,7 +84,7 @@ func (g *search) inside(score float64) (float64, bool) {
 const bestCurves = 6
 
 // trials draws the score of each trial, the best one so far, and the learning curves of the best.
-func (g *search) trials() *Picture {
+func (g *search) trials() *Figure {
 	if len(g.scored) == 0 {
 		return nil
 	}
@@ -182,12 +182,12 @@ func (g *search) curves() *panel {
 }
 
 // page returns a figure with a title, a legend and panels of the given size.
-func page(title string, entries []entry, panels []*panel, columns int, width, height vg.Length) *Picture {
+func page(title string, entries []entry, panels []*panel, columns int, width, height vg.Length) *Figure {
 	columns = min(columns, len(panels))
 	rows := (len(panels) + columns - 1) / columns
 	wide := vg.Length(columns)*width + 2*margin
 	h := headOf(title, entries, wide-2*margin)
-	return &Picture{
+	return &Figure{
 		width: wide, height: vg.Length(rows)*height + h.height + margin,
 		draw: func(c draw.Canvas) {
 			h.draw(c, vg.Point{X: c.Min.X + margin, Y: c.Max.Y - 1.5*margin})
@@ -196,7 +196,7 @@ func page(title string, entries []entry, panels []*panel, columns int, width, he
 	}
 }
 
-// tone maps a fraction from 0 (worst) to 1 (best) to a colour, from light grey through blue to dark blue.
+// tone maps a fraction from 0 (worst) to 1 (best) to a color, from light grey through blue to dark blue.
 func tone(share float64) color.NRGBA {
 	stops := []color.NRGBA{{0xd8, 0xd8, 0xd8, 0xff}, {0x9e, 0xc4, 0xdf, 0xff}, {0x00, 0x72, 0xb2, 0xff}, {0x08, 0x2a, 0x4d, 0xff}}
 	at := max(0, min(1, share)) * float64(len(stops)-1)

@@ -57,7 +57,7 @@ type Photo struct {
 }
 
 // Sheet draws images of one shape, [h, w] or [h, w, c], side by side in rows.
-func Sheet(title string, shape []int, photos []Photo) (*Picture, error) {
+func Sheet(title string, shape []int, photos []Photo) (*Figure, error) {
 	if len(shape) == 2 {
 		shape = []int{shape[0], shape[1], 1}
 	}
@@ -78,7 +78,7 @@ func Sheet(title string, shape []int, photos []Photo) (*Picture, error) {
 	longest := float64(max(shape[0], shape[1]))
 	s.size = vg.Point{X: vg.Length(thumb * float64(shape[1]) / longest), Y: vg.Length(thumb * float64(shape[0]) / longest)}
 	width := max(2*margin+vg.Length(s.columns)*(cellWidth+gutter)-gutter, headStyle.Width(title)+2*margin)
-	return &Picture{width: width, height: 36 + vg.Length(rows)*s.pitch() + margin, draw: s.draw}, nil
+	return &Figure{width: width, height: 36 + vg.Length(rows)*s.pitch() + margin, draw: s.draw}, nil
 }
 
 // Sizes of a sheet, in points.

@@ -78,15 +78,15 @@ var (
 	usualPatience = map[kind]int{tabular: 15, texts: 3, digits: 4, photos: 10}
 )
 
-// leastSteps holds the minimum patience in steps, and the minimum training length as a multiple of it. The validation loss of
+// minSteps holds the minimum patience in steps, and the minimum training length as a multiple of it. The validation loss of
 // photos is noisy, and text models first have to learn their embeddings.
-var leastSteps = map[kind]struct{ patience, times int }{photos: {400, 4}, texts: {100, 15}}
+var minSteps = map[kind]struct{ patience, times int }{photos: {400, 4}, texts: {100, 15}}
 
 // lengthFor returns the number of epochs and the early stopping patience. Small datasets have short epochs, so they get more of
 // them.
 func lengthFor(samples, batch int, k kind) (epochs, patience int) {
 	steps := max(1, samples*4/5/batch) // a fifth is held out for validation
-	least := leastSteps[k]
+	least := minSteps[k]
 	n := (least.patience + steps - 1) / steps
 	return max(usualEpochs[k], least.times*n), max(usualPatience[k], n)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// A draft has to be a valid job whose network fits the samples, whatever the data are.
+// A draft has to be a valid job whose network fits the samples, whatever the data is.
 func TestDraftsFitTheirData(t *testing.T) {
 	folder := func(size int, color string) *dataset.ImageFolder {
 		s, _ := dataset.NewSpec("image_folder")

@@ -12,9 +12,9 @@ import (
 const MaxMachines = 1024
 
 const (
-	leastStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
-	localSteps         = 25  // used if the run is long enough
-	leastStepsInRounds = 200 // minimum length of a run with local steps
+	minStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
+	localSteps       = 25  // used if the run is long enough
+	minStepsInRounds = 200 // minimum length of a run with local steps
 )
 
 // plan returns the batch and sync sections of a job for several machines. samples is the dataset size, or 0 if unknown.
@@ -25,7 +25,7 @@ func plan(j *job.Job, samples, machines int) (job.Batch, job.Sync) {
 			samples = max(1, samples-int(math.Ceil(j.Validation.Split*float64(samples))))
 		}
 		workers = min(workers, samples)
-		largest = min(samples, max(j.Batch.Global, samples/leastStepsPerEpoch))
+		largest = min(samples, max(j.Batch.Global, samples/minStepsPerEpoch))
 	}
 	each := max(1, (j.Batch.Microbatches()+workers/2)/workers) // microbatches of a virtual worker
 	micro := max(1, min(j.Batch.Microbatch, largest/(workers*each)))
@@ -39,7 +39,7 @@ func plan(j *job.Job, samples, machines int) (job.Batch, job.Sync) {
 		epochs = min(epochs, stop.Patience+1)
 	}
 	sync := job.Sync{VirtualWorkers: workers, LocalSteps: 1}
-	if kind := j.Optimizer.Kind(); steps*epochs >= leastStepsInRounds && (kind == "adam" || kind == "adamw") {
+	if kind := j.Optimizer.Kind(); steps*epochs >= minStepsInRounds && (kind == "adam" || kind == "adamw") {
 		sync.LocalSteps = localSteps
 	}
 	return batch, sync

@@ -9,10 +9,10 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// makeFolderOf makes the directory of a file that the user wants, and those above it, if they are missing.
+// makeFolderOf creates the parent directories of an output file.
 func makeFolderOf(path string) error { return os.MkdirAll(filepath.Dir(path), 0o755) }
 
-// writeOutput writes a file that the user wants, whole or not at all. An existing one is replaced.
+// writeOutput writes an output file atomically. An existing one is replaced.
 func writeOutput(path string, content []byte) error {
 	if err := makeFolderOf(path); err != nil {
 		return err
@@ -37,5 +37,5 @@ func writeNew(path string, text []byte) error {
 }
 
 func existsAlready(path string) error {
-	return usage("%s exists already: name another file with --output, or - for standard output", path)
+	return usage("%s already exists: specify another file with --output, or - for standard output", path)
 }

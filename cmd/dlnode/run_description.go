@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// aboutName is the file in the directory of a node that has what a page shows of the job: its settings, and the layers of the model.
+// aboutName is the file in a node's directory that describes the job for the live page: its settings and the layers of the model.
 const aboutName = "about.json"
 
 // describeRun returns an observer that passes on what a page shows of the job, as soon as the node has its data. It writes that to

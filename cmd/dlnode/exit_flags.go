@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// endFlags say how a node ends.
+// endFlags control how a node exits.
 type endFlags struct {
 	after    string // afterExit or afterStay
 	leftCode int
@@ -23,8 +23,8 @@ const lastFreeCode = 125
 
 func (f *endFlags) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.after, "after-end", afterExit, "`what` the node does when the run is finished: exit, or stay until SIGTERM, to give the final state to nodes that come later and to answer 'dlnode status'")
-	fl.IntVar(&f.leftCode, "left-code", codeDone, "exit `code` after SIGTERM or Ctrl-C before the run is finished, such as 75, by which a supervisor knows that work is left")
+	fl.StringVar(&f.after, "after-end", afterExit, "`action` when the run is finished: exit, or stay until SIGTERM to serve the final state to late nodes and to 'dlnode status'")
+	fl.IntVar(&f.leftCode, "left-code", codeDone, "exit `code` if SIGTERM or Ctrl-C stops an unfinished run, such as 75, so that a supervisor can tell it from success")
 }
 
 func (f *endFlags) validate() error {
@@ -32,7 +32,7 @@ func (f *endFlags) validate() error {
 		return usage("--after-end: %q is not allowed (want %s or %s)", f.after, afterExit, afterStay)
 	}
 	if c := f.leftCode; c != codeDone && (c <= codeExpelled || c > lastFreeCode) {
-		return usage("--left-code: %d is not allowed (want 0, or %d to %d: the others have a meaning already)", c, codeExpelled+1, lastFreeCode)
+		return usage("--left-code: %d is not allowed (want 0, or %d to %d: other codes are reserved)", c, codeExpelled+1, lastFreeCode)
 	}
 	return nil
 }
