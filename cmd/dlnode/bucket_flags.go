@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 )
@@ -25,7 +26,7 @@ const bucketUsage = "a bucket URL, s3://BUCKET/PREFIX, to upload them to and to 
 func (p *checkpointPlace) Set(text string) error {
 	place, kind := &p.dir, "directory"
 	check := bucket.CheckPath
-	if bucket.IsAddress(text) {
+	if bucketurl.Is(text) {
 		place, kind, check = &p.bucket, "bucket", bucket.Check
 	}
 	if *place != "" {

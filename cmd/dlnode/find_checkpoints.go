@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/net/bucketurl"
 )
 
 // located adds the exit code to an error of package locate.
@@ -35,13 +36,13 @@ var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
 
 // find finds the checkpoints at a local path or a bucket URL.
 func (m *Main) find(path string) (*locate.Checkpoints, error) {
-	if !bucket.IsAddress(path) {
+	if !bucketurl.Is(path) {
 		if err := bucket.CheckPath(path); err != nil {
 			return nil, exit(codeUsage, err)
 		}
 		return findCheckpoints(path)
 	}
-	path = bucket.Scheme + strings.TrimRight(path[len(bucket.Scheme):], "/")
+	path = bucketurl.Scheme + strings.TrimRight(path[len(bucketurl.Scheme):], "/")
 	objects, err := bucket.Open(runSuffix.ReplaceAllString(path, ""), m.getenv)
 	if err != nil {
 		return nil, exit(codeUsage, err)

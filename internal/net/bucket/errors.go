@@ -11,6 +11,8 @@ import (
 	"net/url"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/dlnode/dlnode/internal/net/bucketurl"
 )
 
 // failure is the error of a request: the operation, why it failed, and its kind.
@@ -35,7 +37,7 @@ func (b *Bucket) explain(doing, name string, err error) error {
 		return nil
 	}
 	why, kind := b.reason(err)
-	return &failure{fmt.Sprintf("%s %s%s: %s", doing, Scheme, b.name+"/"+b.prefix+name, why), err, kind}
+	return &failure{fmt.Sprintf("%s %s%s: %s", doing, bucketurl.Scheme, b.name+"/"+b.prefix+name, why), err, kind}
 }
 
 // reason says why a request failed.

@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/job"
 )
@@ -97,7 +97,7 @@ func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkp
 // bucket to upload them to, if the job names one.
 func CheckpointDir(j *job.Job, run string) (dir, url string) {
 	dir = j.Checkpoint.Dir
-	if bucket.IsAddress(dir) {
+	if bucketurl.Is(dir) {
 		dir, url = "checkpoints", dir
 	}
 	if !filepath.IsAbs(dir) {

@@ -58,6 +58,9 @@ func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
 	if err := n.setTask(ctx); err != nil {
 		return result, err
 	}
+	if n.Task != nil && ctx.Err() != nil { // building the model and loading weights ignore ctx
+		return result, DataError{context.Cause(ctx)}
+	}
 	result, err = n.train(ctx)
 	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Job.CanResume(other.Numerics) {
 		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", other.Numerics)

@@ -161,6 +161,7 @@ var withoutLibraries = map[string][]string{
 	"cluster/view":          networkLibraries,
 	"infer":                 networkLibraries,
 	"internal/engine/step":  networkLibraries,
+	"train":                 {"github.com/minio"},
 	"internal/node/replica": networkLibraries,
 }
 
