@@ -53,7 +53,7 @@ func (d *dense_) Validate() error {
 	return nil
 }
 
-// dropout_ returns errors that are not FieldErrors, as sections of other programs may.
+// dropout_ returns errors that are not FieldErrors, as custom sections may.
 func (d *dropout_) Validate() error {
 	if d.Rate == 0.99 {
 		return errors.New("too much to learn anything")

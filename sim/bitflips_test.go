@@ -84,7 +84,7 @@ func TestANodeThatFailsRepeatedlyCannotRejoin(t *testing.T) {
 
 // flipInEachProcess changes a parameter in each process of a node after it has trained with the others a little.
 func (c *Cluster) flipInEachProcess(id string) {
-	c.checks.expectedError = "node-2 was expelled 4 times and is not let in again"
+	c.checks.expectedError = "node-2 was expelled 4 times and cannot rejoin"
 	steps := map[*process]int{}
 	c.observe(func(p *process, e any) {
 		if _, is := e.(replica.Committed); !is || p.id != id || c.replicasOf(p) < 3 {

@@ -119,9 +119,9 @@ var mutants = []mutant{
 		`vectors := [][]float32{s.params[:len(s.params)/watchBlocks]}`,
 	}}},
 	{"ack-before-quiet", "cluster/view/member.go", []edit{{
-		`	m.endGroup("another view is accepted")
+		`	m.endGroup("another view was accepted")
 	if m.phase == idle {`,
-		`	m.endGroup("another view is accepted")
+		`	m.endGroup("another view was accepted")
 	if m.phase != running {`,
 	}}},
 	{"suspicion-never-cleared", "cluster/view/detection.go", []edit{{

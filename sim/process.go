@@ -460,7 +460,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 	}
 	p.computing, p.rehearsing, p.computingSince = true, p.onStandby(), p.c.now
 	if p.hangNext {
-		p.blockedBy = "it waits for a disk"
+		p.blockedBy = "it is waiting for a disk"
 		return func() {}
 	}
 	over := false

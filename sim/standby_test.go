@@ -94,7 +94,7 @@ func TestASlowLinkSendsNodesToStandbyAndAllGetTheFinalModel(t *testing.T) {
 		if r.Finished != nodes {
 			t.Errorf("%d of %d nodes have the final state", r.Finished, nodes)
 		}
-		if count(r.Trace, "standby: standby for node-") < nodes || count(r.Trace, "all would train with a network") == 0 {
+		if count(r.Trace, "standby: standby for node-") < nodes || count(r.Trace, "using all nodes would pay off with a network") == 0 {
 			t.Errorf("the log does not say why nodes are on standby, and what would let them train")
 		}
 	})
@@ -146,7 +146,7 @@ func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
 			}
 			p.kill([]killMode{diskLost, killed}[seed/2%2])
 			c.await(5*time.Second, "a node takes over", func() bool { return len(c.trainers()) == nodes-1 })
-			if count(c.trace.lines, "no node that trains is left") != nodes-1 {
+			if count(c.trace.lines, "no training node is left") != nodes-1 {
 				c.failf("not all nodes say why they take over")
 			}
 			for _, o := range c.running() {
@@ -173,7 +173,7 @@ func TestNodesReturnOnceWhenTheirLinksRecover(t *testing.T) {
 			c.awaitTrainers(time.Minute, nodes)
 			c.keepsView(30 * time.Second)
 		})
-		if n := count(r.Trace, "ends its standby: a step should take"); n != nodes-1 {
+		if n := count(r.Trace, "returns from standby: a step is estimated to take"); n != nodes-1 {
 			t.Errorf("%d returns of %d nodes", n, nodes-1)
 		}
 	})
@@ -207,7 +207,7 @@ func TestATrialAloneDecidesACloseCase(t *testing.T) {
 				c.run(20 * time.Second)
 				c.awaitTrainers(0, trainers)
 			})
-			if count(r.Trace, "close enough for a trial") == 0 || count(r.Trace, "ms before") != trainers-1 {
+			if count(r.Trace, "close enough to try") == 0 || count(r.Trace, "ms before") != trainers-1 {
 				t.Errorf("no trial, or not %d returns from it:\n%s", trainers-1, strings.Join(slices.DeleteFunc(r.Trace, func(line string) bool {
 					return !strings.Contains(line, "standby: ")
 				}), "\n"))
@@ -232,7 +232,7 @@ func TestReturnsThatFailBecomeRare(t *testing.T) {
 		})
 		c.run(200 * time.Second)
 	})
-	if n := count(r.Trace, "ends its standby"); n < 1 || n > 4 {
+	if n := count(r.Trace, "returns from standby"); n < 1 || n > 4 {
 		t.Errorf("%d returns in 200 s, want 1 to 4: at most two of each node", n)
 	}
 }
@@ -341,7 +341,7 @@ func TestAFaultyNodeOnStandbyDoesNoHarm(t *testing.T) {
 func TestALoneNodeThatHangsIsReplacedByAStandby(t *testing.T) {
 	t.Parallel()
 	mustRun(t, standbyOptions(1, standbyWorkload(t), 2), func(c *Cluster) {
-		c.checks.expectedError = "it waits for a disk; this node ends, so that those on standby take over"
+		c.checks.expectedError = "it is waiting for a disk; exiting so that the standby nodes can take over"
 		p := c.beginAlone()
 		p.hangNext = true
 		c.await(20*time.Second, "the exit of the hanging node", func() bool { return !p.alive })

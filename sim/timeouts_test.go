@@ -129,7 +129,7 @@ func TestAHangingComputationStopsOnlyItsNode(t *testing.T) {
 				o := quietOptions(seed, workloadNamed(t, "plain"), 3)
 				o.Compute = compute
 				mustRun(t, o, func(c *Cluster) {
-					c.checks.expectedError = "did not stop within 5s after its group was closed: it waits for a disk"
+					c.checks.expectedError = "did not stop within 5s after its group was closed: it is waiting for a disk"
 					c.startNodes()
 					c.awaitView(3)
 					c.steps(5)

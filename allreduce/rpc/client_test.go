@@ -249,7 +249,7 @@ func TestADonorThatDiesWhileSendingIsUnreachable(t *testing.T) {
 	close(frozen)
 	time.Sleep(20 * time.Millisecond)
 	l.cut()
-	if err := wait(t, "the end of the fetch", fetched); KindOf(err) != Unreachable {
+	if err := wait(t, "the end of the transfer", fetched); KindOf(err) != Unreachable {
 		t.Fatal(err)
 	}
 }

@@ -457,7 +457,7 @@ func TestAStreamOfAnotherViewIsRejected(t *testing.T) {
 		t.Fatalf("%+v", d.ClosingNote)
 	}
 	if took := time.Since(start); took < 300*time.Millisecond || took > time.Second {
-		t.Fatalf("refused after %v", took)
+		t.Fatalf("rejected after %v", took)
 	}
 }
 

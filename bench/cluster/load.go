@@ -28,7 +28,7 @@ func foreignCPUTime() (time.Duration, error) {
 	return (user+nice+system+irq+softirq+stolen)*10*time.Millisecond - own, nil
 }
 
-// watchLoad calls measure, and says how long that took and how much other programs disturbed it.
+// watchLoad calls measure, and says how long that took and how much other processes disturbed it.
 func watchLoad(measure func() error) error {
 	started := time.Now()
 	before, err := foreignCPUTime()
@@ -43,6 +43,6 @@ func watchLoad(measure func() error) error {
 		return err
 	}
 	took := time.Since(started)
-	fmt.Printf("\nMeasured in %.0f s, while other programs used %.2f CPUs.\n", took.Seconds(), max(0, float64(after-before)/float64(took)))
+	fmt.Printf("\nMeasured in %.0f s, while other processes used %.2f CPUs.\n", took.Seconds(), max(0, float64(after-before)/float64(took)))
 	return nil
 }

@@ -122,7 +122,7 @@ func severalOutputs(t model) (m model, err error) {
 	m = t
 	columns := *m.how.Table
 	columns.Pictures = []dataset.PictureColumn{{Name: "photo", Steps: picture.Steps{Height: 6, Width: 5, Color: "rgb", Filter: "bilinear"}}}
-	m.name, m.how = "table-with-pictures", &dataset.Preprocess{Table: &columns}
+	m.name, m.how = "table-with-images", &dataset.Preprocess{Table: &columns}
 	m.parts = []dataset.Part{{Name: "photo", Shape: []int{6, 5, 3}}, {Name: "table", Shape: m.input}}
 	m.input = []int{columns.Len()}
 	m.labels = []dataset.Label{{Name: "kind", Len: 1, Classes: 3}, {Name: "price", Len: 1}}

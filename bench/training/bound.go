@@ -68,7 +68,7 @@ func (w *work) bound(gflops float64, threads int) float64 {
 }
 
 // memorySpeed returns how many bytes a second threads read and write together while they copy data of that size; small
-// data stay in the caches. Each thread takes the median of many short copies, which other programs disturb little.
+// data stay in the caches. Each thread takes the median of many short copies, which other processes disturb little.
 func memorySpeed(size float64, threads int) float64 {
 	const (
 		most  = 256 << 20 // far larger than caches

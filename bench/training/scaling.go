@@ -23,7 +23,7 @@ import (
 // thread each, at the same global batch: dlnode's nodes on loopback, and beside them
 // PyTorch's DistributedDataParallel over gloo, or dlnode with plain sums. The tables show
 // the speedup of several processes and, for plain sums, how much time exact sums cost. On a
-// machine that runs other programs, the cost in CPU time is the reliable figure.
+// machine that runs other processes, the cost in CPU time is the reliable figure.
 
 // party describes the processes that run a turn together.
 type party struct {

@@ -99,7 +99,7 @@ func (r *row) ratio() []string {
 }
 
 // busy returns how many CPUs dlnode and the fastest peer used. Fewer than threads
-// means that other programs were running, or that threads waited.
+// means that other processes were running, or that threads waited.
 func (r *row) busy() string {
 	cell := fmt.Sprintf("%.2f", median(r.ours.busy))
 	if i := r.peer(); i >= 0 {

@@ -1,4 +1,4 @@
-// Command tune lets other programs ask the samplers of dlnode tune for values, and trains the tables on which samplers are
+// Command tune lets external tools ask the samplers of dlnode tune for values, and trains the tables on which samplers are
 // compared. compare.py runs it.
 //
 // It reads a line of JSON for each study and prints one for each trial, after which it reads a line with the trial's score:

@@ -21,7 +21,7 @@ func (m *Machine) considerJoins() {
 	case m.noneCanJoin():
 		m.joinsSince = time.Time{}
 	default:
-		m.endGroup("nodes wait to join")
+		m.endGroup("nodes are waiting to join")
 	}
 }
 
@@ -65,7 +65,7 @@ func (m *Machine) whyWait() string {
 	here := m.here()
 	switch {
 	case foreigner != nil:
-		return foreigner.fact.ID + ", which trains another run, to say how the jobs differ"
+		return foreigner.fact.ID + ", which belongs to another run, to report how the jobs differ"
 	case m.count(pinged) > 0, m.now.Before(m.proposeAfter), m.now.Before(m.graceUntil), !m.yieldUntil.IsZero(), m.awaitsStandbys():
 		return shortWait
 	case m.final: // no step is left to be computed
@@ -76,7 +76,7 @@ func (m *Machine) whyWait() string {
 		return ForOthers
 	case len(m.unreached) > 0:
 		n := slices.MinFunc(slices.Collect(maps.Keys(m.unreached)), Node.compare)
-		return fmt.Sprintf("%s to answer at %s: gossip finds it, but calls don't reach that port", n.ID, m.unreached[n])
+		return fmt.Sprintf("%s to answer at %s: it was discovered by gossip, but its gRPC port is unreachable", n.ID, m.unreached[n])
 	case here < m.cfg.Expect && m.since(m.started) < m.cfg.ExpectFor:
 		return fmt.Sprintf("%d nodes before the first step, %s", m.cfg.Expect, m.present())
 	case m.moreAreJoining() && (here < m.cfg.Expect || m.cfg.Expect == 0):
@@ -312,7 +312,7 @@ func (m *Machine) onAck(from Node, a Ack) {
 		start := m.lastStart
 		m.send(from, m.peers[from].fact.Addr, Msg{Start: &start})
 	default:
-		m.reject(from, a.View, "that view is not proposed any more")
+		m.reject(from, a.View, "that view is no longer proposed")
 	}
 }
 

@@ -43,17 +43,17 @@ func (m *Machine) marked(k marks) (facts []Fact) {
 	return facts
 }
 
-// awaitFinalState ends the running group, since the run is finished elsewhere. While there is a source, this node proposes no
+// awaitFinalState ends the running group, since the run has finished on other nodes. While there is a source, this node proposes no
 // view. If others propose one that it is in, it takes part for a step: they may not reach the source.
 func (m *Machine) awaitFinalState() {
 	m.joinsSince, m.waiting = time.Time{}, m.now
-	m.endGroup("the run is finished elsewhere")
+	m.endGroup("the run has finished on other nodes")
 	if m.phase == idle {
 		var ids []string
 		for _, f := range m.Sources() {
 			ids = append(ids, f.ID)
 		}
-		m.waitFor("the final state, which it copies from " + strings.Join(ids, ", "))
+		m.waitFor("the final state to be copied from " + strings.Join(ids, ", "))
 	}
 }
 

@@ -130,7 +130,7 @@ func (m *Machine) sendExpulsion(p *peer) {
 	n := m.expulsions[p.fact.ID]
 	evidence := p.expelled
 	if evidence == "" {
-		evidence = fmt.Sprintf("%s was expelled %d times and is not let in again", p.fact.ID, n)
+		evidence = fmt.Sprintf("%s was expelled %d times and cannot rejoin", p.fact.ID, n)
 	}
 	m.send(p.fact.Node(), p.fact.Addr, Msg{Expel: &Expel{p.fact.Incarnation, evidence, n > MaxReturns}})
 }

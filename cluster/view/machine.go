@@ -415,7 +415,7 @@ func (m *Machine) Leave(now time.Time) {
 		m.dropProposal()
 	}
 	m.emit(Announce{m.self})
-	m.endGroup("this node leaves")
+	m.endGroup("this node is leaving")
 }
 
 // Quiet reports that the running group has ended, its goroutines included, and the state that this node has now. The

@@ -83,7 +83,7 @@ func TestOldAndForeignProposalsAreRejected(t *testing.T) {
 		m.Receive(now, Msg{From: c.nodes[0].m.Fact(), Propose: &v})
 		refused := slices.ContainsFunc(m.Take(), func(e Effect) bool { s, ok := e.(Send); return ok && s.Msg.Refuse != nil })
 		if !refused || m.Running().Name() != before {
-			t.Errorf("generation %d of %d members: refused %v", v.Generation, len(v.Members), refused)
+			t.Errorf("generation %d of %d members: rejected %v", v.Generation, len(v.Members), refused)
 		}
 	}
 }
@@ -224,7 +224,7 @@ func TestANodeWaitsForOthersThatCallsDoNotReach(t *testing.T) {
 	if play(time.Minute) || pings < 5 || pings > 20 {
 		t.Errorf("it trains alone, or pings %d times", pings)
 	}
-	if want := "waiting for n0 to answer at zero: gossip finds it, but calls don't reach that port"; note != want {
+	if want := "waiting for n0 to answer at zero: it was discovered by gossip, but its gRPC port is unreachable"; note != want {
 		t.Errorf("it logs %q, want %q", note, want)
 	}
 	open = true

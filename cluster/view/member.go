@@ -130,9 +130,9 @@ func (m *Machine) objection(v *View, name Name) string {
 	case !newer(v.Generation, name, m.generation, m.generationName):
 		return m.notNewer(v.Generation)
 	case m.phase != idle && m.last.Rank(v.Proposer) < 0 && !v.Includes(m.last): // a member that proposes has left the group, so the group is breaking anyway
-		return fmt.Sprintf("it trains in generation %d, and the proposed view lacks some of its members", m.last.Generation)
+		return fmt.Sprintf("it is training in generation %d, and the proposed view is missing some of its members", m.last.Generation)
 	case m.accepted != nil && m.accepted.Rank(v.Proposer) < 0 && (m.last == nil || m.last.Rank(v.Proposer) < 0) && !v.Includes(m.accepted): // the accepted view is dropped if its proposer is lost
-		return fmt.Sprintf("it waits for generation %d to start, and the proposed view lacks some of its members", m.accepted.Generation)
+		return fmt.Sprintf("it is waiting for generation %d to start, and the proposed view is missing some of its members", m.accepted.Generation)
 	}
 	return ""
 }
@@ -167,7 +167,7 @@ func (m *Machine) onRefuse(from Node, r Refuse) {
 	if !r.Member && m.peers[from].fact.Generation > m.self.Generation {
 		m.rejoin(r.Generation)
 	}
-	m.emit(Note{"refused", from, fmt.Sprintf("%s refused the proposed view: %s", from.ID, r.Reason)})
+	m.emit(Note{"refused", from, fmt.Sprintf("%s rejected the proposed view: %s", from.ID, r.Reason)})
 	if m.rejections >= 2 {
 		m.yield()
 	}
@@ -178,7 +178,7 @@ func (m *Machine) rejoin(generation uint64) {
 	if m.phase == idle && m.last != nil {
 		m.last, m.self.Entry, m.self.Following = nil, 0, m.cfg.Follow
 		m.updateAll()
-		m.emit(Note{"expelled", m.Self(), fmt.Sprintf("the other nodes went on without %s in generation %d; it joins them again", m.self.ID, generation)})
+		m.emit(Note{"expelled", m.Self(), fmt.Sprintf("the other nodes continued without %s in generation %d; rejoining", m.self.ID, generation)})
 		m.emit(Announce{m.self})
 	}
 }
@@ -188,7 +188,7 @@ func (m *Machine) accept(v *View) {
 	m.generation, m.generationName, m.accepted = v.Generation, v.Name(), v
 	m.waiting, m.graceUntil = m.now, time.Time{}
 	m.groupBroken = m.phase != idle && m.losesMember(v)
-	m.endGroup("another view is accepted")
+	m.endGroup("another view was accepted")
 	if m.phase == idle {
 		m.acknowledge()
 	}
@@ -236,7 +236,7 @@ func (m *Machine) awaitStart() {
 	if m.phase != idle {
 		if m.groupBroken && waited >= 2*m.cfg.Retry { // news of the break may still be on its way from neighbour to neighbour
 			m.groupBroken, m.phase = false, stopping
-			m.emit(Halt{Cause{By: m.accepted.Proposer, Reason: fmt.Sprintf("generation %d goes on without a member of this group", m.accepted.Generation)}})
+			m.emit(Halt{Cause{By: m.accepted.Proposer, Reason: fmt.Sprintf("generation %d excludes a member of this group", m.accepted.Generation)}})
 		}
 		return
 	}

@@ -380,7 +380,7 @@ func (m *Machine) linkBroke(a, b Node) {
 	if l.count >= 2 {
 		apart := m.cfg.Patience << min(l.count-2, 6)
 		l.until = m.now.Add(apart)
-		m.emit(Note{"link", a, fmt.Sprintf("the link between %s and %s broke %d times while both nodes were alive: they are not placed side by side for %s", a.ID, b.ID, l.count, apart)})
+		m.emit(Note{"link", a, fmt.Sprintf("the link between %s and %s broke %d times while both nodes were alive: they will not be ring neighbors for %s", a.ID, b.ID, l.count, apart)})
 	}
 }
 

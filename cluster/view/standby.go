@@ -118,7 +118,7 @@ func (m *Machine) onRest(from Node, r Rest) {
 		return
 	}
 	m.emit(Note{"standby", from, r.Reason})
-	m.endGroup("nodes go on standby")
+	m.endGroup("nodes are switching to standby")
 	if !r.You || !m.self.MayStandBy {
 		return
 	}
@@ -141,7 +141,7 @@ func (m *Machine) standBy() {
 	switch p := m.peers[m.coordinator()]; {
 	case p == nil || p.fact.Entry == 0:
 		m.noteLastLoss()
-		m.resume("no node that trains is left", false)
+		m.resume("no training node is left", false)
 		m.react()
 	case m.watched != p.fact.Node():
 		m.watched = p.fact.Node()
@@ -157,7 +157,7 @@ func (m *Machine) standBy() {
 // noteLastLoss reports the loss of the last member, since no member is left to do that.
 func (m *Machine) noteLastLoss() {
 	if p := m.peers[m.watched]; !m.watched.IsZero() && (p == nil || p.gone) && !m.Leaves(m.watched) {
-		m.emit(Note{"lost", m.watched, fmt.Sprintf("%s lost: it was the last node that trained", m.watched.ID)})
+		m.emit(Note{"lost", m.watched, fmt.Sprintf("%s lost: it was the last training node", m.watched.ID)})
 	}
 }
 
@@ -184,7 +184,7 @@ func (m *Machine) resume(reason string, follow bool) {
 	}
 	m.self.Standby, m.self.Reserve, m.self.Following = false, Reserve{}, follow
 	m.coordKnown, m.waiting, m.joinsSince, m.watched = false, m.now, time.Time{}, Node{}
-	m.emit(Note{"standby", m.Self(), fmt.Sprintf("%s ends its standby: %s", m.self.ID, reason)})
+	m.emit(Note{"standby", m.Self(), fmt.Sprintf("%s returns from standby: %s", m.self.ID, reason)})
 	m.emit(Announce{m.self})
 }
 

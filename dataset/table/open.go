@@ -15,7 +15,7 @@ import (
 )
 
 // mapBytes is the size from which a file is memory-mapped, so that a large table needs no heap memory. A smaller file is read
-// into memory, so that other programs can safely modify it meanwhile.
+// into memory, so that other processes can safely modify it meanwhile.
 const mapBytes = 256 << 20
 
 // Open opens the table in a file, plain or .gz. Temporary files are created in the directory tmp. Every goroutine that reads

@@ -26,7 +26,7 @@ MODES = {"rgb": "RGB", "gray": "L"}
 rng = random.Random(7)
 
 
-def picture(mode, w, h):
+def make_image(mode, w, h):
     """Noise with an edge in it, so that bicubic overshoots."""
     n = len(Image.new(mode, (1, 1)).getbands())
     data = bytes(
@@ -49,7 +49,7 @@ for mode, (w, h), (w2, h2) in [
     ("P", (12, 12), (5, 6)),
     ("RGB", (1, 1), (3, 2)),
 ]:
-    img = picture("RGB" if mode == "P" else mode, w, h)
+    img = make_image("RGB" if mode == "P" else mode, w, h)
     if mode == "P":
         img = img.quantize(16)
     file = io.BytesIO()

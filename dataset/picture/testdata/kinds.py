@@ -4,7 +4,7 @@
     venv/bin/python dataset/picture/testdata/kinds.py > dataset/picture/testdata/kinds.json
 
 Each case is a file and the pixels of ImageOps.exif_transpose(Image.open(file)).convert("RGB"). A JPEG without its end is
-compared with the whole one, since Pillow refuses it.
+compared with the whole one, since Pillow rejects it.
 """
 
 import base64

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/fpmode"
 )
 
-func TestASpoiledFloatingPointUnitIsRefused(t *testing.T) {
+func TestAWrongFloatingPointModeIsRejected(t *testing.T) {
 	if err := CheckMode(); err != nil {
 		t.Fatal(err)
 	}

@@ -131,7 +131,7 @@ func (e *Engine) WorkDone() (sum uint64) {
 func (e *Engine) WaitingFor() string {
 	for _, w := range e.workers {
 		if w.loading.Load() {
-			return "it waits for samples of " + e.task.Train.Info().Name
+			return "it is waiting for samples of " + e.task.Train.Info().Name
 		}
 	}
 	return ""

@@ -240,7 +240,7 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 	}
 	odd, known := view.Odd(digests)
 	for _, i := range odd {
-		blame(consistent[i], "computed %s with another result (%016x) than %d other nodes", what, consistent[i].Digest, len(consistent)-len(odd))
+		blame(consistent[i], "computed %s with a different result (%016x) than %d other nodes", what, consistent[i].Digest, len(consistent)-len(odd))
 	}
 	switch {
 	case !known:

@@ -86,7 +86,7 @@ func TestFaultyNodeIsExpelledReturnsAndFinishes(t *testing.T) {
 					t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
 				}
 			}
-			for _, words := range []string{fmt.Sprintf(evidence, faulty), faulty + " expelled at step", "it copies the state and joins again (1 of 3)", faulty + " joined at step"} {
+			for _, words := range []string{fmt.Sprintf(evidence, faulty), faulty + " expelled at step", "copying the state and rejoining (1 of 3)", faulty + " joined at step"} {
 				if !f.reported(words) {
 					t.Errorf("no event has %q:\n%s", words, strings.Join(f.events, "\n"))
 				}

@@ -115,7 +115,7 @@ func TestOthersContinueWhenDataOfANodeHang(t *testing.T) {
 			t.Errorf("%s: %+v", name, o)
 		}
 	}
-	waits := "it waits for samples of " + data.Info().Name
+	waits := "it is waiting for samples of " + data.Info().Name
 	if !f.reported("c lost at step") || !f.reported("it answers pings, but has made no progress for 10s: "+waits) {
 		t.Errorf("no event says that c is lost and what it waits for: %q", f.events)
 	}
@@ -139,7 +139,7 @@ func TestNodeCanLeaveWhenItsDataHang(t *testing.T) {
 	data.wait(t)
 	leave()
 	o := f.ends(t, "a", 3*replica.HangLimit+busy)
-	if o.err == nil || !strings.Contains(o.err.Error(), "it waits for samples of "+data.Info().Name) {
+	if o.err == nil || !strings.Contains(o.err.Error(), "it is waiting for samples of "+data.Info().Name) {
 		t.Errorf("%v", o.err)
 	}
 }

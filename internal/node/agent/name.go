@@ -16,7 +16,7 @@ type NameTakenError struct {
 }
 
 func (e *NameTakenError) Error() string {
-	return fmt.Sprintf("the node at %s is called %s, too: give each node a --name of its own", e.Addr, e.Name)
+	return fmt.Sprintf("the node at %s is also named %s: give each node a unique --name", e.Addr, e.Name)
 }
 
 // nameTimeout is how long a node with the same name may take to answer. One that doesn't answer is a dead or hung earlier process of this

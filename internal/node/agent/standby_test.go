@@ -58,7 +58,7 @@ func TestAUselessNodeIsReadyOnStandbyAndGetsTheFinalState(t *testing.T) {
 	f.start(t.Context(), config("a", ""))
 	f.start(t.Context(), config("b", <-f.seed))
 	f.wg.Wait()
-	if seen.Err() == nil || !f.reported("all would train with more than 1 microbatch") {
+	if seen.Err() == nil || !f.reported("using all nodes would pay off with more than 1 microbatch") {
 		t.Errorf("no node was on standby for want of microbatches: %q", f.events)
 	}
 	want := fitted(t, task)

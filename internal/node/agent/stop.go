@@ -51,7 +51,7 @@ func (a *agent) reportExpelled(err *replica.ExpelledError) error {
 	e.Final = !replica.Returns(err, a.returns)
 	text := e.Error()
 	if !e.Final {
-		text += fmt.Sprintf("; it copies the state and joins again (%d of %d)", a.returns+1, view.MaxReturns)
+		text += fmt.Sprintf("; copying the state and rejoining (%d of %d)", a.returns+1, view.MaxReturns)
 	}
 	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventExpelled), Step: a.host.Node().State().Step, Node: e.Node, Text: text})
 	return &e

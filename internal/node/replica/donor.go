@@ -76,7 +76,7 @@ const forgetAfter = 10 * time.Second
 
 var (
 	errNotYet  = errors.New("this state version does not exist yet")
-	errNotKept = errors.New("the requested state is not kept any more")
+	errNotKept = errors.New("the requested state is no longer available")
 )
 
 // ServeLearner returns a piece for a node that copies the state, and errNotYet if it must wait. An empty piece says that the

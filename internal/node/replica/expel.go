@@ -21,7 +21,7 @@ type ExpelledError struct {
 
 func (e *ExpelledError) Error() string {
 	if e.Final {
-		return fmt.Sprintf("%s was expelled for good: %s; test the memory and the processor of this machine", e.Node, e.Evidence)
+		return fmt.Sprintf("%s was permanently expelled: %s; test the memory and the processor of this machine", e.Node, e.Evidence)
 	}
 	return fmt.Sprintf("%s was expelled: %s", e.Node, e.Evidence)
 }

@@ -58,7 +58,7 @@ func (n *Node) handOver(now time.Time) {
 	late := !now.Before(h.until)
 	if n.leaving {
 		if late && g != nil && g.view.World() > 1 && n.state.Transition == g.start.Transition {
-			n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it leaves, and can't wait for the first step any longer"})
+			n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it is leaving and cannot wait any longer for the first step"})
 		}
 		return
 	}
@@ -67,6 +67,6 @@ func (n *Node) handOver(now time.Time) {
 		n.announceLeave(now)
 	case !n.views.Joining() && !now.Before(h.nextCall):
 		h.nextCall = now.Add(callAgain)
-		n.views.CallAtOnce(standbys[0], "the last node that trains is about to leave")
+		n.views.CallAtOnce(standbys[0], "the last training node is about to leave")
 	}
 }

@@ -103,12 +103,12 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 // Signs holds the progress counters of a node's own work.
 type Signs struct {
 	Work  uint64 // operations of the model, samples read, bytes copied
-	Doing string // its current activity, if that can be slow: "it waits for samples"
+	Doing string // its current activity, if that can be slow: "it is waiting for samples"
 	Disk  uint64 // file operations of checkpoints
 }
 
 // computing is what a node does if Signs.Doing is empty.
-const computing = "it computes"
+const computing = "it is computing"
 
 // A system call can't be interrupted, and a disk can be arbitrarily slow. So a node that can't stop its work within these limits exits,
 // with a message that names the activity.
@@ -155,7 +155,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	if g == nil || !g.computing {
 		o.idleTicks++
 		if o.closingFor = 0; n.Copying() {
-			doing = "it copies the state"
+			doing = "it is copying the state"
 		} else {
 			o.work = standstill{number: s.Work}
 		}
@@ -170,9 +170,9 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	}
 	switch limit := n.stuckLimit(); {
 	case n.leaving && g != nil && !g.closing && o.work.since > HangLimit:
-		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it leaves, and makes no progress: " + doing})
+		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it is leaving and has stalled: " + doing})
 	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no other member can remove it
-		n.exit(Exit{Err: fmt.Errorf("no progress for %s: %s; this node ends, so that those on standby take over", o.work.since.Round(time.Second), doing)})
+		n.exit(Exit{Err: fmt.Errorf("no progress for %s: %s; exiting so that the standby nodes can take over", o.work.since.Round(time.Second), doing)})
 		return
 	case o.work.since > limit && !o.work.reported:
 		o.work.reported = true
@@ -182,7 +182,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		return
 	}
 	if n.exiting != nil {
-		n.snapshots.err = errors.Join(n.snapshots.err, fmt.Errorf("the last checkpoint is not written: the disk has made no progress for %s", saveLimit))
+		n.snapshots.err = errors.Join(n.snapshots.err, fmt.Errorf("the last checkpoint was not written: the disk has made no progress for %s", saveLimit))
 		n.exiting.Err = errors.Join(n.exiting.Err, n.snapshots.err)
 		n.exit(*n.exiting)
 	} else if !o.disk.reported {

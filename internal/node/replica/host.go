@@ -384,7 +384,7 @@ func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *Incomp
 	if err == nil {
 		err = json.Unmarshal(answer, &other)
 	}
-	e = &IncompatibleError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not answer how they differ"}}
+	e = &IncompatibleError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not report the differences"}}
 	if err == nil {
 		here := h.task.Identity()
 		e.Numerics, e.Differences = other.Numerics, here.Differences("this node", f.ID, other)

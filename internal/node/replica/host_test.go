@@ -252,7 +252,7 @@ func TestAClosingNoteBecomesTheCauseOfAViewChange(t *testing.T) {
 		{allreduce.ClosingNote{By: b.String(), Reason: "end", Ending: allreduce.Orderly}, view.Cause{}},
 		{allreduce.ClosingNote{By: b.String(), Reason: "it differs", Ending: allreduce.Fatal}, view.Cause{By: b, Reason: "it differs", Fatal: true}},
 		{allreduce.ClosingNote{By: b.String(), Blame: a.String(), Reason: "reset"}, view.Cause{Blame: a, By: b, Reason: "reset"}},
-		{allreduce.ClosingNote{By: b.String(), Reason: "refused"}, view.Cause{By: b, Reason: "refused"}},
+		{allreduce.ClosingNote{By: b.String(), Reason: "rejected"}, view.Cause{By: b, Reason: "rejected"}},
 		{allreduce.ClosingNote{By: "x#1", Blame: "y#2", Reason: "strange"}, view.Cause{Reason: "strange"}},
 		{allreduce.ClosingNote{}, view.Cause{Reason: "no reason given"}}, // not an orderly end
 	} {
@@ -279,7 +279,7 @@ func TestABlamedMemberIsPinged(t *testing.T) {
 func TestAGroupThatBrokeWithoutBlameIsOpenedAgain(t *testing.T) {
 	s := newStage(t, 2).startView()
 	for _, w := range s.on {
-		w.end(allreduce.ClosingNote{By: s.on[1].fact.Node().String(), Reason: "refused"})
+		w.end(allreduce.ClosingNote{By: s.on[1].fact.Node().String(), Reason: "rejected"})
 	}
 	s.settle()
 	if w := s.on[0]; len(w.pinged) > 0 { // b waits for the coordinator, and may ping it

@@ -305,7 +305,7 @@ func (n *Node) catchUpInView() bool {
 func (n *Node) copyInView(now time.Time) {
 	g := n.gen
 	if g.failedDonors == len(g.start.Donors) {
-		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "no donor could give the state that the view starts from"})
+		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "no donor could provide the starting state of the view"})
 		return
 	}
 	m := g.view.Members[g.start.Donors[(g.rank+g.failedDonors)%len(g.start.Donors)]]
@@ -318,7 +318,7 @@ func (n *Node) arrive(now time.Time) {
 	if n.state.Transition < n.gen.start.Transition {
 		return
 	} else if n.digest() != n.gen.start.Digest {
-		n.learningFailed(now, errors.New("what was copied is not the state that the view starts from"))
+		n.learningFailed(now, errors.New("the copy is not the state that the view starts from"))
 		return
 	}
 	n.stopLearning()
@@ -359,7 +359,7 @@ func (n *Node) joinAsIs(now time.Time, why string) {
 		n.report(now, report.EventCopyFailed, "", "stopped copying in the background: "+why, 0)
 	}
 	if g := n.gen; n.standby.on {
-		n.views.Resume(now, "it gets no newer state than its own")
+		n.views.Resume(now, "no newer state is available")
 	} else if g == nil {
 		n.views.Caught(now)
 	} else if !g.closing {

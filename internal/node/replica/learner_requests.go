@@ -273,7 +273,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 	case isEntry && h.Entry.Elements == catchup.Elements(t.body):
 		t.confirm(h.Entry)
 	default:
-		return errors.New("the donor sent another item than the requested one")
+		return errors.New("the donor sent a different item than was requested")
 	}
 	t.head = &h
 	return nil

@@ -124,7 +124,7 @@ func (n *Node) choose(now time.Time) {
 		for _, f := range n.views.Standbys() {
 			all = append(all, f.Node())
 		}
-		n.views.Call(now, all, "a member wants all nodes to train (--no-standby)")
+		n.views.Call(now, all, "a member requires all nodes to train (--no-standby)")
 		return
 	}
 	steps := stepsAhead(n.task, n.state.Step)
@@ -136,7 +136,7 @@ func (n *Node) choose(now time.Time) {
 	}
 	before, c := m.choice, model.Choose()
 	if steps*m.window.updates > m.window.steps {
-		c.Reason += fmt.Sprintf(" (times are for the rounds to come, of %.0f steps on average)", steps)
+		c.Reason += fmt.Sprintf(" (times are for the upcoming rounds, of %.0f steps on average)", steps)
 	}
 	m.choice = c
 	named := func(names []string) (all []view.Node) {

@@ -44,7 +44,7 @@ func (n *Node) serveStandby(now time.Time, r wire.FollowRequest, p wire.Piece) (
 	c := &n.donor.recent
 	switch {
 	case n.views.Fact().Entry == 0 || n.views.Fact().Standby:
-		return p, errors.New("this node does not train")
+		return p, errors.New("this node is not training")
 	case r.Begin && (c.state == nil || c.state.Transition == r.Transition && r.Transition != n.state.Transition || now.Sub(c.askedAt) > minSilence):
 		c.wanted = true // nodes share a copy only while one of them reads it
 		return p, errNotYet

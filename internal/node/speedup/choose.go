@@ -44,7 +44,7 @@ func (m *Model) Choose() Choice {
 			gain = swapGain
 		}
 		if call := namesWithout(more, training); call != nil && withMore.total() < (1-gain)*withFewer.total() {
-			return Choice{Call: call, Reason: fmt.Sprintf("%s should take %s on %s, and takes %s on %s",
+			return Choice{Call: call, Reason: fmt.Sprintf("%s is estimated to take %s on %s, and currently takes %s on %s",
 				m.update(), duration(withMore.total()), describe(more), duration(now.total()), describe(training))}
 		}
 	}
@@ -53,7 +53,7 @@ func (m *Model) Choose() Choice {
 		if slices.ContainsFunc(training, func(n Node) bool { return n.Without >= (1-restGain)*m.Took && slices.Contains(names, n.Name) }) {
 			return Choice{} // that was tried, and no faster than the nodes are now
 		}
-		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and should take %s on %s; %s",
+		return Choice{Rest: names, Reason: fmt.Sprintf("%s takes %s on %s, %s of it in the all-reduce, and is estimated to take %s on %s; %s",
 			m.update(), duration(now.total()), describe(training), duration(now.exchange), duration(m.cost(but).total()), describe(but), then)}
 	}
 	if withFewer.total() < (1-restGain)*now.total() {
@@ -61,7 +61,7 @@ func (m *Model) Choose() Choice {
 	}
 	fastest := m.bySpeed(training)[:1]
 	if _, tried := m.aloneShare(); !tried && now.exchange > minLoss*now.total() && m.cost(fastest).total() < trialFactor*now.total() {
-		return rest(fastest, "that is close enough for a trial, and all train again if it is slower")
+		return rest(fastest, "this is close enough to try, and all nodes resume training if it is slower")
 	}
 	return Choice{}
 }
@@ -71,13 +71,13 @@ func (m *Model) remedy(all []Node, now, withFewer cost) string {
 	var text string
 	switch room := float64((1-callGain)*withFewer.total()) - now.compute - now.update; {
 	case room > 0:
-		text = fmt.Sprintf("all would train with a network %s times as fast, or with a larger batch", figure(now.exchange/room))
+		text = fmt.Sprintf("using all nodes would pay off with a network %s times as fast, or with a larger batch", figure(now.exchange/room))
 	case m.Units < len(all):
-		text = fmt.Sprintf("all would train with more than %s", m.units())
+		text = fmt.Sprintf("using all nodes would pay off with more than %s", m.units())
 	case now.exchange > minLoss*now.total():
-		text = "all would train with a faster network and a larger batch"
+		text = "using all nodes would pay off with a faster network and a larger batch"
 	default:
-		text = "all would train with a larger batch, or if they computed equally fast"
+		text = "using all nodes would pay off with a larger batch, or with equally fast nodes"
 	}
 	if line, _ := m.adviseSync(all, withFewer.total()); line != "" {
 		text += ", or with " + line + " in the job"
@@ -157,7 +157,7 @@ func (m *Model) units() string {
 
 func describe(nodes []Node) string {
 	if len(nodes) == 1 {
-		return nodes[0].Name + " alone"
+		return "node " + nodes[0].Name + " alone"
 	}
 	return fmt.Sprintf("%d nodes", len(nodes))
 }

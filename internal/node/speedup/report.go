@@ -38,10 +38,10 @@ func (m *Model) bound() (bound, reason string) {
 	equal := makespan(m.Units, slices.Repeat([]Node{fastest}, n))
 	uneven := fmt.Sprintf("a slow node: %s has %.2f of the speed of %s", slowest.Name, fastest.takes(m.Units)/slowest.takes(m.Units), fastest.Name)
 	if m.Jitter > all.compute-m.Jitter-equal {
-		uneven = "slow nodes: their speeds vary, as under other load"
+		uneven = "slow nodes: their speeds vary, possibly due to background load"
 	}
 	most := minLoss * all.total()
-	bound, reason = "none", "bound by computing alone"
+	bound, reason = "none", "compute-bound"
 	for _, loss := range []struct {
 		bound, text string
 		time        float64

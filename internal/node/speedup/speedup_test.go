@@ -83,13 +83,13 @@ func TestWhichNodesTrain(t *testing.T) {
 		"a fast network": {model: model(8, member("a", 10, 4), member("b", 10, 4))},
 		"a slow network": {
 			model(8, member("a", 11, 400), member("b", 10, 400)), []string{"a"}, nil,
-			"a step takes 246 ms on 2 nodes, 200 ms of it in the all-reduce, and should take 70 ms on b alone; all would train with a network " +
+			"a step takes 246 ms on 2 nodes, 200 ms of it in the all-reduce, and is estimated to take 70 ms on node b alone; using all nodes would pay off with a network " +
 				"12 times as fast, or with a larger batch, or with sync: {virtual_workers: 2, local_steps: 25} in the job",
 		},
-		"a close case":                 {model(8, member("a", 10, 30), member("b", 11, 30)), []string{"b"}, nil, "close enough for a trial"},
+		"a close case":                 {model(8, member("a", 10, 30), member("b", 11, 30)), []string{"b"}, nil, "close enough to try"},
 		"a close case after the trial": {model: model(8, tried(member("a", 10, 30), 70), member("b", 9, 30))},
 		"a gain within the noise":      {model: model(8, tried(member("a", 10, 58), 70), member("b", 10, 58))},
-		"a trial that was slower":      {before(model(8, member("a", 10, 0), standby("b", 10, 400)), 70), nil, []string{"b"}, "82 ms on a alone, and took 70 ms before"},
+		"a trial that was slower":      {before(model(8, member("a", 10, 0), standby("b", 10, 400)), 70), nil, []string{"b"}, "82 ms on node a alone, and took 70 ms before"},
 		"a trial that was about equal": {model: before(model(8, member("a", 10, 0), standby("b", 10, 400)), 78)},
 		"an undo calls who has just rested, ready or not": {
 			before(model(8, member("a", 10, 0), standby("b", 10, 400), with(standby("c", 10, 400), func(n *Node) { n.Ready = false })), 70), nil, []string{"c"}, "before",
@@ -105,11 +105,11 @@ func TestWhichNodesTrain(t *testing.T) {
 		"a very slow node":             {model(8, member("a", 10, 4), member("b", 200, 4)), []string{"b"}, nil, "equally fast"},
 		"the link is still slow":       {model: model(8, member("a", 10, 0), standby("b", 10, 400))},
 		"a gain too small to return":   {model: model(8, member("a", 10, 0), standby("b", 10, 70))},
-		"the link has recovered":       {model(8, member("a", 10, 0), standby("b", 10, 4)), nil, []string{"b"}, "should take 44 ms on 2 nodes, and takes 82 ms on a alone"},
+		"the link has recovered":       {model(8, member("a", 10, 0), standby("b", 10, 4)), nil, []string{"b"}, "is estimated to take 44 ms on 2 nodes, and currently takes 82 ms on node a alone"},
 		"after a return that failed":   {model: model(8, member("a", 10, 0), with(standby("b", 10, 4), func(n *Node) { n.Ready = false }))},
 		"only the fast link returns":   {model(9, member("a", 10, 0), standby("b", 10, 400), standby("c", 10, 4)), nil, []string{"c"}, ""},
 		"a slightly faster standby":    {model: model(8, member("a", 10, 0), standby("b", 8, 400))},
-		"the member is under load":     {model(8, member("a", 30, 0), standby("b", 10, 400)), nil, []string{"b"}, "on b alone"},
+		"the member is under load":     {model(8, member("a", 30, 0), standby("b", 10, 400)), nil, []string{"b"}, "on node b alone"},
 		"slower than it was alone":     {model(8, tried(member("a", 10, 40), 50), member("b", 10, 40)), []string{"b"}, nil, ""},
 		"calling comes before resting": {model(8, member("a", 10, 400), member("b", 10, 400), standby("c", 2, 400)), nil, []string{"c"}, ""},
 	} {
@@ -142,7 +142,7 @@ func TestTheReportNamesTheBound(t *testing.T) {
 		factor              float64
 		bound, reason, sync string
 	}{
-		"nothing":     {model(8, member("a", 100, 0), member("b", 100, 0)), 2, "none", "computing", ""},
+		"nothing":     {model(8, member("a", 100, 0), member("b", 100, 0)), 2, "none", "compute-bound", ""},
 		"a slow node": {model(9, member("a", 100, 0), member("b", 200, 0)), 1.5, "slow node", "b has 0.50 of the speed of a", ""},
 		"jitter":      {change(model(8, member("a", 100, 0), member("b", 100, 0)), func(m *Model) { m.Jitter = 0.4 }), 1, "slow node", "speeds vary", ""},
 		"three units": {model(3, member("a", 100, 0), member("b", 100, 0)), 1.5, "units", "3 microbatches", ""},

@@ -43,8 +43,8 @@ var traps = []trap{
 	{"an exponent for subnormals", "allreduce/exact/sum.go", "\tif field == 0 {\n\t\treturn None\n\t}\n", "", "./allreduce/exact", "TestSubnormalGradientsAreExactOnTheFinestGrid"},
 	{"stopping at the first overflow", "allreduce/exact/sum.go", "\tints, field := s.add(b, g, room)\n", "\tif e := s.bits - int(math.Float64bits(s.scale[b.tensor])>>52) + 1023; int(b.seen) > e {\n\t\treturn\n\t}\n\tints, field := s.add(b, g, room)\n", "./allreduce/exact", "TestOneRetryGivesTheSameBitsAsRightExponents"},
 	{"one grid for all losses", "internal/engine/step/judge.go", ", exact.Overflow(a.ScalarExps, vd.scalar):", ":", "./internal/engine/step", "TestSumsOfRawSquaredErrorsAreExact"},
-	{"flushed subnormals", "internal/compute/kernel/kernel.go", "got != 2 {", "got > 2 {", "./internal/compute/kernel", "TestASpoiledFloatingPointUnitIsRefused"},
-	{"rounding towards somewhere", "internal/compute/kernel/kernel.go", "up != 1+0x1p-23 || down != 1", "up < 1 || down > 1", "./internal/compute/kernel", "TestASpoiledFloatingPointUnitIsRefused"},
+	{"flushed subnormals", "internal/compute/kernel/kernel.go", "got != 2 {", "got > 2 {", "./internal/compute/kernel", "TestAWrongFloatingPointModeIsRejected"},
+	{"rounding towards somewhere", "internal/compute/kernel/kernel.go", "up != 1+0x1p-23 || down != 1", "up < 1 || down > 1", "./internal/compute/kernel", "TestAWrongFloatingPointModeIsRejected"},
 	{"training does not look", "internal/engine/step/numerics.go", "\treturn kernel.CheckMode()\n", "\t_ = kernel.CheckMode\n\treturn nil\n", "./internal/engine/step", "TestTrainingRejectsANonDefaultFloatingPointMode"},
 	{"variance of one sample", "nn/batchnorm.go", "variance[j]/rows-float64", "variance[j]/(rows-1)-float64", "./nn", "TestForwardLossesAndGradientsMatchPyTorch"},
 }

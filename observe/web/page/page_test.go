@@ -48,7 +48,7 @@ func TestModulesComeBeforeThoseThatImportThem(t *testing.T) {
 	}
 }
 
-func TestModulesThatImportEachOtherAreRefused(t *testing.T) {
+func TestCircularImportsAreRejected(t *testing.T) {
 	_, err := Join(files(map[string]string{"main.js": "import { a } from './one.js';\n", "one.js": "import { b } from './main.js';\n"}))
 	if err == nil || err.Error() != "main.js: one.js: main.js imports itself" {
 		t.Errorf("error %v", err)
