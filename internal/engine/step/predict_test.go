@@ -26,7 +26,7 @@ func TestModelsOfDataInMemoryPredictAndRejectOtherLengths(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, params := task.Model.InputLen(), make([]float32, task.Model.NumParams())
-	for n, want := range map[int]string{0: "", 2 * in: "", in + 1: "want a multiple of"} {
+	for n, want := range map[int]string{0: "", 2 * in: "", in + 1: "not a multiple of"} {
 		x := make([]float32, n)
 		_, first := p.Predict(t.Context(), x)
 		_, second := task.Predict(t.Context(), params, x)

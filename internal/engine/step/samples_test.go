@@ -182,7 +182,7 @@ func TestEngineReportsThatItWaitsForSamples(t *testing.T) {
 		e.workers[0].ctx = t.Context()
 		go func() { done <- compute(e.workers[0], a, s.Params()) }()
 		<-data.gate
-		if got := e.WaitingFor(); !strings.Contains(got, "waits for samples") {
+		if got := e.WaitingFor(); !strings.Contains(got, "is waiting for samples") {
 			t.Errorf("%s: during a read, the engine reports %q", name, got)
 		}
 		close(data.open)
