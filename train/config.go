@@ -80,6 +80,10 @@ type Config struct {
 	// Line is shorthand for an observer with only [Observer.Line]. It is called before Observers, and so are Epoch and Status.
 	Line func(Line)
 	// Epoch is shorthand for [Observer.Epoch]. It receives gradients unless WithoutGradient is set.
+	//
+	// It is called asynchronously while training continues, so canceling the context from it does not stop training at that epoch.
+	// After a resume or a late join, it is first called for the earlier epochs, including those that a previous Run reported. Only
+	// their losses and metrics are available: [EpochState.Predictor] and [EpochState.Tensors] can return nil.
 	Epoch func(EpochState)
 	// WithoutGradient says that Epoch needs no gradients, which saves memory.
 	WithoutGradient bool
@@ -105,7 +109,7 @@ type Config struct {
 	// Deprecated: Locked says that the caller has locked Dir, which only the dlnode command can do.
 	Locked bool
 
-	hidden[startup.Options]
+	hidden[startup.Options] // settings that only dlnode's own packages use; callers can ignore this field
 }
 
 // FromPeers builds the task of a node that has the job but not the dataset. The node first finds a node with the same job. Most

@@ -1,6 +1,19 @@
 // Package train trains a neural network, in one process or data-parallel on a fault-tolerant, elastic cluster. Training is
 // reproducible: the final model is bit-identical for any number of nodes and threads, and any sequence of failures.
 //
+// The entry points are [Run], which trains with checkpoints and optionally with other nodes; [Fit], which trains in memory; and
+// [github.com/dlnode/dlnode/infer.Load], which loads a trained model for inference.
+//
+// A job file describes the data, the model and the training. This one, houses.yaml, is a regression on a CSV file with the columns
+// rooms, town and price:
+//
+//	data: {csv: {path: houses.csv, target: price}}
+//	model: [dense: {units: 16, activation: relu}, dense: {units: 1}]
+//	loss: mean_squared_error
+//	optimizer: {adam: {learning_rate: 0.01}}
+//	batch: 16
+//	epochs: 10
+//
 // [Run] does what "dlnode run" does. Given a job and a run directory, it opens the dataset, trains and writes checkpoints. If the
 // directory has checkpoints of the job, it resumes from the latest one:
 //

@@ -18,9 +18,12 @@ type Observer struct {
 	// Line receives each report of the node: progress, epoch results and events. It may block without stalling training.
 	Line func(Line)
 
-	// Epoch is called after each epoch and its validation, on every node and in order, with the current parameters. Only the results
-	// are available for epochs that this process missed, such as those before it joined or resumed, and for some epochs that end while
-	// an earlier call is still running. After a rollback, an epoch can be reported again.
+	// Epoch is called after each epoch and its validation, on every node and in order, with the parameters of that epoch. It is called
+	// asynchronously, so canceling the context from it does not stop training at that epoch.
+	//
+	// After a resume or a late join, it is first called for the earlier epochs. For those, and for some epochs that end while an earlier
+	// call is still running, only the loss and metrics are available: [EpochState.Predictor] and [EpochState.Tensors] return nil.
+	// After a rollback, an epoch can be reported again.
 	//
 	// Training waits only for a copy of the parameters, and Run returns after the last call. The copies use 4 bytes per parameter, and
 	// twice that while an earlier call is running. A panic is logged, later observers miss that epoch, and training continues.
@@ -64,7 +67,7 @@ type EpochState struct {
 	Epoch       // the loss and the metrics of the epoch
 	Task  *Task // what is trained
 
-	hidden[step.EpochState]
+	hidden[step.EpochState] // internal; use the methods of EpochState
 }
 
 func publicEpoch(e step.EpochState, t *Task) EpochState {
