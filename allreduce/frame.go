@@ -109,7 +109,7 @@ func (e Encoding) suits(k Kind) bool {
 func (f Frame) Pack(buf []byte) (Frame, error) {
 	switch {
 	case f.Encoding != Raw || len(f.More) > 0:
-		return f, fmt.Errorf("allreduce: %v can't be packed: it is encoded already", f)
+		return f, fmt.Errorf("allreduce: %v cannot be packed: it is already encoded", f)
 	case f.Kind == Reduce || f.Kind == Share:
 		f.Payload = packing.AppendInts(buf, read64(f.Payload))
 	case f.Kind == Gather:
@@ -203,7 +203,7 @@ func (f Frame) Padding() int { return -len(f.Payload) & 7 }
 func ParseFrame(b []byte) (Frame, error) {
 	f, err := parseHead(b)
 	if err == nil && uint64(binary.LittleEndian.Uint32(b[12:])) != uint64(len(f.Payload)) {
-		return Frame{}, fmt.Errorf("allreduce: %v: its header declares %d bytes", f, binary.LittleEndian.Uint32(b[12:]))
+		return Frame{}, fmt.Errorf("allreduce: %v: payload length mismatch: its header declares %d bytes", f, binary.LittleEndian.Uint32(b[12:]))
 	}
 	return f, err
 }
@@ -216,7 +216,7 @@ func ParsePieces(pieces [][]byte) (Frame, error) {
 	}
 	f.More = pieces[1:]
 	if n := binary.LittleEndian.Uint32(pieces[0][12:]); uint64(n) != uint64(f.size()) {
-		return Frame{}, fmt.Errorf("allreduce: %v: its header declares %d bytes", f, n)
+		return Frame{}, fmt.Errorf("allreduce: %v: payload length mismatch: its header declares %d bytes", f, n)
 	}
 	return f, nil
 }
@@ -276,7 +276,7 @@ func NextFrame(b []byte) (f Frame, rest []byte, err error) {
 	}
 	n := uint64(binary.LittleEndian.Uint32(b[12:]))
 	if n > uint64(len(f.Payload)) {
-		return Frame{}, nil, fmt.Errorf("allreduce: %v: its header declares %d bytes", f, n)
+		return Frame{}, nil, fmt.Errorf("allreduce: %v: payload length mismatch: its header declares %d bytes", f, n)
 	}
 	rest = f.Payload[n:]
 	f.Payload = f.Payload[:n:n]
@@ -302,10 +302,10 @@ func zero(b []byte) bool {
 // parseHead reads the part before the payload, and returns all that follows as payload.
 func parseHead(b []byte) (Frame, error) {
 	if len(b) < FrameOverhead {
-		return Frame{}, fmt.Errorf("allreduce: frame of %d bytes, expected at least %d", len(b), FrameOverhead)
+		return Frame{}, fmt.Errorf("allreduce: truncated frame: %d bytes, expected at least %d", len(b), FrameOverhead)
 	}
 	if b[0] != frameVersion {
-		return Frame{}, fmt.Errorf("allreduce: frame of version %d, expected %d", b[0], frameVersion)
+		return Frame{}, fmt.Errorf("allreduce: unsupported frame version %d, expected %d", b[0], frameVersion)
 	}
 	f := Frame{
 		Kind:      Kind(b[1]),
@@ -320,11 +320,11 @@ func parseHead(b []byte) (Frame, error) {
 	}
 	switch {
 	case f.Kind < Header || f.Kind > Closing:
-		return Frame{}, fmt.Errorf("allreduce: frame of unknown %v", f.Kind)
+		return Frame{}, fmt.Errorf("allreduce: invalid frame: unknown %v", f.Kind)
 	case f.Algorithm > Exchange:
-		return Frame{}, fmt.Errorf("allreduce: frame of unknown %v", f.Algorithm)
+		return Frame{}, fmt.Errorf("allreduce: invalid frame: unknown %v", f.Algorithm)
 	case !f.Encoding.suits(f.Kind):
-		return Frame{}, fmt.Errorf("allreduce: %v frame of unknown encoding %d", f.Kind, f.Encoding)
+		return Frame{}, fmt.Errorf("allreduce: %v frame has unknown encoding %d", f.Kind, f.Encoding)
 	}
 	return f, nil
 }

@@ -32,15 +32,15 @@ func (r *Reducer) Receive(from int, f Frame, emit Emit) error {
 func (r *Reducer) admit(f Frame) error {
 	switch {
 	case f.Fence != r.cfg.Fence:
-		return reject(f, "this is view %v", r.cfg.Fence)
+		return reject(f, "the current view is %v", r.cfg.Fence)
 	case f.Kind < Header || f.Kind > Share:
 		return reject(f, "it does not belong to an op")
 	case f.Encoding == Shared || f.Encoding == Short && f.More != nil:
 		return reject(f, "its payload is not in the frame")
 	case f.Algorithm == Auto:
-		return reject(f, "it names no algorithm")
+		return reject(f, "it specifies no algorithm")
 	case int64(f.Chunk) >= int64(r.cfg.World):
-		return reject(f, "the world has %d chunks", r.cfg.World)
+		return reject(f, "chunk index out of range for %d chunks", r.cfg.World)
 	case r.busy && f.Seq != r.seq && f.Seq != r.seq+1:
 		return reject(f, "op %d is in progress", r.seq)
 	case !r.busy && f.Seq != r.seq+1:
@@ -48,7 +48,7 @@ func (r *Reducer) admit(f Frame) error {
 	case f.Kind == Header && f.size() > r.cfg.MaxHeader:
 		return reject(f, "a header has at most %d bytes", r.cfg.MaxHeader)
 	case f.Seq != r.seq && f.Kind == Gather:
-		return reject(f, "a result before rank %d has sent its summand", r.cfg.Rank)
+		return reject(f, "result received before rank %d sent its contribution", r.cfg.Rank)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (r *Reducer) admit(f Frame) error {
 // accept processes a frame of the op in progress.
 func (r *Reducer) accept(from int, f Frame, emit Emit) error {
 	if f.Algorithm != r.plan.Algorithm {
-		return reject(f, "op %d of %d elements is a %v here", r.seq, len(r.op.Vec), r.plan.Algorithm)
+		return reject(f, "op %d of %d elements uses the %v algorithm on this rank", r.seq, len(r.op.Vec), r.plan.Algorithm)
 	}
 	var err error
 	switch f.Kind {
@@ -78,10 +78,10 @@ func (r *Reducer) accept(from int, f Frame, emit Emit) error {
 func (r *Reducer) acceptHeader(from int, f Frame, emit Emit) error {
 	rank := int(f.Chunk)
 	if p := r.plan.Heads[rank].Parent; p != from {
-		return reject(f, "rank %d receives it from rank %d, not from %d", r.cfg.Rank, p, from)
+		return reject(f, "rank %d expects it from rank %d, not from %d", r.cfg.Rank, p, from)
 	}
 	if r.arrived[rank] || f.Segment != 0 {
-		return reject(f, "the header of rank %d has arrived already", rank)
+		return reject(f, "duplicate header from rank %d", rank)
 	}
 	r.keepHeader(rank, f, Model(f.Sum))
 	r.passHeader(rank, emit)
@@ -95,9 +95,9 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 	chunk := int(f.Chunk)
 	switch {
 	case exchange != (f.Kind == Share):
-		return reject(f, "a %v has no such frames", r.plan.Algorithm)
+		return reject(f, "invalid frame kind for the %v algorithm", r.plan.Algorithm)
 	case exchange && chunk != from:
-		return reject(f, "rank %d sent it", from)
+		return reject(f, "unexpected sender, rank %d", from)
 	case exchange:
 		chunk = 0
 	}
@@ -109,9 +109,9 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 	child := slices.Index(r.summands(chunk), from)
 	switch {
 	case child < 0:
-		return reject(f, "rank %d gets no summand for it from rank %d", r.cfg.Rank, from)
+		return reject(f, "rank %d expects no contribution to it from rank %d", r.cfg.Rank, from)
 	case r.received[s.children+child]:
-		return reject(f, "it has arrived already")
+		return reject(f, "duplicate frame")
 	}
 	r.received[s.children+child] = true
 	if s.sent && s.summands == 1 && r.plan.Chunks[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed && r.op.Align <= 1 {
@@ -154,11 +154,11 @@ func (r *Reducer) acceptGather(from int, f Frame, emit Emit) error {
 	s, place := &r.segments[i], r.plan.Chunks[chunk]
 	switch {
 	case place.Parent != from:
-		return reject(f, "rank %d receives it from rank %d, not from %d", r.cfg.Rank, place.Parent, from)
+		return reject(f, "rank %d expects it from rank %d, not from %d", r.cfg.Rank, place.Parent, from)
 	case s.summands > 0:
-		return reject(f, "a result before rank %d has sent its summand", r.cfg.Rank)
+		return reject(f, "result received before rank %d sent its contribution", r.cfg.Rank)
 	case s.done:
-		return reject(f, "it has arrived already")
+		return reject(f, "duplicate frame")
 	}
 	if f.Encoding == Packed {
 		err = rejectPacked(f, packing.DecodeFloats(r.op.Out[s.lo:s.hi], r.whole(f)))
@@ -178,11 +178,11 @@ func (r *Reducer) find(f Frame, chunk int) (int, error) {
 		return 0, reject(f, "a %v has %d chunks", r.plan.Algorithm, len(r.plan.Chunks))
 	}
 	if count := r.first[chunk+1] - r.first[chunk]; int64(f.Segment) >= int64(count) {
-		return 0, reject(f, "this chunk has %d segments", count)
+		return 0, reject(f, "segment index out of range for %d segments", count)
 	}
 	i := r.first[chunk] + int(f.Segment)
 	if n := r.segments[i].hi - r.segments[i].lo; f.Encoding != Packed && f.size() != n*f.width() {
-		return 0, reject(f, "%d elements of %d bytes expected", n, f.width())
+		return 0, reject(f, "expected %d elements of %d bytes", n, f.width())
 	}
 	return i, nil
 }
@@ -199,7 +199,7 @@ func (r *Reducer) hold(from int, f Frame) error {
 	frames := r.cfg.World + r.cfg.MaxElements/(r.cfg.SegmentBytes/8)
 	bytes := packing.MaxInts(r.cfg.MaxElements) + frames*packing.MaxInts(1) // the last elements of each frame are packed separately
 	if o.headers > r.cfg.World || o.frames > frames || o.bytes > bytes {
-		return reject(f, "more early frames than an op of %d elements has", r.cfg.MaxElements)
+		return reject(f, "too many early frames for an op of %d elements", r.cfg.MaxElements)
 	}
 	var own []byte
 	if n := len(r.freePayloads); n > 0 {

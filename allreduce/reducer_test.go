@@ -632,26 +632,26 @@ func TestUnexpectedFramesAreRejected(t *testing.T) {
 		frame  Frame
 		want   string
 	}{
-		"another view":               {frame: with(reduce, func(f *Frame) { f.Fence[3]++ }), want: "this is view 01020304"},
+		"another view":               {frame: with(reduce, func(f *Frame) { f.Fence[3]++ }), want: "the current view is 01020304"},
 		"no part of an op":           {frame: with(reduce, func(f *Frame) { f.Kind = Closing }), want: "does not belong to an op"},
 		"no algorithm":               {frame: with(reduce, func(f *Frame) { f.Algorithm = Auto }), want: "no algorithm"},
-		"another algorithm":          {frame: with(reduce, func(f *Frame) { f.Algorithm = Ring }), want: "op 1 of 12 elements is a direct here"},
-		"a chunk too many":           {frame: with(reduce, func(f *Frame) { f.Chunk = 3 }), want: "the world has 3 chunks"},
-		"a huge chunk":               {frame: with(reduce, func(f *Frame) { f.Chunk = math.MaxUint32 }), want: "the world has 3 chunks"},
+		"another algorithm":          {frame: with(reduce, func(f *Frame) { f.Algorithm = Ring }), want: "op 1 of 12 elements uses the direct algorithm on this rank"},
+		"a chunk too many":           {frame: with(reduce, func(f *Frame) { f.Chunk = 3 }), want: "chunk index out of range for 3 chunks"},
+		"a huge chunk":               {frame: with(reduce, func(f *Frame) { f.Chunk = math.MaxUint32 }), want: "chunk index out of range for 3 chunks"},
 		"an op of the past":          {frame: with(reduce, func(f *Frame) { f.Seq = 0 }), want: "op 1 is in progress"},
 		"two ops ahead":              {frame: with(reduce, func(f *Frame) { f.Seq = 3 }), want: "op 1 is in progress"},
-		"a result of the next op":    {frame: with(gather, func(f *Frame) { f.Seq = 2 }), want: "a result before rank 1 has sent its summand"},
-		"a sum of another's chunk":   {frame: with(reduce, func(f *Frame) { f.Chunk = 0 }), want: "rank 1 gets no summand for it from rank 0"},
-		"a result of another":        {from: 2, frame: gather, want: "receives it from rank 0, not from 2"},
-		"a result of the own chunk":  {frame: with(gather, func(f *Frame) { f.Chunk = 1 }), want: "receives it from rank -1"},
-		"the own header":             {frame: with(head, func(f *Frame) { f.Chunk = 1 }), want: "receives it from rank -1"},
-		"another's header":           {from: 2, frame: head, want: "receives it from rank 0, not from 2"},
-		"a sum again":                {before: []Frame{reduce}, frame: reduce, want: "it has arrived already"},
-		"a result again":             {before: []Frame{gather}, frame: gather, want: "it has arrived already"},
-		"a header again":             {before: []Frame{head}, frame: head, want: "the header of rank 0 has arrived already"},
-		"a header in parts":          {frame: with(head, func(f *Frame) { f.Segment = 1 }), want: "has arrived already"},
-		"a segment too many":         {frame: with(reduce, func(f *Frame) { f.Segment = 2 }), want: "this chunk has 2 segments"},
-		"a huge segment":             {frame: with(gather, func(f *Frame) { f.Segment = math.MaxUint32 }), want: "this chunk has 2 segments"},
+		"a result of the next op":    {frame: with(gather, func(f *Frame) { f.Seq = 2 }), want: "result received before rank 1 sent its contribution"},
+		"a sum of another's chunk":   {frame: with(reduce, func(f *Frame) { f.Chunk = 0 }), want: "rank 1 expects no contribution to it from rank 0"},
+		"a result of another":        {from: 2, frame: gather, want: "expects it from rank 0, not from 2"},
+		"a result of the own chunk":  {frame: with(gather, func(f *Frame) { f.Chunk = 1 }), want: "expects it from rank -1"},
+		"the own header":             {frame: with(head, func(f *Frame) { f.Chunk = 1 }), want: "expects it from rank -1"},
+		"another's header":           {from: 2, frame: head, want: "expects it from rank 0, not from 2"},
+		"a sum again":                {before: []Frame{reduce}, frame: reduce, want: "duplicate frame"},
+		"a result again":             {before: []Frame{gather}, frame: gather, want: "duplicate frame"},
+		"a header again":             {before: []Frame{head}, frame: head, want: "duplicate header from rank 0"},
+		"a header in parts":          {frame: with(head, func(f *Frame) { f.Segment = 1 }), want: "duplicate header"},
+		"a segment too many":         {frame: with(reduce, func(f *Frame) { f.Segment = 2 }), want: "segment index out of range for 2 segments"},
+		"a huge segment":             {frame: with(gather, func(f *Frame) { f.Segment = math.MaxUint32 }), want: "segment index out of range for 2 segments"},
 		"a short sum":                {frame: with(reduce, func(f *Frame) { f.Payload = f.Payload[:15] }), want: "2 elements of 8 bytes"},
 		"a long sum":                 {frame: with(reduce, func(f *Frame) { f.Payload = make([]byte, 24) }), want: "2 elements of 8 bytes"},
 		"a short result":             {frame: with(gather, func(f *Frame) { f.Payload = nil }), want: "2 elements of 4 bytes"},
@@ -662,13 +662,13 @@ func TestUnexpectedFramesAreRejected(t *testing.T) {
 		"a sum that is elsewhere":    {frame: with(reduce, func(f *Frame) { f.Encoding = Shared }), want: "its payload is not in the frame"},
 		"a short sum elsewhere":      {frame: with(reduce, func(f *Frame) { f.Encoding, f.More = Short, [][]byte{nil} }), want: "its payload is not in the frame"},
 		"a sum too long for float32": {frame: with(reduce, func(f *Frame) { f.Encoding = Short }), want: "2 elements of 4 bytes"},
-		"a share":                    {frame: with(share, func(f *Frame) { f.Algorithm = Direct }), want: "a direct has no such frames"},
-		"a sum in an exchange":       {frame: with(reduce, func(f *Frame) { f.Algorithm = Exchange }), want: "a exchange has no such frames"},
-		"another's share":            {from: 2, frame: share, want: "rank 2 sent it"},
-		"a share again":              {before: []Frame{share}, frame: share, want: "it has arrived already"},
-		"a result in an exchange":    {frame: with(gather, func(f *Frame) { f.Algorithm = Exchange }), want: "receives it from rank -1"},
+		"a share":                    {frame: with(share, func(f *Frame) { f.Algorithm = Direct }), want: "invalid frame kind for the direct algorithm"},
+		"a sum in an exchange":       {frame: with(reduce, func(f *Frame) { f.Algorithm = Exchange }), want: "invalid frame kind for the exchange algorithm"},
+		"another's share":            {from: 2, frame: share, want: "unexpected sender, rank 2"},
+		"a share again":              {before: []Frame{share}, frame: share, want: "duplicate frame"},
+		"a result in an exchange":    {frame: with(gather, func(f *Frame) { f.Algorithm = Exchange }), want: "expects it from rank -1"},
 		"a chunk in an exchange":     {frame: with(gather, func(f *Frame) { f.Algorithm, f.Chunk = Exchange, 1 }), want: "a exchange has 1 chunks"},
-		"a result too early":         {from: 2, frame: with(gather, func(f *Frame) { f.Algorithm, f.Chunk = Ring, 2 }), want: "a result before rank 1 has sent its summand"},
+		"a result too early":         {from: 2, frame: with(gather, func(f *Frame) { f.Algorithm, f.Chunk = Ring, 2 }), want: "result received before rank 1 sent its contribution"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := c.frame.Algorithm
@@ -696,7 +696,7 @@ func TestEarlyFramesAreHeldWithinBounds(t *testing.T) {
 		want   string // of the last frame's rejection
 	}{
 		"two ops ahead":       {frames: []Frame{with(reduce, func(f *Frame) { f.Seq = 2 })}, want: "op 1 is next"},
-		"a result":            {frames: []Frame{frameOf(Direct, Gather, 0, 0, 8)}, want: "a result before rank 1 has sent its summand"},
+		"a result":            {frames: []Frame{frameOf(Direct, Gather, 0, 0, 8)}, want: "result received before rank 1 sent its contribution"},
 		"too many elements":   {frames: []Frame{frameOf(Direct, Reduce, 1, 0, 736)}, want: "an op of 12 elements"},
 		"too many in the sum": {frames: slices.Repeat([]Frame{frameOf(Direct, Reduce, 1, 0, 120)}, 7), want: "an op of 12 elements"},
 		"too many summands":   {frames: slices.Repeat([]Frame{reduce}, 10), want: "an op of 12 elements"},
@@ -729,7 +729,7 @@ func TestStartChecksHeldFramesAndReturnsTheirSender(t *testing.T) {
 		}
 	}
 	from, err := r.Start(Op{Seq: 1, Algorithm: Direct, Vec: make([]float64, 12), Out: make([]float32, 12), Finish: plain}, nowhere)
-	if err == nil || from != 2 || !strings.Contains(err.Error(), "this chunk has 2 segments") {
+	if err == nil || from != 2 || !strings.Contains(err.Error(), "segment index out of range for 2 segments") {
 		t.Fatalf("rank %d: %v", from, err)
 	}
 }
@@ -951,20 +951,20 @@ func TestMalformedFramesAreErrors(t *testing.T) {
 	good := frameOf(Ring, Reduce, 1, 2, 8).Append(nil)
 	change := func(at int, to byte) []byte { b := slices.Clone(good); b[at] = to; return b }
 	for want, b := range map[string][]byte{
-		"expected at least 48":               good[:FrameOverhead-1],
-		"version 1":                          change(0, 1),
-		"unknown kind 0":                     change(1, 0),
-		"unknown kind 8":                     change(1, 8),
-		"unknown algorithm 6":                change(2, 6),
-		"reduce frame of unknown encoding 9": change(3, 9),
-		"reduce frame of unknown encoding 4": change(3, 4),
-		"gather frame of unknown encoding 3": frameWith(good, Gather, Short),
-		"header frame of unknown encoding 2": frameWith(good, Header, Shared),
-		"probe frame of unknown encoding 1":  frameWith(good, Probe, Packed),
-		"echo frame of unknown encoding 2":   frameWith(good, Echo, Shared),
-		"its header declares 7 bytes":        change(12, 7),
-		"its header declares 9 bytes":        change(12, 9),
-		"its header declares 264 bytes":      change(13, 1),
+		"expected at least 48":                good[:FrameOverhead-1],
+		"version 1":                           change(0, 1),
+		"unknown kind 0":                      change(1, 0),
+		"unknown kind 8":                      change(1, 8),
+		"unknown algorithm 6":                 change(2, 6),
+		"reduce frame has unknown encoding 9": change(3, 9),
+		"reduce frame has unknown encoding 4": change(3, 4),
+		"gather frame has unknown encoding 3": frameWith(good, Gather, Short),
+		"header frame has unknown encoding 2": frameWith(good, Header, Shared),
+		"probe frame has unknown encoding 1":  frameWith(good, Probe, Packed),
+		"echo frame has unknown encoding 2":   frameWith(good, Echo, Shared),
+		"its header declares 7 bytes":         change(12, 7),
+		"its header declares 9 bytes":         change(12, 9),
+		"its header declares 264 bytes":       change(13, 1),
 	} {
 		if _, err := ParseFrame(b); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -33,7 +33,7 @@ func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (h *Hash) UnmarshalText(text []byte) error {
 	if len(text) != hex.EncodedLen(len(h)) {
-		return fmt.Errorf("a SHA-256 has 64 hex digits, not %d", len(text))
+		return fmt.Errorf("a SHA-256 digest must have 64 hex digits, got %d", len(text))
 	}
 	_, err := hex.Decode(h[:], text)
 	return err
@@ -131,7 +131,7 @@ func parseManifest(b []byte) (Manifest, error) {
 			m.Format, m.Version, manifestFormat, versionPlain, versionData)
 	}
 	if seal := m.seal(); seal != m.Seal {
-		return Manifest{}, fmt.Errorf("digest mismatch: the seal is %s, the other fields give %s", m.Seal, seal)
+		return Manifest{}, fmt.Errorf("digest mismatch: the manifest records %s, but its fields hash to %s", m.Seal, seal)
 	}
 	if !bytes.Equal(m.Encode(), b) {
 		return Manifest{}, errors.New("malformed: not in canonical form")

@@ -157,7 +157,7 @@ func (g *Gossip) begin(at netip.AddrPort) error {
 		return fmt.Errorf("cluster: start gossip on %s: %w", g.net.bound, err)
 	}
 	if at != guessed {
-		g.cfg.Log.Info("other nodes reach this node at a different address than was guessed", "gossip", at, "not", guessed)
+		g.cfg.Log.Info("other nodes reach this node at a different address than the auto-detected one", "gossip", at, "not", guessed)
 	}
 	g.list.Store(list)
 	close(g.net.started)

@@ -86,10 +86,10 @@ func (d delegate) parse(n *memberlist.Node) (view.Fact, bool) {
 	}
 	fact, err := view.ParseFact(n.Meta)
 	if err == nil && fact.Node().String() != n.Name {
-		err = fmt.Errorf("the fact is about %v", fact.Node())
+		err = fmt.Errorf("the metadata belongs to a different node, %v", fact.Node())
 	}
 	if err != nil {
-		d.g.cfg.Log.Warn("malformed fact in gossip", "node", n.Name, "err", err)
+		d.g.cfg.Log.Warn("malformed node metadata in gossip", "node", n.Name, "err", err)
 	}
 	return fact, err == nil
 }

@@ -281,7 +281,7 @@ type labeledStream struct {
 	first []byte
 }
 
-var errOverloaded = errors.New("too much gossip is being received at once")
+var errOverloaded = errors.New("too many concurrent incoming gossip messages")
 
 // Read implements net.Conn.
 func (s *labeledStream) Read(b []byte) (int, error) {

@@ -65,7 +65,7 @@ func DecodePreprocessing(b []byte) (*Preprocessing, error) {
 		return nil, err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return nil, fmt.Errorf("offset %d: more than one value", d.InputOffset())
+		return nil, fmt.Errorf("offset %d: unexpected data after the JSON value", d.InputOffset())
 	}
 	return m, m.ready()
 }
@@ -317,7 +317,7 @@ func (p *Preprocess) ready() error {
 	given := slices.DeleteFunc([]bool{p.Image != nil, p.Text != nil, p.Table != nil, p.Windows != nil}, func(set bool) bool { return !set })
 	switch {
 	case len(given) != 1:
-		return fmt.Errorf("preprocess: %d of image, text, table and windows are given, want 1", len(given))
+		return fmt.Errorf("preprocess: exactly one of image, text, table and windows must be set, got %d", len(given))
 	case p.Image != nil:
 		return p.Image.Validate()
 	case p.Text != nil:

@@ -241,12 +241,12 @@ func TestNumbersHaveNoPreprocessing(t *testing.T) {
 
 func TestInconsistentPreprocessingIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
-		`{"input":[2]}{}`:                     "more than one value",
+		`{"input":[2]}{}`:                     "unexpected data after the JSON value",
 		`{"input":[2],"colour":"red"}`:        "unknown field",
 		`{"input":[]}`:                        "input shape is empty",
 		`{"input":[0]}`:                       "axis 0 is 0",
 		`{"input":[65536,65536,65536,65536]}`: "more than 2147483647 values",
-		`{"input":[2],"preprocess":{}}`:       "0 of image, text, table and windows are given, want 1",
+		`{"input":[2],"preprocess":{}}`:       "exactly one of image, text, table and windows must be set, got 0",
 		`{"input":[2],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"},"table":{"columns":[{"name":"a","scale":1},{"name":"b","scale":1}]}}}`: "2 of image",
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"}}}`:                                                                     "produces 2 values, but samples of shape [3] have 3",
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"best"}}}`:                                                                    `filter: "best"`,

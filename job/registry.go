@@ -79,7 +79,7 @@ func (m *Maths) Network() (nn.Spec, error) {
 	for i, s := range m.Model {
 		layer, ok := s.(nn.LayerSpec)
 		if !ok {
-			return nn.Spec{}, &Error{Field: layerPath(i), Problem: fmt.Sprintf("%T is not a layer of package nn", s)}
+			return nn.Spec{}, &Error{Field: layerPath(i), Problem: fmt.Sprintf("%T is not a layer type from package nn", s)}
 		}
 		spec.Layers[i] = layer
 	}

@@ -170,7 +170,7 @@ func TestBlameAddsTheLine(t *testing.T) {
 
 func TestNetworkNamesLayersOfOtherPackages(t *testing.T) {
 	_, err := parse(t, small).Network()
-	if err == nil || err.Error() != "model[0]: *job.flatten_ is not a layer of package nn" {
+	if err == nil || err.Error() != "model[0]: *job.flatten_ is not a layer type from package nn" {
 		t.Errorf("got %v", err)
 	}
 }

@@ -236,7 +236,7 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 	n := 1
 	for _, d := range shape {
 		if d > (maxParams-b.m.params)/n {
-			return Tensor{}, fmt.Errorf("%s of shape %s brings the model to more than %d parameters", what, shapeString(shape), maxParams)
+			return Tensor{}, fmt.Errorf("%s of shape %s makes the model exceed the limit of %d parameters", what, shapeString(shape), maxParams)
 		}
 		n *= d
 	}

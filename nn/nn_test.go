@@ -534,7 +534,7 @@ func TestBuildErrorsNameTheLayer(t *testing.T) {
 		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, []string{accuracy, accuracy}, []int{4}, Target{Len: 1}, `metric "accuracy" is listed twice`},
 		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, nil, nil, Target{Len: 1}, "input shape must have at least one axis"},
 		{[]LayerSpec{NewDense(1, "linear")}, meanSquared, nil, []int{3, 0}, Target{Len: 1}, "input shape 3x0: every axis must be at least 1, with at most 1073741824 values in total"},
-		{[]LayerSpec{NewFlatten(), NewDense(1<<24, "linear")}, meanSquared, nil, []int{1 << 20}, Target{Len: 1}, "layer 2 (dense): kernel of shape 1048576x16777216 brings the model to more than 2147483647 parameters"},
+		{[]LayerSpec{NewFlatten(), NewDense(1<<24, "linear")}, meanSquared, nil, []int{1 << 20}, Target{Len: 1}, "layer 2 (dense): kernel of shape 1048576x16777216 makes the model exceed the limit of 2147483647 parameters"},
 	} {
 		_, err := Build(Spec{Layers: c.layers, Loss: c.loss, Metrics: c.metrics}, c.input, c.target)
 		if err == nil || err.Error() != c.want {

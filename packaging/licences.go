@@ -67,7 +67,7 @@ func (s *source) licences(env []string) ([]byte, error) {
 			}
 		}
 		if len(texts) == 0 {
-			return nil, fmt.Errorf("%s has no file with its licence in %s", name, strings.Join(folders[name], ", "))
+			return nil, fmt.Errorf("%s has no license file in %s", name, strings.Join(folders[name], ", "))
 		}
 		fmt.Fprintf(&b, "\n%s\n%s\n\n%s\n", strings.Repeat("=", 100), name, bytes.Join(texts, []byte("\n"+strings.Repeat("-", 100)+"\n")))
 	}

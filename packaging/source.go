@@ -31,7 +31,7 @@ func openSource(root string) (*source, error) {
 		return nil, err
 	}
 	if s.version == "unknown" {
-		return nil, fmt.Errorf("%s is not a git checkout, which has the version", root)
+		return nil, fmt.Errorf("%s is not a git checkout; cannot determine the version", root)
 	}
 	epoch := os.Getenv("SOURCE_DATE_EPOCH")
 	if epoch == "" {

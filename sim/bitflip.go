@@ -149,12 +149,12 @@ func (c *Cluster) flipAt(p *process, i int) {
 // says why no node can be identified.
 func (f *bitFlip) explains(p *process, err error) bool {
 	text := err.Error()
-	if strings.Contains(text, "no majority shows which node is at fault") {
+	if strings.Contains(text, "no majority shows which node is faulty") {
 		f.undecided = true
 		return true
 	}
 	return p == f.node && (f.gradient && strings.Contains(text, "was expelled: "+f.node.id+" compute") || strings.Contains(text, "the state of "+f.node.id+" differs from")) ||
-		f.what == "sums" && strings.Contains(text, "the sum of the gradients changed during the all-reduce")
+		f.what == "sums" && strings.Contains(text, "gradient checksum mismatch after all-reduce")
 }
 
 // atEnd checks all disks, and reports whether the flip may have stopped the run.

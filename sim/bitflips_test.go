@@ -36,7 +36,7 @@ func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
 					flip(p.state())
 				})
 				if nodes == 2 {
-					if texts := c.errorTexts(t); len(texts) != 1 || !strings.Contains(texts[0], "no majority shows which node is at fault") {
+					if texts := c.errorTexts(t); len(texts) != 1 || !strings.Contains(texts[0], "no majority shows which node is faulty") {
 						t.Fatalf("errors %q", texts)
 					}
 					return

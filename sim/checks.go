@@ -247,7 +247,7 @@ func (k *checks) reported(p *process, e report.Event) {
 	case e.EventKind() == report.EventCopyInvalid && k.flipped == nil:
 		k.fail("join", "%s: %s", p.name(), e.Text)
 	}
-	if e.EventKind() == report.EventCopyFailed && strings.Contains(e.Text, "is not the state") && k.flipped == nil {
+	if e.EventKind() == report.EventCopyFailed && strings.Contains(e.Text, "does not match the cluster's expected starting state") && k.flipped == nil {
 		k.fail("copy", "%s: %s", p.name(), e.Text)
 	}
 }

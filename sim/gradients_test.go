@@ -41,7 +41,7 @@ func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 					})
 					c.await(time.Minute, "a wrong gradient", func() bool { return done })
 				})
-				if nodes == 1 && count(r.Trace, "the gradients of two attempts differ") == 0 {
+				if nodes == 1 && count(r.Trace, "gradient mismatch between two attempts") == 0 {
 					t.Error("the overflow is not reported as suspicious")
 				}
 				if nodes > 1 && count(r.Trace, "fault: "+bad.id+" computed the gradient") == 0 {
@@ -67,7 +67,7 @@ func TestAnOverflowInOnlyOneAttemptIsRetried(t *testing.T) {
 					})
 					c.await(time.Minute, "a wrong gradient", func() bool { return done })
 				})
-				if count(r.Trace, "the gradients of two attempts differ") != 1 {
+				if count(r.Trace, "gradient mismatch between two attempts") != 1 {
 					t.Error("want one retry because of a suspected fault")
 				}
 			})
@@ -79,7 +79,7 @@ func TestAnOverflowInOnlyOneAttemptIsRetried(t *testing.T) {
 func TestANodeWithADifferentOverflowInEachAttemptStops(t *testing.T) {
 	mustRun(t, quietOptions(1, workloads(t)[0], 1), func(c *Cluster) {
 		c.begin(10)
-		c.checks.expectedError = "the gradients of two attempts differ, 3 times in a row"
+		c.checks.expectedError = "gradient mismatch between two attempts, 3 times in a row"
 		times := 0
 		c.injectGradientFault(c.running()[0], "sums", func(_ *step.Attempt, _ int, grads []float32) {
 			times++
@@ -195,7 +195,7 @@ func TestANonFiniteGradientIsSkippedEverywhere(t *testing.T) {
 func TestAWrongSampleStopsTheRun(t *testing.T) {
 	for _, wrong := range []string{"node-2", "all"} {
 		c := mustStop(t, quietOptions(79, workloads(t)[0], 3), func(c *Cluster) {
-			c.checks.expectedError = "which are not the"
+			c.checks.expectedError = "samples that do not match the"
 			c.replaceRead = func(p *process, i int, id uint64) uint64 {
 				if i == 17 && (p.id == wrong || wrong == "all") {
 					id++

@@ -218,7 +218,7 @@ func TestAJoiningNodeIsNotAtFaultForACopiedState(t *testing.T) {
 				t.Errorf("seed %d: the joining node exits with %v", seed, late.exit.Err)
 			}
 		})
-		return count(r.Trace, "rolled back since") > 0
+		return count(r.Trace, "the cluster has rolled back") > 0
 	})
 }
 

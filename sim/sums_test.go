@@ -24,7 +24,7 @@ func runWithHook(o Options, hook func(p *process, e any)) (r *Result, c *Cluster
 
 const (
 	retried = "retrying the step"
-	atFault = "memory, processor or network card of one of "
+	atFault = "has faulty memory, CPU or network hardware"
 )
 
 // sumFlipper flips a bit of the largest sum that one rank contributes to the all-reduce of a step, in consecutive attempts.
@@ -128,7 +128,8 @@ func TestANodeWhoseSumsFlipEveryTimeStopsTheRun(t *testing.T) {
 		}
 		for _, p := range c.processes {
 			fatal := (*step.FatalError)(nil)
-			if p.exit == nil || !errors.As(p.exit.Err, &fatal) || !strings.Contains(fatal.Error(), "3 times in a row: "+atFault) {
+			if p.exit == nil || !errors.As(p.exit.Err, &fatal) || !strings.Contains(fatal.Error(), "3 times in a row: one of ") ||
+				!strings.Contains(fatal.Error(), atFault) {
 				t.Fatalf("%s exits with %+v", p.name(), p.exit)
 			}
 			for i := range nodes {

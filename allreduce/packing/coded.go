@@ -149,7 +149,7 @@ func decodeCoded[T float32 | float64](dst []T, src []byte, add bool, plain func(
 		default:
 			change := min(tag-firstTag, 1<<16)
 			if e += int(change>>1) ^ -int(change&1); e < -maxUnitExponent || e > maxUnitExponent+7 || len(symbols) < len(block) {
-				return fmt.Errorf("packing: block %d of a Huffman-coded vector has the unit 2^%d and %d symbols", lo/kernel.PackBlock, e, len(symbols))
+				return fmt.Errorf("packing: block %d of a Huffman-coded vector is invalid: unit 2^%d, %d symbols", lo/kernel.PackBlock, e, len(symbols))
 			}
 			scaleSymbols(block, symbols[:len(block)], pow2(e), add)
 			symbols = symbols[len(block):]
@@ -185,14 +185,14 @@ func readSymbols(src []byte, n int) (symbols, rest []byte, err error) {
 		return nil, nil, errTruncated
 	}
 	if src = src[read+more:]; count > uint64(n) {
-		return nil, nil, fmt.Errorf("packing: %d symbols for %d elements", count, n)
+		return nil, nil, fmt.Errorf("packing: too many symbols: %d for %d elements", count, n)
 	}
 	table, streams, err := huff0.ReadTable(src[:size], nil)
 	if err == nil {
 		symbols, err = table.Decoder().Decompress4X(make([]byte, 0, count), streams)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("packing: the symbols of a Huffman-coded vector: %w", err)
+		return nil, nil, fmt.Errorf("packing: decoding Huffman symbols: %w", err)
 	}
 	return symbols, src[size:], nil
 }

@@ -453,7 +453,7 @@ func TestAStreamOfAnotherViewIsRejected(t *testing.T) {
 	start := time.Now()
 	nodes[0].start(0, nodes, nil)
 	d := wait(t, "Down", nodes[0].down)
-	if d.Blame != "" || d.Reason != "refused by node-1: this node has no group of view fece0000, at generation 7" {
+	if d.Blame != "" || d.Reason != "refused by node-1: this node has no all-reduce group for view fece0000, at generation 7" {
 		t.Fatalf("%+v", d.ClosingNote)
 	}
 	if took := time.Since(start); took < 300*time.Millisecond || took > time.Second {
@@ -530,15 +530,15 @@ func TestBadFramesEndTheGroup(t *testing.T) {
 		flood = allreduce.Frame{Fence: fence, Kind: allreduce.Probe}.Append(flood)
 	}
 	for want, wire := range map[string][]byte{
-		"protocol: allreduce: frame of version 120":                                                                                       bytes.Repeat([]byte("x"), 1<<20),
-		"protocol: allreduce: refused frame (view fece0000, op 1, ring, header, chunk 0, segment 0, 2097152 bytes)":                       header.Append(pad()),
-		"protocol: allreduce: frame (view fece0000, op 1, ring, gather, chunk 0, segment 0, 0 bytes): its header declares 1 bytes":        short,
-		"protocol: allreduce: refused frame (view fece0000, op 0, auto, probe, chunk 0, segment 0, 0 bytes): it does not belong to an op": flood,
-		"protocol: allreduce: frame of 4 bytes":                                                                                           []byte("garbage"),
-		"protocol: allreduce: refused frame (view fece0000, op 1,":                                                                        gather.Append(pad()),
-		"protocol: allreduce: refused frame (view 01000000, op 1,":                                                                        alien.Append(pad()),
-		"protocol: allreduce: malformed closing note":                                                                                     badNote.Append(pad()),
-		"protocol: frame (view 00000000, op 0, auto, closing,":                                                                            alienNote.Append(pad()),
+		"protocol: allreduce: unsupported frame version 120":                                                                                                bytes.Repeat([]byte("x"), 1<<20),
+		"protocol: allreduce: refused frame (view fece0000, op 1, ring, header, chunk 0, segment 0, 2097152 bytes)":                                         header.Append(pad()),
+		"protocol: allreduce: frame (view fece0000, op 1, ring, gather, chunk 0, segment 0, 0 bytes): payload length mismatch: its header declares 1 bytes": short,
+		"protocol: allreduce: refused frame (view fece0000, op 0, auto, probe, chunk 0, segment 0, 0 bytes): it does not belong to an op":                   flood,
+		"protocol: allreduce: truncated frame: 4 bytes":                                                                                                     []byte("garbage"),
+		"protocol: allreduce: refused frame (view fece0000, op 1,":                                                                                          gather.Append(pad()),
+		"protocol: allreduce: refused frame (view 01000000, op 1,":                                                                                          alien.Append(pad()),
+		"protocol: allreduce: malformed closing note":                                                                                                       badNote.Append(pad()),
+		"protocol: frame (view 00000000, op 0, auto, closing,":                                                                                              alienNote.Append(pad()),
 	} {
 		t.Run(want, func(t *testing.T) {
 			nodes := []*node{newNode(t, 0), newNode(t, 1)}

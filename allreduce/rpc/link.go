@@ -287,7 +287,7 @@ func (l *link) receive(b []byte) (err error) {
 // fromSharedMemory returns a frame with its payload, which is in shared memory.
 func (l *link) fromSharedMemory(f allreduce.Frame) (allreduce.Frame, error) {
 	if l.memory == nil {
-		return f, fmt.Errorf("%v has its payload in shared memory, but the link has none", f)
+		return f, fmt.Errorf("%v has its payload in shared memory, but the link does not use shared memory", f)
 	}
 	payload, err := l.memory.Get(f.Payload)
 	if f.Payload = payload; f.Encoding == allreduce.Shared {

@@ -89,7 +89,7 @@ func (s *service) Ring(stream grpc.BidiStreamingServer[nodepb.Raw, nodepb.Raw]) 
 		return sendNote(stream, fence, *note)
 	}
 	if g == nil {
-		return s.rejectStream(stream, fmt.Errorf("this node has no group of view %v", fence))
+		return s.rejectStream(stream, fmt.Errorf("this node has no all-reduce group for view %v", fence))
 	}
 	if err := g.serve(from, stream); err != nil {
 		return s.rejectStream(stream, err)

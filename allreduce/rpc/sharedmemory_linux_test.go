@@ -101,12 +101,12 @@ func sharer(t *testing.T) *node {
 func TestAFrameWithAnInvalidReferenceEndsTheGroup(t *testing.T) {
 	share := allreduce.Frame{Fence: fence, Seq: 1, Kind: allreduce.Reduce, Algorithm: allreduce.Direct, Encoding: allreduce.Shared, Chunk: 1}
 	for want, change := range map[string]func(f *allreduce.Frame){
-		"rpc: a payload at byte 4096 of":             func(f *allreduce.Frame) { f.Payload[1] = 16 },
-		"rpc: a payload of 524289 bytes":             func(f *allreduce.Frame) { binary.LittleEndian.PutUint64(f.Payload[8:], samehost.MaxPayload+1) },
-		"rpc: a shared memory reference has 8 bytes": func(f *allreduce.Frame) { f.Payload = f.Payload[:8] },
-		"allreduce: header frame of":                 func(f *allreduce.Frame) { f.Kind = allreduce.Header },
-		"allreduce: refused frame":                   func(f *allreduce.Frame) { f.Payload = append(f.Payload, make([]byte, 1<<20)...) }, // a large frame, as if it contained its payload
-		"allreduce: refused frame (view ":            func(f *allreduce.Frame) { f.Fence[0]++ },
+		"rpc: invalid payload offset in shared memory: 4096,":      func(f *allreduce.Frame) { f.Payload[1] = 16 },
+		"rpc: invalid payload size in shared memory: 524289 bytes": func(f *allreduce.Frame) { binary.LittleEndian.PutUint64(f.Payload[8:], samehost.MaxPayload+1) },
+		"rpc: a shared memory reference has 8 bytes":               func(f *allreduce.Frame) { f.Payload = f.Payload[:8] },
+		"allreduce: header frame has unknown encoding":             func(f *allreduce.Frame) { f.Kind = allreduce.Header },
+		"allreduce: refused frame":                                 func(f *allreduce.Frame) { f.Payload = append(f.Payload, make([]byte, 1<<20)...) }, // a large frame, as if it contained its payload
+		"allreduce: refused frame (view ":                          func(f *allreduce.Frame) { f.Fence[0]++ },
 	} {
 		t.Run(want, func(t *testing.T) {
 			n := sharer(t)
@@ -139,7 +139,7 @@ func TestASharedFrameWithoutSharedMemoryEndsTheGroup(t *testing.T) {
 	if err := s.SendMsg(newMessage(f.Append(pad()))); err != nil {
 		t.Fatal(err)
 	}
-	if d := wait(t, "Down", nodes[1].down); d.Blame != "node-0" || !strings.Contains(d.Reason, "has its payload in shared memory, but the link has none") {
+	if d := wait(t, "Down", nodes[1].down); d.Blame != "node-0" || !strings.Contains(d.Reason, "has its payload in shared memory, but the link does not use shared memory") {
 		t.Errorf("blames %q: %s", d.Blame, d.Reason)
 	}
 }

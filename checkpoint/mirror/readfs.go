@@ -136,7 +136,7 @@ func (r *resumingReader) Close() error {
 
 // --- the Store only reads, so these are never called ---
 
-var errReadOnly = fmt.Errorf("a store in object storage is read-only; only a Mirror writes to it: %w", errors.ErrUnsupported)
+var errReadOnly = fmt.Errorf("a remote checkpoint store is read-only; use a Mirror to write to it: %w", errors.ErrUnsupported)
 
 func (f *readFS) Mkdir(string) error { return errReadOnly }
 func (f *readFS) MkdirTemp(string, string) (string, io.Closer, error) {

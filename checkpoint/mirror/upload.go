@@ -156,7 +156,7 @@ func (m *Mirror) confirm(ctx context.Context, o *offer, name string, e checkpoin
 	for _, f := range e.Manifest.Files {
 		if err := m.hasSum(ctx, name, f); err != nil {
 			if errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%s/%s: a file has disappeared: %v", m.objects, name, err) // not wrapped, so that it is retried
+				return fmt.Errorf("%s/%s: a file was removed during the upload: %v", m.objects, name, err) // not wrapped, so that it is retried
 			}
 			return err
 		}

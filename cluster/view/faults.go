@@ -53,12 +53,12 @@ func Odd(digests [][]byte) (odd []int, known bool) {
 
 // Differs describes the fault of a node whose state differs from that of most others.
 func Differs(id string, version uint64, others int) string {
-	return fmt.Sprintf("the state of %s differs from that of %d others at version %d: the memory, processor or program of %[1]s is at fault", id, others, version)
+	return fmt.Sprintf("the state of %s differs from that of %d others at version %d: %[1]s has faulty memory, CPU or software", id, others, version)
 }
 
 // Undecided describes states that differ without a majority.
 func Undecided(ids []string, version uint64) string {
-	return fmt.Sprintf("the states of %s differ at version %d, and no majority shows which node is at fault: start the run again with a third node", strings.Join(ids, " and "), version)
+	return fmt.Sprintf("the states of %s differ at version %d, and no majority shows which node is faulty: restart the run with a third node", strings.Join(ids, " and "), version)
 }
 
 // statesAgree compares the digests of the members that have the version to start from: steps are deterministic, so a

@@ -120,7 +120,7 @@ func (s *Start) UnmarshalJSON(b []byte) error {
 	next := 0
 	for _, run := range w.Donors {
 		if run[0] < next || run[1] < run[0] || run[1] >= maxMembers {
-			return fmt.Errorf("donors %v are not ascending ranks", w.Donors)
+			return fmt.Errorf("invalid donor list %v: ranks must be in ascending order", w.Donors)
 		}
 		for next = run[0]; next <= run[1]; next++ {
 			s.Donors = append(s.Donors, next)
@@ -231,7 +231,7 @@ func (m Msg) check() error {
 	return nil
 }
 
-var errGeneration = fmt.Errorf("a generation is greater than %d", uint64(maxGeneration))
+var errGeneration = fmt.Errorf("generation number exceeds the limit of %d", uint64(maxGeneration))
 
 func (f Fact) check() error {
 	if f.Generation > maxGeneration || f.Entry > maxGeneration {
@@ -239,7 +239,7 @@ func (f Fact) check() error {
 	}
 	for _, t := range f.Reserve.times() {
 		if !(*t >= 0 && *t <= math.MaxFloat32) {
-			return fmt.Errorf("%s reports a time of %v s for its standby", f.ID, *t)
+			return fmt.Errorf("%s reported an invalid standby duration: %v s", f.ID, *t)
 		}
 	}
 	return checkNames(f.ID, f.Addr, f.Zone)
@@ -247,7 +247,7 @@ func (f Fact) check() error {
 
 func checkNames(id, addr, zone string) error {
 	if n := len(id); n < 1 || n > maxNameBytes {
-		return fmt.Errorf("a node's ID has %d bytes, expected 1 to %d", n, maxNameBytes)
+		return fmt.Errorf("invalid node ID: %d bytes, expected 1 to %d", n, maxNameBytes)
 	}
 	if len(addr) > maxNameBytes || len(zone) > maxNameBytes {
 		return fmt.Errorf("the address of %s has %d bytes and its zone %d, at most %d are allowed", id, len(addr), len(zone), maxNameBytes)
@@ -257,22 +257,22 @@ func checkNames(id, addr, zone string) error {
 
 func (v *View) check() error {
 	if v.Generation > maxGeneration || len(v.Members) < 1 || len(v.Members) > maxMembers {
-		return fmt.Errorf("a view has generation %d and %d members", v.Generation, len(v.Members))
+		return fmt.Errorf("invalid cluster membership: generation %d, %d members", v.Generation, len(v.Members))
 	}
 	for _, m := range v.Members {
 		if err := checkNames(m.ID, m.Addr, m.Zone); err != nil {
 			return err
 		}
 		if m.Entry > v.Generation {
-			return fmt.Errorf("%s became a member in generation %d, after the view's %d", m.ID, m.Entry, v.Generation)
+			return fmt.Errorf("invalid cluster membership: %s joined in generation %d, but the current generation is %d", m.ID, m.Entry, v.Generation)
 		}
 	}
 	v.sealed()
 	if len(v.cache.ranks) < len(v.Members) {
-		return fmt.Errorf("a view of %d members contains duplicates", len(v.Members))
+		return fmt.Errorf("invalid cluster membership: the list of %d members contains duplicates", len(v.Members))
 	}
 	if v.Rank(v.Proposer) < 0 {
-		return fmt.Errorf("a view's proposer %q is not a member", v.Proposer.ID)
+		return fmt.Errorf("invalid cluster membership: proposer %q is not a member", v.Proposer.ID)
 	}
 	return nil
 }
@@ -292,7 +292,7 @@ func (c *Change) check() error {
 // check does not know how many ranks there are: onStart does.
 func (s *Start) check() error {
 	if len(s.Donors) == 0 {
-		return fmt.Errorf("a start has no donors")
+		return fmt.Errorf("invalid start message: no node to copy the state from")
 	}
 	return nil
 }

@@ -214,7 +214,7 @@ func (c *Change) from(base *View) (*View, error) {
 		return nil, err
 	}
 	if len(gone) > 0 || v.Name() != c.View {
-		return nil, fmt.Errorf("the change produces view %s, expected %s", v.Name(), c.View)
+		return nil, fmt.Errorf("applying the membership change produces view %s, expected %s", v.Name(), c.View)
 	}
 	return v, nil
 }

@@ -88,7 +88,7 @@ func deflate(b []byte) []byte {
 	return out.Bytes()
 }
 
-var errPacked = errors.New("a packed proposal is truncated or too long")
+var errPacked = errors.New("an encoded membership proposal is truncated or too long")
 
 func inflate(b []byte) ([]byte, error) {
 	switch {

@@ -57,7 +57,7 @@ func (f certFlags) config(log *slog.Logger) (*tls.Config, error) {
 	if log != nil {
 		files.Changed = func(err error) {
 			if err != nil {
-				log.Warn("the changed certificates can't be loaded; the previous ones stay in use", "err", err)
+				log.Warn("cannot reload the TLS certificates; the previous ones stay in use", "err", err)
 				return
 			}
 			log.Info("new connections use the new certificates")

@@ -80,7 +80,7 @@ func (m *Main) audit(ctx context.Context, f auditFlags) error {
 	} else {
 		fmt.Fprintf(m.Stdout, "%d of %d steps agree; recomputed %s\n", len(a.Agreed), a.Chosen, ui.Plural(a.Recomputed, "state change"))
 		if a.Identical > 0 {
-			fmt.Fprintf(m.Stdout, "%s on the way: identical\n", ui.Plural(a.Identical, "checkpoint"))
+			fmt.Fprintf(m.Stdout, "%s also compared: identical\n", ui.Plural(a.Identical, "checkpoint"))
 		}
 	}
 	if n := len(a.Differences); n > 0 { // the last one has the lowest step

@@ -84,7 +84,7 @@ func (m *Main) withWorkers(ctx context.Context, f workerFlags, n int, do func(co
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("finding the path of this program, to start workers: %w", err)
+		return fmt.Errorf("cannot locate the dlnode executable to start workers: %w", err)
 	}
 	if f.threads == 0 {
 		f.threads = max(1, supervise.Processors()/n)

@@ -28,10 +28,11 @@ const (
 func (m *Main) newCheckpointLsCommand() *cobra.Command {
 	var asJSON, quick bool
 	c := &cobra.Command{
-		Use:   "ls DIR",
-		Short: "List checkpoints and report corrupt ones",
-		Long:  "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
-		Args:  takes("DIR"),
+		Use:     "ls DIR",
+		Aliases: []string{"list"},
+		Short:   "List checkpoints and report corrupt ones",
+		Long:    "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
+		Args:    takes("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return m.listCheckpoints(args[0], quick, asJSON)
 		},

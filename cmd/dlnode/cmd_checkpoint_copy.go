@@ -57,7 +57,7 @@ func (m *Main) pull(ctx context.Context, addr string, access accessFlags, dir st
 	}
 	run, err := hex.DecodeString(s.Trajectory)
 	if err != nil || len(run) != 32 {
-		return fmt.Errorf("%s has no run yet", s.Node)
+		return fmt.Errorf("%s has not started a run yet", s.Node)
 	}
 	client := rpc.NewClient(config)
 	defer client.Close()

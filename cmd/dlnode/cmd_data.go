@@ -175,7 +175,7 @@ func dataSpec(arg string) (spec dataset.Spec, in func(dataset.Env) dataset.Env, 
 	}
 	spec, ok := section.(dataset.Spec)
 	if !ok {
-		return nil, nil, usage("%T is not a dataset of package dataset", section)
+		return nil, nil, usage("%T is not a dataset type from package dataset", section)
 	}
 	return spec, in, nil
 }

@@ -126,22 +126,25 @@ func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
 
 // draftJob returns the text of a job for files.
 func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (string, error) {
-	var text string
-	err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) error {
-		guess, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: f.target, Encoding: string(f.encoding)}, env)
-		if err != nil {
+	var guess *dataset.Guess
+	var train, test dataset.Dataset
+	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
+		if guess, err = dataset.GuessSpec(ctx, data, dataset.Hints{Target: f.target, Encoding: string(f.encoding)}, env); err != nil {
 			return err
 		}
 		if err := fitPhotos(ctx, guess); err != nil {
 			return err
 		}
-		train, test, err := guess.Open(ctx, env)
-		if err != nil {
-			return err
-		}
-		if f.output != "-" {
-			m.printReading(train)
-		}
+		train, test, err = guess.Open(ctx, env)
+		return err
+	}); err != nil {
+		return "", err
+	}
+	if f.output != "-" { // only now has the progress line been ended
+		m.printReading(train)
+	}
+	var text string
+	err := m.withDataEnv(ctx, func(ctx context.Context, _ dataset.Env) (err error) {
 		text, err = draftFor(ctx, draft.Data{
 			Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(), Held: dataset.HeldOut(train) > 0,
 			Notes: guess.Notes, Columns: guess.Columns,

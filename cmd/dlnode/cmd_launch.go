@@ -234,7 +234,7 @@ func runFleet(ctx context.Context, cfg fleet.Config) (fleet.Outcome, error) {
 func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display) (fleet.Config, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return fleet.Config{}, fmt.Errorf("finding the path of this program, to start nodes: %w", err)
+		return fleet.Config{}, fmt.Errorf("cannot locate the dlnode executable to start nodes: %w", err)
 	}
 	if f.threads == 0 {
 		f.threads = max(1, supervise.Processors()/f.nodes)

@@ -79,7 +79,7 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 			return nil, nil, err
 		}
 		if n := h.Torn(); n > 0 {
-			m.notef("%s: skipped %s, which a killed node did not complete", dir, ui.Plural(n, "journal line"))
+			m.notef("%s: skipped %s left incomplete by a killed node", dir, ui.Plural(n, "journal line"))
 		}
 		m.reportFlaws(h.Flaws())
 		r := h.Run()

@@ -152,9 +152,9 @@ func (p *predictionPrinter) finish() error {
 	}
 	switch {
 	case p.skipped > maxReported:
-		return exit(codeData, fmt.Errorf("files or samples skipped: %d, the first %d are above", p.skipped, maxReported))
+		return exit(codeData, fmt.Errorf("%d files or samples could not be read and were skipped; the first %d errors are listed above", p.skipped, maxReported))
 	case p.skipped > 0:
-		return exit(codeData, fmt.Errorf("files or samples skipped, see above: %d", p.skipped))
+		return exit(codeData, fmt.Errorf("%d of the files or samples could not be read; see the errors above", p.skipped))
 	}
 	return nil
 }

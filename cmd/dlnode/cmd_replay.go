@@ -48,7 +48,7 @@ func (m *Main) replay(ctx context.Context, f recomputeFlags, step uint64) error 
 		return err
 	}
 	if steps := r.log.Steps(); !slices.Contains(steps, step) {
-		return exit(codeData, fmt.Errorf("replay: step %d is not in the journals of %s, which have %s", step, r.log.Dir, stepRange(steps)))
+		return exit(codeData, fmt.Errorf("replay: step %d is not in the journals of %s, which cover %s", step, r.log.Dir, stepRange(steps)))
 	}
 	b, err := r.baseOf(step)
 	if err != nil {
@@ -116,7 +116,7 @@ func (m *Main) printReplay(step uint64, b base, p *runlog.Replay) {
 	}
 	fmt.Fprintf(m.Stdout, "compared      %s (%s)\n", ui.Plural(p.Compared, "state change"), strings.Join(by, ", "))
 	if p.Unrecorded > 0 {
-		fmt.Fprintf(m.Stdout, "not compared  %s, which are in no journal\n", ui.Plural(p.Unrecorded, "state change"))
+		fmt.Fprintf(m.Stdout, "not compared  %s not recorded in any journal\n", ui.Plural(p.Unrecorded, "state change"))
 	}
 	for _, version := range p.Identical {
 		fmt.Fprintf(m.Stdout, "checkpoint    state version %d is identical, SHA-256 %x\n", version, p.Checkpoints[version])

@@ -62,7 +62,7 @@ func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagS
 	}
 	unit := "dlnode@" + name + ".service"
 	if _, err := systemctl(ctx, "cat", unit); err != nil {
-		return fmt.Errorf("systemd has no unit dlnode@.service, which the package of dlnode installs: %w", err)
+		return fmt.Errorf("systemd unit dlnode@.service not found; install the dlnode package: %w", err)
 	}
 	if err := m.writeService(serviceDir, name, path, flags); err != nil {
 		if errors.Is(err, fs.ErrPermission) {
@@ -132,7 +132,7 @@ func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
 	if len(secret) > 0 {
 		group, err := user.LookupGroup("dlnode")
 		if err != nil {
-			return fmt.Errorf("%w: the package of dlnode creates it", err)
+			return fmt.Errorf("%w: install the dlnode package, which creates it", err)
 		}
 		gid, err := strconv.Atoi(group.Gid)
 		if err != nil {

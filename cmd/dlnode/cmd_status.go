@@ -159,14 +159,14 @@ func (m *Main) statusCaller(f accessFlags) (statusCall, error) {
 			return nil, exit(codeForeign, fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err))
 		}
 		if wire.KindOf(err) == wire.Unreachable {
-			return nil, fmt.Errorf("%w (use the port of --grpc, which a node logs as grpc=, not that of --bind)", err)
+			return nil, fmt.Errorf("%w (use the port of --grpc, which a node logs as grpc=, not the --bind port)", err)
 		}
 		if err != nil {
 			return nil, err
 		}
 		s := &train.Status{}
 		if err := json.Unmarshal(b, s); err != nil {
-			return nil, fmt.Errorf("the status of %s can't be read: %w", addr, err)
+			return nil, fmt.Errorf("cannot read the status of %s: %w", addr, err)
 		}
 		return s, nil
 	}, nil
@@ -248,7 +248,7 @@ func writeMembers(w io.Writer, s *train.Status) {
 // writeCosts writes where the time of a step goes on the node that was asked, and its counters.
 func writeCosts(w io.Writer, s *train.Status) {
 	ms, c := s.Phases, s.Counters
-	fmt.Fprintf(w, "\n%s, mean of a step: compute %.2f ms, all-reduce %.2f ms, update %.2f ms\n", s.Node, ms.Compute, ms.Reduce, ms.Update)
+	fmt.Fprintf(w, "\n%s, mean time per step: compute %.2f ms, all-reduce %.2f ms, update %.2f ms\n", s.Node, ms.Compute, ms.Reduce, ms.Update)
 	fmt.Fprintf(w, "  data         waited %.2f ms (%s of the step), read for %.2f ms\n", ms.Data, percent(ms.Waiting()), ms.Read)
 	fmt.Fprintf(w, "  checkpoints  %d written, %d failed; each pauses training for %.2f ms\n", c.Checkpoints, c.SaveErrors, ms.Stall)
 	fmt.Fprintf(w, "  attempts     %d committed, %d interrupted by a failure, %d repeated\n", c.Steps, c.Interrupted, c.Repeats)

@@ -85,7 +85,7 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	defer lock.Release() // also released when the process exits
 	program, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("finding the path of this program, to start trials: %w", err)
+		return fmt.Errorf("cannot locate the dlnode executable to start trials: %w", err)
 	}
 	gossip, err := m.tuneGossip(f)
 	if err != nil {

@@ -120,7 +120,7 @@ func openRunView(dir string, log *slog.Logger) (*web.File, error) {
 	}
 	about, err := readAbout(dir)
 	if err != nil {
-		log.Warn("settings and layers of the run are missing", "error", err)
+		log.Warn("cannot show the settings and layers of the run", "error", err)
 	}
 	results := samples.NewFiles(dir)
 	return &web.File{ID: filepath.Clean(dir), About: about, History: h, Add: func(r *observe.Run) error {

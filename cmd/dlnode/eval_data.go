@@ -101,7 +101,7 @@ func checkPreprocessing(t *step.Task, snap *checkpoint.Snapshot, at string) erro
 	}
 	here := dataset.PreprocessingOf(t.Train.Info())
 	if diff := here.Differences("here", "there", there); len(diff) > 0 {
-		return exit(codeForeign, fmt.Errorf("the preprocessing of the data (here) differs from that of %s (there):\n  %s\nIf the files have changed since training, use --on DATA to evaluate on their current contents", at, strings.Join(diff, "\n  ")))
+		return exit(codeForeign, fmt.Errorf("the preprocessing of the data (here) does not match %s (there):\n  %s\nIf the files have changed since training, use --on DATA to evaluate on their current contents", at, strings.Join(diff, "\n  ")))
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func jobFrom(file string, snap *checkpoint.Snapshot, at string) (*job.Job, error
 	j.Resume(job.NumericsOf(snap.Job))
 	j.Maths = j.EndingAs(snap.Job)
 	if diff := job.Diff(j.Canonical(), snap.Job); len(diff) > 0 {
-		return nil, exit(codeForeign, fmt.Errorf("%s (here) is not the job of %s (there):\n  %s", file, at, strings.Join(diff, "\n  ")))
+		return nil, exit(codeForeign, fmt.Errorf("%s (here) does not match the job of %s (there):\n  %s", file, at, strings.Join(diff, "\n  ")))
 	}
 	return j, nil
 }

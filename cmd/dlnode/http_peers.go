@@ -26,7 +26,7 @@ func (c peerClient) status(ctx context.Context, addr string) (*train.Status, err
 	}
 	s := &train.Status{}
 	if err := json.Unmarshal(b, s); err != nil {
-		return nil, fmt.Errorf("the status of %s can't be read: %w", addr, err)
+		return nil, fmt.Errorf("cannot read the status of %s: %w", addr, err)
 	}
 	return s, nil
 }

@@ -296,7 +296,7 @@ run       fingerprint 0123456789abcdef
 view      generation 4, 2 nodes, coordinator node-1
 progress  epoch 1/5, step 412/2110, loss 0.2500, 18.3k samples/s
 speedup   1.25 times as fast as node-1 alone (2 of 3 nodes, the others on standby); bound by the network
-advice    a new run with "sync: {virtual_workers: 4, local_steps: 25}" in the job should train about 2 times as many samples a second
+advice    a new run with "sync: {virtual_workers: 4, local_steps: 25}" in the job should train about 2 times as many samples per second
 
 NODE      ROLE         ADDRESS       ZONE  RANK  VERSION  SAMPLES/S  MEMBER SINCE
 node-1    coordinator  127.0.0.1:40  a     0     413      -          generation 1
@@ -305,7 +305,7 @@ node-3    joining      127.0.0.1:42  -     -     0        -          -
 node-4    standby      127.0.0.1:43  -     -     300      -          -
 node-4 is on standby: its state is 2.5 s behind, and is refreshed when it is about 6.0 s behind
 
-node-2, mean of a step: compute 1.50 ms, all-reduce 0.75 ms, update 0.25 ms
+node-2, mean time per step: compute 1.50 ms, all-reduce 0.75 ms, update 0.25 ms
   data         waited 0.09 ms (3.6 % of the step), read for 0.40 ms
   checkpoints  3 written, 0 failed; each pauses training for 2.00 ms
   attempts     413 committed, 1 interrupted by a failure, 2 repeated

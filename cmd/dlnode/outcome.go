@@ -44,7 +44,7 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 	m.printf(w, "finished at step %d after %s\n", r.Step, took(o.Took))
 	row("checkpoint", r.Checkpoint) // empty if an earlier launch wrote it
 	if o.bucket != "" && o.Unconfirmed != nil {
-		notUploaded = fmt.Errorf("the run is finished, but its upload to %s is not: %w\nTo try again:\n  %s", o.bucket, o.Unconfirmed, o.resume)
+		notUploaded = fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", o.bucket, o.Unconfirmed, o.resume)
 	} else {
 		row("uploaded to", o.bucket)
 	}
@@ -54,14 +54,14 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 	for _, id := range slices.Sorted(maps.Keys(o.Nodes)) {
 		n := o.Nodes[id]
 		if n.Phases.Compute > 0 {
-			waited = append(waited, id+" "+percent(n.Phases.Waiting()))
+			waited = append(waited, percent(n.Phases.Waiting())+" on "+id)
 		}
 		if n.Speedup != nil && (speedup == nil || n.Speedup.Step > speedup.Step) {
 			speedup = n.Speedup
 		}
 	}
 	if len(waited) > 0 {
-		row("data wait", strings.Join(waited, ", ")+" of the step time")
+		row("data loading", "wait as a share of step time: "+strings.Join(waited, ", "))
 	}
 	if speedup != nil {
 		row("speedup", speedup.Summary())

@@ -136,10 +136,10 @@ func (m *Main) openLog(dir string) (*runlog.Log, error) {
 	}
 	m.reportFlaws(l.Flaws)
 	if l.Torn > 0 {
-		m.notef("%s: skipped %s, which a killed node did not complete", dir, ui.Plural(l.Torn, "journal line"))
+		m.notef("%s: skipped %s left incomplete by a killed node", dir, ui.Plural(l.Torn, "journal line"))
 	}
 	if l.Old > 0 {
-		m.notef("%s: %s of an old version without checksums", dir, ui.Plural(l.Old, "journal line"))
+		m.notef("%s: %s without checksums, written by an older dlnode release", dir, ui.Plural(l.Old, "journal line"))
 	}
 	return l, nil
 }
@@ -161,7 +161,7 @@ func (m *Main) reportFlaws(flaws []journal.Flaw) {
 // agree, but the run is not verified.
 func (r *recompute) checkLog() error {
 	if n := len(r.log.Flaws); n > 0 {
-		return exit(codeData, fmt.Errorf("not compared: %s, changed after being written (see above)", ui.Plural(n, "journal line")))
+		return exit(codeData, fmt.Errorf("could not compare %s: modified after being written (see above)", ui.Plural(n, "journal line")))
 	}
 	return nil
 }

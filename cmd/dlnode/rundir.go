@@ -39,7 +39,7 @@ func (m *Main) ownConfig(j *job.Job, f runFlags, log *slog.Logger) (cfg train.Co
 			return cfg, nil, err
 		}
 		f.name = startup.Numbered(first, i)
-		log.Warn("another node uses the default run directory; this one gets another name, and a run directory of its own", // it may be meant to resume that run
+		log.Warn("the default run directory is in use by another node; using a different node name and run directory", // it may be meant to resume that run
 			"dir", used.Dir, "used_by", used.Holder, "name", f.name)
 	}
 }

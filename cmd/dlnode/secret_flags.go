@@ -83,7 +83,7 @@ func warnWeak(log *slog.Logger, secrets [][]byte) {
 			different[c] = true
 		}
 		if len(s) < leastSecretBytes || len(different) < minCharacters {
-			log.Warn("the secret can be guessed: generate a strong one with 'dlnode secret'", "characters", len(s), "different", len(different))
+			log.Warn("the secret is easy to guess: generate a strong one with 'dlnode secret'", "characters", len(s), "different", len(different))
 		}
 	}
 }

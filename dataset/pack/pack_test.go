@@ -316,7 +316,7 @@ func TestWriteErrorsAreReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.Finish([]byte("{}")); err == nil || !strings.Contains(err.Error(), "two records have id 4") {
+	if _, err := w.Finish([]byte("{}")); err == nil || !strings.Contains(err.Error(), "duplicate record id 4") {
 		t.Errorf("one id twice: %v", err)
 	}
 }

@@ -29,7 +29,7 @@ const blockDefault = 64 << 10
 // index returns the Index of a pack without records.
 func (l Layout) index() (Index, error) {
 	if l.Payload < 1 || l.Payload > maxRecord-idSize {
-		return Index{}, fmt.Errorf("records of %d bytes, want 1 to %d", l.Payload, maxRecord-idSize)
+		return Index{}, fmt.Errorf("invalid record size: %d bytes, want 1 to %d", l.Payload, maxRecord-idSize)
 	}
 	block, shard := cmp.Or(l.BlockBytes, blockDefault), cmp.Or(l.ShardBytes, 1<<30)
 	x := Index{Version: version, Record: idSize + l.Payload}
@@ -235,12 +235,12 @@ func (c *columns) put(x *Index) (ids, weights []byte, err error) {
 		sum := Sum(sha256.Sum256(ids))
 		x.IDs, x.FirstID = &sum, 0
 		if id, twice := repeated(c.ids); twice {
-			return nil, nil, fmt.Errorf("two records have id %d, want distinct ids", id)
+			return nil, nil, fmt.Errorf("duplicate record id %d; ids must be unique", id)
 		}
 	}
 	if c.weights != nil {
 		if len(c.weights) != len(c.ids) {
-			return nil, nil, fmt.Errorf("%d weights for %d records, want equal numbers", len(c.weights), len(c.ids))
+			return nil, nil, fmt.Errorf("got %d weights for %d records, expected one per record", len(c.weights), len(c.ids))
 		}
 		for _, v := range c.weights {
 			weights = binary.LittleEndian.AppendUint32(weights, math.Float32bits(v))

@@ -94,7 +94,7 @@ func content(f *os.File) (b []byte, unmap func() error, err error) {
 	}
 	size := info.Size()
 	if size > math.MaxInt {
-		return nil, nil, fmt.Errorf("%s: %d bytes don't fit into the address space", f.Name(), size)
+		return nil, nil, fmt.Errorf("%s: %d bytes exceed the address space", f.Name(), size)
 	}
 	if size >= mapBytes {
 		return mapFile(f, int(size))

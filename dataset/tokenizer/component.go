@@ -85,7 +85,7 @@ type tokenWith[T any] struct {
 func (t *tokenWith[T]) UnmarshalJSON(raw []byte) error {
 	var pair []json.RawMessage
 	if err := json.Unmarshal(raw, &pair); err != nil || len(pair) != 2 {
-		return errors.New("expected a list of a token and a number")
+		return errors.New("expected a [token, score] pair")
 	}
 	return errors.Join(json.Unmarshal(pair[0], &t.token), json.Unmarshal(pair[1], &t.value))
 }

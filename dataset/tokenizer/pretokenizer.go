@@ -248,7 +248,7 @@ type metaspace struct {
 func (m *metaspace) check() error {
 	if m.AddPrefixSpace != nil && !*m.AddPrefixSpace {
 		if m.Scheme == "first" {
-			return errors.New("add_prefix_space: false, but prepend_scheme is first")
+			return errors.New("add_prefix_space: false conflicts with prepend_scheme: first")
 		}
 		m.Scheme = "never"
 	}

@@ -20,7 +20,7 @@ func parseVocabulary(content []byte) (*Tokenizer, error) {
 	for line := range bytes.Lines(content) {
 		token := strings.TrimRight(string(line), "\r\n")
 		if first, twice := m.Vocab[token]; twice {
-			return nil, fmt.Errorf("line %d: %q is also in line %d", id+1, token, first+1)
+			return nil, fmt.Errorf("line %d: %q is a duplicate of line %d", id+1, token, first+1)
 		}
 		m.Vocab[token] = id
 		id++

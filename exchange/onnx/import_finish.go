@@ -27,7 +27,7 @@ func (r *importer) finish(loss string) (*Imported, error) {
 	}
 	if len(m.Outputs) == 1 {
 		if len(r.layers) == 0 || r.layers[len(r.layers)-1].name != m.Outputs[0].Layer {
-			return nil, fmt.Errorf("the output %q must be that of the last layer", m.Outputs[0].Name)
+			return nil, fmt.Errorf("graph output %q must be produced by the last layer", m.Outputs[0].Name)
 		}
 		m.Loss, m.Outputs = m.Outputs[0].Loss, nil
 	}

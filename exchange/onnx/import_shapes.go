@@ -256,7 +256,7 @@ func (r *importer) changeUnitAxes(n *node, f func(dims, axes []int) []int, more 
 	}
 	shape := f(dims, axes)
 	if len(shape) == 0 {
-		return nil, fmt.Errorf("can't apply to input shape %v with axes %v", x.dims(), axes)
+		return nil, fmt.Errorf("cannot apply the operator to input shape %v with axes %v", x.dims(), axes)
 	}
 	return r.shaped(n, x, shape)
 }

@@ -71,7 +71,7 @@ func Open(folder string) (*Encoder, error) {
 		return nil, err
 	}
 	if m.Causal {
-		return nil, fmt.Errorf("%s: this is a causal language model, which computes no text embeddings (expected an encoder)", folder)
+		return nil, fmt.Errorf("%s is a causal language model; text embeddings require an encoder model", folder)
 	}
 	e := &Encoder{Width: m.Width, Length: m.Length, layers: m.Layers}
 	if e.tokens, err = tokenizer.Open(folder); err != nil {

@@ -24,7 +24,7 @@ func TestForgedSizesAreRejectedCheaply(t *testing.T) { // not parallel: it measu
 		{"an axis of 2^62", "is too large", safetensorsOf(`{"a":{"dtype":"F32","shape":[4611686018427387904],"data_offsets":[0,0]}}`)},
 		{"overlapping tensors", `"b" starts at byte 0, but the previous one ends at 4`, safetensorsOf(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[0,4]},"b":{"dtype":"F32","shape":[1],"data_offsets":[0,4]}}`)},
 		{"negative offsets", "data_offsets is [-4, 0]", safetensorsOf(`{"a":{"dtype":"F32","shape":[1],"data_offsets":[-4,0]}}`)},
-		{"an array of 8 GB", "bytes with its header, not", npyOf("'descr': '<f4', 'fortran_order': False, 'shape': (40000, 50000)")},
+		{"an array of 8 GB", "bytes including the header, got", npyOf("'descr': '<f4', 'fortran_order': False, 'shape': (40000, 50000)")},
 		{"an array of objects", `type "|O"`, npyOf("'descr': '|O', 'fortran_order': False, 'shape': (1,)")},
 		{"a zip bomb of arrays", "rejected as a zip bomb", bombOf(t, "a.npy")},
 		{"a zip bomb of a pickle", "rejected as a zip bomb", bombOf(t, "archive/data.pkl")},

@@ -74,7 +74,7 @@ func readNPY(r io.Reader, all source, size int64) (t Tensor, err error) {
 		t.data.strides = columnMajor(t.Shape)
 	}
 	if want := h.Size + int64(elements(t.Shape))*int64(k.size); want != size {
-		return t, fmt.Errorf("an array of shape %v has %d bytes with its header, not %d", t.Shape, want, size)
+		return t, fmt.Errorf("size mismatch: an array of shape %v needs %d bytes including the header, got %d", t.Shape, want, size)
 	}
 	return t, nil
 }

@@ -29,7 +29,7 @@ type storage struct {
 
 // open implements source for a storage that is not yet bound to a file.
 func (s storage) open(int64, int64) (io.ReadCloser, error) {
-	return nil, fmt.Errorf("storage %s has no file", s.key)
+	return nil, fmt.Errorf("the data file of storage %s is missing", s.key)
 }
 
 // listTorch returns the tensors in archive z, whose pickle is f.

@@ -61,7 +61,7 @@ func (f *historyReader) follow(ctx context.Context) {
 		news, err := f.poll()
 		if err != nil && err.Error() != f.failed {
 			f.failed = err.Error()
-			f.log.Warn("the live page has no curves: cannot read the journal", "error", err)
+			f.log.Warn("cannot read the journal; the live page will not show learning curves", "error", err)
 		}
 		f.mu.Lock()
 		if news {

@@ -59,5 +59,5 @@ func (r *Speedup) Advice() string {
 		return ""
 	}
 	digits := max(2, int(math.Log10(r.SyncGain+0.5))+1) // enough to avoid an exponent
-	return fmt.Sprintf("a new run with %q in the job should train about %.*g times as many samples a second", r.Sync, digits, r.SyncGain)
+	return fmt.Sprintf("a new run with %q in the job should train about %.*g times as many samples per second", r.Sync, digits, r.SyncGain)
 }

@@ -64,7 +64,7 @@ func (a *Reader) header() error {
 	case h.Fortran && len(h.Shape) > 1:
 		return errors.New("the array is in Fortran order, expected C order (convert it with numpy.ascontiguousarray)")
 	case len(h.Shape) > maxNPYAxes:
-		return fmt.Errorf("a shape of %d axes, want at most %d", len(h.Shape), maxNPYAxes)
+		return fmt.Errorf("the array has %d dimensions, want at most %d", len(h.Shape), maxNPYAxes)
 	case len(h.Shape) == 0 || slices.Min(h.Shape) < 1:
 		return fmt.Errorf("shape %v, want sizes of at least 1", h.Shape)
 	}

@@ -384,7 +384,7 @@ func TestErrorsOfTheGoCommandAreReported(t *testing.T) {
 		{"other failure", `echo 'go: GOPATH' >&2; echo 'is not set' >&2; exit 2`, "go mod download: exit status 2: go: GOPATH is not set"},
 		{"long failure", `printf '%01000d' 7 >&2; exit 2`, "0…"},
 		{"no answer", `exit 0`, "go mod download: invalid output: unexpected end of JSON input"},
-		{"another answer", `echo '{}'`, "go mod download: the output names no directory"},
+		{"another answer", `echo '{}'`, "go mod download: the output contains no directory"},
 		{"no such directory", `echo '{"Dir": "/nonexistent"}'`, "open /nonexistent/data/big.gz: no such file or directory"},
 		{"hangs", `exec sleep 60`, "go mod download took more than 200ms"},
 	} {

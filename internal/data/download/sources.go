@@ -99,7 +99,7 @@ func parseModule(stdout []byte, stderr string, ran error) (dir string, err error
 	case parsed != nil:
 		return "", fmt.Errorf("go mod download: invalid output: %w", parsed)
 	case answer.Dir == "":
-		return "", errors.New("go mod download: the output names no directory")
+		return "", errors.New("go mod download: the output contains no directory")
 	}
 	return answer.Dir, nil
 }

@@ -61,7 +61,7 @@ func Columns(header []string, exact bool, names ...string) (places []int, err er
 		places = append(places, i)
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("the table is missing the columns %s (found %s)", diag.List(missing), diag.List(header))
+		return nil, fmt.Errorf("required columns are missing from the table: %s (found %s)", diag.List(missing), diag.List(header))
 	}
 	return places, nil
 }

@@ -106,7 +106,7 @@ func (g *Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column,
 			read.Comma = commas > 0
 		case !read.Open && g.fits(s, read.Comma):
 		default:
-			errs = append(errs, fmt.Errorf("%w, and the training set does not settle it (%s)", g.ambiguous(at, either), remedy))
+			errs = append(errs, fmt.Errorf("%w, and the training set does not resolve the ambiguity (%s)", g.ambiguous(at, either), remedy))
 		}
 		columns[k].Read = &read
 	}

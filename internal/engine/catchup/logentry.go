@@ -45,7 +45,7 @@ func Replay(t *step.Task, s *step.State, e *LogEntry, mean []float32, parallel s
 		return fmt.Errorf("the log entry is for state version %d (%s, step %d), but the state has version %d (%s, step %d)", a.Transition, a.Kind, a.Step, s.Transition, s.Next, s.Step)
 	}
 	if want := step.NextAttempt(t, s); len(a.GradExps) != len(want.GradExps) || len(a.ScalarExps) != len(want.ScalarExps) || len(e.Headers) == 0 {
-		return fmt.Errorf("the log entry of state version %d has %d and %d exponents and %d headers", a.Transition, len(a.GradExps), len(a.ScalarExps), len(e.Headers))
+		return fmt.Errorf("invalid log entry for state version %d: %d gradient exponents, %d scalar exponents, %d headers", a.Transition, len(a.GradExps), len(a.ScalarExps), len(e.Headers))
 	}
 	vd := step.Judge(t, a, step.AnonymousView(len(e.Headers)), nil, e.Headers, e.Total)
 	switch {
@@ -58,7 +58,7 @@ func Replay(t *step.Task, s *step.State, e *LogEntry, mean []float32, parallel s
 	case vd.Retry != nil:
 		return fmt.Errorf("the log entry of state version %d records a failed attempt", a.Transition)
 	case step.HeaderWatchSum(e.Headers[0]) != step.WatchSum(s, parallel):
-		return fmt.Errorf("the members had a different state at version %d: they have rolled back since, or a bit has flipped in the memory of this node", s.Transition)
+		return fmt.Errorf("state mismatch with the cluster at version %d: the cluster has rolled back, or this node's memory is corrupt", s.Transition)
 	case a.Kind == step.Update && !vd.Skip && e.Elements != step.SumLen(t):
 		return fmt.Errorf("the log entry of state version %d has a gradient of %d elements, expected %d", a.Transition, e.Elements, step.SumLen(t))
 	case step.Checksum(parallel, [][]float32{mean[:e.Elements]}) != e.Sum:

@@ -66,7 +66,7 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 		p.text = pre.Preprocess.Windows
 	}
 	if err := tensors.Copy(tensors.Of(model, "", p.params), snap.Model); err != nil {
-		return nil, fmt.Errorf("samples of shape %v do not fit the model in the checkpoint: %w", input, err)
+		return nil, fmt.Errorf("samples of shape %v are incompatible with the model in the checkpoint: %w", input, err)
 	}
 	return p, nil
 }

@@ -74,6 +74,13 @@ func find(path string) (*Checkpoints, error) {
 	case exists(filepath.Join(path, TrialJobName)) && filepath.Base(filepath.Dir(path)) == trialsName:
 		return nil, fmt.Errorf("no checkpoints in %s: only those of the best trials are kept (tune.keep in the search file sets how many)", path)
 	}
+	children, _ := os.ReadDir(path) // only for the hint: 'dlnode run' saves to runs/JOB/NODE
+	for _, child := range children {
+		dir := filepath.Join(path, child.Name(), "checkpoints")
+		if found, err := listWithin(dir, dir); err == nil && len(found.Entries) > 0 {
+			return nil, fmt.Errorf("no checkpoints in %s; did you mean its subdirectory %s?", path, filepath.Dir(dir))
+		}
+	}
 	return nil, fmt.Errorf("no checkpoints in %s; expected a run directory or a checkpoint", path)
 }
 
@@ -127,7 +134,7 @@ func (c *Checkpoints) SelectRun() error {
 		return err
 	}
 	if len(runs) == 0 || slices.ContainsFunc(runs[1:], func(r checkpoint.Run) bool { return !job.DiffersInEnd(runs[0].Job, r.Job) }) {
-		return AmbiguousError{fmt.Errorf("%s has checkpoints of %d runs: name one of %s", c.Path, len(dirs), strings.Join(dirs, ", "))}
+		return AmbiguousError{fmt.Errorf("%s has checkpoints of %d runs: specify one of %s", c.Path, len(dirs), strings.Join(dirs, ", "))}
 	}
 	furthest := slices.MaxFunc(runs, func(a, b checkpoint.Run) int { return cmp.Compare(a.Newest.Transition, b.Newest.Transition) })
 	c.Entries = slices.DeleteFunc(c.Entries, func(e checkpoint.Entry) bool { return parent(e.Path) != parent(furthest.Newest.Path) })

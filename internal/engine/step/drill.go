@@ -131,7 +131,7 @@ func (d *Drill) Judge(headers [][]byte, total uint64) error {
 	case exact.Overflow(d.attempt.GradExps, seen):
 		return errors.New("a synthetic gradient overflowed its fixed-point range")
 	case sum != total:
-		return errors.New("the sum of the gradients changed during the all-reduce: memory, processor or network card of one node is at fault")
+		return errors.New("gradient checksum mismatch after all-reduce: a node has faulty memory, CPU or network hardware")
 	}
 	return nil
 }

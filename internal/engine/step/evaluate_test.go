@@ -168,7 +168,7 @@ func TestPredictorNeedsNoDataset(t *testing.T) {
 			if err != nil || !slices.Equal(got, want) {
 				t.Errorf("got %v, %v, want %v", got, err, want)
 			}
-			if _, err := inference.NewPredictor(snap, []int{7}); err == nil || !strings.Contains(err.Error(), "samples of shape [7] do not fit the model in the checkpoint: tensor dense/kernel") {
+			if _, err := inference.NewPredictor(snap, []int{7}); err == nil || !strings.Contains(err.Error(), "samples of shape [7] are incompatible with the model in the checkpoint: tensor dense/kernel") {
 				t.Errorf("samples of another shape: got %v", err)
 			}
 		})

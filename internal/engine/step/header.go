@@ -106,7 +106,7 @@ func (h *header) append(b []byte) []byte {
 // parse decodes a header with the given numbers of tensors, metrics (including the loss) and metric sums.
 func (h *header) parse(b []byte, tensors, metrics, sums int) error {
 	if want := headerFixed + 2*tensors + 2*metrics + 8*sums; len(b) != want {
-		return fmt.Errorf("a header of %d bytes, want %d", len(b), want)
+		return fmt.Errorf("invalid step header: %d bytes, want %d", len(b), want)
 	}
 	h.Kind, h.Retries, h.Flags = b[0], b[1], b[2]
 	b = b[3:]

@@ -61,7 +61,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 			return vd
 		}
 		if h.Transition != a.Transition || int(h.Retries) != a.Retries || h.Kind != kindCodes[a.Kind] {
-			vd.OutOfSync = fmt.Errorf("%s is at state version %d, attempt %d, kind %d; this node is at %d, %d, %d",
+			vd.OutOfSync = fmt.Errorf("%s is out of sync at state version %d, attempt %d, kind %d; this node is at %d, %d, %d",
 				v.Members[rank].ID, h.Transition, h.Retries, h.Kind, a.Transition, a.Retries, kindCodes[a.Kind])
 			return vd
 		}
@@ -161,7 +161,7 @@ func (t *Task) describeWrongSamples(a *Attempt, v *view.View, ranges []shard.Ran
 			}
 		}
 		if count != hs[rank].Count || sum != hs[rank].IDSum {
-			text = fmt.Sprintf("%s loaded %d samples, which are not the %d of its share: compare its data with those of the others", v.Members[rank].ID, hs[rank].Count, count)
+			text = fmt.Sprintf("%s loaded %d samples that do not match the %d assigned to it: check that it has the same data as the other nodes", v.Members[rank].ID, hs[rank].Count, count)
 		}
 	}
 	return text
@@ -222,7 +222,7 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 		what = fmt.Sprintf("the gradients of virtual worker %d at step %d", a.Dispute.Microbatch, a.Step)
 	}
 	blame := func(c claim, format string, args ...any) {
-		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": its processor or its memory is at fault"
+		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": it has a faulty CPU or memory"
 		vd.Faults = append(vd.Faults, Fault{c.Rank, text})
 	}
 	var consistent []claim
@@ -245,7 +245,7 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 	switch {
 	case !known:
 		vd.Faults = nil
-		vd.Fatal = fmt.Errorf("%s computed %s with different results, several times, and no majority shows which node is at fault", strings.Join(v.IDs(), " and "), what)
+		vd.Fatal = fmt.Errorf("%s computed %s with different results, several times, and no majority shows which node is faulty", strings.Join(v.IDs(), " and "), what)
 	case len(vd.Faults) > 0:
 		slices.SortFunc(vd.Faults, func(a, b Fault) int { return cmp.Compare(a.Rank, b.Rank) })
 		vd.Rollback = true
@@ -273,7 +273,7 @@ func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict
 	}
 	switch {
 	case a.Overflow != nil && !a.Overflow.sameAs(vd), vd.nonfiniteConfirmed && !badGrad && !badScalar:
-		t.retryForFault(a.retry(), v, vd, "the gradients of two attempts differ")
+		t.retryForFault(a.retry(), v, vd, "gradient mismatch between two attempts")
 	case (badGrad || badScalar) && !vd.nonfiniteConfirmed && (a.NonfiniteRetries == 0 || a.worstOverflow(t, hs) != nil):
 		vd.Retry = a.retry() // confirm it on other ranks
 		vd.Retry.NonfiniteRetries++
@@ -296,7 +296,7 @@ func (t *Task) checkGradSum(a *Attempt, v *view.View, vd *Verdict, total uint64)
 	if a.Kind != Update || vd.Retry != nil || vd.Fatal != nil || vd.nonfinite != nil || vd.Skip || vd.GradSum == total {
 		return // the attempt is not committed, or the sums are equal
 	}
-	t.retryForFault(a.again(), v, vd, "the sum of the gradients changed during the all-reduce")
+	t.retryForFault(a.again(), v, vd, "gradient checksum mismatch after all-reduce")
 }
 
 // maxFaultRetries is the maximum number of consecutive retries for a suspected fault.
@@ -305,7 +305,7 @@ const maxFaultRetries = 2
 // retryForFault sets the attempt to make next, or ends the run if retries haven't helped.
 func (t *Task) retryForFault(next *Attempt, v *view.View, vd *Verdict, why string) {
 	if next.FaultRetries == maxFaultRetries {
-		vd.Fatal = fmt.Errorf("step %d: %s, %d times in a row: memory, processor or network card of one of %s is at fault",
+		vd.Fatal = fmt.Errorf("step %d: %s, %d times in a row: one of %s has faulty memory, CPU or network hardware",
 			next.Step, why, next.FaultRetries+1, strings.Join(v.IDs(), ", "))
 		return
 	}

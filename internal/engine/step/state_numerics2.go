@@ -16,4 +16,4 @@ func (t *Task) inheritsSteps() bool { return numerics.Of(t.Job.Numerics) != nume
 func (t *Task) keepsLast() bool { return numerics.Of(t.Job.Numerics) != numerics.Released }
 
 // ErrLastLost is returned by GoOn for a finished run of numerics version 2 that has restored its best weights.
-var ErrLastLost = errors.New("it has only the weights of the best epoch, but resuming requires those of the last")
+var ErrLastLost = errors.New("it has only the weights of the best epoch, but resuming requires the weights of the last epoch")

@@ -57,7 +57,7 @@ func ReadHeader(r io.Reader) (h Header, err error) {
 	}
 	n := binary.LittleEndian.Uint32(length[:])
 	if n > maxDictionary {
-		return h, fmt.Errorf("a header of %d bytes, want at most %d", n, maxDictionary)
+		return h, fmt.Errorf("the header is too large: %d bytes, want at most %d", n, maxDictionary)
 	}
 	text := make([]byte, n)
 	if err := read(text); err != nil {

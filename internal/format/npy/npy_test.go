@@ -49,7 +49,7 @@ func TestInvalidHeadersAreRejected(t *testing.T) {
 	for _, c := range []struct{ file, want string }{
 		{"PK\x03\x04\x00\x00\x00\x00", "the file starts with 50 4b"},
 		{header(4, "{}"), "a version from 1 to 3"},
-		{header(2, strings.Repeat(" ", maxDictionary+1)), "a header of 65537 bytes"},
+		{header(2, strings.Repeat(" ", maxDictionary+1)), "the header is too large: 65537 bytes"},
 		{header(1, "{'descr': [('a', '<f4')], 'fortran_order': False, 'shape': (3,)}"), "expected a plain dtype"},
 		{header(1, "{'descr': '<f4', 'fortran_order': False, 'shape': (99999999999999999999,)}"), "invalid shape"},
 	} {

@@ -45,7 +45,7 @@ type Entry struct {
 // With strict, only dtype F32 is accepted, and empty names, unknown fields and non-string metadata are errors.
 func ReadHeader(r io.Reader, size int64, strict bool) ([]Entry, error) {
 	if size < 8 {
-		return nil, fmt.Errorf("a safetensors file has at least 8 bytes, got %d", size)
+		return nil, fmt.Errorf("a safetensors file must have at least 8 bytes, got %d", size)
 	}
 	var n uint64
 	if err := binary.Read(r, binary.LittleEndian, &n); err != nil {

@@ -186,7 +186,7 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recom
 		at := 0
 		for _, r := range group {
 			if r.Lo > at {
-				d.add("    %s [%d, %d) are in no journal", units(got), at, r.Lo)
+				d.add("    %s [%d, %d) are not recorded in any journal", units(got), at, r.Lo)
 			}
 			at = max(at, r.Hi)
 			if err := p.comparePart(ctx, d, got, r); err != nil {
@@ -194,7 +194,7 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recom
 			}
 		}
 		if at < got.Microbatches {
-			d.add("    %s [%d, %d) are in no journal", units(got), at, got.Microbatches)
+			d.add("    %s [%d, %d) are not recorded in any journal", units(got), at, got.Microbatches)
 		}
 	}
 	return nil
@@ -207,7 +207,7 @@ func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomp
 		d.add("%s: invalid, the step has only %d", where, got.Microbatches)
 		return nil
 	case r.Own == "":
-		d.add("%s: its journal has no sum of its part", where)
+		d.add("%s: its journal does not record its partial gradient", where)
 		return nil
 	}
 	part, err := p.Run.Part(ctx, r.Lo, r.Hi)

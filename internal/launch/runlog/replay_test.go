@@ -99,7 +99,7 @@ func TestTheFirstDifferenceIsNamed(t *testing.T) {
 		{"the gradient of one node", func(s map[uint64][]Record) { s[2][1].Gradient = "a1" }, 2, []string{"recorded a1 by b", "a, microbatches [0, 1): correct, "}},
 		{"a part alone", func(s map[uint64][]Record) { s[3][0].Own = "b1" }, 3, []string{"a, microbatches [0, 1): WRONG, recorded b1, recomputed "}},
 		{"a part, with one journal missing", func(s map[uint64][]Record) { s[3] = s[3][1:]; s[3][0].Gradient = "a1" }, 3,
-			[]string{"microbatches [0, 1) are in no journal", "b, microbatches [1, 4): correct, "}},
+			[]string{"microbatches [0, 1) are not recorded in any journal", "b, microbatches [1, 4): correct, "}},
 		{"microbatches that don't exist", func(s map[uint64][]Record) { s[3][0].Hi, s[3][0].Own = 9, "1" }, 3, []string{"a, microbatches [0, 9): invalid, the step has only 4"}},
 		{"samples", func(s map[uint64][]Record) { s[1][0].Samples++; s[1][1].Samples++ }, 1, []string{"samples       recorded 33 by a, b; recomputed 32"}},
 		{"the first state", func(s map[uint64][]Record) { s[1][0].Watch, s[1][1].Watch = "a1", "a1" }, 1, []string{"state before  recorded a1 by a, b; recomputed "}},

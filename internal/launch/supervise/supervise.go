@@ -107,9 +107,9 @@ func (s *Supervisor) Add(id string) error {
 	case s.over:
 		return fmt.Errorf("supervise: add %s: %w", id, ErrOver)
 	case !plainID.MatchString(id):
-		return fmt.Errorf("supervise: add %q: want letters, digits, '.', '_' and '-', a letter or digit first", id)
+		return fmt.Errorf("supervise: add %q: the id must start with a letter or digit and contain only letters, digits, '.', '_' and '-'", id)
 	case s.known[id]:
-		return fmt.Errorf("supervise: add %s: a node with this id exists", id)
+		return fmt.Errorf("supervise: add %s: a node with this id already exists", id)
 	}
 	s.known[id] = true
 	s.postLocked(func(now time.Time) { s.machine.add(now, id) })

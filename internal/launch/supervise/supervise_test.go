@@ -294,8 +294,8 @@ func TestWrongRequestsAreErrors(t *testing.T) {
 		err  error
 		want string
 	}{
-		{s.Add("a"), "supervise: add a: a node with this id exists"},
-		{s.Add("../a"), `supervise: add "../a": want letters, digits, '.', '_' and '-', a letter or digit first`},
+		{s.Add("a"), "supervise: add a: a node with this id already exists"},
+		{s.Add("../a"), `supervise: add "../a": the id must start with a letter or digit and contain only letters, digits, '.', '_' and '-'`},
 		{s.Kill("b"), "supervise: signal b: there is no node with this id"},
 		{s.Leave("b"), "supervise: leave b: there is no node with this id"},
 	} {

@@ -167,7 +167,7 @@ func (d Dir) saveSearch(s *tune.Search, text []byte) error {
 		return fmt.Errorf("the search in %s can't be resumed: %w", d, err)
 	}
 	if changes := s.Changes(before); len(changes) > 0 {
-		return fmt.Errorf("the search in %s (there) has different trials than %s (here); choose another directory with --dir, or undo:\n  %s",
+		return fmt.Errorf("the search in %s (there) has different trials than %s (here); choose another directory with --dir, or revert these changes:\n  %s",
 			d, s.File, strings.Join(changes, "\n  "))
 	}
 	return write(d.Search(), text)

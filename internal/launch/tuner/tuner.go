@@ -93,7 +93,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 		return nil, err
 	}
 	for _, err := range corrupt {
-		cfg.Warn(fmt.Errorf("a result is corrupt, and its trial is trained again: %w", err))
+		cfg.Warn(fmt.Errorf("a trial result is corrupt; rerunning the trial: %w", err))
 	}
 	for _, r := range known {
 		if _, err := t.board.Add(r); err != nil {

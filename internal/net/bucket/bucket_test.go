@@ -119,7 +119,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 	}{
 		{"s3://other/x", nil, fs.ErrInvalid, `there is no bucket "other" at ` + service},
 		{"s3://models/x", []string{"AWS_ACCESS_KEY_ID=nobody"}, fs.ErrPermission, service + " returned InvalidAccessKeyId"},
-		{"s3://models/x", []string{"AWS_ENDPOINT_URL=" + strings.Replace(service, "http", "https", 1)}, fs.ErrInvalid, "speaks http, not https"},
+		{"s3://models/x", []string{"AWS_ENDPOINT_URL=" + strings.Replace(service, "http", "https", 1)}, fs.ErrInvalid, "uses http, not https"},
 		{"s3://models/x", []string{"AWS_ENDPOINT_URL=localhost:9000"}, fs.ErrInvalid, "expected a URL such as https://HOST:PORT"},
 		{"s3://", nil, fs.ErrInvalid, "expected s3://BUCKET/PREFIX"},
 		{"s3://models/x", none, fs.ErrPermission, "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},

@@ -51,7 +51,7 @@ func (b *Bucket) reason(err error) (why string, kind error) {
 		return fmt.Sprintf("%s has an untrusted certificate: %v (set AWS_CA_BUNDLE to a file with its CA certificate)", b.service, inner(err)), fs.ErrInvalid
 	case errors.As(err, &sent) && !errors.Is(err, context.Canceled):
 		if text := sent.Err.Error(); text == "http: server gave HTTP response to HTTPS client" {
-			return b.service + " speaks http, not https", fs.ErrInvalid
+			return b.service + " uses http, not https", fs.ErrInvalid
 		}
 		return fmt.Sprintf("%s can't be reached: %v", b.service, inner(err)), nil
 	}

@@ -154,7 +154,7 @@ func writeGreeting(c *net.UnixConn, yes bool, fds ...int) error {
 func readGreeting(c *net.UnixConn, files int) (yes bool, fds []int, err error) {
 	yes, fds, err = readRawGreeting(c)
 	if err == nil && (len(fds) > files || !yes && len(fds) > 0) {
-		err = fmt.Errorf("rpc: a greeting with %d file descriptors, expected %d", len(fds), files)
+		err = fmt.Errorf("rpc: the handshake has %d file descriptors, expected %d", len(fds), files)
 	}
 	if err != nil || len(fds) < files {
 		closeFiles(fds)
@@ -192,7 +192,7 @@ func readRawGreeting(c *net.UnixConn) (yes bool, fds []int, err error) {
 		at += n
 	}
 	if string(b[:len(greeting)]) != greeting || b[len(greeting)] != greetingVersion || b[greetingBytes-1] > 1 {
-		return false, fds, fmt.Errorf("rpc: unexpected greeting %q", b)
+		return false, fds, fmt.Errorf("rpc: unexpected handshake message %q", b)
 	}
 	return b[greetingBytes-1] == 1, fds, nil
 }

@@ -99,7 +99,7 @@ func (m *Memory) NextMail(before uint64) ([]byte, error) {
 		}
 		mail, at := m.Other[mailOffset:regionHead], b.read%mailBytes
 		if there > mailBytes || there%8 != 0 {
-			return nil, fmt.Errorf("%w: it has %d new bytes", errMailbox, there)
+			return nil, fmt.Errorf("%w: invalid count of %d unread bytes", errMailbox, there)
 		}
 		n := binary.LittleEndian.Uint64(mail[at:])
 		if n == 0 { // the next message begins at the start
@@ -107,7 +107,7 @@ func (m *Memory) NextMail(before uint64) ([]byte, error) {
 			continue
 		}
 		if n > mailBytes || at+mailHead+n > mailBytes || mailHead+n > there {
-			return nil, fmt.Errorf("%w: a message of %d bytes", errMailbox, n)
+			return nil, fmt.Errorf("%w: invalid message length %d", errMailbox, n)
 		}
 		if binary.LittleEndian.Uint64(mail[at+8:]) > before {
 			return nil, nil

@@ -175,11 +175,11 @@ func (m *Memory) Get(place []byte) ([]byte, error) {
 	}
 	at, n := binary.LittleEndian.Uint64(place), binary.LittleEndian.Uint64(place[8:])
 	if n == 0 || n > MaxPayload {
-		return nil, fmt.Errorf("rpc: a payload of %d bytes in shared memory, expected 1 to %d", n, MaxPayload)
+		return nil, fmt.Errorf("rpc: invalid payload size in shared memory: %d bytes, expected 1 to %d", n, MaxPayload)
 	}
 	begin, end := locate(m.read, int(n))
 	if at != begin {
-		return nil, fmt.Errorf("rpc: a payload at byte %d of shared memory, expected %d", at, begin)
+		return nil, fmt.Errorf("rpc: invalid payload offset in shared memory: %d, expected %d", at, begin)
 	}
 	m.nextRead = end
 	return m.Other[regionHead+begin%ringBytes:][:n:n], nil

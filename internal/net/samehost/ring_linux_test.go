@@ -204,14 +204,14 @@ func TestInvalidReferencesAreRejected(t *testing.T) {
 		return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, at), n)
 	}
 	for want, p := range map[string][]byte{
-		"has 15 bytes":                         place[:15],
-		"has 0 bytes":                          nil,
-		"a payload of 0 bytes":                 other(0, 0),
-		"a payload of 524289 bytes":            other(0, MaxPayload+1),
-		"a payload of 18446744073709551":       other(0, 1<<64-1),
-		"a payload at byte 64 of":              other(64, 1000),
-		"a payload at byte 18446744073709551":  other(1<<64-64, 1000),
-		"a payload at byte 1048576 of shared ": other(ringBytes, 1000),
+		"has 15 bytes": place[:15],
+		"has 0 bytes":  nil,
+		"invalid payload size in shared memory: 0 bytes":             other(0, 0),
+		"invalid payload size in shared memory: 524289 bytes":        other(0, MaxPayload+1),
+		"invalid payload size in shared memory: 18446744073709551":   other(0, 1<<64-1),
+		"invalid payload offset in shared memory: 64,":               other(64, 1000),
+		"invalid payload offset in shared memory: 18446744073709551": other(1<<64-64, 1000),
+		"invalid payload offset in shared memory: 1048576,":          other(ringBytes, 1000),
 	} {
 		if _, err := b.Get(p); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%x: %v, want %q", p, err, want)

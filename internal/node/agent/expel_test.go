@@ -98,7 +98,7 @@ func TestFaultyNodeIsExpelledReturnsAndFinishes(t *testing.T) {
 func TestTwoNodesWithDifferentStatesEndTheRun(t *testing.T) {
 	f := runWithFault(t, 2, "b", "parameter@20")
 	for name, o := range f.out {
-		if !errors.As(o.err, new(*step.FatalError)) || !strings.Contains(o.err.Error(), "no majority shows which node is at fault") {
+		if !errors.As(o.err, new(*step.FatalError)) || !strings.Contains(o.err.Error(), "no majority shows which node is faulty") {
 			t.Errorf("%s ends with %v", name, o.err)
 		}
 	}

@@ -31,7 +31,7 @@ type FromPeers struct {
 }
 
 // errStopped means that the node was asked to leave while it was looking for data, which is not a failure.
-var errStopped = errors.New("stopped before the data were found")
+var errStopped = errors.New("stopped before the dataset was found")
 
 // openPeerData finds a node with the dataset and builds the task.
 func (a *agent) openPeerData(ctx context.Context) error {
@@ -162,7 +162,7 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte
 			continue
 		}
 		if there.Fingerprint() != f.Trajectory {
-			a.log.Debug("a peer's run differs from the one that it announced", "peer", f.ID, "addr", f.Addr) // it may just have changed
+			a.log.Debug("a peer's run does not match its advertised fingerprint", "peer", f.ID, "addr", f.Addr) // it may just have changed
 			continue
 		}
 		if there.Numerics == here.Numerics && bytes.Equal(there.Job, here.Job) {

@@ -203,7 +203,7 @@ func (p *peerData) Whole(ctx context.Context, name string, limit int64, check fu
 // Part implements dataset.Source.
 func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (n int, err error) {
 	if len(dst) > rpc.MaxPart { // no node would ever answer
-		return 0, fmt.Errorf("%d bytes of %s are needed at once, and other nodes send at most %d", len(dst), name, rpc.MaxPart)
+		return 0, fmt.Errorf("a read of %d bytes from %s exceeds the limit of %d for peer transfers", len(dst), name, rpc.MaxPart)
 	}
 	r := rpc.PartRequest{Name: name, Offset: off, Length: len(dst)}
 	err = p.read(ctx, name, partTimeout, func(ctx context.Context, addr string) error {
@@ -267,7 +267,7 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 
 // round asks each candidate once. The error is that of the last one.
 func (p *peerData) round(ctx context.Context, file string, limit time.Duration, get func(ctx context.Context, addr string) error) error {
-	last := fmt.Errorf("no node that has %s was found", file)
+	last := fmt.Errorf("cannot find a node that has %s", file)
 	for _, f := range p.candidates(time.Now()) {
 		call, cancel := context.WithTimeout(ctx, limit)
 		err := get(call, f.Addr)

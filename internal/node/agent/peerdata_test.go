@@ -56,7 +56,7 @@ func TestReadLargerThanAnAnswerFails(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	_, err := p.Part(ctx, "x", 0, make([]byte, rpc.MaxPart+1), func(int) error { return nil })
-	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "other nodes send at most 8388608") {
+	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "exceeds the limit of 8388608 for peer transfers") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -163,7 +163,7 @@ func TestReadWaitsForANodeWithTheData(t *testing.T) {
 	given, gaveUp := make(chan error, 1), make(chan error, 1)
 	go func() { given <- get(t.Context(), p, 7) }()
 	go func() { gaveUp <- get(ctx, p, 8) }()
-	for p.waiting() != "data: no node that has x was found" {
+	for p.waiting() != "data: cannot find a node that has x" {
 		select {
 		case err := <-given:
 			t.Fatalf("the read did not wait: %v", err)

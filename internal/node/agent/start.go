@@ -305,11 +305,11 @@ func unansweredText(failed *cluster.JoinError, trains, waits bool, minNodes int)
 		return "no other node answers at the addresses of --join: " + failed.Tried() + ". This node trains without them; they can join it later"
 	case !waits && minNodes > 1:
 		return waiting + fmt.Sprintf("Training resumes when there are %d nodes (min_nodes). If the others have finished the run, start this node with "+
-			"--min-nodes 1: it computes the rest alone, and the model is the same", minNodes)
+			"--min-nodes 1: it finishes the run alone and produces the same model", minNodes)
 	case !waits:
 		return waiting + "After --expect-for, this node trains without them; they can join it later"
 	case failed.FoundItself():
-		return waiting + "Training starts without them soon, since others can find this node there; they join it later"
+		return waiting + "Training starts without them soon, since this node is itself a --join address; they can join it later"
 	}
 	return waiting + "Training starts when one answers; to train alone, omit --join"
 }

@@ -36,7 +36,7 @@ func (c *checker) check(number int, line []byte, r *Record) bool {
 		r.Flawed = !c.follows(number, body, r.Number, sum)
 		c.last, c.sealed = seal{r.Number, sum}, true
 	case c.sealed:
-		c.flaw(number, "no checksum, although lines before it have one: this line was inserted or changed")
+		c.flaw(number, "missing checksum, although earlier lines have one: this line was inserted or changed")
 		r.Flawed = true
 	default:
 		c.old++

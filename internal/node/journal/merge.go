@@ -119,7 +119,7 @@ func (m *Merger) Lines() (torn, old int) {
 type noRunError struct{ dir string }
 
 func (e noRunError) Error() string {
-	return fmt.Sprintf("%s is not a run directory: there is no %s in it or in a directory below", e.dir, FileName)
+	return fmt.Sprintf("%s is not a run directory: there is no %s in it or its subdirectories", e.dir, FileName)
 }
 func (e noRunError) Unwrap() error { return fs.ErrNotExist }
 

@@ -93,7 +93,7 @@ func TestFlawsNameTheLineAndTheChange(t *testing.T) {
 		{"first line removed", func(l [][]byte) [][]byte { return l[1:] }, []string{"1: line number 2"}, nil},
 		{"moved", func(l [][]byte) [][]byte { l[2], l[3] = l[3], l[2]; return l }, []string{"3: line number 4", "4: line number 3", "5: line number 5"}, nil},
 		{"repeated", func(l [][]byte) [][]byte { return slices.Insert(l, 2, l[1]) }, []string{"3: line number 2, expected 3: this line was inserted"}, nil},
-		{"inserted", func(l [][]byte) [][]byte { return slices.Insert(l, 2, []byte("{\"t\":\"step\"}\n")) }, []string{"3: no checksum"}, nil},
+		{"inserted", func(l [][]byte) [][]byte { return slices.Insert(l, 2, []byte("{\"t\":\"step\"}\n")) }, []string{"3: missing checksum"}, nil},
 		{"made invalid", func(l [][]byte) [][]byte { l[2] = append([]byte("x"), l[2]...); return l }, []string{"3: not a record"}, nil},
 		{"cut off by a crash", func(l [][]byte) [][]byte { n := len(l) - 1; l[n] = l[n][:len(l[n])/2]; return l }, nil, []int{6}},
 		{"cut off in the middle", func(l [][]byte) [][]byte { l[2] = append(l[2][:9:9], '\n'); return l }, []string{"3: not a record", "4: line number 4"}, nil},

@@ -153,7 +153,7 @@ func readItem(it *catchup.Item, p *wire.Piece, r wire.FollowRequest) error {
 	}
 	v, ok := catchup.Window(it.Body, r.Lo, r.Hi)
 	if !ok {
-		return fmt.Errorf("elements [%d, %d) were requested, but they are not in one vector", r.Lo, r.Hi)
+		return fmt.Errorf("invalid request: elements [%d, %d) do not lie within a single vector", r.Lo, r.Hi)
 	}
 	p.Bytes, p.Packed = catchup.AppendElements(nil, v, r.Packed)
 	return nil

@@ -101,7 +101,7 @@ func (n *Node) serveFinal(now time.Time, r wire.FollowRequest, p wire.Piece) (wi
 		n.ended.checked = now
 		if n.ended.item = n.finalItem(); n.ended.item == nil {
 			self := n.views.Self().ID
-			n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from the checksum taken at the end of the run: its memory is at fault", self)}})
+			n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from the checksum taken at the end of the run: it has faulty memory", self)}})
 			return p, ErrGone
 		}
 	}

@@ -78,7 +78,7 @@ func (n *Node) checkMember(now time.Time, rank int, w Wire) {
 	case longer(w.Sending, deafLimit):
 		giveUp("has received no data for %s", deafLimit)
 	case longer(w.Waiting, deafLimit) && longer(m.missingSince, deafLimit):
-		giveUp("its data have not arrived for %s", deafLimit)
+		giveUp("its data has not arrived for %s", deafLimit)
 	case longer(w.Waiting, stuck) && longer(m.progressAt, stuck):
 		n.health.stuck[member] = true
 		giveUp("has made no progress for %s: %s", stuck.Round(time.Second), cmp.Or(m.doing, computing))

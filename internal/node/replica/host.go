@@ -309,7 +309,7 @@ func pingReason(err error, timeout time.Duration) string {
 	case wire.Unreachable:
 		return "connection refused"
 	case wire.Rejected:
-		return "another process has its address now"
+		return "its address is now used by another process"
 	}
 	return err.Error()
 }

@@ -119,10 +119,10 @@ func (n *Node) Learn(now time.Time) (more bool) {
 	case l == nil || n.over:
 		return false
 	case n.gen == nil && l.fallsBehind(now):
-		n.joinAsIs(now, "log entries arrive more slowly than the members train")
+		n.joinAsIs(now, "cannot catch up: the cluster trains faster than its updates can be copied")
 	case l.sendRequests():
 	case l.stalled():
-		n.learningFailed(now, errors.New("no donor has the missing data any more"))
+		n.learningFailed(now, errors.New("the missing data is no longer available from any peer"))
 	case len(l.transfers) > 0 && l.transfers[0].complete() && n.mayAdvance():
 		if err := l.apply(now); err != nil {
 			n.report(now, report.EventCopyInvalid, "", fmt.Sprintf("the data copied from %s is invalid: %v", l.donorNames(), err), 0)
@@ -229,7 +229,7 @@ func (l *learner) apply(now time.Time) error {
 			return err
 		}
 		if l.inView && step.FastDigest(t.state, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit}) != n.gen.start.Digest {
-			return errors.New("it is not the state that the view starts from")
+			return errors.New("it does not match the cluster's expected starting state")
 		}
 		if l.recent && t.state.Next != step.Done {
 			return n.rehearse(now, l, t)
@@ -305,7 +305,7 @@ func (n *Node) catchUpInView() bool {
 func (n *Node) copyInView(now time.Time) {
 	g := n.gen
 	if g.failedDonors == len(g.start.Donors) {
-		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "no donor could provide the starting state of the view"})
+		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "no peer could provide the cluster's starting state"})
 		return
 	}
 	m := g.view.Members[g.start.Donors[(g.rank+g.failedDonors)%len(g.start.Donors)]]
@@ -318,7 +318,7 @@ func (n *Node) arrive(now time.Time) {
 	if n.state.Transition < n.gen.start.Transition {
 		return
 	} else if n.digest() != n.gen.start.Digest {
-		n.learningFailed(now, errors.New("the copy is not the state that the view starts from"))
+		n.learningFailed(now, errors.New("the state copied from a peer does not match the cluster's expected starting state"))
 		return
 	}
 	n.stopLearning()

@@ -195,7 +195,7 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 		return false
 	}
 	id := l.donors[silent].ID
-	l.node.report(now, report.EventCopyFailed, id, fmt.Sprintf("stopped copying from %s: it does not answer, and other nodes do", id), 0)
+	l.node.report(now, report.EventCopyFailed, id, fmt.Sprintf("stopped copying from %s: it is not responding, but other nodes are", id), 0)
 	l.drop(silent)
 	if silent == l.stateDonor {
 		l.stateDonor = last
@@ -216,7 +216,7 @@ func (l *learner) use(now time.Time, r request, p wire.Piece) error {
 		t.expect(nil) // the donor has the log entry, and it has no gradient
 		return nil
 	case len(p.Bytes) == 0 && n.gen != nil:
-		return errors.New("it no longer has the data that this view needs")
+		return errors.New("it no longer has the required data")
 	case len(p.Bytes) == 0:
 		t.release(r.span)
 		return nil
@@ -246,7 +246,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 	n := l.node
 	var h catchup.ItemHead
 	if err := json.Unmarshal(p.Bytes, &h); err != nil {
-		return fmt.Errorf("the head of an item: %w", err)
+		return fmt.Errorf("decoding the header of a state transfer: %w", err)
 	}
 	isEntry := !t.isState && h.Entry != nil && h.Entry.Attempt.Transition == t.version
 	switch {
@@ -273,7 +273,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 	case isEntry && h.Entry.Elements == catchup.Elements(t.body):
 		t.confirm(h.Entry)
 	default:
-		return errors.New("the donor sent a different item than was requested")
+		return errors.New("the peer sent a different item than was requested")
 	}
 	t.head = &h
 	return nil

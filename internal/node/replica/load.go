@@ -158,11 +158,11 @@ func (e *OtherRunError) Error() string {
 	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have a different optimizer state
 		kept = "these weights"
 	}
-	fork := "for a new run with " + kept + ", add --fork " + e.Dir + " and use another directory"
+	fork := "for a new run with " + kept + ", add --fork " + e.Dir + " and a different --dir"
 	if e.Reason != "" {
-		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\nTo train from scratch, use another directory; %s", e.Dir, differences, e.Reason, fork)
+		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\nTo train from scratch, choose another directory with --dir; %s", e.Dir, differences, e.Reason, fork)
 	}
-	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nOnce a run has started, only epochs and early_stopping.patience can change. To train from scratch, use another directory; %s", e.Dir, differences, fork)
+	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nOnce a run has started, only epochs and early_stopping.patience can change. To train from scratch, choose another directory with --dir; %s", e.Dir, differences, fork)
 }
 
 // differences lists how the task's run differs from one in a store. It omits the fields that may change after a run has started.
@@ -194,7 +194,7 @@ func otherInputs(t *step.Task) string {
 	case t.Job.Weights != nil:
 		return "the data or the weights in weights.from have changed"
 	case t.ForkStart() != nil:
-		return "the data has changed, or the run there was not started from the checkpoint of --fork"
+		return "the data has changed, or the existing run was not started from the --fork checkpoint"
 	}
-	return "the data has changed, or the run was started with --fork, which has to be repeated"
+	return "the data has changed, or the run was started with --fork, which must be passed again"
 }

@@ -20,8 +20,8 @@ func TestWhatARunMayChangeIsNoReasonToRejectIt(t *testing.T) {
 		change func(there *job.Job)
 		want   string
 	}{
-		"other data":              {func(*job.Job) {}, "the data has changed, or the run was started with --fork, which has to be repeated"},
-		"other data and numerics": {func(there *job.Job) { there.Numerics = numerics.Newest }, "the data has changed, or the run was started with --fork, which has to be repeated"},
+		"other data":              {func(*job.Job) {}, "the data has changed, or the run was started with --fork, which must be passed again"},
+		"other data and numerics": {func(there *job.Job) { there.Numerics = numerics.Newest }, "the data has changed, or the run was started with --fork, which must be passed again"},
 		"another seed":            {func(there *job.Job) { there.Seed = 8 }, "seed: 7 here, 8 there"},
 		"a rate that follows the run": {func(there *job.Job) { there.Optimizer = cosine.Optimizer },
 			"epochs: 14 here, 15 there (the learning rate schedule depends on the length of the run)\noptimizer.adam.learning_rate: 0.001 here, "},

@@ -86,7 +86,7 @@ func wrongRun(sender [32]byte, t *step.Task) error {
 // progress of the node's work, and link that of the running group. Any goroutine may call it.
 func AnswerPing(p view.Pong, incarnation uint64, s Signs, link wire.GroupProgress) ([]byte, error) {
 	if incarnation != 0 && incarnation != p.Fact.Incarnation {
-		return nil, errors.New("another process has this address now")
+		return nil, errors.New("this address is now used by another process")
 	}
 	p.Beat, p.Doing, p.Sent = p.Beat+s.Work+link.FramesOut, s.Doing, nil
 	for _, peer := range link.Peers {

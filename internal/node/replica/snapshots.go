@@ -77,7 +77,7 @@ func (n *Node) keep() {
 	if !same {
 		n.snapshots.version = noVersion
 		self := n.views.Self().ID
-		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from its latest checksum, at version %d: its memory is at fault", self, n.state.Transition)}})
+		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from its latest checksum, at version %d: it has faulty memory", self, n.state.Transition)}})
 	}
 }
 

@@ -141,10 +141,10 @@ func (n *Node) rehearse(now time.Time, l *learner, t *transfer) error {
 		began: l.began, headAt: l.headAt, copying: max(now.Sub(l.headAt), 1), bytes: l.bytes - int64(len(t.rawHead)),
 	}
 	if err := json.Unmarshal(t.rawHead, &r.head); err != nil {
-		return fmt.Errorf("the head of the state: %w", err)
+		return fmt.Errorf("decoding the state header: %w", err)
 	}
 	if r.attempt.Kind != step.Update || r.head.World < 1 {
-		return fmt.Errorf("the state is not one before an update, but before %q of %d nodes", r.attempt.Kind, r.head.World)
+		return fmt.Errorf("invalid standby state: the next operation is %q on %d nodes, expected an update", r.attempt.Kind, r.head.World)
 	}
 	if c := r.head.Claim; c != nil {
 		if c.Microbatch < 0 || c.Microbatch >= n.task.Plan.Microbatches(r.attempt.Step) {
@@ -215,7 +215,7 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 	case digest != r.digests[0]:
 		n.standby.rehearsal = nil
 		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf(
-			"%s computed %s twice, with different results (%016x, then %016x): its processor or its memory is at fault", self, what, r.digests[0], digest)}})
+			"%s computed %s twice, with different results (%016x, then %016x): it has a faulty CPU or memory", self, what, r.digests[0], digest)}})
 	case digest == r.head.Claim.Digest:
 		r.attempt.SpotChecks = nil
 		n.computeRehearsal(now)
@@ -226,10 +226,10 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 		// faulty node, if the fault persists and there are enough nodes for a majority.
 		n.standby.rehearsal = nil
 		n.report(now, report.EventFault, r.from, fmt.Sprintf("%s, which trains alone, computed %s with a different result (%016x) than %s on standby (%016x): "+
-			"the processor or the memory of one of them is at fault", r.from, what, r.head.Claim.Digest, self, digest), 0)
+			"one of them has a faulty CPU or memory", r.from, what, r.head.Claim.Digest, self, digest), 0)
 		n.rollBack(now, view.Rollback{Generation: n.views.Generation(), At: noVersion})
 		n.views.Moved(n.stateVersion())
-		n.views.ResumeAll(now, fmt.Sprintf("all nodes compute the steps since %d again, to find the one at fault", n.state.Step))
+		n.views.ResumeAll(now, fmt.Sprintf("recomputing from step %d on all nodes to identify the faulty node", n.state.Step))
 	}
 }
 

@@ -56,7 +56,7 @@ func (n *Node) serveStandby(now time.Time, r wire.FollowRequest, p wire.Piece) (
 	if r.Lo == r.Hi {
 		var err error
 		if item.Head, err = json.Marshal(c.head); err != nil {
-			return p, fmt.Errorf("encoding the head of a state: %w", err)
+			return p, fmt.Errorf("encoding the state header: %w", err)
 		}
 	}
 	return p, readItem(item, &p, r)

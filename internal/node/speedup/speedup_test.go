@@ -177,7 +177,7 @@ func TestTheReportInWords(t *testing.T) {
 	}
 	for got, want := range map[string]string{
 		r.Summary(): "1.00 times as fast as a alone (1 of 2 nodes, the others on standby); bound by the network: the all-reduce costs 83 % of a step on 2 nodes",
-		r.Advice():  `a new run with "sync: {virtual_workers: 2, local_steps: 25}" in the job should train about 1.9 times as many samples a second`,
+		r.Advice():  `a new run with "sync: {virtual_workers: 2, local_steps: 25}" in the job should train about 1.9 times as many samples per second`,
 	} {
 		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

@@ -144,7 +144,7 @@ func (n *node) setTask(ctx context.Context) error {
 	}
 	spec, ok := n.Job.Data.(dataset.Spec)
 	if !ok {
-		return &agent.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset of package dataset", n.Job.Data)}
+		return &agent.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset type from package dataset", n.Job.Data)}
 	}
 	if awaits {
 		n.Log.Info("the weights are not on this machine; copying the initial state from another node", "from", n.Job.Weights.From)
