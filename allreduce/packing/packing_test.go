@@ -210,14 +210,14 @@ func TestErrorsNameMalformedBlocks(t *testing.T) {
 		}{
 			{nil, "block 0, elements [0, 64) of 300: missing"},
 			{corrupt(func(b []byte) []byte { return b[:second] }), "block 1, elements [64, 128) of 300: missing"},
-			{corrupt(func(b []byte) []byte { return b[:second+2] }), "block 1, elements [64, 128) of 300: 2 bytes of a header of 3"},
+			{corrupt(func(b []byte) []byte { return b[:second+2] }), "block 1, elements [64, 128) of 300: truncated header: 2 of 3 bytes"},
 			{corrupt(func(b []byte) []byte { return b[:second+4] }), "block 1, elements [64, 128) of 300: 1 of 64 bytes"},
 			{corrupt(func(b []byte) []byte { return b[:len(b)-1] }), "block 4, elements [256, 300) of 300: 59 of 60 bytes"},
 			{corrupt(func(b []byte) []byte { return append(b, 7, 7) }), "2 trailing bytes after the last of 300 elements"},
-			{corrupt(func(b []byte) []byte { b[second] = 65; return b }), "block 1, elements [64, 128) of 300: 65 bits a number"},
-			{corrupt(func(b []byte) []byte { b[second] = 128; return b }), "block 1, elements [64, 128) of 300: 0 bits a number"},
-			{corrupt(func(b []byte) []byte { b[0], b[1] = 1|1<<7, 26; return b }), "block 0, elements [0, 64) of 300: 1 bits a number, 53 dropped"},
-			{corrupt(func(b []byte) []byte { b[0], b[1] = 60, 3; return b }), "block 0, elements [0, 64) of 300: 60 bits a number, 6 dropped"},
+			{corrupt(func(b []byte) []byte { b[second] = 65; return b }), "block 1, elements [64, 128) of 300: invalid header: 65 bits per number"},
+			{corrupt(func(b []byte) []byte { b[second] = 128; return b }), "block 1, elements [64, 128) of 300: invalid header: 0 bits per number"},
+			{corrupt(func(b []byte) []byte { b[0], b[1] = 1|1<<7, 26; return b }), "block 0, elements [0, 64) of 300: invalid header: 1 bits per number, 53 dropped"},
+			{corrupt(func(b []byte) []byte { b[0], b[1] = 60, 3; return b }), "block 0, elements [0, 64) of 300: invalid header: 60 bits per number, 6 dropped"},
 		} {
 			for _, err := range []error{DecodeInts(make([]float64, len(long)), c.src), AddInts(make([]float64, len(long)), c.src)} {
 				if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -229,9 +229,9 @@ func TestErrorsNameMalformedBlocks(t *testing.T) {
 			src  []byte
 			want string
 		}{
-			{[]byte{1, 15, 0, 0}, "1 bits a number, 30 dropped"},
-			{[]byte{33, 16, 0}, "33 bits a number, 32 dropped"},
-			{[]byte{2, 16, 32, 0, 0}, "2 bits a number, 32 dropped, base 256"},
+			{[]byte{1, 15, 0, 0}, "1 bits per number, 30 dropped"},
+			{[]byte{33, 16, 0}, "33 bits per number, 32 dropped"},
+			{[]byte{2, 16, 32, 0, 0}, "2 bits per number, 32 dropped, base 256"},
 		} {
 			if err := DecodeFloats(make([]float32, 8), c.src); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
