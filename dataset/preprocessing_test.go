@@ -247,7 +247,7 @@ func TestInconsistentPreprocessingIsRejected(t *testing.T) {
 		`{"input":[0]}`:                       "axis 0 is 0",
 		`{"input":[65536,65536,65536,65536]}`: "more than 2147483647 values",
 		`{"input":[2],"preprocess":{}}`:       "exactly one of image, text, table and windows must be set, got 0",
-		`{"input":[2],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"},"table":{"columns":[{"name":"a","scale":1},{"name":"b","scale":1}]}}}`: "2 of image",
+		`{"input":[2],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"},"table":{"columns":[{"name":"a","scale":1},{"name":"b","scale":1}]}}}`: "exactly one of image, text, table and windows must be set, got 2",
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"}}}`:                                                                     "produces 2 values, but samples of shape [3] have 3",
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"best"}}}`:                                                                    `filter: "best"`,
 		`{"input":[1],"preprocess":{"table":{"columns":[{"name":"a","scale":0}]}}}`:                                                                                     "scale 0",
