@@ -126,7 +126,7 @@ func (t *TensorProto) external(files fs.FS, size int64) ([]byte, error) {
 		return nil, fmt.Errorf("external data file %q cannot be read: the model's directory is unknown", location)
 	}
 	if length != size {
-		return nil, fmt.Errorf("external data file %q holds %d bytes of the tensor, but shape %v needs %d", length, location, t.Dims, size)
+		return nil, fmt.Errorf("external data file %q holds %d bytes of the tensor, but shape %v needs %d", location, length, t.Dims, size)
 	}
 	return readPart(files, location, at, size)
 }

@@ -337,10 +337,10 @@ func (l *layout) reportBelow(d *dir) {
 		l.notes.Note("the %d %s in %s are not used: the folder is not listed in classes", d.all, l.noun, d.path)
 		return
 	case !d.used:
-		l.unused = append(l.unused, diag.Unused{d.all, fmt.Sprintf("%s in %s, which is neither a class folder nor a split with the same classes", l.noun, d.path), d.first})
+		l.unused = append(l.unused, diag.Unused{Count: d.all, What: fmt.Sprintf("%s in %s, which is neither a class folder nor a split with the same classes", l.noun, d.path), Example: d.first})
 		return
 	case d.here > 0:
-		l.unused = append(l.unused, diag.Unused{d.here, l.noun + " outside the class folders", d.first})
+		l.unused = append(l.unused, diag.Unused{Count: d.here, What: l.noun + " outside the class folders", Example: d.first})
 	}
 	for _, sub := range d.below {
 		l.reportBelow(sub)
