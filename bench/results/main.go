@@ -2,7 +2,7 @@
 //
 //	cd bench && sudo go run ./results -python PYTHON    # an interpreter with torch, torchvision, torchft, jax and optax
 //
-// That takes about an hour. The output of each benchmark is kept in the directory of -dir, and a benchmark whose output is there is
+// That takes about 40 minutes. The output of each benchmark is kept in the directory of -dir, and a benchmark whose output is there is
 // not run again: so the command resumes after an interruption. Delete a file to repeat its measurement.
 package main
 

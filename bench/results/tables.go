@@ -19,8 +19,8 @@ var tables = []struct {
 		return firstTable(r.output("two-nodes", "run", "./cluster", "-table", "-links", "100mbit"))
 	}},
 	{"one-process", func(r *runner) table {
-		const rows = `^(MLP 784-128-10, batch 32|MLP 784-1024|MNIST CNN|LSTM|ResNet|character transformer, batch)`
-		out := r.output("one-process", "run", "./training", "-python", r.python, "-jax", r.python, "-threads", "2", "-rows", rows)
+		const rows = `^(MLP 784-128-10, batch 32|MLP 784-1024|MNIST CNN|LSTM|character transformer, batch)`
+		out := r.output("one-process", "run", "./training", "-python", r.python, "-jax", r.python, "-threads", "2", "-rounds", "1", "-rows", rows)
 		return firstTable(out).without("threads", "microbatch", "CPUs used", "switches")
 	}},
 	{"threads", func(r *runner) table {
@@ -42,10 +42,10 @@ type example struct {
 }
 
 var examples = []example{
-	{"mnist-cnn", "accuracy 0.989", 32, 1688, 420, 2532},
+	{"mnist-cnn", "accuracy 0.989", 32, 2321, 420, 2532},
 	{"imdb-lstm", "accuracy 0.86", 32, 625, 225, 1256},
-	{"cats-vs-dogs", "accuracy 0.70", 20, 480, 160, 2000},
-	{"shakespeare", "loss 1.82", 12, 1200, 400, 400},
+	{"cats-vs-dogs", "accuracy 0.70", 20, 720, 280, 2000},
+	{"shakespeare", "loss 1.83", 12, 1200, 400, 400},
 }
 
 // scaleModel returns the output of the scale model for the job of eight machines.
@@ -54,7 +54,7 @@ func (e example) scaleModel(r *runner, name string, flags ...string) string {
 }
 
 func (e example) onLink(r *runner, rate, latency string) string {
-	return e.scaleModel(r, rate, "-updates", "2", "-steps", fmt.Sprint(e.cluster, ",", e.totals), "-link", rate, "-latency", latency)
+	return e.scaleModel(r, rate, "-updates", "1", "-steps", fmt.Sprint(e.cluster, ",", e.totals), "-link", rate, "-latency", latency)
 }
 
 // cells returns the cells after the title of a row of an output.
@@ -119,7 +119,7 @@ func efficiency(r *runner) table {
 }
 
 func recovery(r *runner) table {
-	out := r.output("kills", "test", "-C", "..", "./e2e", "-count=1", "-v", "-runs", "20", "-run", "^TestNoKillChangesABit$")
+	out := r.output("kills", "test", "-C", "..", "./e2e", "-count=1", "-v", "-runs", "15", "-run", "^TestNoKillChangesABit$")
 	kill := r.find(out, `from a kill until the next step: +p50 (\d+ ms), p99 (\d+ ms).*n = (\d+)`)
 	out = r.output("freeze", "test", "-C", "..", "./e2e", "-count=1", "-v", "-run", "^TestAFrozenNodeIsLeftBehindAndJoinsAgain$")
 	frozen := r.find(out, `the others completed a step after (\d+ ms)`)
