@@ -109,6 +109,7 @@ type Config struct {
 	// Deprecated: Locked says that the caller has locked Dir, which only the dlnode command can do.
 	Locked bool
 
+	//lint:ignore U1000 package bridge calls the promoted methods
 	hidden[startup.Options] // settings that only dlnode's own packages use; callers can ignore this field
 }
 

@@ -59,6 +59,8 @@ type Line struct {
 }
 
 // hidden is embedded in the types that have an internal part for other packages of this module.
+//
+//lint:ignore U1000 it is only embedded
 type hidden[T any] = bridge.Hidden[T]
 
 // EpochState is the state of a run at the end of an epoch, after its validation. It must not be modified, and the results of its
@@ -67,6 +69,7 @@ type EpochState struct {
 	Epoch       // the loss and the metrics of the epoch
 	Task  *Task // what is trained
 
+	//lint:ignore U1000 package bridge calls the promoted methods
 	hidden[step.EpochState] // internal; use the methods of EpochState
 }
 

@@ -44,7 +44,7 @@ type example struct {
 var examples = []example{
 	{"mnist-cnn", "accuracy 0.989", 32, 2321, 420, 2532},
 	{"imdb-lstm", "accuracy 0.86", 32, 625, 225, 1256},
-	{"cats-vs-dogs", "accuracy 0.70", 20, 720, 280, 2000},
+	{"cats-vs-dogs", "accuracy 0.70", 20, 560, 280, 2000},
 	{"shakespeare", "loss 1.83", 12, 1200, 400, 400},
 }
 

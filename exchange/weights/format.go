@@ -84,6 +84,7 @@ func formatOfZip(r io.ReaderAt, size int64) (format, error) {
 		case path.Base(m.Name) == "data.pkl":
 			return format{"PyTorch", func(io.ReaderAt, int64) ([]Tensor, error) { return listTorch(z, m) }}, nil
 		case strings.HasSuffix(m.Name, ".h5"):
+			//lint:ignore ST1005 Keras is a name
 			return format{}, errors.New(kerasHint)
 		}
 		arrays = arrays || strings.HasSuffix(m.Name, ".npy")
