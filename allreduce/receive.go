@@ -32,7 +32,7 @@ func (r *Reducer) Receive(from int, f Frame, emit Emit) error {
 func (r *Reducer) admit(f Frame) error {
 	switch {
 	case f.Fence != r.cfg.Fence:
-		return reject(f, "the current view is %v", r.cfg.Fence)
+		return reject(f, "this view is %v", r.cfg.Fence)
 	case f.Kind < Header || f.Kind > Share:
 		return reject(f, "it does not belong to an op")
 	case f.Encoding == Shared || f.Encoding == Short && f.More != nil:

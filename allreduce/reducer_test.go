@@ -632,7 +632,7 @@ func TestUnexpectedFramesAreRejected(t *testing.T) {
 		frame  Frame
 		want   string
 	}{
-		"another view":               {frame: with(reduce, func(f *Frame) { f.Fence[3]++ }), want: "the current view is 01020304"},
+		"another view":               {frame: with(reduce, func(f *Frame) { f.Fence[3]++ }), want: "this view is 01020304"},
 		"no part of an op":           {frame: with(reduce, func(f *Frame) { f.Kind = Closing }), want: "does not belong to an op"},
 		"no algorithm":               {frame: with(reduce, func(f *Frame) { f.Algorithm = Auto }), want: "no algorithm"},
 		"another algorithm":          {frame: with(reduce, func(f *Frame) { f.Algorithm = Ring }), want: "op 1 of 12 elements uses the direct algorithm on this rank"},

@@ -309,7 +309,7 @@ func pingReason(err error, timeout time.Duration) string {
 	case wire.Unreachable:
 		return "connection refused"
 	case wire.Rejected:
-		return "its address is now used by another process"
+		return "another process now has its address"
 	}
 	return err.Error()
 }
