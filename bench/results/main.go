@@ -87,6 +87,7 @@ func (r *runner) output(name string, args ...string) string {
 		fmt.Fprintf(os.Stderr, "%s: go %s\n", name, strings.Join(args, " "))
 		var out bytes.Buffer
 		cmd := exec.CommandContext(r.ctx, "go", args...)
+		cmd.Env = append(os.Environ(), "DLNODE_LONG_TESTS=1") // some benchmarks are long tests
 		cmd.Stdout, cmd.Stderr = &out, os.Stderr
 		cmd.Cancel = func() error { return nil } // the benchmark gets the interrupt too, and removes its namespaces and cgroups
 		if err = cmd.Run(); err != nil {
