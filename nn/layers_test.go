@@ -166,7 +166,7 @@ func TestLayersRejectInputsThatDoNotFit(t *testing.T) {
 		{[]LayerSpec{NewConv2D(1, Pair{3, 4}, "linear")}, []int{5, 3, 1}, "layer 1 (conv2d): input shape 5x3x1 is smaller than the window (3x4): use a smaller window or padding: same"},
 		{[]LayerSpec{grouped}, []int{5, 5, 3}, "layer 1 (conv2d): input channels must be divisible by groups (2), got input shape 5x5x3"},
 		{[]LayerSpec{wide}, []int{5, 4, 3}, "layer 1 (depthwise_conv2d): input shape 5x4x3 is smaller than the window (5x5): use a smaller window or padding: same"},
-		{[]LayerSpec{&Cropping1D{Cropping: Border{2, 1}}}, []int{3, 2}, "layer 1 (cropping1d): cropping an input of shape 3x2 gives an empty output"},
+		{[]LayerSpec{&Cropping1D{Cropping: Border{2, 1}}}, []int{3, 2}, "layer 1 (cropping1d): cropping an input of shape 3x2 gives an empty output: use less cropping"},
 		{[]LayerSpec{NewConv1D(2, 3, "relu")}, []int{2, 2}, "layer 1 (conv1d): input shape 2x2 is smaller than the window (3): use a smaller window or padding: same"},
 		{[]LayerSpec{&RepeatVector{N: 2}}, []int{2, 2}, "layer 1 (repeat_vector): expected an input with one axis, got shape 2x2: add a flatten layer before it"},
 		{[]LayerSpec{&Permute{Dims: []int{2, 1}}}, []int{2, 2, 2}, "layer 1 (permute): dims: [2, 1] is not allowed (want a permutation of the 3 axes of input shape 2x2x2)"},

@@ -667,7 +667,7 @@ func drawAnyLayer(t *rapid.T) LayerSpec {
 
 func checkMessage(t *rapid.T, err error, layers int) {
 	msg := err.Error()
-	clear := []string{"want ", "must ", "expect", "needs ", "requires ", ": add ", "missing", "no layers", "listed twice", "already"}
+	clear := []string{"want ", "must ", "expect", "needs ", "requires ", ": add ", ": use ", "missing", "no layers", "listed twice", "already"}
 	if !slices.ContainsFunc(clear, func(s string) bool { return strings.Contains(msg, s) }) {
 		t.Fatalf("unclear: %q", msg)
 	}

@@ -97,7 +97,7 @@ func (b *builder) border(axes int, by Borders, crop bool) error {
 	if crop {
 		f.h, f.w, f.H, f.W = h-height, w-width, h, w
 		if f.h < 1 || f.w < 1 {
-			return fmt.Errorf("cropping an input of shape %s gives an empty output", shapeString(b.shape))
+			return fmt.Errorf("cropping an input of shape %s gives an empty output: use less cropping", shapeString(b.shape))
 		}
 		shape = axesOf(axes, f.h, f.w, c)
 	}
