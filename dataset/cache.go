@@ -20,9 +20,9 @@ import (
 	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
-// decoderVersions maps each result of numerics.Reading to a version in the cache key. Increase it when a decoder's output changes
+// decoderVersions maps each numerics version to a version in the cache key. Increase it when a decoder's output changes
 // for the same files.
-var decoderVersions = map[int]int{numerics.Released: 2, 3: 5}
+var decoderVersions = map[int]int{numerics.Released: 2, numerics.Second: 5, 4: 6}
 
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
 // fields of the spec. On a cache miss, decode writes the dataset.
@@ -37,11 +37,12 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 			fields = fmt.Append(fields, "\ntargets ", env.Targets)
 		}
 	}
+	fields = append(fields, env.Fitted.Encode()...)
 	decoded, err := env.decodedDir()
 	if err != nil {
 		return nil, nil, err
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s\n%x", decoderVersions[numerics.Reading(env.Numerics)], spec.Kind(), fields, sources))
+	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s\n%x", decoderVersions[numerics.Of(env.Numerics)], spec.Kind(), fields, sources))
 	dir := filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
 	tr, te, _, err := openSet(dir)
 	if err == nil {
@@ -60,7 +61,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
-		w.numerics = numerics.Reading(env.Numerics)
+		w.numerics = numerics.Of(env.Numerics)
 		return decode(ctx, w)
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime

@@ -8,8 +8,10 @@ const (
 	// Newest is the version of new runs. Increase it with any change that alters the samples or the resulting bits of some job, and
 	// keep the old behavior for older versions.
 	Newest = 4
-	// NewestReading is the last version that changed how files are read.
-	NewestReading = 3
+	// Second is the version of the second release, 0421556.
+	Second = 3
+	// NewestReading is the last version that changed how folders and image files are read.
+	NewestReading = Second
 )
 
 // Of resolves a version of 0 to the newest.
@@ -20,6 +22,6 @@ func Of(version int) int {
 	return version
 }
 
-// Reading returns the version that introduced the file-reading rules of a version. Decoded data, packed data and the preprocessing
-// in checkpoints record this one, so all versions with the same reading rules can share them.
+// Reading returns the version that introduced a version's rules for reading folders and image files. Packed data and the preprocessing
+// in checkpoints record this one, so all versions with the same rules can share them.
 func Reading(version int) int { return min(Of(version), NewestReading) }
