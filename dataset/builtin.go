@@ -10,7 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/folder"
 )
 
-// MNIST is the dataset of handwritten digits: 60,000 training and 10,000 test images of 28×28 in ten classes.
+// MNIST is the MNIST dataset of handwritten digits. It contains 60,000 training images and 10,000 test images of 28×28 pixels in
+// ten classes.
 type MNIST struct{}
 
 // Kind returns "mnist".
@@ -23,8 +24,8 @@ func (*MNIST) open(ctx context.Context, env Env) (train, test Dataset, err error
 	return mnist().openIDX(ctx, env)
 }
 
-// FashionMNIST is Zalando's dataset of clothing images, in the format of MNIST: 60,000 training and 10,000 test images of 28×28 in
-// ten classes.
+// FashionMNIST is Zalando's dataset of clothing images, in the same format as MNIST. It contains 60,000 training images and 10,000
+// test images of 28×28 pixels in ten classes.
 type FashionMNIST struct{}
 
 // Kind returns "fashion_mnist".
@@ -95,8 +96,8 @@ func fashionMNIST() Entry {
 	}
 }
 
-// IMDb is the movie review sentiment dataset of Maas et al.: 25,000 training and 25,000 test texts, negative (class 0) or
-// positive. It is a [TextFolder] whose archive is downloaded if Path is empty.
+// IMDb is the movie review sentiment dataset of Maas et al. It contains 25,000 training texts and 25,000 test texts, each labeled
+// as negative (class 0) or positive (class 1). The dataset is read as a [TextFolder]. If Path is empty, the archive is downloaded.
 type IMDb struct {
 	TextFolder `yaml:",inline"`
 }
@@ -141,8 +142,8 @@ func imdb() Entry {
 	}
 }
 
-// CatsVsDogs is a dataset of 25,000 photos of cats (class 0) and dogs. It is an [ImageFolder] whose archive is downloaded if Path
-// is empty. Some of the published files are corrupt, so set OnBroken to "skip".
+// CatsVsDogs is a dataset of 25,000 photos of cats (class 0) and dogs (class 1). The dataset is read as an [ImageFolder]. If Path
+// is empty, the archive is downloaded. Some of the published files are corrupt, so set OnBroken to "skip".
 type CatsVsDogs struct {
 	ImageFolder `yaml:",inline"`
 }
@@ -175,8 +176,8 @@ func catsVsDogs() Entry {
 	}
 }
 
-// TinyShakespeare is Andrej Karpathy's corpus of 40,000 lines from Shakespeare's plays, a common first dataset for language
-// models. It is a [Corpus] whose file is downloaded if Path is empty.
+// TinyShakespeare is Andrej Karpathy's corpus of 40,000 lines from Shakespeare's plays. It is a common introductory dataset for
+// language models. The dataset is read as a [Corpus]. If Path is empty, the file is downloaded.
 type TinyShakespeare struct {
 	Corpus `yaml:",inline"`
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 )
 
-// CIFAR10 is Krizhevsky's dataset of small color images: 50,000 training and 10,000 test images of 32×32×3 in ten classes.
+// CIFAR10 is Krizhevsky's CIFAR-10 dataset of small color images. It contains 50,000 training images and 10,000 test images of
+// shape 32×32×3 in ten classes.
 type CIFAR10 struct{}
 
 // Kind returns "cifar10".
@@ -31,7 +32,7 @@ func (d *CIFAR10) format() cifar {
 		test:  []string{"test_batch.bin"}}
 }
 
-// CIFAR100 is like CIFAR-10, with 100 classes of 600 images each.
+// CIFAR100 is the CIFAR-100 dataset. It is similar to CIFAR-10, but contains 100 classes with 600 images each.
 type CIFAR100 struct{}
 
 // Kind returns "cifar100".

@@ -12,13 +12,15 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Corpus reads text for training a language model by next-token prediction. A sample is a window of tokens, and its labels are the
-// same tokens shifted by one.
+// Corpus reads text for training a language model by next-token prediction. Each sample is a window of consecutive tokens, and its
+// labels are the same tokens shifted by one position.
 //
-// The files are concatenated in name order. Validation samples (validation: {split: 0.1}) and test samples are taken from the end
-// of the text, or from folders and files named after a split, such as valid/ or wiki.test.tokens.
+// The files of a corpus are concatenated in the order of their names. The validation set (for example, with validation: {split:
+// 0.1}) and the test set are taken from the end of the text. Alternatively, they are read from folders or files that are named
+// after a split, such as valid/ or wiki.test.tokens.
 //
-// Each epoch cuts the training text at different offsets, so that the model sees each token in many contexts.
+// In each epoch, the training text is divided into windows at different offsets, so that the model is trained on each token in
+// many contexts.
 type Corpus struct {
 	Path           string  `yaml:"path" json:"-"`                          // a text file (plain or .gz), a directory or archive of text files, or a glob pattern such as books/*.txt
 	Test           string  `yaml:"test" json:"-"`                          // the test text, in any form that path accepts

@@ -13,17 +13,18 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// CSV reads a table of numeric and categorical columns. Numeric columns are normalized with statistics of the training rows,
-// categorical columns are one-hot encoded, and boolean columns become 1 or 0. Unless Numeric or Categorical is set, every column
-// except the target and those in Ignore is a feature, and its type is inferred from the training rows. Uninformative columns, such
-// as row IDs, are dropped with a warning.
+// CSV reads a table of numeric and categorical columns. It normalizes numeric columns with the statistics of the training rows,
+// one-hot encodes categorical columns, and converts boolean columns to 1 or 0. By default, every column is a feature, except for
+// the target and the columns listed in Ignore. The type of each feature is inferred from the training rows. To select the features
+// explicitly, set Numeric or Categorical. Uninformative columns, such as row IDs, are dropped with a warning.
 //
-// Numbers may have thousands separators, a currency symbol or a unit. A numeric column may contain a few other values:
-// missing-value markers (an empty field, ?, -, NA, NaN, NULL, #DIV/0! and others) are handled as set by Missing, and any other
-// value makes the row invalid.
+// The values in a numeric column may include thousands separators, a currency symbol or a unit. A numeric column may also contain
+// a few non-numeric values. Markers for missing values (such as an empty field, ?, -, NA, NaN, NULL and #DIV/0!) are handled according
+// to the Missing field. Any other non-numeric value makes the row invalid.
 //
-// The columns in Pictures contain paths of image files. Each is a separate model input, and the remaining columns together form
-// the input "table". Layers select them by name in their inputs.
+// The columns listed in Pictures contain paths of image files. Each image column is a separate model input, and the remaining
+// columns together form an input named "table". To connect a layer to one of these inputs, list the input's name in the layer's
+// "inputs" field.
 type CSV struct {
 	Table           `yaml:",inline"`
 	RowOrder        `yaml:",inline"`

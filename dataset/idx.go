@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Files reads images and labels from IDX files, the format of MNIST, plain or gzip-compressed.
+// Files reads images and labels from files in the IDX format, which MNIST uses. The files can be uncompressed or gzip-compressed.
 type Files struct {
 	TrainImages string `yaml:"train_images" json:"-"`  // path of the training images
 	TrainLabels string `yaml:"train_labels" json:"-"`  // path of the training labels

@@ -15,8 +15,9 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// ImageFolder reads images (JPEG, PNG, WebP, GIF, BMP and TIFF) from one folder per class, applies their EXIF orientation and
-// resizes them. A sample has the shape height × width × channels, with values from 0 to 1.
+// ImageFolder reads images (JPEG, PNG, WebP, GIF, BMP and TIFF) from a directory tree with one folder per class. Each image is
+// oriented according to its EXIF metadata and then resized. A sample has the shape height × width × channels, and its values range
+// from 0 to 1.
 type ImageFolder struct {
 	Folder `yaml:",inline"`
 	Size   []int  `yaml:"size" json:"size"`     // height and width to resize the images to, in pixels

@@ -18,8 +18,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// NPZ reads NumPy arrays from an .npz file, or from a directory that has a file NAME.npy for each array NAME. The first axis
-// indexes the samples.
+// NPZ reads NumPy arrays from an .npz file, or from a directory that contains a file NAME.npy for each array NAME. The first axis
+// of each array is the sample axis.
 type NPZ struct {
 	Path    string  `yaml:"path" json:"-"`          // path of the .npz file or directory
 	X       string  `yaml:"x" json:"x"`             // name of the input array

@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Synthetic generates a dataset without files: uniform random inputs in [-1, 1), labeled by a fixed random teacher network. The
-// samples are bit-identical on every machine.
+// Synthetic generates a random dataset and requires no files. The inputs are drawn uniformly from [-1, 1), and the labels are
+// computed by a fixed, randomly initialized teacher network. The samples are bit-identical on every machine.
 type Synthetic struct {
 	Samples     int    `yaml:"samples" json:"samples"`           // number of training samples
 	TestSamples int    `yaml:"test_samples" json:"test_samples"` // number of test samples
@@ -20,7 +20,7 @@ type Synthetic struct {
 	Seed        uint64 `yaml:"seed" json:"seed"`                 // seed for the teacher network and the samples
 	// If not 0, a sample is a token sequence for an embedding layer: integers from 1 to Vocabulary-1, padded with zeros.
 	Vocabulary int `yaml:"vocabulary,later" json:"vocabulary,omitempty"`
-	// Shape of a sample, such as [5, 4, 3]; by default a vector of length Features.
+	// The shape of a sample, such as [5, 4, 3]. By default, a sample is a vector of length Features.
 	Shape []int `yaml:"shape,later" json:"shape,omitempty"`
 }
 

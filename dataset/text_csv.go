@@ -16,8 +16,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TextCSV reads a table with a text column and a label column, for text classification. Each text becomes a sequence of token IDs,
-// as in a [TextFolder].
+// TextCSV reads a text classification dataset from a table with a text column and a label column. Each text is converted to a
+// sequence of token IDs, as in [TextFolder].
 type TextCSV struct {
 	Table        `yaml:",inline"`
 	RowOrder     `yaml:",inline"`

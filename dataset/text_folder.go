@@ -19,8 +19,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TextFolder reads .txt files from one folder per class, for text classification. Each text becomes a sequence of token IDs, as in
-// the text preprocessing of Keras. The vocabulary is built from the training texts.
+// TextFolder reads a text classification dataset from .txt files, with one folder per class. Each text is converted to a sequence
+// of token IDs, as in Keras' text preprocessing. The vocabulary is built from the training texts.
 type TextFolder struct {
 	Folder       `yaml:",inline"`
 	Encoding     string `yaml:"encoding,later" json:"encoding,omitempty"` // encoding of files that are not Unicode, such as windows-1252 or shift_jis; detected by default

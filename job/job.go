@@ -180,13 +180,13 @@ type Maths struct {
 	Numerics int `yaml:"numerics"`
 }
 
-// Batch sets the batch sizes, which are independent of the number of nodes.
+// Batch sets the global batch size and the microbatch size. Both sizes are independent of the number of nodes.
 type Batch struct {
 	// The number of samples in one step, over all nodes (batch_size in Keras), 1 to 1048576.
 	Global int `yaml:"global"`
-	// The number of samples in one forward and backward pass, 1 to Global. The default is capped at Global, and with sync
-	// is reduced to a divisor of a virtual worker's share. A step is distributed in whole microbatches, so at most
-	// Global / Microbatch nodes have work. It affects the result.
+	// The number of samples in one forward and backward pass, from 1 to Global. The default is capped at Global. With "sync", the
+	// default is reduced to a divisor of the number of samples per virtual worker. Microbatches are not split across nodes, so at
+	// most Global / Microbatch nodes receive work. The microbatch size affects the training result.
 	Microbatch int `yaml:"microbatch"`
 }
 
@@ -197,15 +197,15 @@ const MaxGlobalBatch = 1 << 20
 // Microbatches returns the number of microbatches of a full step.
 func (b Batch) Microbatches() int { return (b.Global + b.Microbatch - 1) / b.Microbatch }
 
-// Validation holds out training samples.
+// Validation holds out a fraction of the training samples as a validation set.
 type Validation struct {
 	// The fraction of the training samples to hold out, in (0, 1). They are taken from the end, before shuffling
 	// (validation_split in Keras).
 	Split float64 `yaml:"split"`
 }
 
-// EarlyStopping ends training when a monitored metric stops improving. All nodes stop at the same step. The fields are
-// those of Keras' EarlyStopping.
+// EarlyStopping ends training when a monitored metric stops improving. All nodes stop at the same step. The fields correspond to
+// the arguments of Keras' EarlyStopping callback.
 type EarlyStopping struct {
 	// The quantity to monitor: "loss", a metric, or the validation value of either, such as "val_loss".
 	Monitor string `yaml:"monitor"`
@@ -228,8 +228,8 @@ func maximizes(mode, monitor string) bool {
 	return mode == "max" || mode == "auto" && Increases(monitor)
 }
 
-// ReduceOnPlateau reduces the learning rate when a monitored metric stops improving.
-// The fields are those of Keras' ReduceLROnPlateau.
+// ReduceOnPlateau reduces the learning rate when a monitored metric stops improving. The fields correspond to the arguments of
+// Keras' ReduceLROnPlateau callback.
 type ReduceOnPlateau struct {
 	// The quantity to monitor, as in [EarlyStopping].
 	Monitor string `yaml:"monitor"`
@@ -259,7 +259,7 @@ type Running struct {
 	MinNodes int `yaml:"min_nodes"`
 }
 
-// Checkpoint sets when and where the training state is saved.
+// Checkpoint specifies when and where the training state is saved.
 type Checkpoint struct {
 	// The checkpoint directory, relative to the node's run directory. With s3://BUCKET/PREFIX, checkpoints are copied to
 	// that bucket.

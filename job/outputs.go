@@ -11,7 +11,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Output configures one output of a multi-output model. Its loss and metrics are prefixed with the layer name: price_loss,
+// Output configures a multi-output model, with one entry for each output. The loss and the metrics of an output are reported with
+// the name of the output layer as a prefix. For example, a layer named "price" produces price_loss and
 // val_price_mean_absolute_error.
 type Output struct {
 	// The name of the output layer.

@@ -5,15 +5,16 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Sync splits each batch among a fixed number of virtual workers, whose results are quantized to 4 bits before they are
-// summed. Any node can compute any virtual worker, so the result depends on these fields but not on the number of nodes.
+// Sync enables low-communication training. Each batch is split into a fixed number of parts, which are called virtual workers. The
+// result of each virtual worker is quantized to 4 bits before the results are summed. Any node can compute any virtual worker, so
+// the trained model depends on the "sync" settings but not on the number of nodes.
 type Sync struct {
-	// The number of virtual workers, which must divide the number of microbatches in a step. At most this many nodes have
-	// work, and the load is even if the number of nodes divides it.
+	// The number of virtual workers, which must divide the number of microbatches in a step. At most VirtualWorkers nodes receive
+	// work. The load is balanced if VirtualWorkers is a multiple of the number of nodes.
 	VirtualWorkers int `yaml:"virtual_workers"`
-	// The maximum number of local steps that a virtual worker takes before the weight updates are averaged, 1 to 1000.
-	// With 1, gradients are averaged in every step. More than 1 requires the optimizer adam or adamw, whose beta_1 is then
-	// replaced by the momentum of the outer step.
+	// The maximum number of local steps that a virtual worker performs before the weight updates are averaged, from 1 to 1000. If
+	// the value is 1, gradients are averaged in every step. Larger values require the "adam" or "adamw" optimizer. The optimizer's
+	// beta_1 is then replaced by the momentum of the outer step, which applies the averaged update.
 	LocalSteps int `yaml:"local_steps"`
 }
 

@@ -13,8 +13,9 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Weights initializes the model from pretrained weights. Each layer loads the tensors stored under its name. The loaded
-// values are part of the run fingerprint, but the file is not, and it is no longer needed once the run has started.
+// Weights initializes the model from pretrained weights. Each layer loads the tensors that are stored under the layer's name. The
+// run fingerprint (the hash that identifies a run) includes the loaded values, but not the weights file itself. The file is no
+// longer needed after the run has started.
 type Weights struct {
 	// A weights file (safetensors, NumPy .npz or .npy, a PyTorch state dict, or ONNX), or the directory of another run.
 	From string `yaml:"from" json:"-"`

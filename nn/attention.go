@@ -8,18 +8,21 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// MultiHeadAttention is multi-head scaled dot-product attention (Vaswani et al. 2017). Each head computes softmax(q·k/√key_dim)·v.
-// Queries, keys and values are projections of the layer's inputs:
+// MultiHeadAttention implements multi-head scaled dot-product attention (Vaswani et al. 2017). Each head computes
+// softmax(q·k/√key_dim)·v. The queries q, keys k and values v are projections of the layer's inputs. The layer accepts one, two or
+// three inputs:
 //
 //	inputs: a           queries, keys and values are computed from a: self-attention
 //	inputs: a, b        queries from a, keys and values from b: cross-attention
 //	inputs: a, b, c     queries from a, values from b, keys from c, in Keras' order
 //
-// The output has the shape of a. Its tensors are NAME/query/kernel [features, heads, key_dim] and NAME/query/bias [heads,
-// key_dim], the same for key and value, and NAME/attention_output/kernel [heads, value_dim, features] and
-// NAME/attention_output/bias [features]. With fewer key-value heads than query heads (grouped-query attention, Ainslie et al.
-// 2023), consecutive query heads share a key-value head. Timesteps that an embedding has masked as padding get zero attention
-// weight.
+// The output of the attention layer has the same shape as its first input. If there are fewer key-value heads than query heads,
+// consecutive query heads share a key-value head (grouped-query attention, Ainslie et al. 2023). Timesteps that an embedding layer
+// has masked as padding receive an attention weight of zero.
+//
+// An attention layer named NAME stores its query projection in the tensors NAME/query/kernel [features, heads, key_dim] and
+// NAME/query/bias [heads, key_dim]. The tensors of the key and value projections follow the same pattern. The output projection is
+// stored under NAME/attention_output, in the tensors "kernel" [heads, value_dim, features] and "bias" [features].
 type MultiHeadAttention struct {
 	NumHeads          int     `yaml:"num_heads" json:"num_heads"`                     // number of attention (query) heads
 	KeyDim            int     `yaml:"key_dim" json:"key_dim"`                         // size of each head for queries and keys

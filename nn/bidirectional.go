@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Bidirectional runs a recurrent layer forwards over each sequence, and a copy with its own weights backwards. With
-// return_sequences, the outputs at padded timesteps are 0.
+// Bidirectional wraps a recurrent layer and processes each sequence in both directions. The forward and backward directions have
+// separate weights. If the wrapped layer sets return_sequences, the outputs at padded timesteps are 0.
 type Bidirectional struct {
 	Layer     LayerSpec `yaml:"layer" json:"layer"`           // the recurrent layer to wrap: an [LSTM] or a [GRU]
 	MergeMode string    `yaml:"merge_mode" json:"merge_mode"` // how the forward and backward outputs are merged: "concat" or "sum"

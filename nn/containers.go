@@ -7,15 +7,17 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Residual is a residual block (He et al. 2016). It adds the output of Layers to the block's input, or to the output of Shortcut.
+// Residual is a residual block (He et al. 2016). It adds the output of Layers to the block's input. If Shortcut is set, the block
+// adds the output of Layers to the output of Shortcut instead.
 type Residual struct {
 	Layers   []LayerSpec `yaml:"layers" json:"layers"`               // the layers of the main branch
 	Shortcut []LayerSpec `yaml:"shortcut,omitempty" json:"shortcut"` // the layers of the skip connection; by default the identity
 	Place    `yaml:",inline"`
 }
 
-// Concat concatenates the outputs of several branches along the last axis. All branches get the same input; an empty branch is the
-// identity. Without branches, it concatenates the outputs of the layers named in its inputs.
+// Concat concatenates the outputs of several branches along the last axis. All branches receive the same input, and an empty
+// branch returns that input unchanged. If Branches is not set, the layer concatenates the outputs of the layers that are listed in
+// "inputs".
 type Concat struct {
 	Branches [][]LayerSpec `yaml:"branches,omitempty" json:"branches"` // at least two lists of layers
 	Place    `yaml:",inline"`

@@ -8,10 +8,13 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Conv2D is a 2D convolution over images of shape height × width × channels. Each output is activation(Σ x·kernel + bias) over a
-// window of KernelSize. Padding "valid" means no padding. With "same" the image is zero-padded so that the output is
-// ceil(height/stride) × ceil(width/stride); if the padding is odd, the smaller half goes to the top and left, as in TensorFlow.
-// Its tensors are NAME/kernel [height, width, channels/groups, filters] and NAME/bias [filters].
+// Conv2D applies a 2D convolution to images of shape height × width × channels. Each output value is activation(Σ x·kernel +
+// bias), where the sum is over a window of size KernelSize. A layer named NAME has the tensors NAME/kernel [height, width,
+// channels/groups, filters] and NAME/bias [filters].
+//
+// If Padding is "valid", the image is not padded. If Padding is "same", the image is padded with zeros so that the output size is
+// ceil(height/stride) × ceil(width/stride). If the total padding is odd, the extra row is added at the bottom and the extra column
+// is added on the right, as in TensorFlow.
 type Conv2D struct {
 	Filters           int    `yaml:"filters" json:"filters"`                       // number of filters (output channels)
 	KernelSize        Pair   `yaml:"kernel_size" json:"kernel_size"`               // height and width of the convolution window

@@ -7,11 +7,16 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Conv2DTranspose is a transposed 2D convolution, which upsamples images. It is the gradient of [Conv2D] with respect to its
-// input. With padding "same" the output has height · stride rows; "valid" adds kernel height - stride rows if the windows overlap.
-// With OutputPadding, as in Keras, it has (height - 1) · stride + output_padding rows, plus the kernel height for "valid", or plus
-// 1 for "same" if the kernel height is odd. The same holds for columns. Its tensors are NAME/kernel [height, width, filters,
-// channels] and NAME/bias [filters].
+// Conv2DTranspose applies a transposed 2D convolution, which upsamples images. The operation is the gradient of [Conv2D] with
+// respect to its input. A layer named NAME has the tensors NAME/kernel [height, width, filters, channels] and NAME/bias [filters].
+//
+// The output size of a transposed convolution depends on Padding. With "same" padding, the output has height · stride rows. With
+// "valid" padding, the output has (kernel height - stride) additional rows if the windows overlap. The number of columns is
+// computed in the same way from the width.
+//
+// If OutputPadding is set, the output size is computed as in Keras, starting from (height - 1) · stride + output_padding rows.
+// With "valid" padding, the kernel height is added to this number. With "same" padding, 1 is added if the kernel height is odd.
+// The number of columns is computed in the same way from the width.
 type Conv2DTranspose struct {
 	Filters           int         `yaml:"filters" json:"filters"`                                                // number of output channels
 	KernelSize        Pair        `yaml:"kernel_size" json:"kernel_size"`                                        // height and width of the convolution window

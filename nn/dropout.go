@@ -7,14 +7,14 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// Dropout randomly sets a fraction of its inputs to 0 during training, and scales the others by 1/(1 - Rate). In evaluation and
-// inference it is the identity.
+// Dropout randomly sets a fraction of its input elements to 0 during training, and scales the remaining elements by 1/(1 - Rate).
+// During evaluation and inference, the layer returns its input unchanged.
 type Dropout struct {
 	Rate  float64 `yaml:"rate" json:"rate"` // fraction of the inputs to drop, in [0, 1)
 	Place `yaml:",inline"`
 }
 
-// SpatialDropout2D is like [Dropout], but drops entire channels (feature maps).
+// SpatialDropout2D is a variant of [Dropout] that drops entire channels (feature maps) instead of individual elements.
 type SpatialDropout2D struct {
 	Rate  float64 `yaml:"rate" json:"rate"` // fraction of the channels to drop, in [0, 1)
 	Place `yaml:",inline"`

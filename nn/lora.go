@@ -11,12 +11,14 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Lora configures low-rank adaptation (LoRA, Hu et al. 2022), like Keras Hub's enable_lora: all weights are frozen, and selected
-// layers get a trainable low-rank adapter. For a kernel W [inputs, units]:
+// Lora configures low-rank adaptation (LoRA, Hu et al. 2022), similar to enable_lora in Keras Hub. All weights of the model are
+// frozen, and a trainable low-rank adapter is added to selected layers. A layer with a kernel W of shape [inputs, units] then
+// computes:
 //
 //	y = x·W + b + alpha/rank · (x·A)·B     A [inputs, rank], B [rank, units]
 //
-// B is initialized to zeros, so the adapters initially have no effect. Their tensors are named lora_kernel_a and lora_kernel_b.
+// The matrix B of each adapter is initialized to zeros, so the adapters initially have no effect. The matrices A and B are stored
+// in tensors named lora_kernel_a and lora_kernel_b.
 type Lora struct {
 	// The rank of the adapters, at least 1.
 	Rank int `yaml:"rank" json:"rank"`

@@ -7,16 +7,19 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// LSTM is a long short-term memory layer (Hochreiter and Schmidhuber 1997, with the forget gate of Gers et al. 2000) over
-// sequences of shape timesteps × features. The gates are in Keras' order:
+// LSTM is a long short-term memory layer (Hochreiter and Schmidhuber 1997) for sequences of shape timesteps × features. It
+// includes the forget gate of Gers et al. (2000). The gates are in the same order as in Keras:
 //
 //	i, f, g, o = σ, σ, tanh, σ of x_t·kernel + bias + h_(t-1)·recurrent_kernel
 //	c_t = f·c_(t-1) + i·g
 //	h_t = o·tanh(c_t)
 //
-// Its output is the last hidden state h. Its tensors are NAME/kernel [features, 4 units], NAME/recurrent_kernel [units, 4 units]
-// and NAME/bias [4 units]. Masked timesteps leave h and c unchanged. The same dropout mask is used at every timestep of a sample.
-// In backpropagation through time, gradients smaller than 2^-100 are flushed to 0.
+// By default, an LSTM layer returns the last hidden state h. Masked timesteps leave the hidden state h and the cell state c
+// unchanged. The same dropout mask is used at every timestep of a sample. During backpropagation through time, gradients smaller
+// than 2^-100 are flushed to 0.
+//
+// An LSTM layer named NAME has the tensors NAME/kernel [features, 4 · units], NAME/recurrent_kernel [units, 4 · units] and
+// NAME/bias [4 · units].
 type LSTM struct {
 	Units                int     `yaml:"units" json:"units"`                                 // size of the hidden state, and of the output
 	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether the layer uses a bias vector

@@ -9,9 +9,10 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// BatchNormalization normalizes each feature of the last axis (Ioffe and Szegedy 2015): y = gamma·(x - mean)/sqrt(variance +
-// Epsilon) + beta. Training uses the mean and variance of the microbatch; evaluation and inference use their moving averages. Its
-// tensors are NAME/gamma, NAME/beta, NAME/moving_mean and NAME/moving_variance; the last two are not trainable.
+// BatchNormalization normalizes each feature of the last axis (Ioffe and Szegedy 2015). It computes y = gamma·(x -
+// mean)/sqrt(variance + Epsilon) + beta. During training, the layer uses the mean and variance of the current microbatch. During
+// evaluation and inference, it uses the moving averages of the mean and variance. A layer named NAME has the trainable tensors
+// NAME/gamma and NAME/beta, and the non-trainable tensors NAME/moving_mean and NAME/moving_variance.
 type BatchNormalization struct {
 	Momentum float64 `yaml:"momentum" json:"momentum"` // momentum of the moving mean and variance, in [0, 1)
 	Epsilon  float64 `yaml:"epsilon" json:"epsilon"`   // small constant added to the variance to avoid division by zero
@@ -20,9 +21,8 @@ type BatchNormalization struct {
 	Common   `yaml:",inline"`
 }
 
-// LayerNormalization normalizes each sample along its last axis (Ba, Kiros and Hinton
-// 2016): y = gamma·(x - mean)/sqrt(variance + Epsilon) + beta. Its tensors are NAME/gamma
-// and NAME/beta.
+// LayerNormalization normalizes each sample along its last axis (Ba, Kiros and Hinton 2016). It computes y = gamma·(x -
+// mean)/sqrt(variance + Epsilon) + beta. A layer named NAME has the tensors NAME/gamma and NAME/beta.
 type LayerNormalization struct {
 	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // small constant added to the variance to avoid division by zero
 	Center  bool    `yaml:"center" json:"center"`   // whether to add the learned offset beta

@@ -67,7 +67,7 @@ type Maximum struct {
 	Place `yaml:",inline"`
 }
 
-// Shared applies an earlier layer again to other inputs, sharing its weights.
+// Shared applies an earlier layer to different inputs. Both applications of the layer share the same weights.
 type Shared struct {
 	Layer   string `yaml:"layer" json:"layer"`                               // name of the earlier layer
 	Reverse bool   `yaml:"reverse,later,omitempty" json:"reverse,omitempty"` // whether to use an embedding as a tied output projection: the input is multiplied by the transposed embedding matrix, which gives logits over the vocabulary

@@ -14,24 +14,25 @@ type Pooling struct {
 	Padding  string `yaml:"padding" json:"padding"`           // "valid" for no padding, or "same" to let windows extend beyond the image
 }
 
-// MaxPooling2D downsamples images by taking the maximum over each window, per channel.
+// MaxPooling2D downsamples images by computing the maximum of each channel over each pooling window.
 type MaxPooling2D struct {
 	Pooling `yaml:",inline"`
 	Place   `yaml:",inline"`
 }
 
-// AveragePooling2D downsamples images by averaging over each window, per channel. Padding is excluded from the average.
+// AveragePooling2D downsamples images by computing the average of each channel over each pooling window. Padded positions are
+// excluded from the average.
 type AveragePooling2D struct {
 	Pooling `yaml:",inline"`
 	Place   `yaml:",inline"`
 }
 
-// GlobalAveragePooling2D averages each channel over height and width.
+// GlobalAveragePooling2D computes the average of each channel over the height and width of the image.
 type GlobalAveragePooling2D struct {
 	Place `yaml:",inline"`
 }
 
-// GlobalMaxPooling2D takes the maximum of each channel over height and width.
+// GlobalMaxPooling2D computes the maximum of each channel over the height and width of the image.
 type GlobalMaxPooling2D struct {
 	Place `yaml:",inline"`
 }

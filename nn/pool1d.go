@@ -13,25 +13,27 @@ type Pooling1D struct {
 	Padding  string `yaml:"padding" json:"padding"`           // "valid" for no padding, or "same" to let windows extend beyond the sequence
 }
 
-// MaxPooling1D downsamples sequences by taking the maximum over each window, per feature. As in Keras, it ignores the padding
-// mask.
+// MaxPooling1D downsamples sequences by computing the maximum of each feature over each pooling window. As in Keras, the layer
+// ignores the padding mask.
 type MaxPooling1D struct {
 	Pooling1D `yaml:",inline"`
 	Place     `yaml:",inline"`
 }
 
-// AveragePooling1D downsamples sequences by averaging over each window, per feature. As in Keras, it ignores the padding mask.
+// AveragePooling1D downsamples sequences by computing the average of each feature over each pooling window. As in Keras, the layer
+// ignores the padding mask.
 type AveragePooling1D struct {
 	Pooling1D `yaml:",inline"`
 	Place     `yaml:",inline"`
 }
 
-// GlobalMaxPooling1D takes the maximum of each feature over time. As in Keras, it ignores the padding mask.
+// GlobalMaxPooling1D computes the maximum of each feature over all timesteps. As in Keras, the layer ignores the padding mask.
 type GlobalMaxPooling1D struct {
 	Place `yaml:",inline"`
 }
 
-// GlobalAveragePooling1D averages each feature over time, excluding masked timesteps. A fully masked sequence gives 0.
+// GlobalAveragePooling1D computes the average of each feature over all unmasked timesteps. If all timesteps of a sequence are
+// masked, the output is 0.
 type GlobalAveragePooling1D struct {
 	Place `yaml:",inline"`
 }

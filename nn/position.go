@@ -8,24 +8,25 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// PositionEmbedding adds a learned position embedding to each timestep of a sequence. Its tensor is NAME/embeddings
-// [sequence_length, features]. Unlike Keras Hub's layer, which returns only the embeddings, it returns their sum with the input.
+// PositionEmbedding adds a learned position embedding to each timestep of a sequence. Note that this layer returns the sum of the
+// input and the embeddings, whereas the corresponding Keras Hub layer returns only the embeddings. A layer named NAME has the
+// tensor NAME/embeddings [sequence_length, features].
 type PositionEmbedding struct {
 	SequenceLength int    `yaml:"sequence_length" json:"sequence_length"` // maximum sequence length
 	Initializer    string `yaml:"initializer" json:"initializer"`         // initializer of the embeddings, one of [Initializers]
 	Common         `yaml:",inline"`
 }
 
-// SinePositionEncoding adds a sinusoidal position encoding to each timestep of a sequence, with wavelengths from 2π to
-// MaxWavelength·2π (Vaswani et al. 2017). Unlike Keras Hub's layer, which returns only the encoding, it returns its sum with the
-// input.
+// SinePositionEncoding adds a sinusoidal position encoding to each timestep of a sequence (Vaswani et al. 2017). The wavelengths
+// range from 2π to MaxWavelength·2π. Note that this layer returns the sum of the input and the encoding, whereas the corresponding
+// Keras Hub layer returns only the encoding.
 type SinePositionEncoding struct {
 	MaxWavelength float64 `yaml:"max_wavelength" json:"max_wavelength"` // maximum angular wavelength of the sines and cosines, in timesteps per radian
 	Place         `yaml:",inline"`
 }
 
-// TokenAndPositionEmbedding combines an [Embedding] and a [PositionEmbedding]. Its tensors are NAME/token_embedding/embeddings and
-// NAME/position_embedding/embeddings.
+// TokenAndPositionEmbedding combines an [Embedding] layer and a [PositionEmbedding] layer. A layer named NAME has two tensors
+// called "embeddings", one under NAME/token_embedding and one under NAME/position_embedding.
 type TokenAndPositionEmbedding struct {
 	VocabularySize        int    `yaml:"vocabulary_size" json:"vocabulary_size"`               // vocabulary size: the largest token ID + 1
 	SequenceLength        int    `yaml:"sequence_length" json:"sequence_length"`               // maximum sequence length

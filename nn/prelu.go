@@ -9,18 +9,19 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// LeakyReLU returns x if x > 0, and NegativeSlope·x otherwise. The activation function of the same name has a slope of 0.2.
+// LeakyReLU returns x if x > 0, and NegativeSlope·x otherwise. Note that the activation function leaky_relu, unlike this layer,
+// has a fixed slope of 0.2.
 type LeakyReLU struct {
 	NegativeSlope float64 `yaml:"negative_slope" json:"negative_slope"` // slope for negative inputs, at least 0
 	Place         `yaml:",inline"`
 }
 
-// PReLU is a leaky ReLU with learned slopes (He et al. 2015): x if x > 0, and alpha·x otherwise. Its tensor is NAME/alpha, with
-// the shape of the input.
+// PReLU is a leaky ReLU with learned slopes (He et al. 2015). It returns x if x > 0, and alpha·x otherwise. A layer named NAME
+// stores the slopes in the tensor NAME/alpha, which by default has the same shape as the input.
 type PReLU struct {
 	AlphaInitializer string      `yaml:"alpha_initializer" json:"alpha_initializer"`                    // initializer of the slopes, one of [Initializers]
 	AlphaRegularizer Regularizer `yaml:"alpha_regularizer,omitempty" json:"alpha_regularizer,omitzero"` // regularizer of the slopes, see [Regularizer]
-	SharedAxes       []int       `yaml:"shared_axes,omitempty" json:"shared_axes,omitempty"`            // axes, counted from 1, along which the slopes are shared: [1, 2] gives one slope per channel
+	SharedAxes       []int       `yaml:"shared_axes,omitempty" json:"shared_axes,omitempty"`            // the axes, counted from 1, along which the slopes are shared. For example, [1, 2] results in one slope per channel
 	Common           `yaml:",inline"`
 }
 

@@ -171,16 +171,16 @@ const ConfusionMatrix = "confusion_matrix"
 // The names of losses and metrics, as a job file writes them. Their comments are the
 // descriptions in docs/reference/job-file.md.
 const (
-	sparseCE       = "sparse_categorical_crossentropy"   // cross-entropy for integer class labels; the last activation must be softmax
-	categoricalCE  = "categorical_crossentropy"          // cross-entropy for one-hot labels or probability distributions; the last activation must be softmax
-	binaryCE       = "binary_crossentropy"               // cross-entropy for binary (0 or 1) labels; the last activation must be sigmoid
+	sparseCE       = "sparse_categorical_crossentropy"   // the cross-entropy for integer class labels; the last activation must be softmax
+	categoricalCE  = "categorical_crossentropy"          // the cross-entropy for one-hot labels or probability distributions; the last activation must be softmax
+	binaryCE       = "binary_crossentropy"               // the cross-entropy for binary (0 or 1) labels; the last activation must be sigmoid
 	meanSquared    = "mean_squared_error"                // mean of the squared errors over the outputs
 	meanAbsolute   = "mean_absolute_error"               // mean of the absolute errors over the outputs
 	huber          = "huber"                             // Huber loss with δ = 1: half the squared error up to 1, and the absolute error minus 1/2 beyond
 	accuracy       = "accuracy"                          // fraction of correctly classified samples; the same as binary_accuracy for one output or binary_crossentropy
 	binaryAccuracy = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
-	topK           = "top_k_categorical_accuracy"        // top-5 accuracy, for one-hot labels
-	sparseTopK     = "sparse_top_k_categorical_accuracy" // top-5 accuracy, for integer class labels
+	topK           = "top_k_categorical_accuracy"        // the top-5 accuracy for one-hot labels
+	sparseTopK     = "sparse_top_k_categorical_accuracy" // the top-5 accuracy for integer class labels
 	auc            = "auc"                               // area under the ROC curve, approximated with 200 thresholds over all outputs
 	confusion      = ConfusionMatrix
 	f1Score        = "f1_score"          // harmonic mean of precision and recall, for one output: F1Score(threshold=0.5) in Keras

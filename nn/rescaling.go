@@ -24,15 +24,15 @@ func (n *Numbers) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*[]float64)(n))
 }
 
-// Rescaling rescales its input to Scale·x + Offset.
+// Rescaling computes Scale·x + Offset for each element x of its input.
 type Rescaling struct {
 	Scale  Numbers `yaml:"scale" json:"scale"`   // scale factor: one number, or one per feature of the last axis
-	Offset Numbers `yaml:"offset" json:"offset"` // offset: one number, or one per feature of the last axis
+	Offset Numbers `yaml:"offset" json:"offset"` // the offset: one number, or one per feature of the last axis
 	Place  `yaml:",inline"`
 }
 
-// Normalization standardizes its input to (x - Mean)/sqrt(Variance), with statistics that are given in advance.
-// [BatchNormalization] estimates them during training instead.
+// Normalization standardizes its input by computing (x - Mean)/sqrt(Variance). You specify the mean and variance in advance. To
+// estimate these statistics during training, use [BatchNormalization] instead.
 type Normalization struct {
 	Mean     Numbers `yaml:"mean" json:"mean"`         // mean of the data: one number, or one per feature of the last axis
 	Variance Numbers `yaml:"variance" json:"variance"` // variance of the data: one number, or one per feature of the last axis

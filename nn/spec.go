@@ -69,8 +69,8 @@ type Common struct {
 	Inputs Names `yaml:"inputs,later,omitempty" json:"inputs,omitempty"`
 }
 
-// Regularizer applies an L1 and L2 penalty, L1·Σ|w| + L2·Σw², to the weights w. The optimizer adds its gradient to that of the
-// loss, and reported losses include the penalty.
+// Regularizer applies the penalty L1·Σ|w| + L2·Σw² to the weights w. The optimizer adds the gradient of the penalty to the
+// gradient of the loss. Reported losses include the penalty.
 type Regularizer struct {
 	L1 float64 `yaml:"l1" json:"l1"` // factor of the L1 penalty Σ|w|
 	L2 float64 `yaml:"l2" json:"l2"` // factor of the L2 penalty Σw²

@@ -7,16 +7,25 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017): self-attention followed by a two-layer feed-forward
-// network, each with dropout, a residual connection and normalization. Its input and output are sequences. Names, defaults and
-// tensors follow Keras Hub: NAME/self_attention_layer/query/kernel and so on, NAME/self_attention_layer_norm/gamma,
-// NAME/feedforward_intermediate_dense/kernel, NAME/feedforward_output_dense/kernel, NAME/feedforward_layer_norm/gamma.
+// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017). The block consists of a self-attention sublayer
+// followed by a two-layer feed-forward network. Each sublayer has dropout, a residual connection and normalization. The input and
+// the output of the block are sequences.
+//
+// The field names, defaults and tensor names of the encoder block follow Keras Hub. For example, a block named NAME has the
+// following tensors:
+//
+//	NAME/self_attention_layer/query/kernel
+//	NAME/self_attention_layer_norm/gamma
+//	NAME/feedforward_intermediate_dense/kernel
+//	NAME/feedforward_output_dense/kernel
+//	NAME/feedforward_layer_norm/gamma
 type TransformerEncoder struct {
 	TransformerBlock `yaml:",inline"`
 }
 
-// TransformerDecoder is a transformer decoder block: a [TransformerEncoder] with causal self-attention, named NAME/self_attention.
-// With a second input, the output of an encoder, it also applies cross-attention to that input, named NAME/cross_attention.
+// TransformerDecoder is a transformer decoder block. It has the same structure as [TransformerEncoder], but its self-attention is
+// causal. If the block receives the output of an encoder as a second input, it also applies cross-attention to that input. In a
+// block named NAME, the two attention sublayers are named NAME/self_attention and NAME/cross_attention.
 type TransformerDecoder struct {
 	TransformerBlock `yaml:",inline"`
 }

@@ -2,7 +2,8 @@ package optim
 
 import "errors"
 
-// Adagrad divides each gradient by the square root of the sum of its past squares (Duchi, Hazan and Singer 2011).
+// Adagrad implements the Adagrad algorithm (Duchi, Hazan and Singer 2011). It divides each gradient by the square root of the
+// accumulated sum of squared gradients.
 type Adagrad struct {
 	LearningRate            Schedule `yaml:"learning_rate" json:"learning_rate"`                         // learning rate: a number or a [Schedule]
 	InitialAccumulatorValue float64  `yaml:"initial_accumulator_value" json:"initial_accumulator_value"` // initial value of the accumulated squared gradients, at least 0

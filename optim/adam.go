@@ -15,7 +15,8 @@ type Adam struct {
 	Epsilon      float64  `yaml:"epsilon" json:"epsilon"`             // small constant for numerical stability, added to the denominator; above 0
 }
 
-// AdamW is [Adam] with decoupled weight decay (Loshchilov and Hutter 2019), applied to all parameters that are not excluded.
+// AdamW implements [Adam] with decoupled weight decay (Loshchilov and Hutter 2019). Weight decay is applied to all parameters
+// except those that match exclude_from_weight_decay.
 type AdamW struct {
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // learning rate: a number or a [Schedule]
 	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // weight decay coefficient, at least 0: each step subtracts learning_rate·weight_decay times the weight

@@ -2,7 +2,8 @@ package optim
 
 import "errors"
 
-// Lamb is a variant of [Adam] for large batches that scales each tensor's update by the tensor's norm (You et al. 2020).
+// Lamb implements the LAMB algorithm (You et al. 2020), a variant of [Adam] for large batches. It scales the update of each
+// parameter tensor by the norm of that tensor.
 type Lamb struct {
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"`                                                   // learning rate: a number or a [Schedule]
 	WeightDecay  float64  `yaml:"weight_decay" json:"weight_decay"`                                                     // weight decay coefficient, at least 0: this multiple of the weights is added to the update

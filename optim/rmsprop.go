@@ -6,7 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// RMSprop divides each gradient by the square root of a moving average of its squares (Tieleman and Hinton 2012).
+// RMSprop implements the RMSprop algorithm (Tieleman and Hinton 2012). It divides each gradient by the square root of a moving
+// average of the squared gradients.
 type RMSprop struct {
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // learning rate: a number or a [Schedule]
 	Rho          float64  `yaml:"rho" json:"rho"`                     // decay rate of the moving average of squared gradients, in [0, 1)

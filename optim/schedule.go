@@ -10,7 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Schedule is a learning rate schedule. In a job file it is a number for a constant rate, or a map of the fields below.
+// Schedule specifies a learning rate schedule. In a job file, write a number for a constant learning rate, or write a map with the
+// fields below.
 //
 //	       warm-up     decay
 //	initial   ╭─────────╮
@@ -19,8 +20,9 @@ import (
 //	       ╱
 //	step 0 ╱  W       W+D
 //
-// During the W warm-up steps the rate increases linearly from initial/(W+1) to initial. Then it decays over D steps; s is the
-// number of steps since the warm-up. If D is not given, the decay lasts until the last step of the run.
+// A schedule starts with a warm-up of W steps, during which the learning rate increases linearly from Initial/(W+1) to Initial.
+// The learning rate then decays over D steps. If D is not set, the decay lasts until the last step of the run. In the formulas of
+// the schedules, s is the number of steps since the end of the warm-up.
 type Schedule struct {
 	Name         string  `yaml:"schedule" json:"schedule"`                                   // type of the schedule, one of [Schedules]
 	Initial      float64 `yaml:"initial" json:"initial"`                                     // learning rate at the end of the warm-up, above 0

@@ -7,11 +7,11 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// SGD is stochastic gradient descent with optional momentum.
+// SGD implements stochastic gradient descent with optional momentum.
 type SGD struct {
 	LearningRate Schedule `yaml:"learning_rate" json:"learning_rate"` // learning rate: a number or a [Schedule]
 	Momentum     float64  `yaml:"momentum" json:"momentum"`           // momentum factor, in [0, 1); 0 is plain gradient descent
-	Nesterov     bool     `yaml:"nesterov" json:"nesterov"`           // whether to apply Nesterov momentum
+	Nesterov     bool     `yaml:"nesterov" json:"nesterov"`           // whether to apply Nesterov's momentum
 }
 
 // Kind returns "sgd".

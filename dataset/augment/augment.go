@@ -30,8 +30,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Spec configures the augmentation of training images. Except for RandomCrop and Cutout, the fields match Keras'
-// ImageDataGenerator. Each image gets a new random transform within these ranges in every epoch.
+// Spec configures the augmentation of training images. Except for RandomCrop and Cutout, the fields match the arguments of Keras'
+// ImageDataGenerator. In every epoch, each image receives a new random transform within the configured ranges.
 type Spec struct {
 	// The maximum rotation in either direction, in degrees.
 	RotationRange float64 `yaml:"rotation_range"`
