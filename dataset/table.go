@@ -100,7 +100,7 @@ func (t *Table) with(ctx context.Context, env Env, use func(*tabular.Table) erro
 func (t *Table) options(version int) reader.Options {
 	return reader.Options{
 		Delimiter: t.Delimiter, Encoding: t.Encoding, Sheet: t.Sheet, NoHeader: !t.Header,
-		Released: numerics.Of(version) == numerics.Released,
+		Released: numerics.Of(version) == numerics.Released, Numerics: version,
 	}
 }
 

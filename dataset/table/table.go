@@ -22,6 +22,7 @@ type Options struct {
 	Sheet     string // name of the worksheet; "" selects the first
 	Lenient   bool   // Delimiter, Encoding and Sheet come from another file, and apply only where they fit
 	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
+	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files; 0 means the newest
 }
 
 // Note reports how a file was interpreted, for the user to check.

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	reader "github.com/dlnode/dlnode/dataset/table"
@@ -215,12 +214,6 @@ func With(ctx context.Context, t Source, use func(*Table) error) (err error) {
 		}
 	}
 	return err
-}
-
-// IsTable reports whether a path has the extension of a table.
-func IsTable(path string) bool {
-	path = strings.TrimSuffix(strings.ToLower(path), ".gz")
-	return slices.ContainsFunc([]string{".csv", ".tsv", ".tab", ".xlsx", ".parquet"}, func(ext string) bool { return strings.HasSuffix(path, ext) })
 }
 
 // CheckSize returns an error if a table has too many rows, estimated from the first ones.
