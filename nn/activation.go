@@ -88,7 +88,7 @@ func (b *builder) pointwise(name string, a activation) error {
 		return b.replace(operation{plan: p, name: name})
 	}
 	p := pointwise{activation: a, width: b.width, inPlace: b.reusable && !a.ofInput}
-	return b.push(operation{plan: p, name: name})
+	return b.push(operation{plan: p, name: name, packed: true})
 }
 
 // pointwise is y = f(x), element by element.
@@ -135,7 +135,7 @@ func addSoftmax(b *builder) error {
 		return errors.New("softmax needs at least 2 units, got 1: its output would always be 1 (use sigmoid for a single unit)")
 	}
 	s.rows = b.width / s.width
-	return b.push(operation{plan: s, name: "softmax"})
+	return b.push(operation{plan: s, name: "softmax", packed: true})
 }
 
 // softmax is y_j = exp(x_j - max x) / Σ_k exp(x_k - max x) over each row of a sample.
@@ -165,7 +165,7 @@ func (s *softmax) forward(w *Workspace, x []float32) []float32 {
 		s.y = x
 	}
 	s.x = x
-	pass(w, w.n*s.rows, s, s.y[:len(x)], x, func(s *softmax, p part) {
+	pass(w, len(x)/s.width, s, s.y[:len(x)], x, func(s *softmax, p part) {
 		kernel.Softmax(p.rows(p.dst, s.width), p.rows(p.src, s.width), p.rows(s.max, 1), p.rows(s.sum, 1))
 	})
 	return s.y[:len(x)]
@@ -174,7 +174,7 @@ func (s *softmax) forward(w *Workspace, x []float32) []float32 {
 // backward: dx_j = y_j · (dy_j - Σ_k dy_k·y_k). The product of two float32 is exact in float64, so the sum is rounded once per
 // term.
 func (s *softmax) backward(w *Workspace, dy []float32) []float32 {
-	pass(w, w.n*s.rows, s, dy, nil, (*softmax).gradient)
+	pass(w, len(dy)/s.width, s, dy, nil, (*softmax).gradient)
 	return dy
 }
 

@@ -119,7 +119,13 @@ func (b *builder) attend(a *MultiHeadAttention, sources ...int) error {
 	if key.mask != value.mask && key.mask >= 0 && value.mask >= 0 {
 		return errors.New("keys and values have different padding masks: set mask_zero: false in one of the embeddings")
 	}
-	core := b.attention(a, query.shape[0], value.shape[0], max(key.mask, value.mask))
+	core := b.attention(a, timeAxis{query.mask, query.shape[0]}, timeAxis{max(key.mask, value.mask), value.shape[0]})
+	if key.mask != value.mask || a.UseCausalMask {
+		b.readsAll(core.keys.slot)
+	}
+	if a.UseCausalMask { // which compares the positions of two sequences
+		b.readsAll(query.mask)
+	}
 	var from []int
 	for i, source := range []int{sources[0], sources[len(sources)-1], sources[1]} {
 		b.begin(nil, source)
@@ -129,7 +135,7 @@ func (b *builder) attend(a *MultiHeadAttention, sources ...int) error {
 		from = append(from, b.seal())
 	}
 	b.begin(crossAttention{core}, from...)
-	if err := b.setShape([]int{core.span.Queries, core.width()}, false); err != nil {
+	if err := b.setShape([]int{core.queries.steps, core.width()}, false); err != nil {
 		return err
 	}
 	b.flops += core.flops()
@@ -142,7 +148,7 @@ func (b *builder) attendToItself(a *MultiHeadAttention) error {
 		return b.wantSequence()
 	}
 	steps, values := b.shape[0], b.shape[1]
-	core := b.attention(a, steps, steps, b.mask)
+	core := b.attention(a, timeAxis{b.mask, steps}, timeAxis{b.mask, steps})
 	parts := a.projections(values)
 	if err := b.project(a, parts[:]...); err != nil {
 		return err
@@ -153,7 +159,7 @@ func (b *builder) attendToItself(a *MultiHeadAttention) error {
 	}
 	err := b.push(operation{
 		plan: plan, name: a.Kind(), shape: []int{steps, core.width()},
-		reusable: true, ownGradient: true, keepsTime: true, flops: core.flops(),
+		reusable: true, ownGradient: true, keepsTime: true, packed: b.kept == 0, flops: core.flops(),
 	})
 	if err != nil {
 		return err
@@ -162,10 +168,10 @@ func (b *builder) attendToItself(a *MultiHeadAttention) error {
 }
 
 // attention returns the part common to self-attention and cross-attention.
-func (b *builder) attention(a *MultiHeadAttention, queries, keys, mask int) attention {
+func (b *builder) attention(a *MultiHeadAttention, queries, keys timeAxis) attention {
 	c := attention{
 		Attention: kernel.Attention{Heads: a.NumHeads, Groups: a.groups(), Dim: a.KeyDim, ValueDim: a.valueDim(), Causal: a.UseCausalMask},
-		span:      kernel.Span{Queries: queries, Keys: keys}, slot: mask, wavelength: a.Rotary,
+		queries:   queries, keys: keys, wavelength: a.Rotary,
 	}
 	if draw := b.draw(); a.Dropout > 0 {
 		c.drop = newDropout(a.Dropout, 1, draw)
@@ -179,10 +185,9 @@ func (b *builder) attention(a *MultiHeadAttention, queries, keys, mask int) atte
 //	q [n, queries, heads·dim]   k, v [n, keys, groups·dim]   y [n, queries, heads·valueDim]
 type attention struct {
 	kernel.Attention
-	span       kernel.Span // the fields that are the same for all samples
-	slot       int         // of the keys' mask, in Workspace.masks; -1: none
-	drop       dropout     // of the attention weights; width 0: none
-	wavelength float64     // of rotary embeddings; 0: none
+	queries, keys timeAxis
+	drop          dropout // of the attention weights; width 0: none
+	wavelength    float64 // of rotary embeddings; 0: none
 
 	y, stats []float32
 	turns    []float32 // [steps, dim]: cosines and sines of rotary embeddings
@@ -192,18 +197,18 @@ type attention struct {
 func (a *attention) width() int { return a.Heads * a.ValueDim }
 
 func (a *attention) flops() int64 {
-	return 2 * int64(a.span.Queries) * int64(a.span.Keys) * int64(a.Heads) * int64(a.Dim+a.ValueDim)
+	return 2 * int64(a.queries.steps) * int64(a.keys.steps) * int64(a.Heads) * int64(a.Dim+a.ValueDim)
 }
 
 func (a *attention) bindTo(mem *arena, maxBatch int) {
-	a.y = mem.take(maxBatch * a.span.Queries * a.width())
-	a.stats = mem.take(maxBatch * a.span.Queries * a.Heads * kernel.AttentionStats)
-	mem.share(a.Room(a.span.Keys))
+	a.y = mem.take(maxBatch * a.queries.steps * a.width())
+	a.stats = mem.take(maxBatch * a.queries.steps * a.Heads * kernel.AttentionStats)
+	mem.share(a.Room(a.keys.steps))
 	if a.drop.width > 0 {
 		a.drop.streams = mem.streams(maxBatch)
 	}
 	if a.wavelength > 0 {
-		a.turns = mem.take(max(a.span.Queries, a.span.Keys) * a.Dim)
+		a.turns = mem.take(max(a.queries.steps, a.keys.steps) * a.Dim)
 		kernel.RotaryTable(a.turns, a.Dim, a.wavelength)
 	}
 }
@@ -211,39 +216,42 @@ func (a *attention) bindTo(mem *arena, maxBatch int) {
 // of returns the span of sample i that a part computes, and its statistics. The items of a part are the head groups of all
 // samples. drop is storage for the result.
 func (a *attention) of(p part, i int, drop *kernel.WeightDrop) (at kernel.Span, stats []float32) {
-	at = a.span
-	at.First = max(p.lo-i*a.Groups, 0)
+	queries, _ := a.queries.stored(p.w, i)
+	keys, _ := a.keys.stored(p.w, i)
+	at = kernel.Span{Queries: queries.len(), Keys: keys.len(), Mask: a.keys.mask(p.w, i), First: max(p.lo-i*a.Groups, 0)}
 	at.Groups = min(p.hi-i*a.Groups, a.Groups) - at.First
-	if a.slot >= 0 {
-		at.Mask = row(p.w.masks[a.slot], i, at.Keys)
-	}
 	if a.drop.active {
-		*drop = kernel.WeightDrop{Stream: a.drop.streams[i], Threshold: a.drop.threshold, Scale: a.drop.scale}
+		*drop = kernel.WeightDrop{
+			Stream: a.drop.streams[i], Threshold: a.drop.threshold, Scale: a.drop.scale,
+			Queries: a.queries.steps, Keys: a.keys.steps, FirstQuery: queries.lo, FirstKey: keys.lo,
+		}
 		at.Drop = drop
 	}
-	return at, row(a.stats, i, at.Queries*a.Heads*kernel.AttentionStats)
+	return at, a.queries.sample(p.w, a.stats, i, a.Heads*kernel.AttentionStats)
 }
 
-// rotate applies rotary embeddings, if any, to the queries and keys of a span.
-func (a *attention) rotate(at kernel.Span, q, k kernel.Steps, reverse bool) {
+// rotate applies rotary embeddings, if any, to the queries and keys of a span of sample i.
+func (a *attention) rotate(w *Workspace, i int, at kernel.Span, q, k vectors, reverse bool) {
 	if heads := a.Heads / a.Groups; a.wavelength > 0 {
-		kernel.Rotate(q.Right(at.First*heads*a.Dim), a.turns, at.Queries, at.Groups*heads, a.Dim, reverse)
-		kernel.Rotate(k.Right(at.First*a.Dim), a.turns, at.Keys, at.Groups, a.Dim, reverse)
+		queries, _ := a.queries.stored(w, i)
+		keys, _ := a.keys.stored(w, i)
+		kernel.Rotate(q.of(w, i).Right(at.First*heads*a.Dim), a.turns[queries.lo*a.Dim:], at.Queries, at.Groups*heads, a.Dim, reverse)
+		kernel.Rotate(k.of(w, i).Right(at.First*a.Dim), a.turns[keys.lo*a.Dim:], at.Keys, at.Groups, a.Dim, reverse)
 	}
 }
 
-// vectors is one part of a matrix [n, steps, stride], from element at of each row on.
+// vectors is one part of a matrix [rows, stride], from element at of each row on.
 type vectors struct {
-	x             []float32
-	steps, stride int
-	at            int
+	x          []float32
+	time       timeAxis
+	stride, at int
 }
 
-func (s vectors) of(i int) kernel.Steps {
+func (s vectors) of(w *Workspace, i int) kernel.Steps {
 	if s.x == nil {
 		return kernel.Steps{}
 	}
-	return kernel.Steps{X: row(s.x, i, s.steps*s.stride)[s.at:], Stride: s.stride}
+	return kernel.Steps{X: s.time.sample(w, s.x, i, s.stride)[s.at:], Stride: s.stride}
 }
 
 // attentionArgs holds the operands of attention and, in a backward pass, their gradients.
@@ -254,7 +262,8 @@ type attentionArgs struct {
 
 // divide distributes the head groups of all samples among threads. y is the output or its gradient.
 func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, part)) {
-	divide(w, w.scratch.Finely(kernel.Cost(w.n)*kernel.Cost(a.flops())), w.n*a.Groups, a, y, nil, do)
+	cost := kernel.ProductCost(a.queries.rows(w), a.keys.rows(w)/w.n, a.Heads*(a.Dim+a.ValueDim))
+	divide(w, w.scratch.Finely(cost), w.n*a.Groups, a, y, nil, do)
 }
 
 func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
@@ -262,14 +271,14 @@ func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
 	for i := 0; i < w.n && a.drop.active; i++ {
 		a.drop.streams[i] = a.drop.stream(w, i)
 	}
-	y := a.y[:w.n*a.span.Queries*a.width()]
+	y := a.y[:a.queries.rows(w)*a.width()]
 	attentionArgs{attention: a, q: q, k: k, v: v}.divide(w, y, func(a attentionArgs, p part) {
 		var drop kernel.WeightDrop
-		y := vectors{x: p.dst, steps: a.span.Queries, stride: a.width()}
+		y := vectors{x: p.dst, time: a.queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
 			at, stats := a.of(p, i, &drop)
-			a.rotate(at, a.q.of(i), a.k.of(i), false)
-			a.Forward(p.s, at, a.q.of(i), a.k.of(i), a.v.of(i), y.of(i), stats, p.work(a.Room(at.Keys)))
+			a.rotate(p.w, i, at, a.q, a.k, false)
+			a.Forward(p.s, at, a.q.of(p.w, i), a.k.of(p.w, i), a.v.of(p.w, i), y.of(p.w, i), stats, p.work(a.Room(at.Keys)))
 		}
 	})
 	return y
@@ -279,11 +288,11 @@ func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
 func (a *attention) backward(w *Workspace, dy []float32, q, k, v, dq, dk, dv vectors) {
 	attentionArgs{a, q, k, v, dq, dk, dv}.divide(w, dy, func(a attentionArgs, p part) {
 		var drop kernel.WeightDrop
-		d := vectors{x: p.dst, steps: a.span.Queries, stride: a.width()}
+		d := vectors{x: p.dst, time: a.queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
 			at, stats := a.of(p, i, &drop)
-			a.Backward(p.s, at, a.q.of(i), a.k.of(i), a.v.of(i), d.of(i), a.dq.of(i), a.dk.of(i), a.dv.of(i), stats, p.work(a.Room(at.Keys)))
-			a.rotate(at, a.dq.of(i), a.dk.of(i), true)
+			a.Backward(p.s, at, a.q.of(p.w, i), a.k.of(p.w, i), a.v.of(p.w, i), d.of(p.w, i), a.dq.of(p.w, i), a.dk.of(p.w, i), a.dv.of(p.w, i), stats, p.work(a.Room(at.Keys)))
+			a.rotate(p.w, i, at, a.dq, a.dk, true)
 		}
 	})
 }
@@ -301,10 +310,10 @@ func (a selfAttention) bind(mem *arena, maxBatch int) op {
 	return &selfAttentionOp{attention: a.attention}
 }
 
-// parts returns the queries, keys and values in x, or their gradients, for the given number of timesteps per sample.
-func (a *attention) parts(x []float32, steps int) (q, k, v vectors) {
+// parts returns the queries, keys and values in x, or their gradients.
+func (a *attention) parts(x []float32, time timeAxis) (q, k, v vectors) {
 	keys, values := a.Heads*a.Dim, (a.Heads+a.Groups)*a.Dim
-	q = vectors{x: x, steps: steps, stride: values + a.Groups*a.ValueDim}
+	q = vectors{x: x, time: time, stride: values + a.Groups*a.ValueDim}
 	k, v = q, q
 	k.at, v.at = keys, values
 	return q, k, v
@@ -312,14 +321,14 @@ func (a *attention) parts(x []float32, steps int) (q, k, v vectors) {
 
 func (a *selfAttentionOp) forward(w *Workspace, x []float32) []float32 {
 	a.x = x
-	q, k, v := a.parts(x, a.span.Queries)
+	q, k, v := a.parts(x, a.queries)
 	return a.attention.forward(w, q, k, v)
 }
 
 func (a *selfAttentionOp) backward(w *Workspace, dy []float32) []float32 {
 	dx := w.otherGrad(len(a.x))
-	q, k, v := a.parts(a.x, a.span.Queries)
-	dq, dk, dv := a.parts(dx, a.span.Queries)
+	q, k, v := a.parts(a.x, a.queries)
+	dq, dk, dv := a.parts(dx, a.queries)
 	a.attention.backward(w, dy, q, k, v, dq, dk, dv)
 	return dx
 }
@@ -336,9 +345,9 @@ func (a crossAttention) bind(mem *arena, maxBatch int) mergeOp {
 
 // parts are the queries, keys and values of three matrices, or their gradients.
 func (a *crossAttentionOp) parts(x [3][]float32) (q, k, v vectors) {
-	return vectors{x: x[0], steps: a.span.Queries, stride: a.Heads * a.Dim},
-		vectors{x: x[1], steps: a.span.Keys, stride: a.Groups * a.Dim},
-		vectors{x: x[2], steps: a.span.Keys, stride: a.Groups * a.ValueDim}
+	return vectors{x: x[0], time: a.queries, stride: a.Heads * a.Dim},
+		vectors{x: x[1], time: a.keys, stride: a.Groups * a.Dim},
+		vectors{x: x[2], time: a.keys, stride: a.Groups * a.ValueDim}
 }
 
 func (a *crossAttentionOp) forward(w *Workspace, sources []*stageOp) []float32 {

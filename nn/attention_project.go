@@ -56,7 +56,7 @@ func (b *builder) project(a *MultiHeadAttention, parts ...projection) error {
 		flops += int64(steps)*int64(2*k.Len+c.bias.Len) + c.adapter.flops(steps)
 	}
 	return b.push(operation{
-		plan: p, name: a.Kind(), shape: []int{steps, p.width}, reusable: true, ownGradient: true, keepsTime: true, flops: flops,
+		plan: p, name: a.Kind(), shape: []int{steps, p.width}, reusable: true, ownGradient: true, keepsTime: true, packed: true, flops: flops,
 	})
 }
 
@@ -89,7 +89,7 @@ func (p projections) bind(mem *arena, maxBatch int) op {
 
 func (p *projections) forward(w *Workspace, x []float32) []float32 {
 	p.x = x
-	rows := w.n * p.rows
+	rows := len(x) / p.in
 	y := p.y[:rows*p.width]
 	for _, c := range p.parts {
 		kernel.AffineColumns(&w.scratch, rows, c.units, p.in, x, c.kernel.of(w.params), c.bias.orNil(w.params), y[c.at:], p.width)
@@ -100,7 +100,7 @@ func (p *projections) forward(w *Workspace, x []float32) []float32 {
 
 // backward: as for affine. The gradient of x is the sum over all columns in their order.
 func (p *projections) backward(w *Workspace, dy []float32) []float32 {
-	rows := w.n * p.rows
+	rows := len(dy) / p.width
 	if !p.frozen {
 		sums := w.work[:p.width]
 		if p.parts[0].bias.Len > 0 {

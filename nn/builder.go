@@ -88,6 +88,9 @@ type operation struct {
 	reusable bool
 	// keepsTime says that the first axis still has the same timesteps although the shape changes, so the padding mask stays valid.
 	keepsTime bool
+	// packed says that the operation accepts packed sequences, and needs no masked timestep except to compute the same timestep of its
+	// output: see packing.go.
+	packed bool
 }
 
 // buildLayers checks the layers of a spec and appends them to a new model for samples of a shape.
@@ -301,6 +304,9 @@ func (b *builder) inner() bool { return b.chain.learnsBefore(len(b.chain.plans))
 // push appends an operation. It fails if samples become too large.
 func (b *builder) push(o operation) error {
 	in := b.width
+	if !o.packed {
+		b.readsAll(b.mask)
+	}
 	if o.shape != nil {
 		if err := b.setShape(o.shape, o.keepsTime); err != nil {
 			return err
@@ -345,7 +351,10 @@ func (b *builder) replace(o operation) error {
 }
 
 // reshape changes the shape of the sample, whose values stay as they are.
-func (b *builder) reshape(shape ...int) error { return b.setShape(shape, false) }
+func (b *builder) reshape(shape ...int) error {
+	b.readsAll(b.mask)
+	return b.setShape(shape, false)
+}
 
 func (b *builder) setShape(shape []int, keepsTime bool) error {
 	width, err := volume(shape)

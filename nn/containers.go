@@ -3,6 +3,7 @@ package nn
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -126,6 +127,11 @@ func (b *builder) join(how func(shapes [][]int) (merger, []int, error), from []i
 		}
 		if other != mask {
 			mask = -1
+		}
+	}
+	for _, i := range from {
+		if s := b.m.stages[i]; mask < 0 || !slices.Equal(s.shape, shape) && !isConcatenation(j) { // rows meet those of another layout
+			b.readsAll(s.mask)
 		}
 	}
 	b.begin(j, from...)

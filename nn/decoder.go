@@ -128,32 +128,32 @@ type growingAttentionOp struct {
 }
 
 func (a cachedAttention) bind(mem *arena, maxBatch int) op {
-	o := &growingAttentionOp{attention: a.attention, newest: a.slot}
-	o.span.Keys, o.slot = a.steps, -1
+	o := &growingAttentionOp{attention: a.attention, newest: a.keys.slot}
+	o.keys = timeAxis{-1, a.steps}
 	o.bindTo(mem, maxBatch)
-	_, _, v := o.parts(nil, a.steps)
+	_, _, v := o.parts(nil, o.keys)
 	o.kept, o.mask = mem.take(a.sequences*a.steps*v.stride), mem.take(a.sequences*a.steps)
 	return o
 }
 
 func (a *growingAttentionOp) forward(w *Workspace, x []float32) []float32 {
-	steps, past, fresh := a.span.Keys, w.past, w.fresh
-	q, k, v := a.parts(a.kept, steps)
+	steps, past, fresh := a.keys.steps, w.past, w.fresh
+	q, k, v := a.parts(a.kept, a.keys)
 	for i := range w.n / fresh {
 		copy(row(a.kept, i, steps*v.stride)[past*v.stride:], row(x, i, fresh*v.stride))
 		at := kernel.Span{Queries: fresh, Keys: past + fresh, Past: past}
 		if a.newest >= 0 {
 			at.Mask = row(a.mask, i, steps)
-			copy(at.Mask[past:], row(w.masks[a.newest], i, fresh))
+			copy(at.Mask[past:], row(w.masks[a.newest].values, i, fresh))
 		}
-		queries := q.of(i).After(past)
+		queries := q.of(w, i).After(past)
 		if a.wavelength > 0 {
 			turns := a.turns[past*a.Dim:]
 			kernel.Rotate(queries, turns, fresh, a.Heads, a.Dim, false)
-			kernel.Rotate(k.of(i).After(past), turns, fresh, a.Groups, a.Dim, false)
+			kernel.Rotate(k.of(w, i).After(past), turns, fresh, a.Groups, a.Dim, false)
 		}
 		y := kernel.Steps{X: row(a.y, i, fresh*a.width()), Stride: a.width()}
-		a.Forward(&w.scratch, at, queries, k.of(i), v.of(i), y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), w.work)
+		a.Forward(&w.scratch, at, queries, k.of(w, i), v.of(w, i), y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), w.work)
 	}
 	return a.y[:w.n*a.width()]
 }

@@ -57,7 +57,7 @@ func (d *Dense) add(b *builder) error {
 		return err
 	}
 	err = b.push(operation{
-		plan: a, name: "dense without an activation", shape: append(slices.Clone(b.shape[:last]), d.Units), reusable: true, ownGradient: true, keepsTime: last > 0,
+		plan: a, name: "dense without an activation", shape: append(slices.Clone(b.shape[:last]), d.Units), reusable: true, ownGradient: true, keepsTime: last > 0, packed: true,
 		flops: int64(a.rows)*(2*int64(a.in)*int64(a.units)+int64(a.bias.Len)) + a.adapter.flops(a.rows),
 	})
 	if err != nil {
@@ -92,7 +92,7 @@ func (a affine) bind(mem *arena, maxBatch int) op {
 
 func (a *affine) forward(w *Workspace, x []float32) []float32 {
 	a.x = x
-	rows := w.n * a.rows
+	rows := len(x) / a.in
 	y := a.y[:rows*a.units]
 	kernel.Affine(&w.scratch, rows, a.units, a.in, x, a.kernel.of(w.params), a.bias.orNil(w.params), y, a.relu)
 	a.adapter.forward(w, rows, x, y, a.units)
@@ -101,7 +101,7 @@ func (a *affine) forward(w *Workspace, x []float32) []float32 {
 
 // backward: dW = xᵀ·dy, db = Σ dy over rows, dx = dy·Wᵀ.
 func (a *affine) backward(w *Workspace, dy []float32) []float32 {
-	rows := w.n * a.rows
+	rows := len(dy) / a.units
 	if a.relu {
 		w.apply2(kernel.ReLUGrad, dy, dy, a.y)
 	}

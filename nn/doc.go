@@ -46,7 +46,8 @@
 // A sample has the shape height × width × channels (channels last, as in Keras) or timesteps × features. Each layer checks the
 // shape of its input. A layer takes the output of the previous layer unless its [Place] names other inputs, and [Residual] and
 // [Concat] contain nested layers. Both split a model into stages, which are chains of operations (stage.go). An embedding with
-// mask_zero masks the padded timesteps of a sequence. Build determines which layers propagate the mask.
+// mask_zero masks the padded timesteps of a sequence. Build determines which layers propagate the mask, and which masked timesteps
+// are read. The others are neither stored nor computed (packing.go).
 //
 // 1D convolution and pooling treat a sequence as an image of height 1. [Dense] and softmax operate on the last axis, so they apply
 // to each timestep or pixel independently.

@@ -37,7 +37,9 @@ func (d *Dropout) add(b *builder) error {
 		return nil
 	}
 	b.deterministic = false
-	return b.push(operation{plan: newDropout(d.Rate, b.width, b.draw()), name: "dropout"})
+	p := newDropout(d.Rate, b.width, b.draw())
+	p.time = b.time()
+	return b.push(operation{plan: p, name: "dropout", packed: true})
 }
 
 func (d *SpatialDropout2D) add(b *builder) error {
@@ -56,6 +58,7 @@ func (d *SpatialDropout2D) add(b *builder) error {
 // only layers that use a mask more than twice keep it.
 type dropout struct {
 	width     int
+	time      timeAxis
 	layer     uint64  // coordinate of its random numbers, see builder.draw
 	threshold uint32  // of 2^24: an element whose random number is below it is dropped
 	scale     float32 // 1/(1-rate)
@@ -68,6 +71,7 @@ type dropout struct {
 func newDropout(rate float64, width int, layer uint64) dropout {
 	return dropout{
 		width:     width,
+		time:      timeAxis{-1, 1},
 		layer:     layer,
 		threshold: uint32(math.Floor(float64(rate*(1<<24)) + 0.5)),
 		scale:     float32(1 / (1 - rate)),
@@ -109,8 +113,10 @@ func (d *dropout) stream(w *Workspace, i int) rng.Stream {
 func (d *dropout) drop(w *Workspace, dst, x []float32) {
 	const random = 4 // passes that the random numbers cost
 	divide(w, w.scratch.Finely(random*kernel.PassCost(len(x))), w.n, d, dst, x, func(d *dropout, p part) {
+		width := d.width / d.time.steps
 		for i := p.lo; i < p.hi; i++ {
-			kernel.Drop(row(p.dst, i, d.width), row(p.src, i, d.width), d.streams[i], d.threshold, d.scale)
+			steps, _ := d.time.stored(p.w, i)
+			kernel.DropFrom(d.time.sample(p.w, p.dst, i, width), d.time.sample(p.w, p.src, i, width), d.streams[i], steps.lo*width, d.threshold, d.scale)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
@@ -55,10 +56,9 @@ func (e *Embedding) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	p := embedding{t: b.width, rows: e.InputDim, d: e.OutputDim, table: t, place: b.m.tableSlot(t), frozen: b.frozen, slot: -1, padding: float32(e.PaddingID)}
+	p := embedding{timeAxis: timeAxis{-1, b.width}, size: e.InputDim, d: e.OutputDim, table: t, place: b.m.tableSlot(t), frozen: b.frozen, padding: float32(e.PaddingID)}
 	if e.MaskZero {
-		p.slot = b.m.masks
-		b.m.masks++
+		p.slot = b.newMask(b.width)
 	}
 	b.m.vocabularies = append(b.m.vocabularies, vocabulary{lo: lo, hi: lo + b.width, rows: e.InputDim, masked: e.MaskZero, padding: e.PaddingID})
 	err = b.push(operation{plan: p, name: "embedding", shape: []int{b.width, e.OutputDim}, reusable: true})
@@ -69,28 +69,45 @@ func (e *Embedding) add(b *builder) error {
 // embedding is y_t = table[x_t], and a row of NaN for an invalid index. Code that loads data calls [Model.CheckInput] to find such
 // indices.
 //
-//	x [n, t]   table [rows, d]   y [n, t·d]
+//	x [n, t]   table [size, d]   y [n, t·d]
 type embedding struct {
-	t, rows, d int
-	table      Tensor
-	place      int // of the table in Workspace.written
-	frozen     bool
-	slot       int // in Workspace.masks, for the mask that it computes; -1: none
-	padding    float32
+	timeAxis // of y; the embedding computes its mask
+	size, d  int
+	table    Tensor
+	place    int // of the table in Workspace.written
+	frozen   bool
+	padding  float32
 
 	x, y []float32
-	mask []float32 // [n, t]
+	ids  []float32 // x, packed
+	used []int     // rows of the table that have a gradient
 }
 
 func (e embedding) bind(mem *arena, maxBatch int) op {
-	e.y = mem.take(maxBatch * e.t * e.d)
+	e.y = mem.take(maxBatch * e.steps * e.d)
 	if e.slot >= 0 {
-		e.mask = mem.take(maxBatch * e.t)
+		e.ids = mem.take(maxBatch * e.steps)
+	}
+	if !e.frozen {
+		e.used = mem.ints(maxBatch * e.steps)
 	}
 	return &e
 }
 
+// pack computes the mask and returns the ids of the stored timesteps.
+func (e *embedding) pack(w *Workspace, x []float32) []float32 {
+	w.masks[e.slot].set(x, e.padding)
+	for i := range w.n {
+		steps, at := e.stored(w, i)
+		copy(e.ids[at:], row(x, i, e.steps)[steps.lo:steps.hi])
+	}
+	return e.ids[:e.rows(w)]
+}
+
 func (e *embedding) forward(w *Workspace, x []float32) []float32 {
+	if e.slot >= 0 {
+		x = e.pack(w, x)
+	}
 	e.x = x
 	y := e.y[:len(x)*e.d]
 	pass(w, len(x), e, y, nil, func(e *embedding, p part) {
@@ -104,17 +121,6 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 			}
 		}
 	})
-	if e.slot < 0 {
-		return y
-	}
-	mask := e.mask[:len(x)]
-	w.masks[e.slot] = mask
-	for i, v := range x {
-		mask[i] = 1
-		if v == e.padding {
-			mask[i] = 0
-		}
-	}
 	return y
 }
 
@@ -131,7 +137,7 @@ func (e *embedding) prefetch(table []float32, i, lo, hi int) {
 
 // index returns the row that an input value selects.
 func (e *embedding) index(v float32) (int, bool) {
-	if !(v >= 0 && v < float32(e.rows)) || float32(int(v)) != v {
+	if !(v >= 0 && v < float32(e.size)) || float32(int(v)) != v {
 		return 0, false
 	}
 	return int(v), true
@@ -144,7 +150,10 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 		return nil
 	}
 	grads := e.table.of(w.grads)
-	if !w.written[e.place] {
+	var used []int
+	if e.isSparse(w) {
+		used = e.clearUsed(grads)
+	} else if !w.written[e.place] {
 		w.clear(grads)
 	}
 	const columns = 64 // columns per part; fewer would not be worth a call
@@ -157,8 +166,38 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 			}
 		}
 	})
-	w.final(e.table)
+	if used == nil {
+		w.final(e.table)
+		return nil
+	}
+	if end := e.table.Off + e.table.Len; end < w.low {
+		w.finalFrom(end)
+	}
+	w.Sparse(e.table, used)
+	w.low = e.table.Off
 	return nil
+}
+
+// isSparse reports whether the gradient goes to Workspace.Sparse: no other operation adds to it, and most of its rows are zero.
+func (e *embedding) isSparse(w *Workspace) bool {
+	shared := slices.ContainsFunc(w.m.shared, func(t sharedTensor) bool { return t.table == e.place })
+	return w.Sparse != nil && !w.written[e.place] && !shared && 2*len(e.x) <= e.size
+}
+
+// clearUsed clears the rows of the gradient that the batch uses, and returns them in ascending order.
+func (e *embedding) clearUsed(grads []float32) []int {
+	used := e.used[:0]
+	for _, v := range e.x {
+		if r, ok := e.index(v); ok {
+			used = append(used, r)
+		}
+	}
+	slices.Sort(used)
+	used = slices.Compact(used)
+	for _, r := range used {
+		clear(row(grads, r, e.d))
+	}
+	return used
 }
 
 // CheckInput checks that one sample, [InputLen], is a valid input of the model: an embedding requires integers below its

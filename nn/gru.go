@@ -94,36 +94,29 @@ func (g *gru) forward(w *Workspace, x []float32) []float32 {
 
 // steps computes all steps of some samples.
 func (g *gru) steps(p part) {
-	w, n := p.w, p.hi-p.lo
+	w := p.w
 	u, recur, bias := g.u, g.recur.of(w.params), g.bias.orNil(w.params)
 	for s := 0; s < g.t && !p.cancelled(); s++ {
 		if s%g.span == 0 {
 			g.inputs(p, g.both, g.a, s, min(s+g.span, g.t))
 		}
-		a, b, h := step(p, g.a, s, 3*u), step(p, g.b, s, u), g.before(p, s)
+		a, b, h := g.unpadded(p, g.a, s, 3*u), g.unpadded(p, g.b, s, u), g.previous(p, s)
+		n := len(h) / u
 		kernel.Gemm(p.s, false, false, n, 2*u, u, h, u, recur, 3*u, a, 3*u, true)
 		for i := 0; bias != nil && i < n; i++ {
 			copy(row(b, i, u), bias[5*u:])
 		}
 		kernel.Gemm(p.s, false, false, n, u, u, h, u, recur[2*u:], 3*u, b, u, bias != nil)
-		for i := p.lo; i < p.hi; {
-			end, real := g.run(p, s, i)
-			g.cells(s*w.n+i, s*w.n+end, w.n, real)
-			i = end
+		h0, h1 := g.h[s*w.n*u:], g.h[(s+1)*w.n*u:]
+		for some := (run{}); g.next(p, s, &some); {
+			if some.real {
+				kernel.GRUForward(u, some.rows(a, 3*u), some.rows(b, u), some.samples(h0, u), some.samples(h1, u))
+			} else {
+				copy(some.samples(h1, u), some.samples(h0, u))
+			}
 		}
 		g.emit(p, s)
 	}
-}
-
-// cells computes rows lo to hi of h from the previous timestep, n rows earlier. Padded timesteps copy the state.
-func (g *gru) cells(lo, hi, n int, real bool) {
-	u := g.u
-	h0, h1 := rows(g.h, lo, hi, u), rows(g.h, lo+n, hi+n, u)
-	if !real {
-		copy(h1, h0)
-		return
-	}
-	kernel.GRUForward(u, rows(g.a, lo, hi, 3*u), rows(g.b, lo, hi, u), h0, h1)
 }
 
 func (g *gru) backward(w *Workspace, dy []float32) []float32 {
@@ -133,18 +126,20 @@ func (g *gru) backward(w *Workspace, dy []float32) []float32 {
 	return dx
 }
 
+// back replaces a and b of step s by the gradients of the sums, and dh by the gradient of h in the step before.
 func (g *gru) back(p part, s int) {
 	g.stepBack(p, s)
-	for i := p.lo; i < p.hi; {
-		end, real := g.run(p, s, i)
-		g.cellsBack(p.w, s, i, end, real)
-		i = end
+	u := g.u
+	a, b, h := g.unpadded(p, g.a, s, 3*u), g.unpadded(p, g.b, s, u), g.h[s*p.w.n*u:]
+	for some := (run{}); g.next(p, s, &some); {
+		if some.real {
+			kernel.GRUBackward(u, some.rows(a, 3*u), some.rows(b, u), some.samples(h, u), some.samples(g.dh, u))
+		}
 	}
-	a, u := step(p, g.a, s, 3*g.u), g.u
 	g.inputBack(p, a, s)
 	if s > 0 {
-		g.carryBack(p, a, 3*u, 0, 2*u)
-		g.carryBack(p, step(p, g.b, s, u), u, 2*u, u)
+		g.carryBack(p, s, a, 3*u, 0, 2*u)
+		g.carryBack(p, s, b, u, 2*u, u)
 	}
 }
 
@@ -156,19 +151,6 @@ func (g *gru) weights(w *Workspace, lo, hi int) {
 	if g.bias.Len > 0 {
 		db := g.bias.of(w.grads)
 		copy(db[3*u:5*u], db[:2*u])
-		w.scratch.SumRows(db[5*u:], rows(g.b, lo*w.n, hi*w.n, u), hi < g.t)
+		w.scratch.SumRows(db[5*u:], g.block(w, g.b, lo, hi, u), hi < g.t)
 	}
-}
-
-// cellsBack replaces a and b of samples i to end in step s by the gradients of the sums, and
-// dh by the gradient of h in the step before, but for the part that carryBack adds.
-func (g *gru) cellsBack(w *Workspace, s, i, end int, real bool) {
-	lo, hi, u := s*w.n+i, s*w.n+end, g.u
-	a, b := rows(g.a, lo, hi, 3*u), rows(g.b, lo, hi, u)
-	if !real {
-		clear(a)
-		clear(b)
-		return
-	}
-	kernel.GRUBackward(u, a, b, rows(g.h, lo, hi, u), rows(g.dh, i, end, u))
 }

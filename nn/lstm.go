@@ -103,28 +103,27 @@ func (l *lstm) steps(p part) {
 			l.inputs(p, l.bias.orNil(w.params), l.z, s, min(s+l.span, l.t))
 		}
 		if s+l.span < l.t {
-			p.prefetch(step(p, l.z, s+l.span, 4*l.u))
+			p.prefetch(l.unpadded(p, l.z, s+l.span, 4*l.u))
 		}
-		kernel.GemmNN(p.s, p.hi-p.lo, 4*l.u, l.u, l.before(p, s), l.recur.of(w.params), step(p, l.z, s, 4*l.u), true)
-		for i := p.lo; i < p.hi; {
-			end, real := l.run(p, s, i)
-			l.cells(s*w.n+i, s*w.n+end, w.n, real)
-			i = end
+		z, h := l.unpadded(p, l.z, s, 4*l.u), l.previous(p, s)
+		kernel.GemmNN(p.s, len(h)/l.u, 4*l.u, l.u, h, l.recur.of(w.params), z, true)
+		for u := (run{}); l.next(p, s, &u); {
+			l.cells(w, s, u, z)
 		}
 		l.emit(p, s)
 	}
 }
 
-// cells computes rows lo to hi of c and h from the previous timestep, n rows earlier. Padded timesteps copy the state.
-func (l *lstm) cells(lo, hi, n int, real bool) {
-	u := l.u
+// cells computes c and h of a run in step s from the part's gates. Padded timesteps copy the state.
+func (l *lstm) cells(w *Workspace, s int, some run, z []float32) {
+	lo, hi, n, u := s*w.n+some.lo, s*w.n+some.hi, w.n, l.u
 	c0, c1, h1 := rows(l.c, lo, hi, u), rows(l.c, lo+n, hi+n, u), rows(l.h, lo+n, hi+n, u)
-	if !real {
+	if !some.real {
 		copy(c1, c0)
 		copy(h1, rows(l.h, lo, hi, u))
 		return
 	}
-	kernel.LSTMForward(u, rows(l.z, lo, hi, 4*u), c0, c1, rows(l.tc, lo, hi, u), h1)
+	kernel.LSTMForward(u, some.rows(z, 4*u), c0, c1, rows(l.tc, lo, hi, u), h1)
 }
 
 func (l *lstm) backward(w *Workspace, dy []float32) []float32 {
@@ -137,18 +136,18 @@ func (l *lstm) backward(w *Workspace, dy []float32) []float32 {
 
 func (l *lstm) back(p part, s int) {
 	l.stepBack(p, s)
-	for i := p.lo; i < p.hi; {
-		end, real := l.run(p, s, i)
-		l.cellsBack(p.w, s, i, end, real)
-		i = end
+	dz := l.unpadded(p, l.z, s, 4*l.u)
+	for u := (run{}); l.next(p, s, &u); {
+		if u.real { // otherwise dh and dc stay as they are
+			l.cellsBack(p.w, s, u, dz)
+		}
 	}
 	if s > 0 {
-		p.prefetch(step(p, l.c, s-1, l.u), step(p, l.tc, s-1, l.u), step(p, l.z, s-1, 4*l.u))
+		p.prefetch(step(p, l.c, s-1, l.u), step(p, l.tc, s-1, l.u), l.unpadded(p, l.z, s-1, 4*l.u))
 	}
-	dz := step(p, l.z, s, 4*l.u)
 	l.inputBack(p, dz, s)
 	if s > 0 {
-		l.carryBack(p, dz, 4*l.u, 0, 4*l.u)
+		l.carryBack(p, s, dz, 4*l.u, 0, 4*l.u)
 	}
 }
 
@@ -157,16 +156,11 @@ func (l *lstm) weights(w *Workspace, lo, hi int) {
 	l.sums(w, l.z, 4*l.u, 0, 4*l.u, lo, hi)
 }
 
-// cellsBack replaces the gates of samples i to end in step s by their gradients, and dc by
-// that of the step before. It clears dh, to which carryBack then adds.
-func (l *lstm) cellsBack(w *Workspace, s, i, end int, real bool) {
-	lo, hi, u := s*w.n+i, s*w.n+end, l.u
-	z := rows(l.z, lo, hi, 4*u)
-	if !real {
-		clear(z) // dh and dc stay as they are
-		return
-	}
-	dh := rows(l.dh, i, end, u)
-	kernel.LSTMBackward(u, z, rows(l.c, lo, hi, u), rows(l.tc, lo, hi, u), dh, rows(l.dc, i, end, u))
+// cellsBack replaces the gates of a run in step s by their gradients, and dc by that of the step before. It clears dh, to which
+// carryBack then adds.
+func (l *lstm) cellsBack(w *Workspace, s int, some run, z []float32) {
+	lo, hi, u := s*w.n+some.lo, s*w.n+some.hi, l.u
+	dh := some.samples(l.dh, u)
+	kernel.LSTMBackward(u, some.rows(z, 4*u), rows(l.c, lo, hi, u), rows(l.tc, lo, hi, u), dh, some.samples(l.dc, u))
 	clear(dh)
 }

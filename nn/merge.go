@@ -48,6 +48,11 @@ func concatenate(shapes [][]int) (merger, []int, error) {
 	return c, shape, nil
 }
 
+func isConcatenation(m merger) bool {
+	_, ok := m.(concatenation)
+	return ok
+}
+
 func mismatch(a, b []int, want string) error {
 	return fmt.Errorf("cannot merge inputs of shapes %s and %s: expected %s", shapeString(a), shapeString(b), want)
 }
@@ -59,9 +64,10 @@ func (c concatenation) bind(mem *arena, maxBatch int) mergeOp {
 }
 
 func (c *concatenation) forward(w *Workspace, sources []*stageOp) []float32 {
-	y, left := c.y[:w.n*c.rows*c.total], 0
+	rows := len(sources[0].y) / c.widths[0]
+	y, left := c.y[:rows*c.total], 0
 	for i, s := range sources {
-		pass(w, w.n*c.rows, slot{left, c.total, c.widths[i]}, y, s.y, func(at slot, p part) {
+		pass(w, rows, slot{left, c.total, c.widths[i]}, y, s.y, func(at slot, p part) {
 			place(p.rows(p.dst, at.total), p.rows(p.src, at.width), at.left, at.total, at.width)
 		})
 		left += c.widths[i]
@@ -70,14 +76,14 @@ func (c *concatenation) forward(w *Workspace, sources []*stageOp) []float32 {
 }
 
 func (c *concatenation) backward(w *Workspace, dy []float32, sources []*stageOp) {
-	left := c.total
+	rows, left := len(dy)/c.total, c.total
 	for i := len(sources) - 1; i >= 0; i-- {
 		left -= c.widths[i]
 		if !sources[i].learns() {
 			continue
 		}
-		dx := c.part[:w.n*c.rows*c.widths[i]]
-		pass(w, w.n*c.rows, slot{left, c.total, c.widths[i]}, dx, dy, func(at slot, p part) {
+		dx := c.part[:rows*c.widths[i]]
+		pass(w, rows, slot{left, c.total, c.widths[i]}, dx, dy, func(at slot, p part) {
 			pick(p.rows(p.dst, at.width), p.rows(p.src, at.total), at.left, at.total, at.width)
 		})
 		sources[i].receive(w, dx)
@@ -220,7 +226,7 @@ type elementwise struct {
 	operands []operand
 	width    int // of a sample
 	how      combine
-	padded   []paddedSteps // of the operands; nil if it makes no difference
+	padded   []timeAxis // of the operands; nil if it makes no difference
 
 	y []float32 // [maxBatch·width]
 
@@ -241,7 +247,7 @@ const (
 )
 
 // combined returns an element-wise merger of outputs, and the shape of the result. padded is nil if no padding affects the result.
-func combined(how combine, shapes [][]int, padded []paddedSteps) (merger, []int, error) {
+func combined(how combine, shapes [][]int, padded []timeAxis) (merger, []int, error) {
 	ops, shape, err := operands(shapes)
 	if err != nil {
 		return nil, nil, err
@@ -278,7 +284,11 @@ func (e *elementwise) borrow(work []float32, n int) (used int) {
 }
 
 func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
-	y := w.output(e.y, w.n*e.width)
+	size := w.n * e.width
+	if e.operands[0].middle == 1 { // it may be packed
+		size = len(sources[0].y)
+	}
+	y := w.output(e.y, size)
 	e.borrow(w.work, w.n)
 	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
 	for i, o := range e.operands[1:] {

@@ -10,19 +10,13 @@ import "math"
 //
 // The result matters if a later layer, such as flatten, ignores the mask.
 
-// paddedSteps describes the padding mask of an operand.
-type paddedSteps struct {
-	slot  int // of the mask, in Workspace.masks; -1: none
-	steps int
-}
-
 // paddingOf returns the masks of the stages that an element-wise merge combines, or nil if they don't affect the result.
-func (b *builder) paddingOf(how combine, from []int) (all []paddedSteps) {
+func (b *builder) paddingOf(how combine, from []int) (all []timeAxis) {
 	padded := false
 	for _, i := range from {
 		s := b.m.stages[i]
 		padded = padded || s.mask >= 0
-		all = append(all, paddedSteps{s.mask, s.shape[0]})
+		all = append(all, timeAxis{s.mask, s.shape[0]})
 	}
 	if !padded || how != multiplying && how != maximizing {
 		return nil
@@ -31,15 +25,15 @@ func (b *builder) paddingOf(how combine, from []int) (all []paddedSteps) {
 }
 
 // fill sets the padded timesteps of x to a value.
-func (p paddedSteps) fill(w *Workspace, x []float32, v float32) {
-	if p.slot < 0 {
+func (a timeAxis) fill(w *Workspace, x []float32, v float32) {
+	if a.slot < 0 {
 		return
 	}
-	width := len(x) / (w.n * p.steps)
+	width := len(x) / a.rows(w)
 	for i := range w.n {
-		for t, real := range row(w.masks[p.slot], i, p.steps) {
+		for t, real := range a.mask(w, i) {
 			if real == 0 {
-				fill(row(x, i*p.steps+t, width), v)
+				fill(row(a.sample(w, x, i, width), t, width), v)
 			}
 		}
 	}

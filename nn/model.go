@@ -16,7 +16,7 @@ type Model struct {
 	stages []*stage // the last one returns the output, if there is one
 	heads  []*head
 	widest int // maximum number of values per sample that Workspace.grad must hold at once
-	masks  int // slots of Workspace.masks
+	masks  []maskPlan
 
 	vocabularies []vocabulary   // of the embeddings that the model begins with
 	tables       []string       // the names of the tensors of embeddings
@@ -111,6 +111,10 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 
 // measure sets how much memory gradients need, when all layers and outputs are there.
 func (b *builder) measure() {
+	b.readsAll(b.m.stages[len(b.m.stages)-1].mask) // outputs are returned with their padding
+	for _, h := range b.m.heads {
+		b.readsAll(b.m.stages[h.stage].mask)
+	}
 	if !slices.ContainsFunc(b.m.heads, func(h *head) bool { return h.inLogits }) || len(b.m.heads) > 1 {
 		b.m.widest = b.m.output
 	}

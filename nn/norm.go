@@ -83,7 +83,7 @@ func (l *LayerNormalization) add(b *builder) error {
 	if n.c == 1 {
 		return fmt.Errorf("the last axis must have at least 2 values to normalize, got input shape %s", shapeString(b.shape))
 	}
-	return b.push(operation{plan: layerNorm{norm: n}, name: "layer_normalization", reusable: true, flops: 8 * int64(b.width)})
+	return b.push(operation{plan: layerNorm{norm: n}, name: "layer_normalization", reusable: true, packed: true, flops: 8 * int64(b.width)})
 }
 
 // norm returns a normalization over the last axis, with tensors gamma and beta.

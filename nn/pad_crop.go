@@ -104,6 +104,11 @@ func (b *builder) border(axes int, by Borders, crop bool) error {
 	if height+width == 0 {
 		return b.reshape(shape...)
 	}
+	if crop && b.mask >= 0 && axes == 1 {
+		o := timeCrop{timeAxis: b.time(), kept: interval{f.left, f.left + f.w}, c: c}
+		b.reads(b.mask, o.kept)
+		return b.push(operation{plan: o, name: b.kind, shape: shape, reusable: true, ownGradient: true, packed: true})
+	}
 	return b.push(operation{plan: border{frame: f, crop: crop}, name: b.kind, shape: shape, reusable: true, ownGradient: true})
 }
 
@@ -192,4 +197,41 @@ func (o *border) move(w *Workspace, dst, src []float32, cut bool) []float32 {
 		}
 	})
 	return dst
+}
+
+// timeCrop keeps some timesteps of packed sequences, such as the first token for a classifier.
+type timeCrop struct {
+	timeAxis // of x
+	kept     interval
+	c        int
+
+	y []float32
+}
+
+func (o timeCrop) bind(mem *arena, maxBatch int) op {
+	o.y = mem.take(maxBatch * o.kept.len() * o.c)
+	return &o
+}
+
+// of returns the kept rows of sample i in x.
+func (o *timeCrop) of(w *Workspace, x []float32, i int) []float32 {
+	steps, at := o.stored(w, i)
+	return rows(x, at+o.kept.lo-steps.lo, at+o.kept.hi-steps.lo, o.c)
+}
+
+func (o *timeCrop) forward(w *Workspace, x []float32) []float32 {
+	y := o.y[:0]
+	for i := range w.n {
+		y = append(y, o.of(w, x, i)...)
+	}
+	return y
+}
+
+func (o *timeCrop) backward(w *Workspace, dy []float32) []float32 {
+	dx := w.otherGrad(o.rows(w) * o.c)
+	w.clear(dx)
+	for i := range w.n {
+		dy = dy[copy(o.of(w, dx, i), dy):]
+	}
+	return dx
 }

@@ -89,7 +89,9 @@ func (*GlobalAveragePooling1D) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	return b.push(operation{plan: maskedMean{slot: b.mask, t: t, c: c}, name: b.kind, shape: []int{c}, reusable: true, ownGradient: true, flops: 2 * int64(b.width)})
+	return b.push(operation{
+		plan: maskedMean{timeAxis: timeAxis{b.mask, t}, c: c}, name: b.kind, shape: []int{c}, reusable: true, ownGradient: true, packed: true, flops: 2 * int64(b.width),
+	})
 }
 
 // maskedMean is the mean over the unmasked timesteps of a sequence, computed as a matrix product of their weights, 1/n each, and
@@ -97,14 +99,14 @@ func (*GlobalAveragePooling1D) add(b *builder) error {
 //
 //	x [n, t·c]   y [n, c]
 type maskedMean struct {
-	slot int // in Workspace.masks
-	t, c int
+	timeAxis
+	c int
 
 	y, shares []float32 // shares [n, t]
 }
 
 func (m maskedMean) bind(mem *arena, maxBatch int) op {
-	m.y, m.shares = mem.take(maxBatch*m.c), mem.take(maxBatch*m.t)
+	m.y, m.shares = mem.take(maxBatch*m.c), mem.take(maxBatch*m.steps)
 	return &m
 }
 
@@ -112,22 +114,23 @@ func (m *maskedMean) forward(w *Workspace, x []float32) []float32 {
 	y := m.y[:w.n*m.c]
 	pass(w, w.n, m, y, x, func(m *maskedMean, p part) {
 		for i := p.lo; i < p.hi; i++ {
-			shares := row(m.shares, i, m.t)
-			copy(shares, row(p.w.masks[m.slot], i, m.t))
+			shares := m.sample(p.w, m.shares, i, 1)
+			copy(shares, m.mask(p.w, i))
 			if steps := kernel.Sum(shares); steps > 0 {
 				kernel.Scale(shares, shares, 1/steps)
 			}
-			kernel.GemmNN(p.s, 1, m.c, m.t, shares, row(p.src, i, m.t*m.c), row(p.dst, i, m.c), false)
+			kernel.GemmNN(p.s, 1, m.c, len(shares), shares, m.sample(p.w, p.src, i, m.c), row(p.dst, i, m.c), false)
 		}
 	})
 	return y
 }
 
 func (m *maskedMean) backward(w *Workspace, dy []float32) []float32 {
-	dx := w.otherGrad(w.n * m.t * m.c)
+	dx := w.otherGrad(m.rows(w) * m.c)
 	pass(w, w.n, m, dx, dy, func(m *maskedMean, p part) {
 		for i := p.lo; i < p.hi; i++ {
-			kernel.GemmNN(p.s, m.t, m.c, 1, row(m.shares, i, m.t), row(p.src, i, m.c), row(p.dst, i, m.t*m.c), false)
+			shares := m.sample(p.w, m.shares, i, 1)
+			kernel.GemmNN(p.s, len(shares), m.c, 1, shares, row(p.src, i, m.c), m.sample(p.w, p.dst, i, m.c), false)
 		}
 	})
 	return dx

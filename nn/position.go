@@ -87,16 +87,16 @@ func (p *PositionEmbedding) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	o := positions{steps: b.shape[0], d: b.shape[1], inPlace: b.reusable, table: t, inner: inner, frozen: b.frozen}
-	return b.push(operation{plan: o, name: p.Kind(), reusable: true, flops: int64(b.width)})
+	o := positions{timeAxis: timeAxis{b.mask, b.shape[0]}, d: b.shape[1], inPlace: b.reusable, table: t, inner: inner, frozen: b.frozen}
+	return b.push(operation{plan: o, name: p.Kind(), reusable: true, packed: true, flops: int64(b.width)})
 }
 
 func (p *SinePositionEncoding) add(b *builder) error {
 	if len(b.shape) != 2 {
 		return b.wantSequence()
 	}
-	o := positions{steps: b.shape[0], d: b.shape[1], inPlace: b.reusable, wavelength: p.MaxWavelength, maxSize: b.positions(), inner: true}
-	return b.push(operation{plan: o, name: p.Kind(), reusable: true, flops: int64(b.width)})
+	o := positions{timeAxis: timeAxis{b.mask, b.shape[0]}, d: b.shape[1], inPlace: b.reusable, wavelength: p.MaxWavelength, maxSize: b.positions(), inner: true}
+	return b.push(operation{plan: o, name: p.Kind(), reusable: true, packed: true, flops: int64(b.width)})
 }
 
 func (e *TokenAndPositionEmbedding) add(b *builder) error {
@@ -114,7 +114,8 @@ func (e *TokenAndPositionEmbedding) add(b *builder) error {
 //
 //	x, y [n, steps·d]   table [at least steps, d]
 type positions struct {
-	steps, d      int
+	timeAxis
+	d             int
 	inPlace       bool   // y takes the place of x
 	table         Tensor // Len 0: sines and cosines
 	inner, frozen bool
@@ -147,6 +148,15 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 		table = p.table.of(w.params)
 	}
 	table = table[w.past*p.d:][:max(p.steps, w.fresh)*p.d]
+	if p.slot >= 0 && w.fresh == 0 {
+		pass(w, w.n, p, y, table, func(o *positions, p part) {
+			for i := p.lo; i < p.hi; i++ {
+				steps, _ := o.stored(p.w, i)
+				addTo(o.sample(p.w, p.dst, i, o.d), p.src[steps.lo*o.d:])
+			}
+		})
+		return y
+	}
 	pass(w, len(y)/len(table), p, y, table, func(_ *positions, p part) { kernel.AddBias(p.rows(p.dst, len(p.src)), p.src) })
 	return y
 }
@@ -155,12 +165,25 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 func (p *positions) backward(w *Workspace, dy []float32) []float32 {
 	if p.table.Len > 0 && !p.frozen {
 		grads, used := p.table.of(w.grads), p.steps*p.d
-		w.scratch.SumRows(grads[:used], dy, false)
-		clear(grads[used:])
+		if len(dy) == w.n*used {
+			w.scratch.SumRows(grads[:used], dy, false)
+			clear(grads[used:])
+		} else {
+			p.sumPacked(w, grads, dy)
+		}
 		w.final(p.table)
 	}
 	if !p.inner {
 		return nil
 	}
 	return dy
+}
+
+// sumPacked sets the gradient of the table from a packed dy.
+func (p *positions) sumPacked(w *Workspace, grads, dy []float32) {
+	clear(grads)
+	for i := range w.n {
+		steps, _ := p.stored(w, i)
+		addTo(rows(grads, steps.lo, steps.hi, p.d), p.sample(w, dy, i, p.d))
+	}
 }

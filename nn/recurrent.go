@@ -82,7 +82,7 @@ func (b *builder) recurrent(l recurrentSpec, reverse, zeroMasked bool) error {
 		shape = shape[1:]
 	}
 	return b.push(operation{
-		plan: l.plan(r), name: l.Kind(), shape: shape, keepsTime: r.sequences, reusable: true, ownGradient: true,
+		plan: l.plan(r), name: l.Kind(), shape: shape, keepsTime: r.sequences, reusable: true, ownGradient: true, packed: true,
 		flops: int64(r.t) * 2 * int64(r.kernel.Len+r.recur.Len),
 	})
 }
@@ -91,6 +91,8 @@ func (b *builder) recurrent(l recurrentSpec, reverse, zeroMasked bool) error {
 // rows of step s of all samples lie together.
 //
 //	x [n, t·d]   xs [t, n, d]   h [1+t, n, u], h[0] = 0   y [n, t·u] or [n, u]
+//
+// Padded timesteps only copy the state. The operands of products, such as xs and the gates, have no rows for them: see at.
 //
 // Everything that does not depend on the previous timestep is computed as one matrix product over a block of timesteps. A block is
 // small enough that its gates stay in the cache, and large enough for an efficient product.
@@ -116,10 +118,12 @@ type recurrent struct {
 	in, carry      dropout // of x and of h; width 0: none
 
 	xs, h, y []float32
-	dropped  []float32 // h after dropout, for the products; unused without dropout
+	dropped  []float32 // the rows of h for the products, after dropout; unused without dropout and mask
 	mask     []float32 // [n, t], 0 for padding; nil if there is none
 	dh       []float32 // [n, u], the gradient of h in the current step
-	product  []float32 // [n, u], dz·Uᵀ, with dropout
+	product  []float32 // [n, u], dz·Uᵀ, with dropout or a mask
+	dxs      []float32 // [n, d], dx of the current step, with a mask
+	before   []int     // [t·n + 1], with a mask: the number of unmasked rows before row s·n + i
 	wT, uT   []float32 // W and U transposed, during a backward
 	span     int       // steps in a block
 }
@@ -143,6 +147,11 @@ func (r *recurrent) bindTo(mem *arena, maxBatch int) {
 	}
 	if r.carry.width > 0 {
 		r.carry.mask = mem.take(maxBatch * r.u)
+	}
+	if r.slot >= 0 {
+		r.dxs, r.before = mem.take(maxBatch*r.d), mem.ints(maxBatch*r.t+1)
+	}
+	if r.carry.width > 0 || r.slot >= 0 {
 		r.dropped = mem.take(maxBatch * r.t * r.u)
 		r.product = mem.take(maxBatch * r.u)
 	}
@@ -152,7 +161,12 @@ func (r *recurrent) bindTo(mem *arena, maxBatch int) {
 // begin computes the dropout masks, and sets h[0].
 func (r *recurrent) begin(w *Workspace) {
 	if r.slot >= 0 {
-		r.mask = w.masks[r.slot]
+		r.mask = w.masks[r.slot].values
+		for k := range r.t * w.n {
+			if r.before[k+1] = r.before[k]; r.real(k/w.n, k%w.n) {
+				r.before[k+1]++
+			}
+		}
 	}
 	for _, d := range []*dropout{&r.in, &r.carry} {
 		if d.active = w.train && d.width > 0; d.active {
@@ -176,22 +190,67 @@ func (r *recurrent) real(s, i int) bool {
 	return r.mask == nil || r.mask[i*r.t+r.time(s)] != 0
 }
 
-// run returns the end of the run of samples from i on that are either all padded in step s or all unpadded, and which of the two.
-func (r *recurrent) run(p part, s, i int) (end int, real bool) {
+// run is consecutive samples that are either all padded in a step or all unpadded.
+type run struct {
+	lo, hi int
+	real   bool
+	row    int // the number of the part's unpadded samples before it
+}
+
+// next advances to the following run of a part in step s, and reports whether there is one. The zero run precedes the first.
+func (r *recurrent) next(p part, s int, u *run) bool {
+	if u.real {
+		u.row += u.hi - u.lo
+	}
+	if u.lo = max(u.hi, p.lo); u.lo == p.hi {
+		return false
+	}
+	u.hi, u.real = p.hi, r.real(s, u.lo)
+	if r.mask != nil {
+		for u.hi = u.lo + 1; u.hi < p.hi && r.real(s, u.hi) == u.real; u.hi++ {
+		}
+	}
+	return true
+}
+
+// samples cuts the run out of x [n, width].
+func (u run) samples(x []float32, width int) []float32 { return rows(x, u.lo, u.hi, width) }
+
+// rows cuts an unpadded run out of x, which has a row for each unpadded sample of the part.
+func (u run) rows(x []float32, width int) []float32 { return rows(x, u.row, u.row+u.hi-u.lo, width) }
+
+// at returns the row of sample i in step s, in a matrix without padded rows.
+func (r *recurrent) at(w *Workspace, s, i int) int {
 	if r.mask == nil {
-		return p.hi, true
+		return s*w.n + i
 	}
-	real = r.real(s, i)
-	for end = i + 1; end < p.hi && r.real(s, end) == real; end++ {
+	return r.before[s*w.n+i]
+}
+
+// unpadded cuts the part's samples of step s out of a matrix without padded rows.
+func (r *recurrent) unpadded(p part, x []float32, s, width int) []float32 {
+	return rows(x, r.at(p.w, s, p.lo), r.at(p.w, s, p.hi), width)
+}
+
+// block cuts the steps from lo to hi out of a matrix without padded rows.
+func (r *recurrent) block(w *Workspace, x []float32, lo, hi, width int) []float32 {
+	return rows(x, r.at(w, lo, 0), r.at(w, hi, 0), width)
+}
+
+// vector returns the row of sample i and step s in the layer's input or output, or nil if it is not stored.
+func (r *recurrent) vector(w *Workspace, x []float32, s, i, width int) []float32 {
+	steps, at := timeAxis{r.slot, r.t}.stored(w, i)
+	if t := r.time(s); t >= steps.lo && t < steps.hi {
+		return row(x, at+t-steps.lo, width)
 	}
-	return end, real
+	return nil
 }
 
 // division returns how the samples are split among threads for the given number of timesteps. Each part reads all weights in every
 // timestep, so it needs several samples. With too few, the products of each timestep are parallelized instead.
 func (r *recurrent) division(w *Workspace, steps int) kernel.Division {
 	const least = 4
-	return kernel.Among(min(w.n/least, w.scratch.Threads(kernel.ProductCost(w.n, steps, r.kernel.Len+r.recur.Len))))
+	return kernel.Among(min(w.n/least, w.scratch.Threads(kernel.ProductCost(r.at(w, r.t, 0)/r.t, steps, r.kernel.Len+r.recur.Len))))
 }
 
 // rows cuts rows lo to hi out of x [rows, width].
@@ -202,34 +261,49 @@ func step(p part, x []float32, s, width int) []float32 { return p.rows(x[s*p.w.n
 
 // inputs computes y = x·W + bias for the steps from lo to hi, and their part of xs. x is the part's src.
 func (r *recurrent) inputs(p part, bias, y []float32, lo, hi int) {
-	n, width := p.w.n, r.gates*r.u
+	w, width := p.w, r.gates*r.u
 	for s := lo; s < hi; s++ {
 		for i := p.lo; i < p.hi; i++ {
-			dst := row(r.xs, s*n+i, r.d)
-			copy(dst, row(p.src, i*r.t+r.time(s), r.d))
+			if !r.real(s, i) {
+				continue
+			}
+			dst := row(r.xs, r.at(w, s, i), r.d)
+			copy(dst, r.vector(w, p.src, s, i, r.d))
 			if r.in.active {
 				multiply(dst, dst, row(r.in.mask, i, r.d))
 			}
 		}
 	}
 	some := 1
-	if p.hi-p.lo == n { // the rows of all steps follow one another
+	if p.hi-p.lo == w.n { // the rows of all steps follow one another
 		some = hi - lo
 	}
 	for s := lo; s < hi; s += some {
-		first := s*n + p.lo
-		kernel.Affine(p.s, some*(p.hi-p.lo), width, r.d, r.xs[first*r.d:], r.kernel.of(p.w.params), bias, y[first*width:], false)
+		first, end := r.at(w, s, p.lo), r.at(w, s+some-1, p.hi)
+		kernel.Affine(p.s, end-first, width, r.d, r.xs[first*r.d:], r.kernel.of(w.params), bias, y[first*width:], false)
 	}
 }
 
-// before returns h of the step before s, after dropout.
-func (r *recurrent) before(p part, s int) []float32 {
-	h := step(p, r.h, s, r.u)
-	if !r.carry.active {
-		return h
+// previous returns h of the step before s, after dropout, for the part's unpadded samples.
+func (r *recurrent) previous(p part, s int) []float32 {
+	if !r.copiesState() {
+		return step(p, r.h, s, r.u)
 	}
-	return multiply(step(p, r.dropped, s, r.u), h, p.rows(r.carry.mask, r.u))
+	h, dst := r.h[s*p.w.n*r.u:], r.unpadded(p, r.dropped, s, r.u)
+	for u := (run{}); r.next(p, s, &u); {
+		switch {
+		case !u.real:
+		case r.carry.active:
+			multiply(u.rows(dst, r.u), u.samples(h, r.u), u.samples(r.carry.mask, r.u))
+		default:
+			copy(u.rows(dst, r.u), u.samples(h, r.u))
+		}
+	}
+	return dst
 }
+
+// copiesState reports whether the products read dropped instead of h.
+func (r *recurrent) copiesState() bool { return r.carry.active || r.mask != nil }
 
 // emit copies h of step s to its place in the output.
 func (r *recurrent) emit(p part, s int) {
@@ -241,7 +315,7 @@ func (r *recurrent) emit(p part, s int) {
 		return
 	}
 	for i := p.lo; i < p.hi; i++ {
-		y := row(r.y, i*r.t+r.time(s), r.u)
+		y := r.vector(p.w, r.y, s, i, r.u)
 		if r.zeroMasked && !r.real(s, i) {
 			clear(y)
 			continue
@@ -255,7 +329,7 @@ func (r *recurrent) output(w *Workspace) []float32 {
 	if !r.sequences {
 		return r.y[:w.n*r.u]
 	}
-	return r.y[:w.n*r.t*r.u]
+	return r.y[:timeAxis{r.slot, r.t}.rows(w)*r.u]
 }
 
 // beginBack initializes dh to the gradient of the last h, excluding the output of its timestep, and transposes the weights, which
@@ -313,25 +387,35 @@ func (r *recurrent) stepBack(p part, s int) {
 		return
 	}
 	for i := p.lo; i < p.hi; i++ {
-		if r.zeroMasked && !r.real(s, i) {
-			continue
+		if dy := r.vector(p.w, p.src, s, i, r.u); dy != nil && (!r.zeroMasked || r.real(s, i)) {
+			addTo(row(r.dh, i, r.u), dy)
 		}
-		addTo(row(r.dh, i, r.u), row(p.src, i*r.t+r.time(s), r.u))
 	}
 }
 
-// carryBack adds dz·Uᵀ to dh, for cols columns of U from the column from on. dz holds these
-// columns, in rows that lie stride apart.
-func (r *recurrent) carryBack(p part, dz []float32, stride, from, cols int) {
-	dh := p.rows(r.dh, r.u)
-	to := dh
-	if r.carry.active {
-		to = p.rows(r.product, r.u)
+// carryBack adds dz·Uᵀ to dh in step s, for cols columns of U from the column from on. dz holds these columns, in rows that lie stride
+// apart.
+func (r *recurrent) carryBack(p part, s int, dz []float32, stride, from, cols int) {
+	n := len(dz) / stride
+	if !r.carry.active && n == p.hi-p.lo {
+		kernel.Gemm(p.s, false, false, n, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, p.rows(r.dh, r.u), r.u, true)
+		return
 	}
-	again := from > 0 || !r.carry.active
-	kernel.Gemm(p.s, false, false, p.hi-p.lo, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, to, r.u, again)
-	if r.carry.active && from+cols == r.gates*r.u {
-		addTo(dh, multiply(to, to, p.rows(r.carry.mask, r.u)))
+	product := p.rows(r.product, r.u)
+	for u := (run{}); from == 0 && !r.carry.active && r.next(p, s, &u); {
+		if u.real {
+			copy(u.rows(product, r.u), u.samples(r.dh, r.u))
+		}
+	}
+	kernel.Gemm(p.s, false, false, n, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, product, r.u, from > 0 || !r.carry.active)
+	for u := (run{}); from+cols == r.gates*r.u && r.next(p, s, &u); {
+		switch dh := u.samples(r.dh, r.u); {
+		case !u.real:
+		case r.carry.active:
+			addTo(dh, multiply(u.rows(product, r.u), u.rows(product, r.u), u.samples(r.carry.mask, r.u)))
+		default:
+			copy(dh, u.rows(product, r.u))
+		}
 	}
 }
 
@@ -341,11 +425,27 @@ func (r *recurrent) inputBack(p part, dz []float32, s int) {
 	if !r.inner {
 		return
 	}
-	dx, sample, width := p.dst[r.time(s)*r.d:], r.t*r.d, r.gates*r.u
-	kernel.Gemm(p.s, false, false, p.hi-p.lo, r.d, width, dz, width, r.wT, r.d, dx[p.lo*sample:], sample, false)
-	for i := p.lo; i < p.hi && r.in.active; i++ {
-		to := dx[i*sample:][:r.d]
-		multiply(to, to, row(r.in.mask, i, r.d))
+	width := r.gates * r.u
+	var product []float32
+	stride := r.d
+	if r.mask == nil {
+		product, stride = p.dst[(p.lo*r.t+r.time(s))*r.d:], r.t*r.d
+	} else {
+		product = p.rows(r.dxs, r.d)
+	}
+	kernel.Gemm(p.s, false, false, len(dz)/width, r.d, width, dz, width, r.wT, r.d, product, stride, false)
+	for i := p.lo; i < p.hi && (r.in.active || r.mask != nil); i++ {
+		dx := r.vector(p.w, p.dst, s, i, r.d)
+		if !r.real(s, i) {
+			clear(dx)
+			continue
+		}
+		if r.mask != nil {
+			product = product[copy(dx, product):]
+		}
+		if r.in.active {
+			multiply(dx, dx, row(r.in.mask, i, r.d))
+		}
 	}
 }
 
@@ -354,25 +454,26 @@ func (r *recurrent) inputGrad(w *Workspace) []float32 {
 	if !r.inner {
 		return nil
 	}
-	return w.otherGrad(w.n * r.t * r.d)
+	return w.otherGrad(timeAxis{r.slot, r.t}.rows(w) * r.d)
 }
 
 // sums adds the steps from lo to hi to the gradient of U, for cols columns from the column
 // from on. dz holds these columns, in rows that lie stride apart.
 func (r *recurrent) sums(w *Workspace, dz []float32, stride, from, cols, lo, hi int) {
 	h := r.h
-	if r.carry.active {
+	if r.copiesState() {
 		h = r.dropped
 	}
-	kernel.Gemm(&w.scratch, true, false, r.u, cols, (hi-lo)*w.n, h[lo*w.n*r.u:], r.u, dz[lo*w.n*stride:], stride,
+	h = r.block(w, h, lo, hi, r.u)
+	kernel.Gemm(&w.scratch, true, false, r.u, cols, len(h)/r.u, h, r.u, r.block(w, dz, lo, hi, stride), stride,
 		r.recur.of(w.grads)[from:], r.gates*r.u, hi < r.t)
 }
 
 // inputSums adds the steps from lo to hi to the gradients of W and of the bias on x·W.
 func (r *recurrent) inputSums(w *Workspace, dz []float32, lo, hi int) {
 	width := r.gates * r.u
-	dz = rows(dz, lo*w.n, hi*w.n, width)
-	kernel.GemmTN(&w.scratch, r.d, width, (hi-lo)*w.n, r.xs[lo*w.n*r.d:], dz, r.kernel.of(w.grads), hi < r.t)
+	dz = r.block(w, dz, lo, hi, width)
+	kernel.GemmTN(&w.scratch, r.d, width, len(dz)/width, r.block(w, r.xs, lo, hi, r.d), dz, r.kernel.of(w.grads), hi < r.t)
 	if r.bias.Len > 0 {
 		w.scratch.SumRows(r.bias.of(w.grads)[:width], dz, hi < r.t)
 	}

@@ -114,7 +114,7 @@ func (b *builder) columns(name string, n Numbers) ([]float64, error) {
 func (b *builder) rescale(means, factors, shifts []float64) error {
 	return b.push(operation{
 		plan: rescaling{width: b.width, means: means, factors: factors, shifts: shifts, zeros: make([]float64, len(means))},
-		name: b.kind, reusable: true, flops: 3 * int64(b.width),
+		name: b.kind, reusable: true, packed: true, flops: 3 * int64(b.width),
 	})
 }
 
@@ -133,15 +133,15 @@ func (r rescaling) bind(mem *arena, maxBatch int) op {
 
 func (r *rescaling) forward(w *Workspace, x []float32) []float32 {
 	y := r.y[:len(x)]
-	pass(w, w.n, r, y, x, func(r *rescaling, p part) {
-		kernel.NormApply(p.rows(p.dst, r.width), p.rows(p.src, r.width), r.means, r.factors, r.shifts)
+	pass(w, len(x)/len(r.means), r, y, x, func(r *rescaling, p part) {
+		kernel.NormApply(p.rows(p.dst, len(r.means)), p.rows(p.src, len(r.means)), r.means, r.factors, r.shifts)
 	})
 	return y
 }
 
 func (r *rescaling) backward(w *Workspace, dy []float32) []float32 {
-	pass(w, w.n, r, dy, dy, func(r *rescaling, p part) {
-		kernel.NormApply(p.rows(p.dst, r.width), p.rows(p.src, r.width), r.zeros, r.factors, r.zeros)
+	pass(w, len(dy)/len(r.means), r, dy, dy, func(r *rescaling, p part) {
+		kernel.NormApply(p.rows(p.dst, len(r.means)), p.rows(p.src, len(r.means)), r.zeros, r.factors, r.zeros)
 	})
 	return dy
 }

@@ -29,5 +29,5 @@ func (l *RMSNormalization) add(b *builder) error {
 	if n.gamma, err = b.tensor("scale", "ones", n.c); err != nil {
 		return err
 	}
-	return b.push(operation{plan: layerNorm{norm: n, rms: true}, name: l.Kind(), reusable: true, flops: 5 * int64(b.width)})
+	return b.push(operation{plan: layerNorm{norm: n, rms: true}, name: l.Kind(), reusable: true, packed: true, flops: 5 * int64(b.width)})
 }

@@ -25,7 +25,7 @@ func (b *builder) reverse(l namedLayer) error {
 	}
 	return b.push(operation{
 		plan: p, name: "shared without an activation", shape: append(slices.Clone(b.shape[:last]), rows),
-		reusable: true, ownGradient: true, keepsTime: last > 0, flops: 2 * int64(p.rows) * int64(t.Len),
+		reusable: true, ownGradient: true, keepsTime: last > 0, packed: true, flops: 2 * int64(p.rows) * int64(t.Len),
 	})
 }
 
@@ -94,7 +94,7 @@ func (r tiedProjection) bind(mem *arena, maxBatch int) op {
 
 func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 	r.x = x
-	rows := w.n * r.rows
+	rows := len(x) / r.d
 	kernel.GemmNT(&w.scratch, rows, r.units, r.d, x, r.table.of(w.params), r.y, false)
 	return r.y[:rows*r.units]
 }
@@ -102,7 +102,7 @@ func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 // backward: dtable = dyᵀ·x, dx = dy·table. The embedding, whose backward comes later, adds its own gradient to that of the
 // table.
 func (r *tiedProjection) backward(w *Workspace, dy []float32) []float32 {
-	rows := w.n * r.rows
+	rows := len(dy) / r.units
 	if !r.frozen {
 		kernel.GemmTN(&w.scratch, r.units, r.d, rows, dy, r.x, r.table.of(w.grads), w.written[r.slot])
 		w.written[r.slot] = true

@@ -29,6 +29,9 @@ type Workspace struct {
 	// Cancelled, if set, is called before every operation. Once it returns true, Forward and
 	// Backward return at once, and Aborted returns true.
 	Cancelled func() bool
+	// Sparse, if set, may receive the gradient of an embedding table in place of the ready function of Backward. Only the listed rows, which
+	// ascend, are written to grads. The gradient of all other rows is zero.
+	Sparse func(table Tensor, rows []int)
 
 	m             *Model
 	maxBatch      int
@@ -47,11 +50,11 @@ type Workspace struct {
 	values        []float64  // [metrics, maxBatch], of means
 	bytes         int
 	scratch       kernel.Scratch
-	work          []float32   // scratch memory of an op during a call
-	band          []float32   // of the gradient of a dense layer; grows on first use
-	read          []float32   // what a convolution reads of a batch normalization
-	written       []bool      // which embedding tables already have a gradient: see tiedProjection
-	masks         [][]float32 // [n, t] each: 0 for padding, 1 for other steps
+	work          []float32 // scratch memory of an op during a call
+	band          []float32 // of the gradient of a dense layer; grows on first use
+	read          []float32 // what a convolution reads of a batch normalization
+	written       []bool    // which embedding tables already have a gradient: see tiedProjection
+	masks         []packing
 
 	// Of the current batch; params, grads, ids and ready only during a call.
 	n             int
@@ -87,21 +90,21 @@ type arena struct {
 func (a *arena) share(n int) { a.shared = max(a.shared, n) }
 
 // wider returns n zeroed float64s.
-func (a *arena) wider(n int) []float64 {
-	a.wide += n
-	if a.buf == nil {
-		return nil
-	}
-	return make([]float64, n)
-}
+func (a *arena) wider(n int) []float64 { return eightBytes[float64](a, n) }
 
-// streams allocates random streams, each the size of a float64.
-func (a *arena) streams(n int) []rng.Stream {
+// ints returns n zeroed integers.
+func (a *arena) ints(n int) []int { return eightBytes[int](a, n) }
+
+// streams allocates random streams.
+func (a *arena) streams(n int) []rng.Stream { return eightBytes[rng.Stream](a, n) }
+
+// eightBytes allocates n values of the size of a float64.
+func eightBytes[T any](a *arena, n int) []T {
 	a.wide += n
 	if a.buf == nil {
 		return nil
 	}
-	return make([]rng.Stream, n)
+	return make([]T, n)
 }
 
 // lines is n rounded up to whole cache lines of floats.
@@ -139,7 +142,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 	if maxBatch < 1 {
 		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
-	w := &Workspace{m: m, maxBatch: maxBatch, losses: make([]float64, maxBatch), masks: make([][]float32, m.masks), written: make([]bool, len(m.tables))}
+	w := &Workspace{m: m, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
 	mem := arena{pooled: predicts}
 	w.bind(&mem)
 	if predicts {
@@ -164,6 +167,10 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 
 // bind gives every op its buffers, and reserves space for two gradients at a time.
 func (w *Workspace) bind(mem *arena) {
+	w.masks = nil
+	for _, m := range w.m.masks {
+		w.masks = append(w.masks, m.bind(mem, w.maxBatch))
+	}
 	w.stages = make([]*stageOp, len(w.m.stages))
 	for i, s := range w.m.stages {
 		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeMerge, len(s.chain.plans))
@@ -250,7 +257,7 @@ func (w *Workspace) skipPadding() {
 		}
 		for i := range w.n {
 			y := h.y(row(w.y, i, w.labels))
-			for t, real := range row(w.masks[h.mask], i, h.steps) {
+			for t, real := range w.masks[h.mask].of(i) {
 				if real == 0 {
 					y[t] = padding
 				}

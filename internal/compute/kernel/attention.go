@@ -59,6 +59,10 @@ type WeightDrop struct {
 	Stream    rng.Stream
 	Threshold uint32
 	Scale     float32
+
+	// The random numbers are those of a padded sample with these numbers of queries and keys, of which the span is a part.
+	Queries, Keys        int
+	FirstQuery, FirstKey int // FirstKey is a multiple of 4
 }
 
 // Steps holds one vector per timestep, in rows that are Stride elements apart. The vector of head h starts at h times its length.
@@ -127,7 +131,7 @@ func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []
 			a.eachRows(at, i, rows, keys, func(r, rows, seen int) {
 				softmaxKernel.run(p[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(keys), a.log2Scale())
 			})
-			at.Drop.apply(p, at, h, i, rows, keys, width)
+			at.Drop.apply(p, h, i, rows, keys, width)
 			s.gemm(rows, a.ValueDim, keys, matrix{p, width, 1}, v.matrix(g*a.ValueDim), o.from(i, h*a.ValueDim), o.Stride, false, epilogue{})
 			for r := range rows {
 				y := o.from(i+r, h*a.ValueDim)[:a.ValueDim]
@@ -159,7 +163,7 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 			s.gemm(rows, keys, a.Dim, queries, matrix{keysT, width, 1}, p, width, false, epilogue{})
 			s.gemm(rows, keys, a.ValueDim, out, matrix{valuesT, width, 1}, dp, width, false, epilogue{})
 			at.hide(p, rows, keys, width)
-			at.Drop.apply(dp, at, h, i, rows, keys, width)
+			at.Drop.apply(dp, h, i, rows, keys, width)
 			own := stats[(h*at.Queries+i)*AttentionStats:][:rows*AttentionStats]
 			a.eachRows(at, i, rows, keys, func(r, rows, seen int) {
 				softmaxGradKernel.run(p[r*width:], dp[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(keys), a.log2Scale(), a.scale())
@@ -168,7 +172,7 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 				s.gemm(rows, a.Dim, keys, matrix{dp, width, 1}, k.matrix(g*a.Dim), dq.from(i, h*a.Dim), dq.Stride, false, epilogue{})
 			}
 			if dv.X != nil {
-				at.Drop.apply(p, at, h, i, rows, keys, width)
+				at.Drop.apply(p, h, i, rows, keys, width)
 				s.gemm(keys, a.ValueDim, rows, matrix{p, 1, width}, out, dv.from(0, g*a.ValueDim), dv.Stride, true, epilogue{})
 			}
 			if dk.X != nil {
@@ -244,13 +248,13 @@ func (at Span) hide(p []float32, rows, keys, width int) {
 }
 
 // apply drops weights, or their gradients, of some rows from query i of head h on.
-func (d *WeightDrop) apply(p []float32, at Span, h, i, rows, keys, width int) {
+func (d *WeightDrop) apply(p []float32, h, i, rows, keys, width int) {
 	if d == nil {
 		return
 	}
 	k0, k1 := d.Stream.Key()
 	for r := range rows {
-		first := (h*at.Queries + i + r) * ((at.Keys + 3) / 4)
+		first := (h*d.Queries+d.FirstQuery+i+r)*((d.Keys+3)/4) + d.FirstKey/4
 		for lo, hi := piece(0, keys); lo < hi; lo, hi = piece(hi, keys) {
 			x := p[r*width:][lo:hi]
 			dropKernel.run(x, x, k0, k1, uint64(first+lo/4), int32(d.Threshold)-1, d.Scale)

@@ -129,7 +129,9 @@ func someAttention(src *source, a Attention, at Span) attentionCase {
 }
 
 func TestAttentionMatchesItsLoops(t *testing.T) {
-	drop := &WeightDrop{rng.New(1, rng.Dropout, 2, 3, 4), 1 << 22, 4.0 / 3}
+	drop := func(queries, keys int) *WeightDrop {
+		return &WeightDrop{Stream: rng.New(1, rng.Dropout, 2, 3, 4), Threshold: 1 << 22, Scale: 4.0 / 3, Queries: queries, Keys: keys}
+	}
 	each(t, func(t *testing.T) {
 		src := source(31)
 		for _, c := range []struct {
@@ -142,8 +144,8 @@ func TestAttentionMatchesItsLoops(t *testing.T) {
 			{Attention{4, 2, 5, 7, false}, Span{Queries: 33, Keys: 70}},
 			{Attention{2, 2, 8, 8, true}, Span{Queries: 3, Keys: 45, Past: 42}},
 			{Attention{1, 1, 64, 64, true}, Span{Queries: 130, Keys: 130}},
-			{Attention{2, 2, 8, 8, false}, Span{Queries: 40, Keys: 37, Drop: drop}},
-			{Attention{2, 1, 8, 8, true}, Span{Queries: 40, Keys: 40, Drop: drop}},
+			{Attention{2, 2, 8, 8, false}, Span{Queries: 40, Keys: 37, Drop: drop(40, 37)}},
+			{Attention{2, 1, 8, 8, true}, Span{Queries: 40, Keys: 40, Drop: drop(40, 40)}},
 		} {
 			for _, masked := range []int{0, 3, c.at.Keys} {
 				c.at.Mask = nil

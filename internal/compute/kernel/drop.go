@@ -20,10 +20,15 @@ var (
 //
 // threshold is at most 2^24. dst may be x.
 func Drop(dst, x []float32, s rng.Stream, threshold uint32, scale float32) {
+	DropFrom(dst, x, s, 0, threshold, scale)
+}
+
+// DropFrom is [Drop] with the words of the stream from word first on, which is a multiple of 4.
+func DropFrom(dst, x []float32, s rng.Stream, first int, threshold uint32, scale float32) {
 	same("Drop", len(dst), len(x))
 	k0, k1 := s.Key()
 	for lo, hi := piece(0, len(x)); lo < hi; lo, hi = piece(hi, len(x)) {
-		dropKernel.run(dst[lo:hi], x[lo:hi], k0, k1, uint64(lo/4), int32(threshold)-1, scale)
+		dropKernel.run(dst[lo:hi], x[lo:hi], k0, k1, uint64((first+lo)/4), int32(threshold)-1, scale)
 	}
 }
 
