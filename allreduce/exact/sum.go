@@ -106,11 +106,41 @@ func (s *Sum) AddBlock(i int, g []float32) (terms, beyond int) { return s.AddBlo
 // AddBlockWith is AddBlock with scratch memory, at least as long as the block. With it, several goroutines may add blocks of a
 // single term after ResetDirect.
 func (s *Sum) AddBlockWith(room []float64, i int, g []float32) (terms, beyond int) {
+	b := s.next(i)
+	ints, field := s.add(b, g, room)
+	return s.note(b, ints, field)
+}
+
+// AddSparse is AddBlock for a gradient that is zero outside some disjoint parts of the block. g is the whole vector, and is read only in
+// these parts. The sum must have been emptied by Reset.
+func (s *Sum) AddSparse(i int, g []float32, parts []Window) (terms, beyond int) {
+	if s.Direct() || s.Short() {
+		panic("exact: a sparse term of a direct or short sum")
+	}
+	b := s.next(i)
+	if b.added == 1 {
+		clear(s.acc[b.Lo:b.Hi])
+	}
+	var ints uint64
+	var field uint8
+	for _, p := range parts {
+		n, f := kernel.RoundAdd(s.acc[p.Lo:p.Hi], g[p.Lo:p.Hi], s.scale[b.tensor])
+		ints, field = ints+n, max(field, f)
+	}
+	return s.note(b, ints, field)
+}
+
+// next counts another term of block i.
+func (s *Sum) next(i int) *block {
 	b := &s.blocks[i]
 	if b.added++; b.added > s.terms {
 		panic(fmt.Sprintf("exact: term %d of a sum of %d", b.added, s.terms))
 	}
-	ints, field := s.add(b, g, room)
+	return b
+}
+
+// note records the checksum and the largest exponent field of a block's last term, and returns the results of AddBlock.
+func (s *Sum) note(b *block, ints uint64, field uint8) (terms, beyond int) {
 	b.ints += ints
 	seen := exponent(field)
 	b.seen = max(b.seen, seen)

@@ -194,14 +194,19 @@ func (e *Engine) add(block int, g []float32, room []float64) (excess int) {
 	e.locks[block].Lock()
 	added, excess := e.grad.AddBlockWith(room, block, g)
 	e.locks[block].Unlock()
-	if e.ready == nil || added < e.microbatches {
-		return excess
+	e.added(block, added)
+	return excess
+}
+
+// added reports a bucket as ready if a block's number of terms completes it.
+func (e *Engine) added(block, terms int) {
+	if e.ready == nil || terms < e.microbatches {
+		return
 	}
 	if b := &e.buckets[block/e.bucketLen()]; b.missing.Add(-1) == 0 {
 		e.ready(b.lo, b.hi)
 		runtime.Gosched() // let the sender run while the bucket is in the cache
 	}
-	return excess
 }
 
 // collect merges what the workers have computed. The result is valid until the next begin.

@@ -136,6 +136,10 @@ func (exactSteps) share(_ *Task, _ uint64, unit int) shard.Range {
 
 func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
 	a := w.attempt
+	if w.engine.acceptsSparse() {
+		w.ws.Sparse = w.sparseReady
+		defer func() { w.ws.Sparse = nil }()
+	}
 	// Only other ranks need a digest, which requires the whole gradient.
 	return w.pass(microbatch{Update, a.Step, unit}, then, params, a.Alone && len(a.SpotChecks) == 0, w.gradReady)
 }

@@ -68,6 +68,7 @@ func (w *worker) digest() uint64 {
 	if w.current.loaded.kind != Update {
 		return w.hash.with(nil)
 	}
+	w.fillSparse()
 	return w.hash.with(w.grads)
 }
 

@@ -24,6 +24,8 @@ type worker struct {
 	seat     *team.Seat     // through which idle threads help; nil without a Pool
 	scratch  kernel.Scratch // for its loops outside the model
 	grads    []float32      // gradient of the current microbatch, except for parts delivered in bands
+	sparse   []sparseTable  // the tables in grads of which only some rows were written
+	windows  []exact.Window // memory for roundSparse
 	unsummed int            // blocks of grads below this one are not in the engine's sum yet
 	excess   int            // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
 	hash     sampleHash
@@ -36,12 +38,13 @@ type worker struct {
 	virtual  *virtualMemory // nil without sync
 	parallel ParallelFor    // runs on the idle threads
 
-	gradReady func(lo int, g []float32) // the backward pass calls it with each part of the gradient that is final
-	now       func() time.Duration      // nil: nothing is timed
-	loadTime  atomic.Int64              // spent waiting for samples, excluding the backbone's forward pass
-	roundTime atomic.Int64
-	work      atomic.Uint64 // total operations computed and samples loaded
-	loading   atomic.Bool   // waiting for samples
+	gradReady   func(lo int, g []float32)         // the backward pass calls it with each part of the gradient that is final
+	sparseReady func(table nn.Tensor, rows []int) // or this one, with the rows of an embedding table
+	now         func() time.Duration              // nil: nothing is timed
+	loadTime    atomic.Int64                      // spent waiting for samples, excluding the backbone's forward pass
+	roundTime   atomic.Int64
+	work        atomic.Uint64 // total operations computed and samples loaded
+	loading     atomic.Bool   // waiting for samples
 }
 
 func newWorker(e *Engine, index int) *worker {
@@ -60,6 +63,9 @@ func newWorker(e *Engine, index int) *worker {
 	w.gradReady = func(lo int, g []float32) {
 		w.injectFault(lo, g)
 		w.timed(&w.roundTime, func() { w.round(lo, g) })
+	}
+	w.sparseReady = func(table nn.Tensor, rows []int) {
+		w.timed(&w.roundTime, func() { w.roundSparse(sparseTable{table, rows}) })
 	}
 	return w
 }
@@ -158,6 +164,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 		return err
 	}
 	train := mb.kind == Update
+	w.sparse = w.sparse[:0]
 	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: mb.step}, train)
 	if train {
 		w.ws.BackwardInParts(params, w.grads, bands, ready)
