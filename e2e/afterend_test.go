@@ -8,12 +8,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // A node is drained before the end, and its exit code says that work is left. One node stays when the run is finished, and the other
 // ones end. The drained node returns and a new one comes: both get the final state from the node that stays. So does a machine
 // that only wants the model. SIGTERM ends the node that stays, with 0.
 func TestAFinishedRunStaysFinished(t *testing.T) {
+	longtest.Only(t)
 	j := small()
 	want := j.oracle(t)
 	f := newFleet(t, j)

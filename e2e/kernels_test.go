@@ -33,10 +33,11 @@ func wholeJob(t *testing.T, name string, epochs, samples, micro int) job {
 
 // Nodes with different kernels and numbers of threads compute the model that one process computes.
 func TestNodesWithDifferentKernelsComputeOneModel(t *testing.T) {
+	longtest.Only(t)
 	for _, j := range []job{wholeJob(t, "cnn", 20, 88, 5), wholeJob(t, "lstm", 20, 72, 5)} {
 		want := j.oracle(t)
 		variants := kernel.Variants()
-		for n := longtest.Or(3, 1); n <= 3; n++ {
+		for n := 1; n <= 3; n++ {
 			t.Run(fmt.Sprintf("%s,nodes=%d", j.name, n), func(t *testing.T) {
 				f := newFleet(t, j)
 				for i := range n {

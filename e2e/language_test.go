@@ -49,10 +49,11 @@ checkpoint: {every_steps: 50}
 
 // The kernels, the number of nodes, where these have the text from, and a node that dies and returns change no bit of a transformer.
 func TestALanguageModelIsTheSameEverywhere(t *testing.T) {
+	longtest.Only(t)
 	j := language(t)
 	want := j.oracle(t)
 	variants := kernel.Variants()
-	for _, n := range longtest.Or([]int{3}, []int{1, 2, 3, 5}) {
+	for _, n := range []int{1, 2, 3, 5} {
 		t.Run(fmt.Sprintf("nodes=%d", n), func(t *testing.T) {
 			f := newFleet(t, j)
 			f.brake(want)

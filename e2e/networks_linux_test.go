@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
@@ -94,6 +95,7 @@ func (f *fleet) together() {
 // Both machines have a second network, with the same address on each, to which the default route leads: virtual machines with
 // address translation.
 func TestNodesOnMachinesWithTwoNetworksTrainTogether(t *testing.T) {
+	longtest.Only(t)
 	m := twoMachines(t)
 	for i := range 2 {
 		m.set(i, "link add nat0 type bridge", "addr add 10.0.2.15/24 dev nat0", "link set nat0 up", "route add default via 10.0.2.2")
@@ -115,6 +117,7 @@ func TestNodesOnMachinesWithTwoNetworksTrainTogether(t *testing.T) {
 }
 
 func TestIPv6AloneIsEnough(t *testing.T) {
+	longtest.Only(t)
 	if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
 		t.Skip("this kernel has no IPv6: ", err)
 	}
@@ -137,6 +140,7 @@ func TestIPv6AloneIsEnough(t *testing.T) {
 
 // A node whose --join is unreachable reports the address and does not start training. It trains with a node that finds it.
 func TestAnUnreachableJoinAddressIsReported(t *testing.T) {
+	longtest.Only(t)
 	m := twoMachines(t)
 	j := brief()
 	want := j.oracle(t)

@@ -15,11 +15,13 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // testdata/d352bc2.tar.gz was written by that commit: a finished run on a table, on texts and on images, one of each that
 // was interrupted, the packed texts, and what the finished runs predicted.
 func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
+	longtest.Only(t)
 	dir := filepath.Join(unpack(t, "testdata/d352bc2.tar.gz"), "d352bc2")
 	dlnode := func(args ...string) []byte {
 		t.Helper()

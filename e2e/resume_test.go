@@ -29,6 +29,7 @@ func (f *fleet) killAll() {
 
 // All nodes are killed, and the run continues on another number of nodes.
 func TestARunResumesOnAnyNumberOfNodes(t *testing.T) {
+	longtest.Only(t)
 	j := theJob(t)
 	want := j.oracle(t)
 	f := newFleet(t, j)

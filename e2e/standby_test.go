@@ -5,11 +5,13 @@ package e2e
 import (
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
 // With one microbatch in a step, the second node has no work.
 func TestANodeOnStandbyFinishesTheRunOfOneThatIsKilled(t *testing.T) {
+	longtest.Only(t)
 	j := network{samples: 400, features: 16, units: 16, epochs: 10, global: 8, micro: 8, every: 50}.job("standby")
 	want := j.oracle(t)
 	f := newFleet(t, j)

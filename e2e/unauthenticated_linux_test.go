@@ -107,6 +107,7 @@ func TestUnauthenticatedPeersCostLittleCPU(t *testing.T) {
 }
 
 func TestUnauthenticatedPeersInterruptNoStep(t *testing.T) {
+	longtest.Only(t)
 	j := small()
 	want := j.oracle(t)
 	f := newFleet(t, j)
@@ -116,7 +117,7 @@ func TestUnauthenticatedPeersInterruptNoStep(t *testing.T) {
 	ready := nodes[0].Output().Ready
 	for _, addr := range []string{ready.GRPC, ready.Gossip} {
 		for _, payload := range []string{"", "rubbish, rubbish, rubbish"} {
-			defer dialWithoutSecret(t, addr, payload, longtest.Or(300, 4000))()
+			defer dialWithoutSecret(t, addr, payload, 4000)()
 		}
 	}
 	f.finish(want)
