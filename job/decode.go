@@ -49,6 +49,7 @@ var (
 	naValuesType   = reflect.TypeFor[dataset.NAValues]()
 	scheduleType   = reflect.TypeFor[optim.Schedule]()
 	renamesType    = reflect.TypeFor[Renames]()
+	weightsType    = reflect.TypeFor[map[string]float64]()
 )
 
 // fail records an error for the field at path.
@@ -87,6 +88,8 @@ func (d *decoder) value(path string, n *yaml.Node, v reflect.Value) {
 		d.naValues(path, n, v)
 	case v.Type() == renamesType:
 		d.renames(path, n, v)
+	case v.Type() == weightsType:
+		d.namedWeights(path, n, v)
 	case v.Kind() == reflect.Pointer:
 		d.optional(path, n, v)
 	case v.Kind() == reflect.Struct:
@@ -112,6 +115,9 @@ func (d *decoder) fields(path string, n *yaml.Node, v reflect.Value) {
 	var list *pair // the previous field, if it accepts a list
 	for _, p := range d.pairs(path, n) {
 		f := findField(fields, p.key.Value)
+		if f != nil && f.name == "class_weight" && resolve(p.value).Kind == yaml.MappingNode {
+			f = find(fields, "class_weight_by_name")
+		}
 		switch {
 		case f != nil && p.merged && d.lines[join(path, f.name)] > 0: // already set through a synonym
 		case f != nil:

@@ -69,6 +69,8 @@ func encode(v reflect.Value, canonical bool) *yaml.Node {
 		return encodeNAValues(v)
 	case v.Type() == renamesType:
 		return encodeRenames(v)
+	case v.Type() == weightsType:
+		return encodeNamedWeights(v.Interface().(map[string]float64))
 	}
 	switch v.Kind() {
 	case reflect.Pointer:

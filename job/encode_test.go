@@ -53,7 +53,7 @@ func anyJob(t *rapid.T) *Job {
 		j.Validation = &Validation{Split: rapid.Float64Range(1e-9, 0.999).Draw(t, "split")}
 	}
 	if rapid.Bool().Draw(t, "stopped") {
-		j.EarlyStopping = &EarlyStopping{"loss", rapid.IntRange(0, 9).Draw(t, "patience"), positive(t), "max", rapid.Bool().Draw(t, "restore")}
+		j.EarlyStopping = &EarlyStopping{"loss", rapid.IntRange(0, 9).Draw(t, "patience"), positive(t), "max", rapid.Bool().Draw(t, "restore"), 0}
 	}
 	j.Checkpoint = Checkpoint{rapid.StringN(1, 20, -1).Draw(t, "dir"), 7, 8, 9}
 	j.MinNodes = rapid.IntRange(1, 100).Draw(t, "min_nodes")

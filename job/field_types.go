@@ -117,6 +117,29 @@ func encodeNAValues(v reflect.Value) *yaml.Node {
 	return n
 }
 
+// namedWeights decodes a map from class names to numbers.
+func (d *decoder) namedWeights(path string, n *yaml.Node, v reflect.Value) {
+	if n.Kind != yaml.MappingNode {
+		d.fail(n.Line, path, "%s (want a map such as {fraud: 10})", seen(n))
+		return
+	}
+	weights := map[string]float64{}
+	for _, p := range d.pairs(path, n) {
+		var w float64
+		d.set(path, p.key, p.value, &entry{name: p.key.Value, value: reflect.ValueOf(&w).Elem()})
+		weights[p.key.Value] = w
+		v.Set(reflect.ValueOf(weights)) // an empty map stays nil, like an absent one
+	}
+}
+
+func encodeNamedWeights(weights map[string]float64) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: yaml.FlowStyle}
+	for _, name := range slices.Sorted(maps.Keys(weights)) {
+		n.Content = append(n.Content, text(name), encodeScalar(reflect.ValueOf(weights[name])))
+	}
+	return n
+}
+
 // schedule decodes a learning rate: a map, or a number x for optim.Constant(x). The canonical form uses the number, too.
 func (d *decoder) schedule(path string, n *yaml.Node, v reflect.Value) {
 	switch n = unquoted(n); {

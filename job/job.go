@@ -145,11 +145,16 @@ type Maths struct {
 	LabelSmoothing float64 `yaml:"label_smoothing,later"`
 	// A weight for each class, which multiplies the loss of its training samples. By default all are 1.
 	ClassWeight []float64 `yaml:"class_weight,later"`
+	// Class weights by class name. Other classes have the weight 1. A map in class_weight is equivalent.
+	ClassWeightByName map[string]float64 `yaml:"class_weight_by_name,later,omitempty"`
 	// Whether classes are weighted inversely to their frequency, like class_weight="balanced" in scikit-learn.
 	// class_weight: balanced is equivalent.
 	BalanceClasses bool `yaml:"balance_classes,later"`
 	// The metrics to report in addition to the loss; see [Registry.Metrics].
 	Metrics []string `yaml:"metrics"`
+	// The name of the positive class of a binary classifier, for metrics such as recall and for thresholds. By default the
+	// second class.
+	PositiveClass string `yaml:"positive_class,later,omitempty"`
 	// The outputs of a multi-output model. Replaces loss and metrics.
 	Outputs []Output `yaml:"outputs,later,omitempty"`
 	// The optimizer and its hyperparameters.
@@ -215,10 +220,13 @@ type EarlyStopping struct {
 	// The minimum change that counts as an improvement, at least 0.
 	MinDelta float64 `yaml:"min_delta"`
 	// Whether to minimize ("min") or maximize ("max") the monitored quantity. "auto" maximizes accuracies, precision,
-	// recall, F1 scores and auc, and minimizes everything else.
+	// recall, F1 scores, AUCs and r2_score, and minimizes everything else.
 	Mode string `yaml:"mode"`
 	// Whether the final model has the weights of the best epoch instead of the last.
 	RestoreBest bool `yaml:"restore_best"`
+	// The number of initial epochs that are not monitored. They do not count against the patience, and none of them can be
+	// the best epoch.
+	StartFromEpoch int `yaml:"start_from_epoch,later,omitempty"`
 }
 
 // Maximizes reports whether higher values of the monitored metric are better.

@@ -143,7 +143,7 @@ func (m *manual) kinds(noun string) string {
 			same := m.rows(indirect(base), nil)
 			rows = slices.DeleteFunc(rows, func(r string) bool { return slices.Contains(same, r) })
 			if len(rows) > 0 {
-				text += " Defaults that differ:"
+				text += " The following fields have different defaults:"
 			}
 		}
 		if len(rows) > 0 {
@@ -224,11 +224,12 @@ func (m *manual) rows(v reflect.Value, required map[string]bool) (rows []string)
 		if name == "" || name == "-" {
 			continue
 		}
-		usual := defaultText(v.Field(i))
-		if required[name] {
+		usual, meaning := defaultText(v.Field(i)), m.fieldDoc(v.Type(), f.Name)
+		if required[name] { // the comment may be shared with sections in which the field has a default
 			usual = "required"
+			meaning, _, _ = strings.Cut(meaning, ". By default ")
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", name, typeText(f.Type, name), usual, m.fieldDoc(v.Type(), f.Name)+synonymText(name)))
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", name, typeText(f.Type, name), usual, meaning+synonymText(name)))
 	}
 	return rows
 }
@@ -300,6 +301,8 @@ func typeText(t reflect.Type, name string) string {
 		return "list of strings"
 	case naValuesType:
 		return "list, or map of lists"
+	case weightsType:
+		return "map of numbers"
 	case renamesType:
 		return "map of names"
 	case reflect.TypeFor[nn.Regularizer]():

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -27,6 +28,10 @@ type Output struct {
 	LabelSmoothing float64 `yaml:"label_smoothing,later,omitempty"`
 	// A weight for each class, which multiplies the loss of its training samples. By default all are 1.
 	ClassWeight []float64 `yaml:"class_weight,later,omitempty"`
+	// Class weights by class name. Other classes have the weight 1. A map in class_weight is equivalent.
+	ClassWeightByName map[string]float64 `yaml:"class_weight_by_name,later,omitempty"`
+	// The name of the positive class of a binary classifier. By default the second class.
+	PositiveClass string `yaml:"positive_class,later,omitempty"`
 	// The target column, one of the table's targets. By default the column named like the layer, where _ may stand for
 	// a space.
 	Target string `yaml:"target"`
@@ -42,6 +47,31 @@ func (o *Output) Column() string {
 	return o.Layer
 }
 
+// Objectives returns the outputs of a multi-output model. For any other model it returns one Output without a layer name.
+func (m *Maths) Objectives() []Output {
+	if len(m.Outputs) > 0 {
+		return m.Outputs
+	}
+	return []Output{{
+		Loss: m.Loss, LossWeight: 1, Metrics: m.Metrics, LabelSmoothing: m.LabelSmoothing,
+		ClassWeight: m.ClassWeight, ClassWeightByName: m.ClassWeightByName, PositiveClass: m.PositiveClass,
+	}}
+}
+
+// Decision returns the decision rule for the output's positive class. Without names, the classes are called 0 and 1. It fails if
+// PositiveClass is set and is not one of exactly two classes.
+func (o *Output) Decision(classNames []string) (nn.Decision, error) {
+	if o.PositiveClass == "" {
+		return nn.Decision{}, nil
+	}
+	if len(classNames) == 0 {
+		classNames = []string{"0", "1"}
+	}
+	return nn.Decision{FirstPositive: o.PositiveClass == classNames[0]}, cmp.Or(
+		field.Check(len(classNames) == 2, "positive_class", o.PositiveClass, "none for %d classes; the metric confusion_matrix reports each class", len(classNames)),
+		field.OneOf("positive_class", o.PositiveClass, classNames...))
+}
+
 // outputs checks the outputs of a multi-output job.
 func (c *checker) outputs(j *Job) {
 	unset := func(name string, absent bool, value any) {
@@ -51,6 +81,8 @@ func (c *checker) outputs(j *Job) {
 	unset("metrics", len(j.Metrics) == 0, j.Metrics)
 	unset("label_smoothing", j.LabelSmoothing == 0, j.LabelSmoothing)
 	unset("class_weight", len(j.ClassWeight) == 0, j.ClassWeight)
+	unset("class_weight_by_name", len(j.ClassWeightByName) == 0, j.ClassWeightByName)
+	unset("positive_class", j.PositiveClass == "", j.PositiveClass)
 	c.check("", field.Check(!j.BalanceClasses, "balance_classes", true, "none when outputs is set; set class_weight for each output"))
 	c.columns(j)
 	matrices := 0

@@ -3,6 +3,7 @@ package job
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -95,8 +96,8 @@ func (c *checker) objective(j *Job) {
 		c.outputs(j)
 		return
 	}
-	c.output("", &Output{Loss: j.Loss, Metrics: j.Metrics, LabelSmoothing: j.LabelSmoothing, ClassWeight: j.ClassWeight})
-	c.check("", field.Check(!j.BalanceClasses || len(j.ClassWeight) == 0, "balance_classes", true, "false when class_weight is set"))
+	c.output("", &j.Objectives()[0])
+	c.check("", field.Check(!j.BalanceClasses || len(j.ClassWeight)+len(j.ClassWeightByName) == 0, "balance_classes", true, "false when class_weight is set"))
 }
 
 // output checks the loss, the loss options and the metrics of one output.
@@ -112,6 +113,11 @@ func (c *checker) output(section string, o *Output) {
 	for i, w := range o.ClassWeight {
 		c.check(section, field.Check(w >= 0 && w <= math.MaxFloat32, fmt.Sprintf("class_weight[%d]", i), w, "a number of at least 0"))
 	}
+	for _, name := range slices.Sorted(maps.Keys(o.ClassWeightByName)) {
+		w := o.ClassWeightByName[name]
+		c.check(section, field.Check(w >= 0 && w <= math.MaxFloat32, "class_weight_by_name."+name, w, "a number of at least 0"))
+	}
+	c.check(section, field.Check(len(o.ClassWeight) == 0 || len(o.ClassWeightByName) == 0, "class_weight", o.ClassWeight, "none when class_weight_by_name is set"))
 	for i, m := range o.Metrics {
 		path := fmt.Sprintf("metrics[%d]", i)
 		c.check(section, field.OneOf(path, m, c.reg.Metrics...),
@@ -147,6 +153,7 @@ func (c *checker) monitors(j *Job) {
 		c.check("early_stopping",
 			c.monitor(j, e.Monitor),
 			field.AtLeast("patience", e.Patience, 0),
+			field.AtLeast("start_from_epoch", e.StartFromEpoch, 0),
 			field.AtLeast("min_delta", e.MinDelta, 0),
 			field.OneOf("mode", e.Mode, "auto", "min", "max"))
 	}

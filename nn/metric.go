@@ -78,6 +78,7 @@ type tally struct {
 	sums    []float64 // [Width], of the current sample
 	touched []int     // sums that the sample has added to
 	marks   []Mark
+	train   bool // the batch is a training batch
 }
 
 // newTally returns a tally for samples that each add to at most most sums.

@@ -76,6 +76,9 @@ func (t *Task) endOrContinue(s *State) {
 
 // observe records the metric of an epoch, and reports whether the epoch is the best so far.
 func (p *stopping) observe(es *job.EarlyStopping, value report.Number, epoch int) bool {
+	if epoch <= es.StartFromEpoch {
+		return false
+	}
 	if !improves(value, p.Best, p.BestEpoch == 0, es.MinDelta, es.Maximizes()) {
 		p.Wait++
 		return false
