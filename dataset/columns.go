@@ -11,33 +11,40 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Columns is the fitted preprocessing of a table. It converts a row to the input vector x: one value per numeric column, and a
-// one-hot vector per categorical column.
+// Columns is the fitted preprocessing of a table. It converts a row to the input vector x: the pixels of each image column, the token
+// IDs of each text column, then one value per numeric column and a one-hot vector per categorical column.
 type Columns struct {
 	Columns []Column `json:"columns"`
-	Targets []Column `json:"targets,omitempty"` // regression targets; empty for classification and with numerics version 2
+	Targets []Column `json:"targets,omitempty"` // regression targets or a multi-label target; empty for classification and with numerics version 2
 
 	Pictures []PictureColumn `json:"pictures,omitempty"` // image columns, whose values come first in x
+
+	Texts     []string        `json:"texts,omitempty"`     // text columns
+	Tokenizer *text.Tokenizer `json:"tokenizer,omitempty"` // of all text columns
+
+	Impute bool `json:"-"` // set by [Preprocessing.Imputing]
 }
 
 // Column is the preprocessing of one feature. Several features can have the same Name, such as the parts of a date.
 type Column struct {
 	Name   string          `json:"name"`
-	Names  []string        `json:"names,omitempty"` // categories, sorted; empty for a numeric column
+	Names  []string        `json:"names,omitempty"` // categories, sorted, or the labels of a multi-label target; empty for a numeric column
 	Center float64         `json:"center"`          // x = (value − Center) / Scale
 	Scale  float64         `json:"scale"`
 	Read   *column.Reading `json:"read,omitempty"` // how fields are parsed; nil selects the rules of numerics version 2
+	Seen   *column.Range   `json:"seen,omitempty"` // values of a numeric feature in the training rows; nil before numerics version 4
 }
 
 // Len returns the length of x.
 func (c *Columns) Len() int {
-	n := c.imagesLen()
+	n := c.imagesLen() + c.textsLen()
 	for _, col := range c.Columns {
 		n += max(1, len(col.Names))
 	}
@@ -60,14 +67,15 @@ func (c *Columns) Encode(field func(name string) string, x []float32) error {
 func (c *Columns) transform() *tabular.Transform {
 	feature := func(c Column) tabular.Column { return tabular.Column(c) }
 	image := func(c PictureColumn) tabular.ImageColumn { return tabular.ImageColumn(c) }
-	return &tabular.Transform{Columns: mapped(c.Columns, feature), Targets: mapped(c.Targets, feature), Images: mapped(c.Pictures, image)}
+	return &tabular.Transform{Columns: mapped(c.Columns, feature), Targets: mapped(c.Targets, feature), Images: mapped(c.Pictures, image),
+		Texts: c.Texts, Tokenizer: c.Tokenizer, Impute: c.Impute}
 }
 
 // columnsOf is the inverse of transform.
 func columnsOf(t *tabular.Transform) *Columns {
 	feature := func(c tabular.Column) Column { return Column(c) }
 	image := func(c tabular.ImageColumn) PictureColumn { return PictureColumn(c) }
-	return &Columns{mapped(t.Columns, feature), mapped(t.Targets, feature), mapped(t.Images, image)}
+	return &Columns{Columns: mapped(t.Columns, feature), Targets: mapped(t.Targets, feature), Pictures: mapped(t.Images, image), Texts: t.Texts, Tokenizer: t.Tokenizer}
 }
 
 // mapped applies f to each element. It returns nil for an empty slice.
@@ -80,17 +88,29 @@ func mapped[A, B any](from []A, f func(A) B) (to []B) {
 }
 
 func (c *Columns) validate() error {
-	if len(c.Columns)+len(c.Pictures) == 0 {
+	if len(c.Columns)+len(c.Pictures)+len(c.Texts) == 0 {
 		return errors.New("no columns")
+	}
+	if (len(c.Texts) > 0) != (c.Tokenizer != nil) {
+		return errors.New("texts and tokenizer must be set together")
+	}
+	if c.Tokenizer != nil {
+		if err := c.Tokenizer.Ready(); err != nil {
+			return err
+		}
 	}
 	for _, p := range c.Pictures {
 		if err := p.Steps.Validate(); err != nil {
 			return fmt.Errorf("column %s: %w", diag.Short(p.Name), err)
 		}
 	}
-	for _, col := range slices.Concat(c.Columns, c.Targets) {
+	return validateColumns(slices.Concat(c.Columns, c.Targets))
+}
+
+func validateColumns(all []Column) error {
+	for _, col := range all {
 		finite := math.Abs(col.Center) <= math.MaxFloat64 && math.Abs(col.Scale) <= math.MaxFloat64
-		if len(col.Names) == 0 && !(finite && col.Scale != 0) || !slices.IsSorted(col.Names) {
+		if len(col.Names) == 0 && !(finite && col.Scale != 0) || !slices.IsSorted(col.Names) && !col.multiLabel() {
 			return fmt.Errorf("column %s: invalid preprocessing (center %v, scale %v, %d categories)", diag.Short(col.Name), col.Center, col.Scale, len(col.Names))
 		}
 		if col.Read != nil {
@@ -108,15 +128,18 @@ type PictureColumn struct {
 	Steps picture.Steps `json:"steps"`
 }
 
-// inputs returns the shape of x and its parts. Without images, x is a single input.
+// inputs returns the shape of x and its parts. Without images and texts, x is a single input.
 func (c *Columns) inputs() (shape []int, parts []Part) {
 	for _, p := range c.Pictures {
 		parts = append(parts, Part{tabular.InputName(p.Name), []int{p.Steps.Height, p.Steps.Width, p.Steps.Channels()}})
 	}
+	for _, name := range c.Texts {
+		parts = append(parts, Part{tabular.InputName(name), []int{c.Tokenizer.MaxLen}})
+	}
 	if len(parts) == 0 {
 		return []int{c.Len()}, nil
 	}
-	if n := c.Len() - c.imagesLen(); n > 0 {
+	if n := c.Len() - c.imagesLen() - c.textsLen(); n > 0 {
 		parts = append(parts, Part{tabular.InputTable, []int{n}})
 	}
 	if len(parts) == 1 {
@@ -132,6 +155,20 @@ func (c *Columns) imagesLen() (n int) {
 	}
 	return n
 }
+
+func (c *Columns) pictureNames() []string {
+	return mapped(c.Pictures, func(p PictureColumn) string { return p.Name })
+}
+
+// textsLen returns the number of token IDs, which follow the images in x.
+func (c *Columns) textsLen() int {
+	if c.Tokenizer == nil {
+		return 0
+	}
+	return len(c.Texts) * c.Tokenizer.MaxLen
+}
+
+func (c *Column) multiLabel() bool { return (*tabular.Column)(c).MultiLabel() }
 
 // ColumnNamed returns the index of a column in a header, or -1. Without an exact match, case and whitespace are ignored, provided that
 // the match is unique.
@@ -161,7 +198,7 @@ func (c *Column) Input() string {
 
 // PredictsAmounts reports whether any regression target is not boolean.
 func (c *Columns) PredictsAmounts() bool {
-	return slices.ContainsFunc(c.Targets, func(t Column) bool { return t.Read == nil || !t.Read.Truth })
+	return slices.ContainsFunc(c.Targets, func(t Column) bool { return t.Read == nil || !t.Read.Truth && !t.multiLabel() })
 }
 
 // PredictsAmount reports whether the named target is normalized, in which case its predictions are neither class IDs nor
@@ -191,6 +228,9 @@ func (c *Columns) summary() (lines []string) {
 		for _, p := range c.Pictures {
 			columns["image"] = append(columns["image"], fmt.Sprintf("%s (%d×%d pixels, %s)", p.Name, p.Steps.Height, p.Steps.Width, p.Steps.Color))
 		}
+	}
+	if len(c.Texts) > 0 {
+		kinds, columns["text"] = append(kinds, "text"), c.Texts
 	}
 	for _, kind := range kinds {
 		list := columns[kind]
@@ -234,6 +274,10 @@ type Cell struct {
 // Cells is the inverse of [Columns.Encode]: it reconstructs the fields of a row from x. Image columns are omitted.
 func (c *Columns) Cells(x []float32) (all []Cell) {
 	x = x[c.imagesLen():]
+	for _, name := range c.Texts {
+		all = append(all, Cell{name, c.Tokenizer.Decode(tokenIDs(x[:c.Tokenizer.MaxLen]))})
+		x = x[c.Tokenizer.MaxLen:]
+	}
 	places := map[string]int{}
 	for i := range c.Columns {
 		col := &c.Columns[i]

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -22,12 +23,13 @@ import (
 // a few non-numeric values. Markers for missing values (such as an empty field, ?, -, NA, NaN, NULL and #DIV/0!) are handled according
 // to the Missing field. Any other non-numeric value makes the row invalid.
 //
-// The columns listed in Pictures contain paths of image files. Each image column is a separate model input, and the remaining
-// columns together form an input named "table". To connect a layer to one of these inputs, list the input's name in the layer's
-// "inputs" field.
+// The columns listed in Pictures contain paths of image files, and the columns listed in Texts contain free text. Each of these
+// columns is a separate model input, and the remaining columns together form an input named "table". To connect a layer to one of
+// these inputs, list the input's name in the layer's "inputs" field.
 type CSV struct {
 	Table           `yaml:",inline"`
 	RowOrder        `yaml:",inline"`
+	RowRoles        `yaml:",inline"`
 	Target          string   `yaml:"target" json:"target"`                                              // name of the target column
 	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of several target columns, instead of target; numeric targets form a single output, and class targets require outputs
 	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" for classification or "number" for regression; with a regression loss, such as mean_squared_error, a numeric target is always a number
@@ -49,6 +51,9 @@ type CSV struct {
 	Size      []int    `yaml:"size,later=[256 256]" json:"size,omitempty"`    // height and width to resize the images to, in pixels
 	Filter    string   `yaml:"filter,later=bilinear" json:"filter,omitempty"` // resampling filter for resizing the images, as in image_folder
 	Color     string   `yaml:"color,later=rgb" json:"color,omitempty"`        // color mode of the images: "rgb" or "gray"
+
+	Texts       []string      `yaml:"texts,later,omitempty" json:"texts,omitempty"`               // columns that contain free text; each becomes a model input named after the column, and all share one vocabulary
+	TextOptions *text.Options `yaml:"text_options,later,omitempty" json:"text_options,omitempty"` // how the texts are tokenized, with the fields and defaults of text_csv, such as num_words and maxlen
 }
 
 // Kind returns "csv".
@@ -63,7 +68,7 @@ func newCSV() *CSV {
 func (c *CSV) Validate() error {
 	o := c.options(Env{})
 	errs := []error{
-		c.check(),
+		c.check(), c.RowRoles.validate(o.TargetNames()), o.TextOptions.Validate(),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
 		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none"),
@@ -90,6 +95,12 @@ func (c *CSV) Validate() error {
 			seen[name] = true
 		}
 	}
+	inputs := append(mapped(c.Pictures, tabular.InputName), tabular.InputTable)
+	for i, name := range mapped(c.Texts, tabular.InputName) {
+		errs = append(errs, field.Check(!slices.Contains(inputs, name), fmt.Sprintf("texts[%d]", i), name, "a name that no other input has (rename the column)"))
+		inputs = append(inputs, name)
+	}
+	errs = append(errs, field.Check(c.TextOptions == nil || len(c.Texts) > 0, "texts", c.Texts, "the text columns, since text_options is set"))
 	if c.Numeric != nil || c.Categorical != nil {
 		errs = append(errs, field.Check(len(c.Names) == 0, "names", c.Names, "an empty list when numeric or categorical is set, since they list all features"))
 	}
@@ -105,7 +116,14 @@ func (c *CSV) options(env Env) tabular.Options {
 		Missing: cmp.Or(c.Missing, "error"), Indicator: c.Indicator, NAValues: mapped(c.NAValues, func(v NAValue) tabular.NaValue { return tabular.NaValue(v) }),
 		Dates: cmp.Or(c.Dates, "ignore"), DateOrder: cmp.Or(c.DateOrder, "auto"),
 		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, Numerics: numerics.NewestReading},
+		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
+		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
+		Numerics: numerics.Of(env.Numerics),
 	}
+	if c.TextOptions != nil {
+		o.TextOptions = *c.TextOptions
+	}
+	o.TextOptions.Unicode = text.NFC
 	if len(c.Size) == 2 {
 		o.ImageSteps.Height, o.ImageSteps.Width = c.Size[0], c.Size[1]
 	}
@@ -119,49 +137,43 @@ func (c *CSV) ToPredict() []string {
 }
 
 func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
+		return nil, nil, err
+	}
 	if numerics.Of(env.Numerics) == numerics.Released {
 		if len(c.Pictures) > 0 {
 			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", numerics.Released)
 		}
 		return c.decode(ctx, env, c, nil, c.fillNumerics2)
 	}
-	rows := c.Table
+	own := *c
+	if c.TextOptions != nil {
+		options, err := withTokenizer(env, *c.TextOptions)
+		if err != nil {
+			return nil, nil, err
+		}
+		own.TextOptions = &options
+	}
+	o, rows, images := own.options(env), c.unsplit(c.Table), c.Pictures
 	rows.Shuffle = c.orderKey(c.Shuffle)
-	return rows.decode(ctx, env, c, c.hashImages(ctx, env, &rows, c.Pictures), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
-		return c.fill(ctx, env, w, t)
+	if m := env.Fitted; m != nil {
+		o.Given.Targets = givenTargets(m.labels())
+		if m.Preprocess != nil && m.Preprocess.Table != nil {
+			o.Given.Features, images = m.Preprocess.Table.transform(), m.Preprocess.Table.pictureNames()
+		}
+	}
+	return rows.decode(ctx, env, &own, c.hashImages(ctx, env, &rows, images), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
+		return fillTable(ctx, env, w, t, o, tableInfo)
 	})
 }
 
-// fill fits the preprocessing to the training rows, then writes the training and test sets.
-func (c *CSV) fill(ctx context.Context, env Env, w *setWriter, t *tabular.Table) error {
-	r, err := tabular.Fit(ctx, t, c.options(env), &w.budget, w.Log)
-	if err != nil {
-		return err
-	}
+// tableInfo describes the samples of a table.
+func tableInfo(r *tabular.Fitted) Info {
 	cols := columnsOf(r.Transform)
-	meta := packMeta{inFloats, Info{Name: "csv", Preprocess: &Preprocess{Table: cols}}}
-	meta.Info.Input, meta.Info.Inputs = cols.inputs()
-	meta.Info.setLabels(r.ClassNames())
-	if len(cols.Pictures) > 0 && cols.Pictures[0].Steps.Levels == 0 {
-		meta.Encoding = inParts
-	}
-	if err := r.Write(ctx, func() (tabular.Sink, error) { return w.part(meta) }, env.bufferBytes, w.progress); err != nil {
-		return err
-	}
-	w.manifest.Skipped, w.manifest.SkippedCount, err = r.Skipped(w.least())
-	return err
-}
-
-// setLabels describes the target columns of a table. A single column is the whole label, and so are several regression targets.
-func (i *Info) setLabels(targets []string, classes [][]string) {
-	i.Target = len(targets)
-	if len(targets) == 1 {
-		i.Classes, i.ClassNames = len(classes[0]), classes[0]
-	} else if slices.ContainsFunc(classes, func(c []string) bool { return c != nil }) {
-		for k, name := range targets {
-			i.Labels = append(i.Labels, Label{Name: name, Len: 1, Classes: len(classes[k]), ClassNames: classes[k]})
-		}
-	}
+	info := Info{Name: "csv", Preprocess: &Preprocess{Table: cols}}
+	info.Input, info.Inputs = cols.inputs()
+	info.setLabels(r.ClassNames())
+	return info
 }
 
 // NAValues lists missing-value markers in addition to the default ones.

@@ -35,6 +35,10 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	o := &Other{Part: part, Like: like}
 	steps := cmp.Or(like.Preprocess, &Preprocess{})
 	table := tabular.IsTable(path)
+	if _, texts := job.(*TextCSV); texts && !table {
+		_, err := tabular.FindFiles(path)
+		table = err == nil && !folder.IsArchive(path)
+	}
 	if info, err := os.Stat(path); err == nil && steps.Text != nil { // any file that is not an archive is a table of texts
 		table = table || info.Mode().IsRegular() && !folder.IsArchive(path)
 	}
@@ -45,12 +49,12 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 			return nil, errors.New("the checkpoint does not record the columns of its table")
 		}
 		spec := newCSV()
-		spec.Table, spec.Target, spec.Targets = of.at(path), of.Target, of.Targets
+		spec.Table, spec.Target, spec.Targets, spec.SampleWeight = of.at(path), of.Target, of.Targets, of.SampleWeight
 		o.Spec = spec
 	case steps.Text != nil && table:
 		spec := newTextCSV()
 		if of, ok := job.(*TextCSV); ok {
-			spec.Table, spec.Text, spec.Label = of.Table, of.Text, of.Label
+			spec.Table, spec.Text, spec.Label, spec.SampleWeight = of.Table, of.Text, of.Label, of.SampleWeight
 		}
 		spec.Table = spec.at(path)
 		o.Spec = spec
@@ -102,15 +106,12 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		if steps.Text == nil {
 			return nil, nil, o.wrongKind("texts")
 		}
-		train, test, err = s.decode(ctx, env, o, nil, func(ctx context.Context, w *setWriter, t *tabular.Table) error { return o.fillTexts(ctx, w, s, t) })
+		train, test, err = o.openTexts(ctx, env, s)
 	case *CSV:
 		if steps.Table == nil {
 			return nil, nil, o.wrongKind("a table")
 		}
-		images := mapped(steps.Table.Pictures, func(p PictureColumn) string { return p.Name })
-		train, test, err = s.decode(ctx, env, o, s.hashImages(ctx, env, &s.Table, images), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
-			return o.fillRows(ctx, w, s.options(env), t, env.at(o.Directory))
-		})
+		train, test, err = o.openRows(ctx, env, s)
 	default:
 		return o.openRaw(ctx, env)
 	}

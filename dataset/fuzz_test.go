@@ -108,7 +108,7 @@ func FuzzTextCSV(f *testing.F) {
 			spec.NumWords, spec.OOV = 3, "?"
 		}
 		_ = filled(t, func(w *setWriter) error {
-			return spec.with(t.Context(), Env{CacheDir: w.dir}, func(tb *tabular.Table) error { return spec.fill(t.Context(), w, tb, false) })
+			return spec.with(t.Context(), Env{CacheDir: w.dir}, func(tb *tabular.Table) error { return spec.fill(t.Context(), Env{}, w, tb) })
 		})
 	})
 }

@@ -25,8 +25,8 @@ func (i Info) LabelParts() (all []Label) {
 	if len(i.Labels) > 0 {
 		return i.Labels
 	}
-	if p := i.Preprocess; i.Classes == 0 && p != nil && p.Table != nil && len(p.Table.Targets) == i.Target {
-		for _, c := range p.Table.Targets {
+	if targets := i.Preprocess.TargetColumns(); i.Classes == 0 && len(targets) == i.Target {
+		for _, c := range targets {
 			all = append(all, Label{Name: c.Name, Len: 1})
 		}
 		return all

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // manifestName is the manifest of a packed dataset:
@@ -32,6 +33,7 @@ type manifest struct {
 	Unused       []diag.Unused   `json:"unused,omitempty"`        // other files that were not used
 	Notes        diag.Log        `json:"notes,omitempty"`
 	Validation   int             `json:"validation,omitempty"` // number of samples at the end of Train that are the validation set
+	Groups       split.Groups    `json:"groups,omitempty"`     // of the samples of Train
 	Train        manifestPart    `json:"train"`
 	Test         *manifestPart   `json:"test,omitempty"`
 }
@@ -63,10 +65,11 @@ func checkManifest(text []byte) error {
 	return err
 }
 
-// describe copies the notes, skipped files and validation size of a training set into s.
+// describe copies the notes, skipped files, groups and validation size of a training set into s.
 func (s *manifest) describe(train Dataset) {
 	from := manifestOf(train)
 	s.Skipped, s.Notes, s.Unused, s.Validation = from.Skipped, from.Notes, from.Unused, HeldOut(train)
+	s.Groups = from.Groups
 }
 
 // sameAs returns an error if the dataset was packed from a different spec. Fields that are newer than the manifest count with their

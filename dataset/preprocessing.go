@@ -3,18 +3,14 @@ package dataset
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
-	"github.com/dlnode/dlnode/internal/data/match"
-	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // Preprocessing describes how raw input is converted to the model input x, and holds the class names. It is stored in checkpoints,
@@ -107,7 +103,7 @@ func (m *Preprocessing) imageSteps() *picture.Steps {
 	if m.Preprocess == nil {
 		return nil
 	}
-	if named := m.tableImages(); len(named) == 1 && len(m.Preprocess.Table.Columns) == 0 {
+	if named := m.tableImages(); len(named) == 1 && len(m.Preprocess.Table.Columns)+len(m.Preprocess.Table.Texts) == 0 {
 		return &named[0].Steps
 	}
 	return m.Preprocess.Image
@@ -123,22 +119,21 @@ func (m *Preprocessing) tableImages() []PictureColumn {
 
 // TextFile fills x, of length InputLen, from the contents of a text file. It panics unless Preprocess.Text is set.
 func (m *Preprocessing) TextFile(file []byte, x []float32) error {
+	return m.EncodeTextFile(file, x, nil)
+}
+
+// EncodeTextFile is like TextFile, with the warnings of [Preprocessing.EncodeText].
+func (m *Preprocessing) EncodeTextFile(file []byte, x []float32, warn func(Warning)) error {
 	s, err := m.Preprocess.decode(file)
 	if err != nil {
 		return err
 	}
-	m.Text(s, x)
+	m.EncodeText(s, x, warn)
 	return nil
 }
 
 // Text fills x, of length InputLen, with the token IDs of s. It panics unless Preprocess.Text is set.
-func (m *Preprocessing) Text(s string, x []float32) {
-	row := make([]int32, len(x))
-	m.Preprocess.Text.Encode(s, row)
-	for i, id := range row {
-		x[i] = float32(id)
-	}
-}
+func (m *Preprocessing) Text(s string, x []float32) { m.EncodeText(s, x, nil) }
 
 // Words converts token IDs back to text, without padding, to show what the model sees. It panics unless Preprocess.Text is set.
 func (m *Preprocessing) Words(x []float32) string { return m.Preprocess.Text.Decode(tokenIDs(x)) }
@@ -149,67 +144,6 @@ func tokenIDs(x []float32) []int32 { return mapped(x, func(id float32) int32 { r
 func (m *Preprocessing) Known(x []float32) bool {
 	return m == nil || m.Preprocess == nil || m.Preprocess.Text == nil || m.Preprocess.Text.Knows(tokenIDs(x))
 }
-
-// Row fills x, of length InputLen, from a table row. field returns the row's value in the named column. It panics unless
-// Preprocess.Table is set.
-func (m *Preprocessing) Row(field func(column string) string, x []float32) error {
-	if err := m.Preprocess.Table.Encode(field, x); err != nil {
-		return err
-	}
-	return checkFinite("input", x)
-}
-
-// RowsOf returns a function that fills x, of length InputLen, from a row of a table with the given header. It fails if a feature
-// column is missing, and ignores extra columns. Image paths are relative to the working directory. The function returns one
-// message in unknown for each unseen category. RowsOf panics unless Preprocess.Table is set.
-func (m *Preprocessing) RowsOf(header []string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	return rowsIn(m.Preprocess.Table.transform(), header, "")
-}
-
-// rowsIn implements RowsOf. Image paths are relative to dir.
-func rowsIn(t *tabular.Transform, header []string, dir string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	exact := slices.ContainsFunc(t.Columns, func(c tabular.Column) bool { return c.Read == nil }) // numerics version 2
-	places, err := match.Columns(header, exact, t.Names()...)
-	if err != nil {
-		return nil, err
-	}
-	coder := t.Encoder(places, &imagefile.Budget{})
-	return func(fields []string, x []float32) (unknown []string, err error) {
-		row := mapped(fields, func(f string) []byte { return []byte(f) })
-		err = coder.Encode(context.Background(), dir, row, x, func(k int, field []byte) {
-			unknown = append(unknown, fmt.Sprintf("column %s: the category %q was not seen in training and is encoded as all zeros", t.Columns[k].Name, column.Short(field)))
-		})
-		return unknown, cmp.Or(err, checkFinite("input", x))
-	}, nil
-}
-
-// Restore undoes target normalization in place: it converts the model's outputs for one sample to the original units of the target
-// columns. It does nothing for other models.
-func (m *Preprocessing) Restore(y []float32) {
-	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil {
-		return
-	}
-	if targets := m.Preprocess.Table.Targets; len(targets) == len(y) {
-		for i, c := range targets {
-			y[i] = c.restored(y[i])
-		}
-	}
-}
-
-// RestoreLabel is like Restore for one output of a multi-output model, which predicts the named column.
-func (m *Preprocessing) RestoreLabel(name string, y []float32) {
-	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil || len(y) != 1 {
-		return
-	}
-	for _, c := range m.Preprocess.Table.Targets {
-		if c.Name == name {
-			y[0] = c.restored(y[0])
-		}
-	}
-}
-
-// restored converts a normalized value to the original units of the column.
-func (c *Column) restored(y float32) float32 { return float32(float64(float64(y)*c.Scale) + c.Center) }
 
 // Differences returns one line for each difference between m and other. here and there say where each comes from.
 func (m *Preprocessing) Differences(here, there string, other *Preprocessing) (diff []string) {
@@ -282,6 +216,8 @@ type Preprocess struct {
 	Windows *Windows `json:"windows,omitempty"` // x is a window of tokens for a language model
 
 	Encoding string `json:"encoding,omitempty"` // of text files that are not Unicode; if empty, it is detected for each file
+
+	Targets []Column `json:"targets,omitempty"` // as in Columns, if Text is set; see [Preprocess.TargetColumns]
 }
 
 // decode returns the text of a file.
@@ -321,7 +257,7 @@ func (p *Preprocess) ready() error {
 	case p.Image != nil:
 		return p.Image.Validate()
 	case p.Text != nil:
-		return p.Text.Ready()
+		return cmp.Or(p.Text.Ready(), validateColumns(p.Targets))
 	case p.Table != nil:
 		return p.Table.validate()
 	case p.Windows != nil:

@@ -1,29 +1,32 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TextCSV reads a text classification dataset from a table with a text column and a label column. Each text is converted to a
-// sequence of token IDs, as in [TextFolder].
+// TextCSV reads a table with a text column and a label column. Each text is converted to a sequence of token IDs, as in
+// [TextFolder]. The label follows the rules of the target of [CSV]: with a regression loss, a numeric label is a number, and otherwise
+// it is a class. For several texts, or for texts together with other columns, use [CSV].
 type TextCSV struct {
 	Table        `yaml:",inline"`
 	RowOrder     `yaml:",inline"`
-	Text         string   `yaml:"text" json:"text"`       // name of the text column
-	Label        string   `yaml:"label" json:"label"`     // name of the label column
-	Classes      []string `yaml:"classes" json:"classes"` // class names, in the order of their class IDs; by default the labels of the training rows, sorted
+	RowRoles     `yaml:",inline"`
+	Text         string   `yaml:"text" json:"text"`                                       // name of the text column
+	Label        string   `yaml:"label" json:"label"`                                     // name of the label column
+	Classes      []string `yaml:"classes" json:"classes"`                                 // class names, in the order of their class IDs; by default the labels of the training rows, sorted
+	Decimal      string   `yaml:"decimal,later,omitempty" json:"decimal,omitempty"`       // decimal separator of numeric labels and weights: "point" or "comma"; detected by default
+	DateOrder    string   `yaml:"date_order,later,omitempty" json:"date_order,omitempty"` // which comes first in the dates of split_by_time: "day" or "month"; detected by default
 	text.Options `yaml:",inline"`
 }
 
@@ -45,66 +48,68 @@ func (t *TextCSV) Validate() error {
 	return errors.Join(append(errs,
 		field.Check(len(t.Classes) != 1 && len(t.Classes) <= match.MaxClasses, "classes", t.Classes, "2 to %d, or none to use the labels of the rows", match.MaxClasses),
 		field.Check(t.Label != "" && t.Label != t.Text, "label", t.Label, "the name of another column"),
-		t.Options.Validate())...)
+		field.Check(t.Classes == nil || t.MultiLabel == "", "classes", t.Classes, "none when multi_label is set"),
+		field.OneOf("decimal", cmp.Or(t.Decimal, "auto"), "auto", "point", "comma"),
+		field.OneOf("date_order", cmp.Or(t.DateOrder, "auto"), "auto", "day", "month"),
+		t.RowRoles.validate([]string{t.Label}), t.Options.Validate())...)
 }
 
 func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	if err := t.RowRoles.supported(env, false); err != nil {
+		return nil, nil, err
+	}
 	released := numerics.Of(env.Numerics) == numerics.Released
 	own := *t
 	if own.Options, err = withTokenizer(env, t.Options); err != nil {
 		return nil, nil, err
 	}
-	rows := t.Table
+	rows := t.unsplit(t.Table)
 	if !released {
 		rows.Shuffle = t.orderKey(t.Shuffle)
 	}
 	return rows.decode(ctx, env, &own, nil, func(ctx context.Context, w *setWriter, tb *tabular.Table) error {
-		return own.fill(ctx, w, tb, released)
+		if numerics.Of(env.Numerics) <= numerics.Second {
+			return own.fillNumerics3(ctx, w, tb, released)
+		}
+		return own.fill(ctx, env, w, tb)
 	})
 }
 
-// fill writes the texts of a table. released selects numerics version 2, which compares class names exactly.
-func (t *TextCSV) fill(ctx context.Context, w *setWriter, tb *tabular.Table, released bool) error {
-	textAt, err := tb.Column("text", t.Text)
-	if err != nil {
+// fitting returns the settings of a [CSV] whose only feature is the text.
+func (t *TextCSV) fitting(env Env) tabular.Options {
+	c := CSV{Table: t.Table, RowOrder: t.RowOrder, RowRoles: t.RowRoles, Target: t.Label, Decimal: t.Decimal, DateOrder: t.DateOrder,
+		Numeric: []string{}, Texts: []string{t.Text}, TextOptions: &t.Options}
+	o := c.options(env)
+	o.Loss, o.OnlyText = cmp.Or(env.Target, "class"), true
+	return o
+}
+
+// features returns the preprocessing that encodes the text column with a given tokenizer.
+func (t *TextCSV) features(tokenizer *text.Tokenizer) *tabular.Transform {
+	return &tabular.Transform{Texts: []string{t.Text}, Tokenizer: tokenizer}
+}
+
+// fill writes the texts of a table.
+func (t *TextCSV) fill(ctx context.Context, env Env, w *setWriter, tb *tabular.Table) error {
+	_, noText := tb.Column("text", t.Text)
+	_, noLabel := tb.Column("label", t.Label)
+	if err := cmp.Or(noText, noLabel); err != nil {
 		return err
 	}
-	labelAt, err := tb.Column("label", t.Label)
-	if err != nil {
-		return err
+	o := t.fitting(env)
+	if m := env.Fitted; m != nil {
+		o.Given.Targets = givenTargets(m.labels())
+		if m.Preprocess != nil && m.Preprocess.Text != nil {
+			o.Given.Features = t.features(m.Preprocess.Text)
+		}
 	}
-	classes := t.Classes
-	places := match.Index(classes)
-	switch {
-	case classes != nil:
-	case released:
-		classes, err = tb.ClassesNumerics2(ctx, labelAt)
-		places = match.Index(classes)
-	default:
-		classes, places, err = tb.LabelClasses(ctx, w.Log, labelAt)
+	if o.Given.Targets == nil {
+		o.Given.Targets = givenTargets(Info{Classes: len(t.Classes), ClassNames: t.Classes})
 	}
-	if err != nil {
-		return err
-	}
-	c := &labeledTexts{
-		name: "text_csv", classes: classes, options: t.Options, skip: tb.Failures.Skip,
-		train: len(tb.Train), test: len(tb.Test), counted: byID(tb.Train, tb.ID), bad: *tb.Failures,
-		read: func(i int) (document, error) {
-			row := pick(tb.Train, tb.Test, i)
-			fields, err := tb.Fields(row, nil)
-			if err != nil {
-				return document{}, err
-			}
-			label := strings.TrimSpace(string(fields[labelAt]))
-			if !released {
-				label = string(column.Trim([]byte(label)))
-			}
-			class, known := places[label]
-			if !known {
-				return document{}, tb.Errorf(row, "column %s: unknown class %q (expected one of %s)", t.Label, diag.Short(label), diag.List(classes))
-			}
-			return document{tb.ID(row), string(fields[textAt]), class}, nil
-		},
-	}
-	return c.fill(ctx, w)
+	return fillTable(ctx, env, w, tb, o, func(r *tabular.Fitted) Info {
+		cols := columnsOf(r.Transform)
+		info := Info{Name: t.Kind(), Input: []int{cols.Len()}, Preprocess: &Preprocess{Text: cols.Tokenizer, Targets: cols.Targets}}
+		info.setLabels(r.ClassNames())
+		return info
+	})
 }

@@ -13,7 +13,7 @@ import (
 // its input as training did.
 type Reading struct {
 	Comma  bool     `json:"comma,omitempty"`  // the decimal separator is a comma rather than a point
-	Open   bool     `json:"open,omitempty"`   // no row had decimals, so Comma does not constrain other files
+	Open   bool     `json:"open,omitempty"`   // no row had decimals, so Comma does not constrain other files; for dates, no row showed the order
 	Unit   string   `json:"unit,omitempty"`   // unit that numbers may carry
 	Truth  bool     `json:"truth,omitempty"`  // fields are Booleans, converted to 1 or 0
 	Date   string   `json:"date,omitempty"`   // date component that is extracted, one of Parts
@@ -22,6 +22,8 @@ type Reading struct {
 	Marks  bool     `json:"marks,omitempty"`  // in a categorical column, NA, ? and the like are missing values, not categories
 	NA     Marks    `json:"na,omitempty"`     // additional missing-value markers
 	Fill   *float64 `json:"fill,omitempty"`   // value imputed for missing values; if nil, they are an error
+
+	Separator string `json:"separator,omitempty"` // between the labels of a multi-label target
 }
 
 // Parts lists the date components that can be extracted.

@@ -108,6 +108,7 @@ func (g *Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column,
 		default:
 			errs = append(errs, fmt.Errorf("%w, and the training set does not resolve the ambiguity (%s)", g.ambiguous(at, either), remedy))
 		}
+		read.Open = read.Open && either.N == 0
 		columns[k].Read = &read
 	}
 	return columns, errors.Join(errs...)

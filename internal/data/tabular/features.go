@@ -10,9 +10,11 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // featurePlan describes how a column becomes a feature.
@@ -34,16 +36,19 @@ func (p *featurePlan) accepts(field []byte) bool {
 
 // plan selects the features and infers their types.
 func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
+	if r.Given.Features != nil {
+		return nil, nil
+	}
 	var errs []error
 	var reasons []string // why columns were dropped
 	for i, name := range r.Header {
 		switch {
-		case slices.Contains(r.TargetNames(), name) || slices.Contains(r.Ignore, name) || slices.Contains(r.Pictures, name):
+		case slices.Contains(r.TargetNames(), name) || slices.Contains(r.Ignore, name) || slices.Contains(r.Pictures, name) || slices.Contains(r.Texts, name):
 		case slices.Contains(r.Categorical, name) || slices.Contains(r.Names, name):
 			plans = append(plans, r.planned(i, column.Name))
 		case slices.Contains(r.Numeric, name):
 			plans = append(plans, r.planned(i, column.Number))
-		case !r.listed():
+		case !r.listed() && !r.hasRole(name):
 			why, err := r.uninformative(ctx, i)
 			if err != nil {
 				return nil, err
@@ -89,7 +94,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			r.log.Note("column %s: ignoring the unit in values such as %s", r.Header[at], r.example(r.surveys[at].Unit(unit)))
 		}
 	}
-	if len(plans)+len(r.Pictures) == 0 {
+	if len(plans)+len(r.Pictures)+len(r.Texts) == 0 {
 		const most = 10
 		errs = append(errs, fmt.Errorf("no column can be used as a feature\n  %s", strings.Join(reasons[:min(len(reasons), most)], "\n  ")))
 	}
@@ -120,33 +125,39 @@ func (r *Fitted) mergedCells(at int) error {
 
 func (r *Fitted) planned(at int, kind column.Kind) featurePlan {
 	p := featurePlan{at: at, kind: kind, read: column.Reading{Comma: r.comma[at], Open: r.open[at] && kind == column.Number, Truth: kind == column.Truth, Marks: kind == column.Name && r.Missing != "error", NA: r.marksOf(r.Header[at])}}
-	if r.Missing == "mean" || r.Missing == "median" {
+	if r.imputes() {
 		p.read.Fill = new(float64)
 	}
 	return p
 }
 
-// dateParts returns the features of a date column.
-func (r *Fitted) dateParts(at int) (plans []featurePlan, err error) {
-	day, month, either := r.surveys[at].Orders()
-	months := r.DateOrder == "month"
-	switch {
+// monthFirst reports whether the month comes first in the dates of a column, whose survey is s.
+func (r *Fitted) monthFirst(at int, s *column.Survey) (bool, error) {
+	switch day, month, either := s.Orders(); {
 	case r.DateOrder != "auto":
+		return r.DateOrder == "month", nil
 	case day.N > 0 && month.N > 0:
-		err = fmt.Errorf("column %s: the day comes first in %s, but the month in %s (set date_order: day or month; rows in the other order are invalid)",
+		return false, fmt.Errorf("column %s: the day comes first in %s, but the month in %s (set date_order: day or month; rows in the other order are invalid)",
 			r.Header[at], r.example(day), r.example(month))
 	case day.N+month.N == 0 && either.N > 0:
-		err = fmt.Errorf("column %s: the date %s is ambiguous (set date_order: day or month)", r.Header[at], r.example(either))
+		return false, fmt.Errorf("column %s: the date %s is ambiguous (set date_order: day or month)", r.Header[at], r.example(either))
 	default:
-		months = month.N > 0
+		return month.N > 0, nil
 	}
+}
+
+// dateParts returns the features of a date column.
+func (r *Fitted) dateParts(at int) (plans []featurePlan, err error) {
+	months, err := r.monthFirst(at, &r.surveys[at])
+	day, month, _ := r.surveys[at].Orders()
+	open := r.Numerics > numerics.Second && r.DateOrder == "auto" && day.N+month.N == 0
 	parts := column.Parts[1:]
 	if r.Dates == "days" {
 		parts = column.Parts[:1]
 	}
 	for _, part := range parts {
 		p := r.planned(at, column.Date)
-		p.read.Date, p.read.Months = part, months
+		p.read.Date, p.read.Months, p.read.Open = part, months, open
 		plans = append(plans, p)
 	}
 	return plans, err
@@ -179,7 +190,7 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 	case kind == column.Text && imagefile.IsPath(s.Others.Field):
 		return fmt.Sprintf("it contains image paths, such as %s (set pictures: [%s] to load the images)", r.example(s.Others), name), nil
 	case kind == column.Text:
-		return fmt.Sprintf("it contains free text, such as %s (set names: [%s] to treat it as categorical)", r.example(s.Others), name), nil
+		return fmt.Sprintf("it contains free text, such as %s (set texts: [%s] to tokenize it, or names: [%[2]s] to treat it as categorical)", r.example(s.Others), name), nil
 	case kind == column.Name && len(s.Names()) == 1 && s.Numbers()+s.Missing.N == 0:
 		return fmt.Sprintf("it is always %q", s.Others.Field), nil
 	case kind == column.Number && stats.N > 1 && stats.Low == stats.High && s.Others.N+s.Missing.N == 0:
@@ -240,7 +251,7 @@ func (r *Fitted) mayHaveInvalidRows(plans []featurePlan) bool {
 			return true
 		}
 	}
-	return false
+	return r.SampleWeight != "" || r.Given.Targets != nil
 }
 
 // measure finds the classes and computes the preprocessing from the valid rows.
@@ -258,7 +269,16 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 	if err := r.normalizeTargets(); err != nil {
 		return nil, err
 	}
-	cols := &Transform{Targets: r.target.numbers(), Images: r.images.columns}
+	if r.Given.Features != nil {
+		given := *r.Given.Features
+		given.Targets = r.storedTargets()
+		return &given, nil
+	}
+	tokenizer, err := r.fitTokenizer(ctx, usable)
+	if err != nil {
+		return nil, err
+	}
+	cols := &Transform{Targets: r.storedTargets(), Images: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
 	for k, p := range plans {
 		col, err := r.column(ctx, p, usable)
 		if err != nil {
@@ -272,7 +292,36 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 			cols.Columns = append(cols.Columns, Column{Name: r.Header[p.at], Scale: 1, Read: &column.Reading{Absent: true, NA: p.read.NA}})
 		}
 	}
-	return cols, nil
+	return cols, r.estimateMedians(ctx, cols.Columns, usable)
+}
+
+// estimateMedians sets the median of each column that has a range. It reads a random subset of the rows if the table is large.
+func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable []int) error {
+	const mostValues, fewestRows = 1 << 20, 1000
+	columns = slices.DeleteFunc(slices.Clone(columns), func(c Column) bool { return c.Seen == nil })
+	if len(columns) == 0 {
+		return nil
+	}
+	if n := max(fewestRows, mostValues/len(columns)); n < len(usable) {
+		usable = slices.Clone(usable)
+		split.Shuffle(1, usable)
+		usable = usable[:n]
+	}
+	places, values := r.places((&Transform{Columns: columns}).Names()), make([][]float64, len(columns))
+	err := r.Each(ctx, inFile(usable), func(_ int, fields [][]byte) error {
+		for k, c := range columns {
+			if v, missing, err := c.Read.Number(fields[places[k]]); err == nil && !missing {
+				values[k] = append(values[k], v)
+			}
+		}
+		return nil
+	})
+	for k, c := range columns {
+		if len(values[k]) > 0 {
+			c.Seen.Median = median(values[k])
+		}
+	}
+	return err
 }
 
 // column computes the preprocessing of one feature. It returns nil for a constant part of a date.
@@ -301,17 +350,20 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 		return nil, nil
 	}
 	col.normalize(r.Normalize, stats)
+	mean, _ := stats.Moments()
+	if r.Numerics > numerics.Second {
+		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean} // see estimateMedians
+	}
 	if read.Fill == nil {
 		return col, nil
 	}
-	mean, _ := stats.Moments()
 	read.Fill = &mean
 	if r.Missing == "median" {
-		median, err := r.median(ctx, p, usable)
+		values, err := r.values(ctx, usable, p.at, &p.read)
 		if err != nil {
 			return nil, err
 		}
-		read.Fill = &median
+		*read.Fill = median(values)
 	}
 	if n := r.surveys[p.at].Missing.N; n > 0 {
 		r.log.Note("column %s: imputed %d missing values with %.6g, the %s of the column", col.Name, n, *read.Fill, r.Missing)
@@ -319,14 +371,11 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	return col, nil
 }
 
-func (r *Fitted) median(ctx context.Context, p featurePlan, usable []int) (float64, error) {
-	values, err := r.values(ctx, usable, p.at, &p.read)
-	if err != nil {
-		return 0, err
-	}
+// median sorts values and returns their median.
+func median(values []float64) float64 {
 	slices.Sort(values)
 	n := len(values)
-	return float64(values[(n-1)/2]/2) + float64(values[n/2]/2), nil
+	return float64(values[(n-1)/2]/2) + float64(values[n/2]/2)
 }
 
 // findCategories sets the categories of a column.
@@ -377,7 +426,7 @@ func (r *Fitted) problem(ctx context.Context, row int, plans []featurePlan) erro
 		}
 		return fmt.Errorf("column %s: %w", r.Header[p.at], err)
 	}
-	if err := r.target.encode(fields, make([]float32, r.target.width())); err != nil || len(r.Pictures) == 0 {
+	if _, err := r.target.encode(fields, make([]float32, r.target.width())); err != nil || len(r.Pictures) == 0 {
 		return err
 	}
 	x := make([]float32, r.images.len())

@@ -9,10 +9,12 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // Options control how the preprocessing is fitted. Fields without a comment are those of dataset.CSV, with defaults filled in.
@@ -23,7 +25,14 @@ type Options struct {
 	Decimal, Dates, DateOrder, Directory                   string
 	NAValues                                               []NaValue
 	Indicator                                              bool
+	Texts                                                  []string
+	TextOptions                                            text.Options
+	MultiLabel, SampleWeight                               string
 
+	Grouping   Grouping
+	Given      Given
+	Numerics   int               // version of the rules, at least 3
+	OnlyText   bool              // the job has no fields for missing values, so messages must not suggest them
 	ImageSteps picture.Steps     // preprocessing of the image columns
 	Loss       string            // "number" for a regression loss, "class" for a classification loss, empty if unknown
 	Losses     map[string]string // Loss for each target column, if the model has several outputs
@@ -31,7 +40,7 @@ type Options struct {
 
 // Lists returns the job fields that list columns.
 func (c *Options) Lists() []columnList {
-	return []columnList{{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"ignore", c.Ignore}}
+	return []columnList{{"targets", c.Targets}, {"numeric", c.Numeric}, {"categorical", c.Categorical}, {"names", c.Names}, {"pictures", c.Pictures}, {"texts", c.Texts}, {"ignore", c.Ignore}}
 }
 
 // TargetNames returns the names of the target columns.
@@ -45,6 +54,14 @@ func (c *Options) TargetNames() []string {
 // listed reports whether the job lists the features explicitly.
 func (c *Options) listed() bool { return c.Numeric != nil || c.Categorical != nil }
 
+// imputes reports whether missing features are imputed.
+func (c *Options) imputes() bool { return c.Missing == "mean" || c.Missing == "median" }
+
+// hasRole reports whether a column is a target or holds the sample weights or groups.
+func (c *Options) hasRole(name string) bool {
+	return slices.Contains(c.TargetNames(), name) || name != "" && (name == c.SampleWeight || name == c.Grouping.Group)
+}
+
 // columnList is a job field that lists columns.
 type columnList struct {
 	Field   string
@@ -56,11 +73,13 @@ type NaValue struct{ Column, Value string }
 
 // Fitted fits the preprocessing of a table and then encodes its rows:
 //
-//	survey the columns ─► select targets and features ─► find valid rows ─► statistics ─► samples
+//	split ─► survey the columns ─► select targets and features ─► find valid rows ─► statistics ─► samples
 //
-// Only valid training rows contribute to the statistics.
+// Only valid training rows contribute to the statistics. The parts of the preprocessing that are in [Options.Given] are not fitted.
 type Fitted struct {
-	Transform *Transform // the fitted preprocessing
+	Transform *Transform   // the fitted preprocessing
+	TextStats text.Stats   // of the texts that the vocabulary was built from
+	Groups    split.Groups // of the training samples; set by Write
 
 	Options
 	*Table
@@ -69,6 +88,8 @@ type Fitted struct {
 	surveys []column.Survey  // of the training rows; empty for an ignored column
 	labels  []*column.Survey // distinct values of each target in all training rows; nil for a regression target
 	open    []bool           // for each column, whether no row shows its decimal separator
+	keys    []float64        // time or group of each row; nil without a Grouping
+	adapted []Column         // the given targets and features, with the decimal separators of this table
 	target  target
 	images  rowImages
 	broken  []rejected    // invalid rows, other than those that cannot be parsed
@@ -84,14 +105,8 @@ func Fit(ctx context.Context, t *Table, o Options, budget *imagefile.Budget, log
 
 func (r *Fitted) fit(ctx context.Context) error {
 	r.spell()
-	wanted, err := r.columnUses()
-	if err == nil {
-		err = r.applyMarkers()
-	}
+	wanted, err := r.selectColumns(ctx)
 	if err != nil {
-		return err
-	}
-	if err := r.findImages(ctx); err != nil {
 		return err
 	}
 	if r.surveys, err = r.surveyColumns(ctx, r.Train, wanted); err != nil {
@@ -110,7 +125,7 @@ func (r *Fitted) fit(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.findTarget(); err != nil {
+	if err := r.findTarget(ctx); err != nil {
 		return err
 	}
 	plans, err := r.plan(ctx)
@@ -133,17 +148,46 @@ func (r *Fitted) fit(ctx context.Context) error {
 	return err
 }
 
+// selectColumns splits the rows, applies the given preprocessing, and returns how the columns that remain to be fitted are surveyed.
+func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
+	if err := r.adoptTargets(); err != nil {
+		return nil, err
+	}
+	uses, err := r.columnUses()
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(r.applyMarkers(), r.adoptFeatures(uses)); err != nil {
+		return nil, err
+	}
+	if err := r.arrange(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.adaptGiven(ctx); err != nil || r.Given.Features != nil {
+		return uses, err
+	}
+	return uses, r.findImages(ctx)
+}
+
+// places returns the index of each of the named columns, which must exist.
+func (r *Fitted) places(names []string) (all []int) {
+	for _, name := range names {
+		all = append(all, match.Column(r.Header, name))
+	}
+	return all
+}
+
 // spell replaces column names in the options by the table's spelling where they differ only in case or whitespace.
 func (r *Fitted) spell() {
 	one := func(name string) string {
-		if i := match.Column(r.Header, name); i >= 0 {
+		if i := match.Column(r.Header, name); i >= 0 && name != "" {
 			return r.Header[i]
 		}
 		return name
 	}
 	spec := &r.Options
-	spec.Target = one(spec.Target)
-	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Ignore} {
+	spec.Target, spec.SampleWeight, spec.Grouping.Group = one(spec.Target), one(spec.SampleWeight), one(spec.Grouping.Group)
+	for _, list := range []*[]string{&spec.Targets, &spec.Numeric, &spec.Categorical, &spec.Names, &spec.Pictures, &spec.Texts, &spec.Ignore} {
 		*list = slices.Clone(*list)
 		for i, name := range *list {
 			(*list)[i] = one(name)
@@ -185,20 +229,25 @@ func (r *Fitted) columnUses() ([]use, error) {
 	}
 	err := errors.Join(
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
-		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("ignore", r.Ignore, noInput))
+		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput))
 	if len(r.Targets) > 0 {
 		err = errors.Join(err, set("targets", r.Targets, noInput))
 	} else {
 		err = errors.Join(err, set("target", []string{r.Target}, noInput))
 	}
+	if r.SampleWeight != "" {
+		err = errors.Join(err, set("sample_weight", []string{r.SampleWeight}, inferred))
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(r.Pictures) == 0 && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
+	if len(r.Pictures)+len(r.Texts) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {
 		return nil, errors.New("the table has no feature columns besides the target")
 	}
-	for _, name := range r.TargetNames() {
-		uses[slices.Index(r.Header, name)] = inferred
+	if r.Given.Targets == nil && r.MultiLabel == "" {
+		for _, at := range r.places(r.TargetNames()) {
+			uses[at] = inferred
+		}
 	}
 	return uses, nil
 }
@@ -213,7 +262,7 @@ func (r *Fitted) surveyColumns(ctx context.Context, rows []int, uses []use) ([]c
 	}
 	inputs := len(at)
 	for _, name := range r.TargetNames() {
-		if !r.alwaysRegression(name) { // survey it again, for class names
+		if r.mayHaveClasses() { // survey it again, for class names
 			at = append(at, slices.Index(r.Header, name))
 		}
 	}
@@ -229,8 +278,8 @@ func (r *Fitted) surveyColumns(ctx context.Context, rows []int, uses []use) ([]c
 	}
 	if len(rows) == len(r.Train) {
 		r.labels = make([]*column.Survey, len(r.TargetNames()))
-		for k, name := range r.TargetNames() {
-			if !r.alwaysRegression(name) {
+		for k := range r.labels {
+			if r.mayHaveClasses() {
 				r.labels[k] = &some[inputs]
 				inputs++
 			}
@@ -259,13 +308,16 @@ func (r *Fitted) unit(i int) (string, error) {
 
 // validRows returns the valid training rows. It does not read them if the surveys show that all are valid.
 func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, error) {
+	if r.Given.Features != nil && r.Given.Targets != nil { // there is nothing to fit
+		return r.Train, nil
+	}
 	if !r.mayHaveInvalidRows(plans) {
 		return r.withImages(ctx, r.Train, plans)
 	}
 	rows, err := parallel.Gather(ctx, inFile(r.Train), rowsPerTask, func(rows []int) (good []int, err error) {
 		y := make([]float32, r.target.width())
 		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
-			if !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) }) && r.target.encode(fields, y) == nil {
+			if _, err := r.target.encode(fields, y); err == nil && !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) }) {
 				good = append(good, row)
 			}
 			return nil
@@ -286,8 +338,13 @@ type rejected struct {
 
 // reject records an invalid row. Rows arrive in sample order, so the first ones in file order are selected later.
 func (r *Fitted) reject(row int, err error) {
+	var unknown *unknownClass
+	if r.Given.Evaluation && r.target.width() == 1 && errors.As(err, &unknown) {
+		unknown.of.given.Unknown[unknown.name]++
+		return
+	}
 	list, all := &r.broken, r.Failures
-	if errors.Is(err, column.ErrMissing) && r.Missing == "drop" {
+	if errors.Is(err, column.ErrMissing) && r.Missing == "drop" || errors.Is(err, errNoTarget) && r.Given.Evaluation {
 		list, all = &r.dropped, &r.drops
 	}
 	all.Count++
@@ -311,6 +368,9 @@ func (r *Fitted) Skipped(least int) (skipped []string, n int, err error) {
 		for _, b := range firstRows(part.rows) {
 			if errors.Is(b.err, column.ErrMissing) && !errors.Is(b.err, errNoTarget) && !errors.Is(b.err, imagefile.ErrMissing) && r.Missing == "error" {
 				part.all.Hint = "; to handle missing values, set missing: mean, median or drop"
+			}
+			if errors.As(b.err, new(*unknownClass)) && r.Given.Features != nil && r.Given.Targets != nil && !r.Given.Evaluation {
+				part.all.Hint = "; to learn other classes, replace the last layer of the model"
 			}
 			if len(part.all.Errors) < diag.MaxListed {
 				part.all.Errors = append(part.all.Errors, r.Errorf(b.row, "%w", b.err).Error())

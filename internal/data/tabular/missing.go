@@ -36,7 +36,11 @@ func (r *Fitted) applyMarkers() error {
 		return nil
 	}
 	for _, name := range r.Header {
-		r.na = append(r.na, r.marksOf(name))
+		if slices.Contains(r.Texts, name) { // a text is never missing
+			r.na = append(r.na, nil)
+		} else {
+			r.na = append(r.na, r.marksOf(name))
+		}
 	}
 	return nil
 }
@@ -85,11 +89,19 @@ func (r *Fitted) warnAboutMarkers(ctx context.Context, plans []featurePlan) erro
 		}
 	}
 	for _, l := range r.target.columns {
-		if l.number == nil {
-			warnAboutUnknown(r.log, r.Table, l.name, l.seen, fmt.Sprintf("set na_values: {%s: [unknown]} and missing: drop", l.name))
+		if l.number == nil && l.seen != nil {
+			warnAboutUnknown(r.log, r.Table, l.name, l.seen, r.labelRemedy(fmt.Sprintf("set na_values: {%s: [unknown]} and missing: drop", l.name)))
 		}
 	}
 	return nil
+}
+
+// labelRemedy returns what to do about a class that may mark a missing label: the given setting, if the job has it.
+func (r *Fitted) labelRemedy(setting string) string {
+	if r.OnlyText || r.MultiLabel != "" {
+		return "remove these rows"
+	}
+	return setting
 }
 
 // warnAboutUnknown warns about classes with names such as "unknown".

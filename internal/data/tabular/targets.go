@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,30 +10,50 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 )
 
-// target describes the labels of a table: one or more class or regression targets.
+// target describes the labels of a table: one or more class or regression targets, or one multi-label target.
 type target struct {
 	columns []labelColumn
-	marks   bool // whether NA, ? and similar values mean a missing label rather than a class
+	weight  *labelColumn // of the sample weights; nil if there are none
+	marks   bool         // whether NA, ? and similar values mean a missing label rather than a class
 }
 
 // labelColumn is a target column.
 type labelColumn struct {
-	name    string
-	at      int            // index in the table
-	seen    *column.Survey // distinct values in all training rows; nil if it is known to be a regression target
-	number  *Column        // preprocessing of a regression target; nil for classes
-	classes []string       // class names, set by findClasses
-	class   map[string]int // class ID of each spelling
+	name      string
+	at        int            // index in the table
+	seen      *column.Survey // distinct values in all training rows; nil if no classes are fitted
+	number    *Column        // preprocessing of a regression target; nil for classes
+	classes   []string       // class names, set by findClasses
+	class     map[string]int // class ID of each spelling
+	given     *match.Classes // matches the spellings that class lacks; nil if only those of the training rows are valid
+	separator string         // between the labels of a multi-label target; empty for any other
 }
 
 // errNoTarget is the error of a row without a label, which cannot be imputed.
 var errNoTarget = fmt.Errorf("%w in the target column", column.ErrMissing)
 
-func (t *target) width() int { return len(t.columns) }
+// unknownClass is the error for a label that matches no class.
+type unknownClass struct {
+	name string
+	of   *labelColumn
+}
+
+func (e *unknownClass) Error() string {
+	return fmt.Sprintf("unknown class %q (expected one of %s)", diag.Short(e.name), diag.List(e.of.classes))
+}
+
+// width returns the length of y.
+func (t *target) width() int {
+	if l := &t.columns[0]; l.separator != "" {
+		return max(1, len(l.classes))
+	}
+	return len(t.columns)
+}
 
 // numbers returns the preprocessing of the regression targets.
 func (t *target) numbers() (all []Column) {
@@ -44,25 +65,54 @@ func (t *target) numbers() (all []Column) {
 	return all
 }
 
-// encode fills y from the fields of a row. Until the classes are known, every label is class 0.
-func (t *target) encode(fields [][]byte, y []float32) error {
-	for k := range t.columns {
-		l := &t.columns[k]
-		if err := l.encode(fields[l.at], t.marks, &y[k]); err != nil {
-			return fmt.Errorf("column %s: %w", l.name, err)
+// storedTargets returns the value of [Transform.Targets].
+func (r *Fitted) storedTargets() (all []Column) {
+	for k, l := range r.target.columns {
+		switch {
+		case l.separator != "":
+			all = append(all, Column{Name: l.name, Names: l.classes, Scale: 1, Read: &column.Reading{Separator: l.separator}})
+		case l.number != nil && r.Given.Targets != nil:
+			all = append(all, r.Given.Targets[k].Column)
+		case l.number != nil:
+			all = append(all, *l.number)
 		}
 	}
-	return nil
+	return all
 }
 
-func (l *labelColumn) encode(field []byte, marks bool, y *float32) (err error) {
-	if l.number != nil {
+// encode fills y from the fields of a row and returns the row's weight. Until the classes are known, every label is class 0.
+func (t *target) encode(fields [][]byte, y []float32) (weight float32, err error) {
+	for k := range t.columns {
+		l := &t.columns[k]
+		if err := l.encode(fields[l.at], t.marks, y[k:]); err != nil {
+			return 0, fmt.Errorf("column %s: %w", l.name, err)
+		}
+	}
+	if t.weight == nil {
+		return 1, nil
+	}
+	field := fields[t.weight.at]
+	v, _, err := t.weight.number.Read.Number(field)
+	if err != nil || v < 0 || v > math.MaxFloat32 {
+		return 0, fmt.Errorf("column %s: %q is not a sample weight (expected a number of at least 0)", t.weight.name, column.Short(field))
+	}
+	return float32(v), nil
+}
+
+// encode fills the start of y from a field.
+func (l *labelColumn) encode(field []byte, marks bool, y []float32) error {
+	switch {
+	case l.separator != "":
+		return l.encodeLabels(field, y)
+	case l.number != nil && l.number.Read == nil:
+		return l.number.encodeNumerics2(string(column.Trim(field)), y)
+	case l.number != nil:
 		v, _, err := l.number.Read.Number(field)
 		if errors.Is(err, column.ErrMissing) {
 			return errNoTarget
 		}
 		if err == nil {
-			*y, err = l.number.normalized(v, field)
+			y[0], err = l.number.normalized(v, field)
 		}
 		return err
 	}
@@ -70,12 +120,22 @@ func (l *labelColumn) encode(field []byte, marks bool, y *float32) (err error) {
 	if len(name) == 0 || marks && isNoClass(name) {
 		return errNoTarget
 	}
-	class, known := l.class[string(name)]
-	if !known && l.class != nil {
-		return fmt.Errorf("unknown class %q (expected one of %s)", column.Short(name), diag.List(l.classes))
+	class, err := l.find(name)
+	y[0] = float32(class)
+	return err
+}
+
+// find returns the class ID of a label.
+func (l *labelColumn) find(name []byte) (int, error) {
+	if class, known := l.class[string(name)]; known || l.class == nil {
+		return class, nil
 	}
-	*y = float32(class)
-	return nil
+	if l.given != nil {
+		if class := l.given.Find(string(name)); class >= 0 {
+			return class, nil
+		}
+	}
+	return 0, &unknownClass{string(name), l}
 }
 
 // isNoClass reports whether a field marks a missing label. "None" is a valid class.
@@ -105,41 +165,61 @@ func (r *Fitted) lossFor(name string) string {
 	return ""
 }
 
-// alwaysRegression reports whether a column is a regression target regardless of its content. For a model with a single output, several
-// target columns form one regression target.
-func (r *Fitted) alwaysRegression(name string) bool {
-	if r.Losses != nil {
-		return false
-	}
-	return r.TargetType == "number" || len(r.Targets) > 1 && r.Loss != ""
+// alwaysRegression reports whether the targets are regression targets regardless of their content. For a model with a single output,
+// several target columns form one regression target.
+func (r *Fitted) alwaysRegression() bool {
+	return r.Losses == nil && (r.TargetType == "number" || len(r.Targets) > 1 && r.Loss != "")
 }
 
-// findTarget decides whether each target column is for regression or classification.
-func (r *Fitted) findTarget() error {
+// mayHaveClasses reports whether the distinct values of the target columns may become their classes.
+func (r *Fitted) mayHaveClasses() bool {
+	return r.Given.Targets == nil && r.MultiLabel == "" && !r.alwaysRegression()
+}
+
+// findTarget decides how each target column and the sample weights are read.
+func (r *Fitted) findTarget(ctx context.Context) (err error) {
 	r.target = target{marks: r.Missing == "drop"}
 	for k, name := range r.TargetNames() {
 		l := labelColumn{name: name, at: slices.Index(r.Header, name), seen: r.labels[k]}
-		if r.target.marks && l.seen != nil {
-			maps.DeleteFunc(l.seen.Names(), func(name string, _ *column.Tally) bool { return isNoClass([]byte(name)) })
+		switch {
+		case r.Given.Targets != nil:
+			l = r.givenTarget(k, l.at)
+		case r.MultiLabel != "":
+			l.separator = r.MultiLabel
+			l.seen, err = r.surveyLabels(ctx, l.at)
+		default:
+			err = r.findType(&l)
 		}
-		number := r.alwaysRegression(name)
-		if !number {
-			var err error
-			if number, err = r.isRegression(&l); err != nil {
-				return err
-			}
-		}
-		if number {
-			unit, err := r.unit(l.at)
-			if err != nil {
-				return err
-			}
-			read := &column.Reading{Comma: r.comma[l.at], Open: r.open[l.at], Unit: unit, Truth: r.surveys[l.at].Kind() == column.Truth, NA: r.marksOf(name)}
-			l.number = &Column{Name: name, Scale: 1, Read: read}
+		if err != nil {
+			return err
 		}
 		r.target.columns = append(r.target.columns, l)
 	}
-	return nil
+	if r.SampleWeight != "" {
+		r.target.weight = &labelColumn{name: r.SampleWeight, at: slices.Index(r.Header, r.SampleWeight)}
+		err = r.readAsNumber(r.target.weight)
+	}
+	return err
+}
+
+// findType decides whether a target column is for regression or classification.
+func (r *Fitted) findType(l *labelColumn) error {
+	if r.target.marks && l.seen != nil {
+		maps.DeleteFunc(l.seen.Names(), func(name string, _ *column.Tally) bool { return isNoClass([]byte(name)) })
+	}
+	if !r.alwaysRegression() {
+		if number, err := r.isRegression(l); err != nil || !number {
+			return err
+		}
+	}
+	return r.readAsNumber(l)
+}
+
+func (r *Fitted) readAsNumber(l *labelColumn) error {
+	unit, err := r.unit(l.at)
+	read := &column.Reading{Comma: r.comma[l.at], Open: r.open[l.at], Unit: unit, Truth: r.surveys[l.at].Kind() == column.Truth, NA: r.marksOf(l.name)}
+	l.number = &Column{Name: l.name, Scale: 1, Read: read}
+	return err
 }
 
 // isRegression reports whether a column is a regression target, judging by the loss and the column's content.
@@ -180,7 +260,7 @@ func farApart(s *column.Stats, different int) bool { return s.High-s.Low > float
 // normalizeTargets fits the normalization of the regression targets. Binary labels stay 0 and 1.
 func (r *Fitted) normalizeTargets() error {
 	for _, l := range r.target.columns {
-		if l.number == nil || l.number.Read.Truth || r.lossFor(l.name) == "class" {
+		if l.number == nil || r.Given.Targets != nil || l.number.Read.Truth || r.lossFor(l.name) == "class" {
 			continue
 		}
 		stats := r.surveys[l.at].Stats(l.number.Read.Comma)
@@ -197,11 +277,14 @@ func (r *Fitted) normalizeTargets() error {
 func (r *Fitted) findClasses() (err error) {
 	for k := range r.target.columns {
 		l := &r.target.columns[k]
-		if l.number != nil {
+		if l.number != nil || l.given != nil {
 			continue
 		}
-		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, "set missing: drop to skip these rows"); err != nil {
+		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, r.labelRemedy("set missing: drop to skip these rows")); err != nil {
 			return err
+		}
+		if r.Numerics > numerics.Second {
+			l.given = match.NewClasses(l.classes, 0)
 		}
 	}
 	return nil

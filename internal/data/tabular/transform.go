@@ -1,7 +1,9 @@
 package tabular
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -9,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
 )
@@ -16,11 +19,15 @@ import (
 // Transform is the fitted preprocessing of a table. Its public and stored form is dataset.Columns.
 type Transform struct {
 	Columns []Column      // features
-	Targets []Column      // regression targets
+	Targets []Column      // regression targets, or a multi-label target
 	Images  []ImageColumn // their values come first in x
+
+	Texts     []string        // text columns, whose token IDs follow the images in x
+	Tokenizer *text.Tokenizer // of all text columns
+	Impute    bool            // impute missing features even where training did not
 }
 
-// Names returns the table column that each feature is read from, followed by the image columns.
+// Names returns the table column that each feature is read from, followed by the image columns and the text columns.
 func (t *Transform) Names() (all []string) {
 	for _, c := range t.Columns {
 		all = append(all, c.Name)
@@ -28,12 +35,23 @@ func (t *Transform) Names() (all []string) {
 	for _, c := range t.Images {
 		all = append(all, c.Name)
 	}
-	return all
+	return append(all, t.Texts...)
+}
+
+// Width returns the number of values in x after the images.
+func (t *Transform) Width() (n int) {
+	for _, c := range t.Columns {
+		n += max(1, len(c.Names))
+	}
+	if len(t.Texts) > 0 {
+		n += len(t.Texts) * t.Tokenizer.MaxLen
+	}
+	return n
 }
 
 // Encoder returns an encoder for rows that have the columns of [Transform.Names] at the given indices.
 func (t *Transform) Encoder(places []int, budget *imagefile.Budget) *Encoder {
-	c := &Encoder{columns: t.Columns, places: places, images: rowImages{t.Images, places[len(t.Columns):], budget}}
+	c := &Encoder{Transform: t, places: places, images: rowImages{t.Images, places[len(t.Columns):], budget}}
 	for _, col := range t.Columns {
 		c.alike = append(c.alike, sync.OnceValue(func() map[string]int { return match.Folded(col.Names) }))
 	}
@@ -46,6 +64,7 @@ type Column struct {
 	Names         []string
 	Center, Scale float64
 	Read          *column.Reading
+	Seen          *column.Range
 }
 
 // normalize sets Center and Scale from the statistics of the column. how is "standard", "minmax" or "none".
@@ -75,64 +94,114 @@ func (c *Column) normalized(v float64, field []byte) (float32, error) {
 
 // Encoder converts rows to input vectors. It is safe for concurrent use.
 type Encoder struct {
-	columns []Column
-	places  []int                   // index of each feature's field in a row
-	alike   []func() map[string]int // folded categories of each feature
-	images  rowImages
+	*Transform
+	places []int                   // index in a row of each column of Names
+	alike  []func() map[string]int // folded categories of each feature
+	images rowImages
+
+	ownTexts bool // the vocabulary was built from this table, whose texts Fitted.TextStats reports on
 }
 
-// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the other features. An unseen category
-// is encoded as all zeros and reported to unknown, if that is not nil, with the index of its feature.
-func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, unknown func(k int, field []byte)) error {
+// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, then the other features.
+// It calls warn, unless that is nil, for each field that is unlike those of the training rows.
+func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, warn func(column.Warning)) error {
 	x, err := c.images.values(ctx, dir, fields, x)
 	if err != nil {
 		return err
 	}
-	return c.features(fields, x, unknown)
+	return c.features(fields, x, warn)
 }
 
-// features fills x with the features that are not images.
-func (c *Encoder) features(fields [][]byte, x []float32, unknown func(k int, field []byte)) error {
-	for k := range c.columns {
-		col := &c.columns[k]
+// features fills x with the values that follow the images.
+func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warning)) error {
+	warnOfText := warn
+	if c.ownTexts {
+		warnOfText = nil
+	}
+	for k, at := range c.places[len(c.Columns)+len(c.Images):] {
+		EncodeText(c.Tokenizer, c.Texts[k], string(fields[at]), x[:c.Tokenizer.MaxLen], warnOfText)
+		x = x[c.Tokenizer.MaxLen:]
+	}
+	for k := range c.Columns {
+		col, field := &c.Columns[k], fields[c.places[k]]
 		n := max(1, len(col.Names))
-		if err := c.feature(k, fields[c.places[k]], x[:n], unknown); err != nil {
+		doubt, err := c.feature(k, field, x[:n])
+		if err != nil {
 			return fmt.Errorf("column %s: %w", col.Name, err)
+		}
+		if doubt != nil && warn != nil && (k == 0 || c.places[k-1] != c.places[k]) { // once for all parts of a date
+			doubt.Column, doubt.Value = col.Name, column.Short(field)
+			warn(*doubt)
 		}
 		x = x[n:]
 	}
 	return nil
 }
 
-func (c *Encoder) feature(k int, field []byte, x []float32, unknown func(k int, field []byte)) error {
-	col := &c.columns[k]
+// feature encodes feature k. The warning, if any, lacks the column and the value.
+func (c *Encoder) feature(k int, field []byte, x []float32) (doubt *column.Warning, err error) {
+	col := &c.Columns[k]
 	switch {
 	case col.Read == nil:
-		return col.encodeNumerics2(strings.TrimSpace(string(field)), x)
-	case len(col.Names) == 0:
-		v, _, err := col.Read.Number(field)
-		if err != nil {
-			return err
+		return nil, col.encodeNumerics2(strings.TrimSpace(string(field)), x)
+	case len(col.Names) > 0:
+		return c.oneHot(k, field, x)
+	}
+	v, _, err := col.Read.Number(field)
+	switch {
+	case err == nil:
+		doubt = col.check(v, field)
+	case c.Impute && col.Seen != nil && errors.Is(err, column.ErrMissing):
+		v, doubt = col.Seen.Median, warning(column.MissingValue, "the value is missing and is replaced by the median of the training rows")
+	default:
+		return nil, err
+	}
+	x[0], err = col.normalized(v, field)
+	return doubt, err
+}
+
+func warning(kind column.WarningKind, format string, args ...any) *column.Warning {
+	return &column.Warning{Kind: kind, Text: fmt.Sprintf(format, args...)}
+}
+
+// check returns a warning if a field, which was read as v, is ambiguous or unlike the numbers of the training rows.
+func (c *Column) check(v float64, field []byte) *column.Warning {
+	if c.Read.Date != "" {
+		if c.Read.Open && column.TwoOrders(column.Trim(field)) {
+			return warning(column.AmbiguousValue, "the date %q is ambiguous and is read with the day first (write dates as 2024-01-31)", column.Short(field))
 		}
-		x[0], err = col.normalized(v, field)
-		return err
+		return nil
 	}
-	clear(x)
-	i, err := c.category(k, column.Trim(field))
-	if err != nil {
-		return err
+	if c.Seen != nil && c.Seen.Far(v) {
+		return warning(column.OutOfRange, "%q is far outside the range of the training rows, %.6g to %.6g", column.Short(field), c.Seen.Low, c.Seen.High)
 	}
-	if i >= 0 {
-		x[i] = 1
-	} else if unknown != nil {
-		unknown(k, field)
+	if c.Read.Open && bytes.ContainsAny(field, ".,") {
+		if n, ok := column.Parse(column.Trim(field)); ok && (n.Mark == column.PointOrGroup || n.Mark == column.CommaOrGroup) {
+			return warning(column.AmbiguousValue, "%q is read as %v, but the separator may mark decimals or thousands", column.Short(field), v)
+		}
 	}
 	return nil
 }
 
+// oneHot encodes categorical feature k.
+func (c *Encoder) oneHot(k int, field []byte, x []float32) (*column.Warning, error) {
+	clear(x)
+	switch i, err := c.category(k, column.Trim(field)); {
+	case err != nil && c.Impute:
+		return warning(column.MissingValue, "the category is missing and is encoded as all zeros"), nil
+	case err != nil:
+		return nil, err
+	case i < 0:
+		return warning(column.UnseenCategory, "the category %q was not seen in training and is encoded as all zeros", column.Short(field)), nil
+	default:
+		x[i] = 1
+		return nil, nil
+	}
+}
+
 // category returns the index of a category, or -1 if it is unseen.
 func (c *Encoder) category(k int, b []byte) (int, error) {
-	col := &c.columns[k]
+	col := &c.Columns[k]
 	if len(b) == 0 || col.Read.Marks && column.IsMissing(b) || col.Read.NA.Has(b, col.Read.Comma) {
 		if col.Read.Fill == nil {
 			return 0, column.ErrMissing
@@ -154,21 +223,6 @@ func (c *Encoder) category(k int, b []byte) (int, error) {
 		return i, nil
 	}
 	return -1, nil
-}
-
-// EncodeTarget parses and normalizes regression target k into y.
-func (t *Transform) EncodeTarget(k int, field []byte, y *float32) error {
-	if k < len(t.Targets) {
-		c := t.Targets[k]
-		v, _, err := c.Read.Number(field)
-		if err == nil {
-			*y, err = c.normalized(v, field)
-		}
-		return err
-	}
-	v, err := parseNumerics2(string(column.Trim(field))) // numerics version 2 does not normalize targets
-	*y = float32(v)
-	return err
 }
 
 // ChunkRows returns the number of rows per parallel task.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
@@ -25,6 +24,8 @@ type Sink interface {
 	PutFloats(record []byte, x, y []float32) error
 	// AddRecords appends one record per ID.
 	AddRecords(ids []uint64, records []byte) error
+	// Weigh sets the weights of all records, or none if weights is nil.
+	Weigh(weights []float32)
 }
 
 // recordWriter converts rows to records. Reading rows in file order is several times as fast as in sample order, so it encodes them in
@@ -35,47 +36,21 @@ type recordWriter struct {
 	coder *Encoder
 	done  func(rows int)
 
-	unknown Unseen
-}
-
-// Unseen counts the unseen categories of each feature.
-type Unseen map[int]*column.Tally
-
-// Add counts an unseen category.
-func (u Unseen) Add(n Category) {
-	t := u[n.Column]
-	if t == nil {
-		t = &column.Tally{Row: n.Row}
-		u[n.Column] = t
-	}
-	if t.N++; n.Row <= t.Row {
-		t.Row, t.Field = n.Row, n.Field
-	}
-}
-
-// Warn logs a warning for each feature that had unseen categories.
-func (u Unseen) Warn(log *diag.Log, g *Table, columns []Column) {
-	for k, c := range columns {
-		if t := u[k]; t != nil {
-			log.Warn("column %s: categories not seen in training (%d, such as %s) are encoded as all zeros", c.Name, t.N, g.example(*t))
-		}
-	}
+	warnings warnings
+	weights  []float32 // of the samples in part, if the table has sample weights
+	written  []int     // rows of the samples in part, if the table has a Grouping
 }
 
 // Write encodes the training rows and then the test rows, if any, each into the sink that next returns. memory is the size of the
 // buffer in bytes; 0 selects the default. Call [Fitted.Skipped] afterwards.
 func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
-	var places []int
-	for _, name := range r.Transform.Names() {
-		places = append(places, slices.Index(r.Header, name))
-	}
 	memory = cmp.Or(memory, int(min(recordsInMemory, memlimit.Bytes()/recordsShare)))
 	done := 0
-	e := &recordWriter{Fitted: r, coder: r.Transform.Encoder(places, r.images.room), unknown: Unseen{}, done: func(rows int) {
+	e := &recordWriter{Fitted: r, coder: r.encoder(), done: func(rows int) {
 		done += rows
 		progress(done, len(r.Train)+len(r.Test))
 	}}
-	for _, rows := range [][]int{r.Train, r.Test} {
+	for k, rows := range [][]int{r.Train, r.Test} {
 		if len(rows) == 0 {
 			continue
 		}
@@ -92,8 +67,13 @@ func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory in
 				return err
 			}
 		}
+		e.part.Weigh(e.weights)
+		if k == 0 && r.keys != nil {
+			r.Groups = r.groupsOf(e.written)
+		}
+		e.weights, e.written = nil, nil
 	}
-	e.unknown.Warn(r.log, r.Table, r.Transform.Columns)
+	r.report(e.warnings)
 	return nil
 }
 
@@ -104,24 +84,33 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	for i, row := range rows {
 		place[row-first] = int32(i + 1)
 	}
-	some := &records{make([]uint64, len(rows)), make([]byte, len(rows)*e.part.RecordSize())}
+	some := &records{make([]uint64, len(rows)), make([]float32, len(rows)), make([]byte, len(rows)*e.part.RecordSize())}
 	var broken []int32 // positions without a sample
 	chunk := e.Transform.ChunkRows()
 	err := parallel.Ordered(ctx, (len(place)+chunk-1)/chunk, func(k int) (*chunkReport, error) {
 		return e.encode(ctx, first+k*chunk, place[k*chunk:min(len(place), (k+1)*chunk)], some)
 	}, func(_ int, odd *chunkReport) error {
-		for _, u := range odd.unknown {
-			e.unknown.Add(u)
+		for _, w := range odd.warnings {
+			e.warnings.add(w)
 		}
 		for _, b := range odd.broken {
 			e.reject(b.row, b.err)
 			broken = append(broken, place[b.row-first]-1)
+			place[b.row-first] = 0
 		}
 		e.done(odd.rows)
 		return nil
 	})
 	if err != nil {
 		return err
+	}
+	for i, row := range rows {
+		if e.target.weight != nil && place[row-first] != 0 {
+			e.weights = append(e.weights, some.weights[i])
+		}
+		if e.keys != nil && place[row-first] != 0 {
+			e.written = append(e.written, row)
+		}
 	}
 	some.remove(broken)
 	return e.part.AddRecords(some.ids, some.payloads)
@@ -130,7 +119,8 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 // records are encoded samples.
 type records struct {
 	ids      []uint64
-	payloads []byte // concatenated
+	weights  []float32 // remove does not change them
+	payloads []byte    // concatenated
 }
 
 // remove removes the records at the given positions.
@@ -155,26 +145,17 @@ func (r *records) remove(places []int32) {
 
 // chunkReport reports on a chunk of encoded rows.
 type chunkReport struct {
-	rows    int // number of rows encoded
-	broken  []rejected
-	unknown []Category
-}
-
-// Category is an occurrence of a category that is not in the training set.
-type Category struct {
-	Column, Row int
-	Field       string
+	rows     int // number of rows encoded
+	broken   []rejected
+	warnings warnings
 }
 
 // encode encodes the rows from first onward to their positions in some.
 func (e *recordWriter) encode(ctx context.Context, first int, place []int32, some *records) (*chunkReport, error) {
-	odd, size, width := &chunkReport{}, e.part.RecordSize(), 0
-	for _, c := range e.Transform.Columns {
-		width += max(1, len(c.Names))
-	}
-	x, y := make([]float32, width), make([]float32, e.target.width())
+	odd, size := &chunkReport{}, e.part.RecordSize()
+	x, y := make([]float32, e.Transform.Width()), make([]float32, e.target.width())
 	row := 0
-	unknown := func(k int, field []byte) { odd.unknown = append(odd.unknown, Category{k, row, string(field)}) }
+	warn := func(w column.Warning) { odd.warnings.add(rowWarning{w, row, 1}) }
 	var fields [][]byte
 	for i, at := range place {
 		if at == 0 {
@@ -185,8 +166,8 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 		if fields, err = e.Fields(row, fields); err != nil {
 			return nil, err
 		}
-		if err = e.coder.features(fields, x, unknown); err == nil {
-			err = e.target.encode(fields, y)
+		if err = e.coder.features(fields, x, warn); err == nil {
+			some.weights[at-1], err = e.target.encode(fields, y)
 		}
 		payload := some.payloads[int(at-1)*size : int(at)*size]
 		if err == nil && len(e.Pictures) > 0 {

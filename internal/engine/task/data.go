@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -64,6 +66,9 @@ func labelled(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 	if j.Loss == oneHotLoss && info.Classes > 0 && info.Target == 1 && !info.Sequence {
 		return dataset.OneHot(d), nil
 	}
+	if err := checkRegression(j, j.Loss, info.ClassNames); err != nil && info.Target == 1 {
+		return nil, j.Blame("loss", err)
+	}
 	if len(info.Labels) > 0 {
 		return nil, j.Blame("loss", fmt.Errorf("the dataset has %d targets, both categorical and numeric (use outputs, with one loss per target)", len(info.Labels)))
 	}
@@ -80,17 +85,35 @@ func labelledOutputs(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 	if err != nil {
 		return nil, j.Blame("outputs", err)
 	}
-	table := d.Info().Preprocess
+	table := dataset.Columns{Targets: d.Info().Preprocess.TargetColumns()}
 	for i, l := range d.Info().Labels {
 		loss, at := j.Outputs[i].Loss, fmt.Sprintf("outputs[%d].loss", i)
 		if nn.Regression(loss) && l.Classes > 2 {
 			return nil, j.Blame(at, fmt.Errorf("%s is a regression loss, but %s has %d classes (use sparse_categorical_crossentropy)", loss, l.Name, l.Classes))
 		}
-		if !nn.Regression(loss) && table != nil && table.Table != nil && table.Table.PredictsAmount(l.Name) {
+		if err := checkRegression(j, loss, l.ClassNames); err != nil {
+			return nil, j.Blame(at, err)
+		}
+		if !nn.Regression(loss) && table.PredictsAmount(l.Name) {
 			return nil, j.Blame(at, fmt.Errorf("%s is a classification loss, but %s is numeric (use mean_squared_error, or set target to a categorical column)", loss, l.Name))
 		}
 	}
 	return d, nil
+}
+
+// checkRegression returns an error if a regression loss would learn class ids that are not the numbers which the classes are named
+// after. Two classes with other names, such as no and yes, are learned as 0 and 1.
+func checkRegression(j *job.Job, loss string, classes []string) error {
+	if !nn.Regression(loss) || numerics.Of(j.Numerics) <= numerics.Second {
+		return nil
+	}
+	for id, name := range classes {
+		if v, err := strconv.ParseFloat(name, 64); err == nil && v != float64(id) || err != nil && len(classes) > 2 {
+			return fmt.Errorf("%s is a regression loss, but the labels are classes, and the model would predict %d for the class %q "+
+				"(use sparse_categorical_crossentropy; to predict numbers, list the samples with their numbers in a table)", loss, id, name)
+		}
+	}
+	return nil
 }
 
 // labelledParts applies labelled to the training and the test set. test may be nil.

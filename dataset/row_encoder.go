@@ -1,0 +1,118 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+)
+
+// Warning describes a field or text that was encoded, but is unlike the training data.
+type Warning = column.Warning
+
+// WarningKind says what is doubtful about a field.
+type WarningKind = column.WarningKind
+
+// The kinds of warnings, which package column explains.
+const (
+	UnseenCategory = column.UnseenCategory
+	OutOfRange     = column.OutOfRange
+	TruncatedText  = column.TruncatedText
+	UnknownWords   = column.UnknownWords
+	AmbiguousValue = column.AmbiguousValue
+	MissingValue   = column.MissingValue
+)
+
+// RowEncoder fills x, of length [Preprocessing.InputLen], from the fields of a table row. It calls warn, unless that is nil, for each
+// field that is unlike the training data. The error for a missing value matches [column.ErrMissing]. It is safe for concurrent use.
+type RowEncoder func(fields []string, x []float32, warn func(Warning)) error
+
+// RowEncoder returns an encoder for the rows of a table with the given header. It fails if a feature column is missing, and ignores
+// extra columns. Image paths are relative to imageDir. It panics unless Preprocess.Table is set.
+func (m *Preprocessing) RowEncoder(header []string, imageDir string) (RowEncoder, error) {
+	return rowEncoder(m.Preprocess.Table.transform(), header, imageDir)
+}
+
+// RowEncoder is like [Preprocessing.RowEncoder], but adapts to the table's decimal separator. The arguments are those of
+// [Rows.Encoder].
+func (r *Rows) RowEncoder(ctx context.Context, m *Preprocessing, decimal, remedy string) (encode RowEncoder, err error) {
+	steps, t := m.Preprocess.Table.transform(), tabular.Of(r.t)
+	if steps.Columns, err = t.AdaptDecimals(ctx, t.Train, steps.Columns, decimal, remedy); err != nil {
+		return nil, err
+	}
+	return rowEncoder(steps, r.Header, r.Directory)
+}
+
+func rowEncoder(t *tabular.Transform, header []string, dir string) (RowEncoder, error) {
+	exact := slices.ContainsFunc(t.Columns, func(c tabular.Column) bool { return c.Read == nil }) // numerics version 2
+	places, err := match.Columns(header, exact, t.Names()...)
+	if err != nil {
+		return nil, err
+	}
+	coder := t.Encoder(places, &imagefile.Budget{})
+	return func(fields []string, x []float32, warn func(Warning)) error {
+		row, all := make([][]byte, len(fields)), []byte(strings.Join(fields, ""))
+		for i, f := range fields {
+			row[i], all = all[:len(f):len(f)], all[len(f):]
+		}
+		return cmp.Or(coder.Encode(context.Background(), dir, row, x, warn), checkFinite("input", x))
+	}, nil
+}
+
+// RowsOf is like [Preprocessing.RowEncoder] with the working directory. Its function returns one message in unknown for each unseen
+// category, and no other warnings.
+func (m *Preprocessing) RowsOf(header []string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
+	return rowsIn(m.Preprocess.Table.transform(), header, "")
+}
+
+// rowsIn implements RowsOf. Image paths are relative to dir.
+func rowsIn(t *tabular.Transform, header []string, dir string) (func(fields []string, x []float32) ([]string, error), error) {
+	encode, err := rowEncoder(t, header, dir)
+	if err != nil {
+		return nil, err
+	}
+	return func(fields []string, x []float32) (unknown []string, err error) {
+		err = encode(fields, x, func(w Warning) {
+			if w.Kind == UnseenCategory {
+				unknown = append(unknown, w.String())
+			}
+		})
+		return unknown, err
+	}, nil
+}
+
+// Row fills x, of length InputLen, from a table row. field returns the row's value in the named column. It panics unless
+// Preprocess.Table is set.
+func (m *Preprocessing) Row(field func(column string) string, x []float32) error {
+	if err := m.Preprocess.Table.Encode(field, x); err != nil {
+		return err
+	}
+	return checkFinite("input", x)
+}
+
+// EncodeText is like [Preprocessing.Text], and calls warn, unless that is nil, if s is truncated or has no word of the vocabulary.
+func (m *Preprocessing) EncodeText(s string, x []float32, warn func(Warning)) {
+	tabular.EncodeText(m.Preprocess.Text, "", s, x, warn)
+}
+
+// Imputing returns a copy of m that accepts missing values in a row even if training did not. It replaces a missing number by the
+// median of the training rows and encodes a missing category as all zeros, each with a warning. It fails if m has no medians.
+func (m *Preprocessing) Imputing() (*Preprocessing, error) {
+	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil {
+		return nil, errors.New("the model was not trained on a table")
+	}
+	all, steps, table := *m, *m.Preprocess, *m.Preprocess.Table
+	if slices.ContainsFunc(table.Columns, func(c Column) bool {
+		return c.Read == nil || len(c.Names) == 0 && c.Seen == nil && c.Read.Fill == nil && !c.Read.Absent
+	}) {
+		return nil, errors.New("the model was trained by a version that did not store medians (fill in the missing values, or train it again)")
+	}
+	all.Preprocess, steps.Table, table.Impute = &steps, &table, true
+	return &all, nil
+}

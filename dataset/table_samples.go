@@ -1,0 +1,137 @@
+package dataset
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// RowRoles holds the fields of a table that say how its rows are split, weighted and labeled.
+type RowRoles struct {
+	SplitByTime  string `yaml:"split_by_time,later,omitempty" json:"split_by_time,omitempty"`   // column of dates or numbers; the latest rows become the test set, and the rows before them the validation set
+	SplitByGroup string `yaml:"split_by_group,later,omitempty" json:"split_by_group,omitempty"` // column, such as a patient ID, whose equal values stay on one side of every split; it is a feature only if it is listed as one
+	SampleWeight string `yaml:"sample_weight,later,omitempty" json:"sample_weight,omitempty"`   // column with the weight of each row in the loss; it is a feature only if it is listed as one
+	MultiLabel   string `yaml:"multi_label,later,omitempty" json:"multi_label,omitempty"`       // separator, such as ";", between the labels of a target that holds any number of them; a field may also be a JSON array; the model needs one sigmoid unit per label
+}
+
+func (r RowRoles) validate(targets []string) error {
+	return errors.Join(
+		field.Check(r.SplitByTime == "" || r.SplitByGroup == "", "split_by_group", r.SplitByGroup, "either split_by_time or split_by_group"),
+		field.Check(r.SampleWeight == "" || !slices.Contains(targets, r.SampleWeight), "sample_weight", r.SampleWeight, "a column other than the target"),
+		field.Check(r.MultiLabel == "" || len(targets) == 1, "multi_label", r.MultiLabel, "a single target column"))
+}
+
+// supported returns an error if a role or a text column is used with a numerics version that lacks them.
+func (r RowRoles) supported(env Env, texts bool) error {
+	if version := numerics.Of(env.Numerics); version <= numerics.Second && (texts || r != RowRoles{}) {
+		return fmt.Errorf("texts, split_by_time, split_by_group, sample_weight and multi_label are not supported by runs with numerics: %d (start a new run)", version)
+	}
+	return nil
+}
+
+// unsplit returns t without its test split if the rows must first be sorted by time or group.
+func (r RowRoles) unsplit(t Table) Table {
+	if r.SplitByTime != "" || r.SplitByGroup != "" {
+		t.TestSplit = 0
+	}
+	return t
+}
+
+// SplitPoint returns the index nearest to cut at which a training set can be split without dividing a group of split_by_group or
+// a moment of split_by_time. It returns train.Len() if there is no such index. train must not be a [Slice].
+func SplitPoint(train Dataset, cut int) int { return manifestOf(train).Groups.Cut(cut, train.Len()) }
+
+// fillTable fits the preprocessing that o does not give, then writes the training and test sets. describe is called in between.
+func fillTable(ctx context.Context, env Env, w *setWriter, t *tabular.Table, o tabular.Options, describe func(*tabular.Fitted) Info) error {
+	r, err := tabular.Fit(ctx, t, o, &w.budget, w.Log)
+	if err != nil {
+		return err
+	}
+	if r.TextStats.Texts > 0 {
+		noteTexts(w, r.TextStats, r.Transform.Tokenizer)
+	}
+	meta := packMeta{inFloats, describe(r)}
+	if images := r.Transform.Images; len(images) > 0 && images[0].Steps.Levels == 0 {
+		meta.Encoding = inParts
+	} else if meta.Info.Preprocess.Text != nil {
+		meta.Encoding = inTokens
+	}
+	next := func() (tabular.Sink, error) {
+		p, err := w.part(meta)
+		return rowSink{p}, err
+	}
+	if err := r.Write(ctx, next, env.bufferBytes, w.progress); err != nil {
+		return err
+	}
+	w.manifest.Groups = r.Groups
+	w.manifest.Skipped, w.manifest.SkippedCount, err = r.Skipped(w.least())
+	return err
+}
+
+// rowSink stores the samples of a table in a part.
+type rowSink struct{ *part }
+
+func (s rowSink) Weigh(weights []float32) { s.w.Weigh(weights) }
+
+func (s rowSink) PutFloats(record []byte, x, y []float32) error {
+	if s.Encoding != inTokens {
+		return s.part.PutFloats(record, x, y)
+	}
+	for i, id := range x {
+		binary.LittleEndian.PutUint32(record[4*(len(y)+i):], uint32(id))
+	}
+	return s.part.PutFloats(record, nil, y)
+}
+
+// setLabels describes the target columns of a table. A single column is the whole label, and so are several regression targets.
+func (i *Info) setLabels(targets []string, classes [][]string) {
+	i.Target = len(targets)
+	switch {
+	case i.Preprocess.MultiLabel():
+		i.Target, i.Classes = len(classes[0]), 0
+	case len(targets) == 1:
+		i.Classes, i.ClassNames = len(classes[0]), classes[0]
+	case slices.ContainsFunc(classes, func(c []string) bool { return c != nil }):
+		for k, name := range targets {
+			i.Labels = append(i.Labels, Label{Name: name, Len: 1, Classes: len(classes[k]), ClassNames: classes[k]})
+		}
+	}
+}
+
+// labels returns an Info that describes only the labels of m, as data files store them.
+func (m *Preprocessing) labels() Info {
+	info := Info{Classes: len(m.ClassNames), ClassNames: m.ClassNames, Preprocess: m.Preprocess}
+	if len(m.Labels) > 0 {
+		return info.ForOutputs(m.Labels)
+	}
+	return info
+}
+
+// givenTargets returns the preprocessing of each target column that info describes, or nil if it describes none.
+func givenTargets(info Info) (all []tabular.GivenTarget) {
+	columns, labels := info.Preprocess.TargetColumns(), info.Labels
+	switch {
+	case len(labels) > 0:
+	case len(columns) > 0:
+		labels = mapped(columns, func(c Column) Label { return Label{Name: c.Name} })
+	case info.Classes > 0:
+		labels = []Label{{Classes: info.Classes, ClassNames: info.ClassNames}}
+	}
+	for _, l := range labels {
+		t := tabular.GivenTarget{Column: tabular.Column{Name: l.Name, Scale: 1}}
+		if k := slices.IndexFunc(columns, func(c Column) bool { return c.Name == l.Name }); k >= 0 {
+			t.Column = tabular.Column(columns[k])
+		} else if l.Classes > 0 {
+			t.Classes = match.NewClasses(l.ClassNames, l.Classes)
+		}
+		all = append(all, t)
+	}
+	return all
+}

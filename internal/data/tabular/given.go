@@ -1,0 +1,130 @@
+package tabular
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// Given is preprocessing that is applied instead of being fitted. Either part may be absent.
+type Given struct {
+	Features *Transform // its Targets are not used
+	Targets  []GivenTarget
+
+	// Evaluation means that no model is trained on the rows. Rows of unknown classes are then skipped, and the job's lists of features
+	// are not compared with the model's.
+	Evaluation bool
+}
+
+// GivenTarget is the preprocessing of a target column.
+type GivenTarget struct {
+	Column
+	Classes *match.Classes // nil unless the column holds one class per row
+}
+
+// adoptTargets matches the given targets with the target columns of the options: by name if the names are the same, and otherwise by
+// position. The targets keep the given order, which is that of the model's outputs.
+func (r *Fitted) adoptTargets() error {
+	if r.Given.Targets == nil {
+		return nil
+	}
+	r.Given.Targets = slices.Clone(r.Given.Targets)
+	names := r.TargetNames()
+	var given, reordered []string
+	for _, t := range r.Given.Targets {
+		given = append(given, t.Name)
+		if i := slices.IndexFunc(names, func(name string) bool { return match.SameColumn(name, t.Name) }); i >= 0 {
+			reordered = append(reordered, names[i])
+		}
+	}
+	switch {
+	case len(names) != len(given):
+		return fmt.Errorf("the model predicts %d targets (%s), but the job has %d (%s); use the same targets, or replace the last layer of the model",
+			len(given), diag.List(given), len(names), diag.List(names))
+	case len(names) > 1 && len(reordered) == len(names):
+		names, r.Targets = reordered, reordered
+	case len(names) > 1:
+		r.log.Warn("the targets %s take the places of the model's targets %s", diag.List(names), diag.List(given))
+	}
+	for k := range names {
+		r.Given.Targets[k].Name = names[k]
+	}
+	return nil
+}
+
+// adoptFeatures checks that the table has the given features, and stops the others from being fitted.
+func (r *Fitted) adoptFeatures(uses []use) error {
+	if r.Given.Features == nil {
+		return nil
+	}
+	places, err := match.Columns(r.Header, false, r.Given.Features.Names()...)
+	if err != nil && !r.Given.Evaluation {
+		return fmt.Errorf("%w; the weights were trained on these columns, so add or rename them, or train from scratch", err)
+	}
+	if err != nil {
+		return err
+	}
+	for i, name := range r.Header {
+		if r.hasRole(name) {
+			continue
+		}
+		wanted := uses[i] != noInput || slices.Contains(r.Pictures, name) || slices.Contains(r.Texts, name)
+		if wanted && !r.Given.Evaluation && !slices.Contains(places, i) {
+			r.log.Warn("column %s is not used as a feature: the weights were trained without it", ShownName(name))
+		}
+		uses[i] = noInput
+	}
+	r.Pictures, r.Texts = nil, nil
+	r.images.columns = r.Given.Features.Images
+	for _, c := range r.images.columns {
+		r.Pictures = append(r.Pictures, r.Header[match.Column(r.Header, c.Name)])
+	}
+	r.images.places = r.places(r.Pictures)
+	return nil
+}
+
+// adaptGiven adapts the given features and targets to the decimal separators of the table.
+func (r *Fitted) adaptGiven(ctx context.Context) (err error) {
+	var columns []Column
+	for _, t := range r.Given.Targets {
+		columns = append(columns, t.Column)
+	}
+	if r.Given.Features != nil {
+		columns = append(columns, r.Given.Features.Columns...)
+	}
+	remedy := "set decimal: point or decimal: comma"
+	if r.Given.Evaluation {
+		remedy = "specify it with --on 'csv: {path: FILE, target: NAME, decimal: comma}', or decimal: point"
+	}
+	r.adapted, err = r.AdaptDecimals(ctx, r.Train, columns, r.Decimal, remedy)
+	return err
+}
+
+// givenTarget returns the reader of given target k, whose fields are at index at.
+func (r *Fitted) givenTarget(k, at int) labelColumn {
+	t := &r.Given.Targets[k]
+	l := labelColumn{name: t.Name, at: at, given: t.Classes}
+	switch {
+	case t.MultiLabel():
+		l.given, l.separator = match.NewClasses(t.Names, 0), t.Read.Separator
+	case t.Classes == nil:
+		l.number = &r.adapted[k]
+		return l
+	}
+	l.classes, l.class = l.given.Names, match.Index(l.given.Names)
+	return l
+}
+
+// encoder returns the encoder of the table's features.
+func (r *Fitted) encoder() *Encoder {
+	t := *r.Transform
+	if r.Given.Features != nil {
+		t.Columns, t.Impute = r.adapted[len(r.Given.Targets):], r.imputes()
+	}
+	c := t.Encoder(r.places(t.Names()), r.images.room)
+	c.ownTexts = r.Given.Features == nil
+	return c
+}

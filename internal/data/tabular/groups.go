@@ -1,0 +1,126 @@
+package tabular
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/split"
+)
+
+// Grouping selects a column whose equal values stay on one side of every split. At most one of Time and Group is set.
+type Grouping struct {
+	Time, Group string
+	Shuffle     uint64  // seed for the order of the groups; 0 keeps the file order
+	TestSplit   float64 // as in Source, where it must be 0
+}
+
+// arrange sorts the training rows by time or by group, so that any cut at the start of a group is a valid split, and cuts off the test
+// set.
+func (r *Fitted) arrange(ctx context.Context) error {
+	by := r.Grouping
+	field, name, findKeys := "split_by_group", by.Group, r.groupKeys
+	if by.Time != "" {
+		field, name, findKeys = "split_by_time", by.Time, r.timeKeys
+	}
+	if name == "" {
+		return nil
+	}
+	at, err := r.Column(field, name)
+	if err != nil {
+		return err
+	}
+	if err := findKeys(ctx, at); err != nil {
+		return fmt.Errorf("%s: %w", field, err)
+	}
+	if err := r.Failures.Err(len(r.Train)); err != nil {
+		return err
+	}
+	slices.SortStableFunc(r.Train, func(a, b int) int { return cmp.Compare(r.keys[a], r.keys[b]) })
+	n := len(r.Train)
+	cut, err := split.TrainSize(n, by.TestSplit)
+	if err != nil || cut == n {
+		return err
+	}
+	if cut = r.groupsOf(r.Train).Cut(cut, n); cut == n {
+		return fmt.Errorf("%s: column %s has the same value in every row, so the rows cannot be split", field, name)
+	}
+	r.Train, r.Test = r.Train[:cut], r.Train[cut:]
+	return nil
+}
+
+// groupsOf returns the runs of rows that have equal keys.
+func (r *Fitted) groupsOf(rows []int) (groups split.Groups) {
+	for i := 1; i < len(rows); i++ {
+		if r.keys[rows[i]] == r.keys[rows[i-1]] {
+			groups.Join(i)
+		}
+	}
+	return groups
+}
+
+// readKeys sets the key of each training row from its field in a column, and removes the rows that have no valid key.
+func (r *Fitted) readKeys(ctx context.Context, at int, key func(field []byte) (float64, error)) error {
+	r.keys = make([]float64, slices.Max(r.Train)+1)
+	invalid := make([]bool, len(r.keys))
+	err := r.Each(ctx, inFile(r.Train), func(row int, fields [][]byte) (err error) {
+		if r.keys[row], err = key(fields[at]); err != nil {
+			invalid[row] = true
+			r.Failures.Add(r.Errorf(row, "column %s, which splits the rows: %w", r.Header[at], err))
+		}
+		return nil
+	})
+	r.Train = slices.DeleteFunc(r.Train, func(row int) bool { return invalid[row] })
+	return err
+}
+
+// groupKeys numbers the groups in a random order that does not depend on their sizes.
+func (r *Fitted) groupKeys(ctx context.Context, at int) error {
+	groups := map[string]int{}
+	err := r.readKeys(ctx, at, func(field []byte) (float64, error) {
+		name := column.Fold(string(column.Trim(field)))
+		if name == "" {
+			return 0, column.ErrMissing
+		}
+		if _, known := groups[name]; !known {
+			groups[name] = len(groups)
+		}
+		return float64(groups[name]), nil
+	})
+	if err != nil {
+		return err
+	}
+	rank := split.Permutation(r.Grouping.Shuffle, 0, len(groups))
+	for _, row := range r.Train {
+		r.keys[row] = float64(rank[int(r.keys[row])])
+	}
+	r.log.Note("split by column %s: each of its %d groups stays on one side", r.Header[at], len(groups))
+	return nil
+}
+
+// timeKeys reads a column of dates or numbers.
+func (r *Fitted) timeKeys(ctx context.Context, at int) error {
+	surveys, err := r.survey(ctx, r.Train, []int{at}, func(int) column.Survey { return column.Survey{} })
+	if err != nil {
+		return err
+	}
+	s := &surveys[0]
+	read := column.Reading{Comma: r.Decimal == "comma" || s.Seen(column.Comma).N > 0}
+	switch s.Kind() {
+	case column.Number:
+	case column.Date:
+		read.Date = "days"
+		if read.Months, err = r.monthFirst(at, s); err != nil {
+			return err
+		}
+	default:
+		return fmt.Errorf("column %s has neither dates nor numbers (to keep rows with equal values together, set split_by_group instead)", r.Header[at])
+	}
+	r.log.Note("split by column %s: the latest rows are held out", r.Header[at])
+	return r.readKeys(ctx, at, func(field []byte) (float64, error) {
+		v, _, err := read.Number(field)
+		return v, err
+	})
+}

@@ -1,0 +1,41 @@
+package tabular
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+)
+
+// rowWarning is a warning of the encoder, with the number of its kind in its column.
+type rowWarning struct {
+	column.Warning
+	row, n int
+}
+
+// warnings holds the first warning, in file order, of each kind in each column.
+type warnings []rowWarning
+
+func (all *warnings) add(w rowWarning) {
+	i := slices.IndexFunc(*all, func(o rowWarning) bool { return o.Kind == w.Kind && o.Column == w.Column })
+	if i < 0 {
+		*all = append(*all, w)
+		return
+	}
+	first := &(*all)[i]
+	if first.n += w.n; w.row < first.row {
+		first.Warning, first.row = w.Warning, w.row
+	}
+}
+
+// report logs the warnings in file order.
+func (r *Fitted) report(all warnings) {
+	slices.SortStableFunc(all, func(a, b rowWarning) int { return a.row - b.row })
+	for _, w := range all {
+		_, line := r.Position(w.row)
+		if w.Kind == column.UnseenCategory {
+			r.log.Warn("column %s: categories not seen in training (%d, such as %q in line %d) are encoded as all zeros", w.Column, w.n, w.Value, line)
+		} else {
+			r.log.Warn("%s (line %d; such rows: %d)", w.Warning, line, w.n)
+		}
+	}
+}
