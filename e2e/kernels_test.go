@@ -76,12 +76,12 @@ func TestOtherProcessorsComputeOneModel(t *testing.T) {
 		}
 		f.finish(want)
 		f.audit(want)
-		for node, why := range map[string]string{"node-1": "this processor has no AVX2, FMA", "node-2": "there is no assembly for this architecture"} {
+		for node, kernels := range map[string]string{"node-1": "generic: this processor has no AVX2, FMA", "node-2": "neon"} {
 			log, err := os.ReadFile(filepath.Join(f.dir, node+".log"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if line := "kernels: generic: " + why; !strings.Contains(string(log), line) {
+			if line := "kernels: " + kernels; !strings.Contains(string(log), line) {
 				t.Errorf("the log of %s does not say %q:\n%s", node, line, log)
 			}
 		}

@@ -7,7 +7,7 @@
 //
 //	DLNODE_DATA    cache directory for downloaded datasets (default dlnode in the user's cache directory)
 //	DLNODE_SECRET  cluster secret, unless --secret-file is given
-//	DLNODE_CPU     kernels to use: avx512, avx2 or generic (default the fastest; all are bit-identical)
+//	DLNODE_CPU     kernels to use: avx512, avx2, neon or generic (default the fastest; all are bit-identical)
 //	NO_COLOR       disables color on terminals
 //
 // Exit codes. A supervisor may restart a node that exited with 1; after 2 to 6 a restart fails

@@ -24,7 +24,7 @@ func (m *Main) newRootCommand() *cobra.Command {
 			"Environment:\n" +
 			"  DLNODE_DATA    cache directory for downloaded datasets\n" +
 			"  DLNODE_SECRET  cluster secret, unless --secret-file is given\n" +
-			"  DLNODE_CPU     kernels: avx512, avx2 or generic (default the fastest; all are bit-identical)\n" +
+			"  DLNODE_CPU     kernels: avx512, avx2, neon or generic (default the fastest; all are bit-identical)\n" +
 			"  NO_COLOR       disables color on terminals\n\n" +
 			"Exit codes:\n" +
 			"  0  success, or the node stopped on request\n" +

@@ -2,4 +2,4 @@ package pixel
 
 import "golang.org/x/sys/cpu"
 
-var hasAVX2 = cpu.X86.HasAVX2
+var hasAssembly = cpu.X86.HasAVX2

@@ -1,8 +1,8 @@
-//go:build !amd64
+//go:build !amd64 && !arm64
 
 package pixel
 
-const hasAVX2 = false
+const hasAssembly = false
 
 // There is no assembly for this architecture, so nothing calls these.
 

@@ -10,10 +10,10 @@ import (
 // both calls f with the assembly and with portable code, with the same random numbers, and compares what it returns.
 func both(t *testing.T, f func(random *rand.Rand) []byte) {
 	t.Helper()
-	if !hasAVX2 {
-		t.Skip("this processor has no AVX2, so it runs the portable code only")
+	if !hasAssembly {
+		t.Skip("there is no assembly for this processor, so it runs the portable code only")
 	}
-	defer func() { accelerated = hasAVX2 }()
+	defer func() { accelerated = hasAssembly }()
 	for seed := range uint64(500) {
 		accelerated = true
 		got := f(rand.New(rand.NewPCG(seed, 0)))

@@ -28,8 +28,8 @@
 //
 // # Variants
 //
-// There are three variants of the package: assembly for AVX-512, assembly for AVX2 with
-// FMA (both generated, see gen), and portable Go for everything else. [Use] chooses one.
+// There are four variants of the package: generated assembly for AVX-512, for AVX2 with
+// FMA and for NEON (see gen), and portable Go for everything else. [Use] chooses one.
 // Each function that a variant may implement has an entry in a table, made by define. The
 // tests run every entry in all variants and compare the bits with the portable code.
 //
@@ -48,6 +48,10 @@ import (
 	"fmt"
 	"math"
 )
+
+//go:generate sh -c "cd gen && go run . -set avx2 -out ../avx2_amd64.s -table ../avx2_amd64.go"
+//go:generate sh -c "cd gen && go run . -set avx512 -out ../avx512_amd64.s -table ../avx512_amd64.go"
+//go:generate sh -c "cd gen && go run ./neon .."
 
 // variant is a set of instructions that the package has code for, and the shapes of tiles
 // that its registers hold. See panel for what a tile is.
@@ -107,7 +111,7 @@ func (f *function[F]) choose(variant string) {
 	}
 }
 
-// Use makes the named variant ("avx512", "avx2" or "generic") the one in use. An
+// Use makes the named variant ("avx512", "avx2", "neon" or "generic") the one in use. An
 // unknown or unsupported name is an error that lists what this CPU can run. It
 // is meant for tests and for the start of a program: calls must not overlap with
 // calls of other functions of this package.

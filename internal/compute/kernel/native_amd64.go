@@ -6,15 +6,6 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-//go:generate sh -c "cd gen && go run . -set avx2 -out ../avx2_amd64.s -table ../avx2_amd64.go"
-//go:generate sh -c "cd gen && go run . -set avx512 -out ../avx512_amd64.s -table ../avx512_amd64.go"
-
-// implementation is what a variant runs for a function of the table.
-type implementation struct {
-	function, variant string
-	code              any
-}
-
 // native returns the variants in assembly that this CPU and its operating system support.
 func native() []variant {
 	var vs []variant
@@ -23,7 +14,7 @@ func native() []variant {
 		vs = append(vs, variant{name: "avx512", rows: 12, cols: 32, rowsOne: 14, rowsFour: 6, packs: true, copiesFor: 1024})
 	}
 	if x.HasAVX2 && x.HasFMA && x.HasBMI2 {
-		vs = append(vs, variant{name: "avx2", rows: 6, cols: 16, rowsOne: 8, rowsFour: 2, packs: true, copiesFor: columnsFor})
+		vs = append(vs, eightLanes("avx2"))
 	}
 	return vs
 }
@@ -34,14 +25,7 @@ func assembly(function, variant string) any {
 	if function == "foldCRC" && !cpu.X86.HasAVX512VPCLMULQDQ {
 		return nil
 	}
-	for _, set := range [][]implementation{avx2Functions, avx512Functions} {
-		for _, a := range set {
-			if a.function == function && a.variant == variant {
-				return a.code
-			}
-		}
-	}
-	return nil
+	return findAssembly(function, variant, avx2Functions, avx512Functions)
 }
 
 // lacks lists the instruction sets that the AVX2 variant needs and that this CPU or its operating system does not support.

@@ -169,7 +169,7 @@ func (f entry) mayWriteInPlace() bool {
 
 func TestEveryFunctionHasTheBitsOfItsPortableCode(t *testing.T) {
 	defer func(was string) { must(t, Use(was)) }(Name())
-	for _, variant := range []string{"avx512", "avx2"} {
+	for _, variant := range []string{"avx512", "avx2", "neon"} {
 		t.Run(variant, func(t *testing.T) {
 			if !slices.Contains(Variants(), variant) {
 				t.Skipf("this processor can't run the assembly for %s, so it is not tested here", variant)

@@ -11,6 +11,9 @@ require (
 	golang.org/x/tools v0.52.0 // indirect
 )
 
-require github.com/dlnode/dlnode v0.0.0
+require (
+	github.com/dlnode/dlnode v0.0.0
+	golang.org/x/arch v0.34.0
+)
 
 replace github.com/dlnode/dlnode => ../../../..

@@ -8,7 +8,8 @@
 // To write a function of the kernels' table in assembly, add it to functions below. Its
 // parameters are those of the portable code: of expGeneric for "exp". The two instruction
 // sets share one description of every function; what differs between them (width, masks,
-// blends) is in isa.go.
+// blends) is in isa.go. The command in the directory neon translates the AVX2 file for arm64,
+// so the same description serves NEON.
 package main
 
 import (

@@ -1,0 +1,4 @@
+package pixel
+
+// Every processor that Go supports as arm64 has NEON.
+const hasAssembly = true
