@@ -94,7 +94,11 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 		}
 	case "end":
 		if r.Model != "" && j.Run == h.merger.Fingerprint() {
-			h.result = Result{ModelSHA256: r.Model, BestEpoch: r.Epoch}
+			h.result.ModelSHA256, h.result.BestEpoch = r.Model, r.Epoch
+		}
+	case "assessment":
+		if j.Run == h.merger.Fingerprint() {
+			h.result.Assessment = r.Assessment
 		}
 	case "event":
 		h.events.add(j.Node, r)

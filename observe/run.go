@@ -53,6 +53,8 @@ type Progress struct {
 type Result struct {
 	ModelSHA256 string `json:"model_sha256,omitempty"`
 	BestEpoch   int    `json:"best_epoch,omitempty"`
+
+	Assessment *train.Assessment `json:"assessment,omitempty"` // once the final model has been compared with a baseline
 }
 
 // Epoch holds the results of a completed epoch.
@@ -181,6 +183,6 @@ type Trial struct {
 	Number int            `json:"trial"`
 	State  string         `json:"state"`           // "training", "complete", "stopped", "failed"
 	Values map[string]any `json:"values"`          // by parameter
-	Score  *train.Number  `json:"score,omitempty"` // the best value of the objective so far
+	Score  *train.Number  `json:"score,omitempty"` // as in tune.Result; while it trains, the best value of the objective so far
 	Curve  []train.Number `json:"curve,omitempty"` // the objective after each epoch
 }

@@ -18,6 +18,10 @@ type (
 	Event = report.Event
 	// Value is a named loss or metric. See [report.Value].
 	Value = report.Value
+	// Assessment compares a trained model with trivial baselines. See [report.Assessment].
+	Assessment = report.Assessment
+	// Comparison holds a metric of a model and of its baseline. See [report.Comparison].
+	Comparison = report.Comparison
 )
 
 // The status of a node, which [Observer.Status] receives and "dlnode status" prints.

@@ -49,6 +49,11 @@ type Result struct {
 	Repeats     uint64      `json:"repeated_attempts"`     // number of retries of steps in the whole run
 	Phases      PhaseMillis `json:"phases_ms"`             // mean time per step in this process, by phase
 	Speedup     *Speedup    `json:"speedup,omitempty"`     // the last measurement; nil for a single node
+	SavedEpoch  int         `json:"saved_epoch,omitempty"` // the epoch whose weights the final model has; 0 if the run is not finished
+
+	// Assessment compares the final model with a trivial baseline. It is nil if the run is not finished, if the node was stopped
+	// meanwhile, and if the node reads its data from other nodes.
+	Assessment *Assessment `json:"assessment,omitempty"`
 
 	snapshot *checkpoint.Snapshot
 }
@@ -63,7 +68,7 @@ func publicResult(r *agent.Result) *Result {
 	}
 	return &Result{
 		r.Node, r.Finished, r.Reason, r.Error, r.Transition, r.Step, r.ModelSHA256, r.StateSHA256, r.Checkpoint,
-		r.Scalars, r.History, r.ClassNames, r.Repeats, r.Phases, r.Speedup, r.Snapshot,
+		r.Scalars, r.History, r.ClassNames, r.Repeats, r.Phases, r.Speedup, r.SavedEpoch, r.Assessment, r.Snapshot,
 	}
 }
 

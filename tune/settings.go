@@ -14,7 +14,7 @@ import (
 // Settings is the tune section of a search file.
 type Settings struct {
 	// The quantity to optimize: "loss", a metric, or the validation value of either, such as "val_accuracy". A trial's score
-	// is its best value over all epochs.
+	// is its value in the epoch whose weights the trial saves: the last one, or the best one with early_stopping.restore_best.
 	Objective string `yaml:"objective"`
 	// Whether to minimize ("min") or maximize ("max") the objective. "auto" maximizes accuracies, precision, recall, F1
 	// scores and auc, and minimizes everything else.

@@ -72,6 +72,9 @@ func (s *Search) scores(t int, results map[int]Result) []float64 {
 	for i, n := range needs {
 		r := results[n.Trial]
 		score, ok := s.Objective.Best(r.Curve[:min(len(r.Curve), n.Epochs)])
+		if r.Saved > 0 && n.Epochs == s.Epochs { // at an earlier rung, another worker may only know the trial as paused
+			score = r.Score
+		}
 		switch {
 		case r.State == Failed || !ok:
 			out[i] = math.Inf(1)

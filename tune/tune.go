@@ -89,8 +89,11 @@ type Result struct {
 	Epochs int       `json:"epochs"`          // number of epochs trained
 	State  State     `json:"state"`
 	Reason string    `json:"reason,omitempty"` // why it failed or was stopped
-	Score  float64   `json:"score"`            // the best value in Curve; 0 if Curve is empty
+	Score  float64   `json:"score"`            // the value in Curve of epoch Saved, or without one the best value; 0 if Curve is empty
 	Model  string    `json:"model,omitempty"`  // SHA-256 of the final state
+
+	// Saved is the epoch whose weights the model of a finished trial has. It is 0 for other trials, and before numerics version 4.
+	Saved int `json:"saved_epoch,omitempty"`
 }
 
 // Better reports whether score a is better than b.

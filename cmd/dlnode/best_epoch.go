@@ -14,12 +14,12 @@ import (
 // bestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation loss, or
 // else by the training loss. The log may have skipped that epoch's line. It returns "" if there is none.
 func bestEpoch(j *job.Job, r train.Result) string {
-	monitor, maximize := "loss", false
+	monitor, maximize, warmup := "loss", false, 0
 	if len(r.History) > 0 && r.History[0].Validation != nil { // the job need not say so: data may name their validation samples
 		monitor = "val_loss"
 	}
 	if e := j.EarlyStopping; e != nil {
-		monitor, maximize = e.Monitor, e.Maximizes()
+		monitor, maximize, warmup = e.Monitor, e.Maximizes(), e.StartFromEpoch
 	}
 	name, validated := strings.CutPrefix(monitor, "val_")
 	column, best, least := slices.Index(r.Scalars, name), -1, 0.0
@@ -28,7 +28,7 @@ func bestEpoch(j *job.Job, r train.Result) string {
 		if validated {
 			values = e.Validation
 		}
-		if column < 0 || column >= len(values) || e.WithinRound { // it has the figures of a later epoch
+		if column < 0 || column >= len(values) || e.Epoch <= warmup || e.WithinRound { // within a round, it has the figures of a later epoch
 			continue
 		}
 		x := float64(values[column])
@@ -38,6 +38,10 @@ func bestEpoch(j *job.Job, r train.Result) string {
 		if x == x && (best < 0 || x < least) {
 			best, least = i, x
 		}
+	}
+	restored := r.Finished && j.EarlyStopping != nil && j.EarlyStopping.RestoreBest
+	if restored && r.SavedEpoch > 0 { // early stopping ignores improvements below min_delta
+		best = r.SavedEpoch - 1
 	}
 	if best < 0 {
 		return ""
@@ -54,7 +58,7 @@ func bestEpoch(j *job.Job, r train.Result) string {
 	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), strings.Join(figures, ", "))
 	switch {
 	case !r.Finished:
-	case j.EarlyStopping != nil && j.EarlyStopping.RestoreBest:
+	case restored:
 		text += "; its weights were restored"
 	case best < len(r.History)-1:
 		text += "; the saved model is from the last epoch"

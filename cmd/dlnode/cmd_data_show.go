@@ -14,8 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 // dataShowFlags are the flags of dlnode data show.
@@ -60,7 +61,7 @@ func (m *Main) showData(ctx context.Context, arg string, f dataShowFlags) error 
 	}
 	err = m.printData(train, test, f.samples)
 	if err == nil {
-		err = m.printNotes(arg, train, test)
+		err = m.printNotes(ctx, arg, train, test)
 	}
 	if err == nil && f.sheet != "" {
 		err = drawImages(f.sheet, train, nil, cmp.Or(f.samples, 64))
@@ -179,20 +180,26 @@ func className(info dataset.Info, y []float32) string {
 
 // printNotes prints what the log of a run says about the data: all of it if arg is a job file, else what the
 // reader of the files noted.
-func (m *Main) printNotes(arg string, data, test dataset.Dataset) error {
-	notes := dataset.Notes(data)
+func (m *Main) printNotes(ctx context.Context, arg string, data, test dataset.Dataset) error {
+	var notes []dataset.Note
 	if isJobFile(arg) {
 		j, err := loadJob(arg)
 		if err != nil {
 			return err
 		}
-		t, err := train.NewTask(j, data, test)
+		t, err := step.NewTask(j, data, test)
 		if err != nil {
 			return exit(codeUsage, err)
 		}
-		if notes, err = t.Notes(); err != nil {
+		if notes, err = t.NotesWithin(ctx, diagnose.Thorough); err != nil {
 			return err
 		}
+	} else {
+		rest, validation := data, dataset.Dataset(nil)
+		if n := data.Len() - dataset.HeldOut(data); n > 0 && n < data.Len() {
+			rest, validation = dataset.Slice(data, 0, n), dataset.Slice(data, n, data.Len())
+		}
+		notes = slices.Concat(dataset.Notes(data), diagnose.Overlap(ctx, rest, validation, test, diagnose.Thorough))
 	}
 	if len(notes) > 0 {
 		fmt.Fprintln(m.Stdout)

@@ -130,7 +130,7 @@ func (m *Main) launch(ctx context.Context, path string, f launchFlags) error {
 	if data.skipped != "" {
 		m.printf(m.Stdout, "warning: %s\n", data.skipped)
 	}
-	return m.printOutcome(m.Stdout, outcome{o, j, data.train, f.dir, f.checkpoints.bucket, f.resumeCommand(path)})
+	return m.printOutcome(m.Stdout, outcome{o, j, data.train, f.dir, f.checkpoints.bucket, f.resumeCommand(path), o.Result.Assessment})
 }
 
 // check returns an error if the nodes could never train the job.

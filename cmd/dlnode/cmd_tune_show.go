@@ -36,6 +36,7 @@ type trialResult struct {
 	Reason string           `json:"reason,omitempty"`
 	Score  *float64         `json:"score,omitempty"`
 	Epochs int              `json:"epochs"`
+	Saved  int              `json:"saved_epoch,omitempty"`
 	Curve  []float64        `json:"curve,omitempty"`
 	Values map[string]value `json:"values"`
 	Model  string           `json:"model_sha256,omitempty"`
@@ -98,7 +99,7 @@ func trialRows(s *tune.Search, results []tune.Result) []trialResult {
 	}
 	for _, r := range slices.Concat(ranking, slices.DeleteFunc(slices.Clone(results), func(r tune.Result) bool { return ranked[r.Trial] })) {
 		row := trialResult{
-			Trial: r.Trial, State: r.State.String(), Reason: r.Reason, Epochs: r.Epochs, Curve: r.Curve, Model: r.Model, Values: map[string]value{},
+			Trial: r.Trial, State: r.State.String(), Reason: r.Reason, Epochs: r.Epochs, Saved: r.Saved, Curve: r.Curve, Model: r.Model, Values: map[string]value{},
 		}
 		if ranked[r.Trial] {
 			row.Score = &r.Score
@@ -177,7 +178,20 @@ func (m *Main) printBest(s *tune.Search, results []tune.Result, dir string) erro
 		fmt.Fprintf(m.Stdout, "model SHA-256   %s\n", best.Model)
 	}
 	fmt.Fprintf(m.Stdout, "its job file:\n  dlnode tune best %s > best.yaml\n", dir)
+	m.noteBetterEpoch(s, best)
 	return nil
+}
+
+// noteBetterEpoch says so if a trial has saved its last epoch although an earlier one was better.
+func (m *Main) noteBetterEpoch(s *tune.Search, r tune.Result) {
+	j, err := s.Job(r.Values)
+	best, _ := s.Objective.Best(r.Curve)
+	last := r.Curve[len(r.Curve)-1]
+	if err != nil || r.State != tune.Finished || best == last || j.EarlyStopping != nil && j.EarlyStopping.RestoreBest {
+		return
+	}
+	m.notef("the model of trial %d is from its last epoch, with %s %s; epoch %d had %s (early_stopping.restore_best saves the best epoch)",
+		r.Trial, s.Objective.Name, ui.Number(last), slices.Index(r.Curve, best)+1, ui.Number(best))
 }
 
 // loadSearch reads the directory of a search.

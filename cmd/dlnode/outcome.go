@@ -24,6 +24,8 @@ type outcome struct {
 	model  string          // run directory or checkpoint with the final model
 	bucket string          // URL to which checkpoints are uploaded, if any
 	resume string          // shell command that resumes the run
+
+	assessment *train.Assessment // nil if there is none, or if the log has shown it
 }
 
 // printOutcome prints the result of a run, or how to resume it. On a terminal it ends with the command that uses the model. It
@@ -68,6 +70,14 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 		row("advice", speedup.Advice())
 	}
 	err := writeConfusions(w, r.History, r.ClassNames)
+	if a := o.assessment; a != nil {
+		for _, c := range a.Comparisons {
+			row("saved model", c.String())
+		}
+		for _, text := range a.Warnings {
+			m.printf(w, "warning: %s\n", text)
+		}
+	}
 	if m.interactive(w) {
 		use, command := "run inference", "predict %s FILE..."
 		if o.isLanguageModel() {

@@ -81,6 +81,9 @@ func trialOf(s *tune.Search, r tune.Result) observe.Trial {
 	for _, score := range r.Curve {
 		addScore(&t, s.Objective, train.Number(score))
 	}
+	if r.Saved > 0 {
+		t.Score = new(train.Number(r.Score))
+	}
 	return t
 }
 

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -128,11 +129,10 @@ func describe(r *observe.Run, s *train.Status) {
 			r.Confused = &observe.Confusion{Epoch: e.Epoch, Counts: e.Confusion}
 		}
 	}
-	if s.State != "finished" || r.Result != nil && r.Result.ModelSHA256 == "" {
-		r.Result = nil
-	}
-	if r.Result == nil && s.Model != "" {
-		r.Result = &observe.Result{ModelSHA256: s.Model}
+	result := *cmp.Or(r.Result, &observe.Result{})
+	result.ModelSHA256, r.Result = cmp.Or(result.ModelSHA256, s.Model), nil
+	if s.State == "finished" && result.ModelSHA256 != "" {
+		r.Result = &result
 	}
 }
 

@@ -2,11 +2,14 @@ package task
 
 import (
 	"fmt"
+	"math"
+	"path"
 	"slices"
 	"sort"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // Describe summarizes the dataset and warns of likely mistakes. It may read the labels of the validation samples.
@@ -79,6 +82,8 @@ const (
 	fewPerClass = 5
 	// fewSteps is the number of steps per epoch below which there is a warning.
 	fewSteps = 10
+	// maxInitial is the share of its initial value that a moving average may have at the end of a run.
+	maxInitial = 0.1
 )
 
 // warnings lists likely mistakes. train and held are the results of countClasses.
@@ -103,7 +108,7 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 			warn("the %s set has no samples of class %s (is the dataset sorted by class and not shuffled?)", part.name, strings.Join(missing, ", "))
 		}
 	}
-	if len(train) > 1 && len(t.Job.ClassWeight) == 0 && !t.Job.BalanceClasses {
+	if len(train) > 1 && len(t.Job.ClassWeight)+len(t.Job.ClassWeightByName) == 0 && !t.Job.BalanceClasses {
 		least, most := slices.Index(train, slices.Min(train)), slices.Index(train, slices.Max(train))
 		if train[least] > 0 && train[most] >= imbalance*train[least] {
 			warn("class %s has %d times as many samples as %s (class_weight: balanced compensates for the imbalance)",
@@ -130,8 +135,38 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > 1 && t.Job.StepsPerEpoch == 0 {
 		warn("few steps per epoch: %d, with a batch size of %d (reduce batch.global for more)", n, t.Plan.Global)
 	}
+	for _, l := range t.BatchNorms() {
+		if initial := math.Pow(l.Momentum, float64(t.TotalSteps())); initial > maxInitial && t.Job.Weights == nil && !forked {
+			warn("%d steps are too few for the moving statistics of layer %s, which inference uses: with momentum %g, they keep %.0f %% of their "+
+				"initial values (lower momentum, or train for more steps)", t.TotalSteps(), l.Name, l.Momentum, 100*initial)
+			break
+		}
+	}
 	if text := t.zeroRateWarning(); text != "" {
 		warn("%s", text)
+	}
+	return all
+}
+
+// BatchNorm describes a batch normalization layer that is trained.
+type BatchNorm struct {
+	Name      string
+	Momentum  float64
+	Positions int // values per channel and sample
+}
+
+// BatchNorms lists the layers that compute batch statistics in training.
+func (t *Task) BatchNorms() (all []BatchNorm) {
+	momentums := map[string]float64{}
+	for _, w := range t.Model.Tensors() {
+		if w.Use == nn.Statistic {
+			momentums[path.Dir(w.Name)] = w.Momentum
+		}
+	}
+	for _, l := range t.Model.Summary() {
+		if momentum, ok := momentums[l.Name]; ok {
+			all = append(all, BatchNorm{l.Name, momentum, dataset.Info{Input: l.Output[:len(l.Output)-1]}.InputLen()})
+		}
 	}
 	return all
 }

@@ -27,11 +27,13 @@ func (f *Failure) Error() string { return f.Text }
 func agree(results map[string]*train.Result) (*train.Result, error) {
 	nodes := map[string][]string{}
 	var common *train.Result
+	var assessment *train.Assessment // not every node has one
 	saved := false
 	for _, id := range slices.Sorted(maps.Keys(results)) {
 		if r := results[id]; r.Finished {
 			text := fmt.Sprintf("step %d, model %s, state %s", r.Step, r.ModelSHA256, r.StateSHA256)
 			nodes[text] = append(nodes[text], id)
+			assessment = cmp.Or(assessment, r.Assessment)
 			saved = saved || r.Error == ""
 			if common == nil || r.Checkpoint != "" {
 				common = r
@@ -39,9 +41,10 @@ func agree(results map[string]*train.Result) (*train.Result, error) {
 		}
 	}
 	switch {
-	case len(nodes) == 1 && !saved: // failure says why
+	case len(nodes) == 0, len(nodes) == 1 && !saved: // failure says why
 		return nil, nil
-	case len(nodes) < 2:
+	case len(nodes) == 1:
+		common.Assessment = assessment
 		return common, nil
 	}
 	return nil, &Failure{1, "the results of the nodes differ:" + nodesByText(nodes)}

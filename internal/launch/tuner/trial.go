@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -275,6 +276,9 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 		state, model, epochs = tune.Paused, "", r.paused
 	}
 	out := r.t.cfg.Search.Outcome(r.number, r.values, slices.Clone(r.curve[:epochs]), state, model)
+	if saved := o.Result.SavedEpoch; out.State == tune.Finished && saved > 0 && numerics.Of(r.job.Numerics) > numerics.Second {
+		out.Saved, out.Score = saved, out.Curve[saved-1]
+	}
 	return &out
 }
 

@@ -203,6 +203,8 @@ type agent struct {
 
 	named atomic.Bool // see checkName
 
+	assessed chan *report.Assessment // nil before startAssessment
+
 	endReported   bool        // see reportEnd
 	faultInjected atomic.Bool // Config.Flip has flipped its bit
 	runData       [32]byte    // data fingerprint of the run that openPeerData found; zero if it has not searched
@@ -250,7 +252,7 @@ func (a *agent) run(ctx context.Context) (Result, error) {
 	}
 	defer a.cfg.Health.gone()
 	a.loop(ctx)
-	return a.end()
+	return a.end(ctx)
 }
 
 // tickInterval is the time between two calls of Host.Tick.
@@ -273,6 +275,9 @@ func (a *agent) loop(ctx context.Context) {
 			}
 		case now := <-tick.C:
 			a.tick(now)
+			if a.endReported {
+				a.startAssessment(ctx)
+			}
 		case <-leave:
 			leave = nil
 			a.host.Leave()

@@ -25,5 +25,7 @@ type Result struct {
 	History                   []report.Epoch
 	Phases                    report.PhaseMillis
 	Speedup                   *report.Speedup
+	SavedEpoch                int
+	Assessment                *report.Assessment
 	Snapshot                  *checkpoint.Snapshot
 }

@@ -16,11 +16,14 @@ import (
 )
 
 // end stops a node whose Host has exited and returns how the run ended.
-func (a *agent) end() (Result, error) {
+func (a *agent) end(ctx context.Context) (Result, error) {
 	a.server.exited.Store(true)
 	exit := *a.host.Exit()
 	if err := (*replica.ExpelledError)(nil); errors.As(exit.Err, &err) {
 		exit.Err = a.reportExpelled(err)
+	}
+	if exit.Finished && exit.Err == nil {
+		exit.Err = checkSkipped(a.task, a.host.Node().State())
 	}
 	a.adoptFork(exit.Err)
 	a.updateStatus(time.Now()) // the last one, for those who watch
@@ -31,13 +34,14 @@ func (a *agent) end() (Result, error) {
 	a.epochs.settle(partSilence) // Config.Epoch may ask other nodes
 	a.stop()
 	a.report.history(time.Now(), a.task, r.History)
-	end := journal.Record{T: "end", Time: time.Now(), Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
+	end := journal.Record{T: "end", Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
 	if r.Finished {
-		end.Model = r.ModelSHA256
+		end.Model, r.SavedEpoch, r.Assessment = r.ModelSHA256, savedEpoch(a.host.Node().State()), a.assessment(ctx)
 		if e := a.task.Job.EarlyStopping; e != nil && e.RestoreBest {
 			end.Epoch = a.host.Node().State().Stopping.BestEpoch
 		}
 	}
+	end.Time = time.Now()
 	a.report.journal.Write(end)
 	if !replica.Returns(exit.Err, a.returns) && a.fork == nil {
 		a.report.parent.send(Line{Result: &r})

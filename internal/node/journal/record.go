@@ -29,6 +29,7 @@ const MaxLine = 1 << 20
 //	       losses: all nodes were asked for those up to Step
 //	epoch  an epoch ended, with its evaluation: Epoch, Step, Samples, LR, Values; Millis, Waited and
 //	       Read of the steps of it that this node took part in
+//	assessment  the run is finished, and its model was compared with a baseline: Assessment, Transition, Step
 //	end    the process exited cleanly: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
 //	       the weights of the best one
 type Record struct {
@@ -70,6 +71,8 @@ type Record struct {
 	Epochs int    `json:"epochs,omitempty"`       // of the job
 	Steps  uint64 `json:"steps,omitempty"`        // of the job, if it doesn't stop early
 	Model  string `json:"model_sha256,omitempty"` // SHA-256 of the final model.safetensors
+
+	Assessment *report.Assessment `json:"assessment,omitempty"`
 
 	Number uint64 `json:"n,omitempty"`   // sequence number, starting at 1
 	Sum    string `json:"sum,omitempty"` // checksum, chained to that of the previous line; always the last field

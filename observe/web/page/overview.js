@@ -1,7 +1,7 @@
 // The page header: the progress of the run and the metrics of its model.
 import { byId, h, write, show, list } from './dom.js';
 import { value, si, duration, integer, title, capital, plural } from './format.js';
-import { isFinished, isLossLike } from './data.js';
+import { isFinished, isLossLike, number } from './data.js';
 
 // headline returns the name of a run's main metric: the first one, on the validation set if there is one.
 export function headline(run) {
@@ -34,13 +34,17 @@ export function showOverview(runs, run) {
         { class: 'bar', role: 'progressbar', 'aria-label': 'Progress', 'aria-valuemin': 0, 'aria-valuemax': 100 },
         h('i'),
       ),
+      h('ul', { class: 'warnings' }),
     );
   }
-  const [titles, figures, bar] = place.children;
+  const [titles, figures, bar, warnings] = place.children;
   write(titles.firstChild, name);
   write(titles.lastChild, state);
   showFigures(figures, facts);
   showBar(bar, runs);
+  const texts = (runs.length === 1 && run.result?.assessment?.warnings) || [];
+  show(warnings, texts.length > 0);
+  list(warnings, texts, String, (text) => h('li', {}, capital(text)));
 }
 
 // showFigures shows a row of large numbers, each {name, value, note}.
@@ -89,16 +93,26 @@ function figuresOf(run) {
   const model = run.modelEpoch();
   const figures = [];
   if (model) {
-    const which = run.state === 'finished' ? 'saved model, ' : model === run.epochs.at(-1) ? '' : 'best so far, ';
     const scalars = leading(run);
+    const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
+    const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best so far, ';
     for (const s of scalars) figures.push({ name: title(s), value: value(model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
     const [main] = scalars;
     const top = best(run.epochs, main, (e) => (e.within_round ? NaN : e.values[main]));
     if (top && top.values[main] !== model.values[main])
       figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
   } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'first epoch' });
+  figures.push(...(run.result?.assessment?.comparisons ?? []).flatMap((c) => comparisonFigures(c, figures)));
   if (run.progress) figures.push(...progressFigures(run, run.progress));
   return figures;
+}
+
+// comparisonFigures returns the baseline of a metric, after the metric of the saved model unless that is among the shown figures.
+function comparisonFigures(c, shown) {
+  const name = title((c.split === 'validation' ? 'val_' : 'train_') + c.metric);
+  const model = { name, value: value(number(c.model)), note: 'saved model' };
+  const baseline = { name: `baseline ${title(c.metric)}`, value: value(number(c.baseline)), note: c.rule };
+  return shown.some((f) => f.name === name) ? [baseline] : [model, baseline];
 }
 
 function progressFigures(run, p) {

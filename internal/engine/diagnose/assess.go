@@ -1,0 +1,138 @@
+// Package diagnose finds mistakes that training itself doesn't reveal. Before the first step, [Causes] lists what will keep a model from
+// learning, and [Overlap] counts the samples that leak from the training set into another split. After the last step, [Assess] compares
+// the model with a trivial baseline.
+//
+// Nothing here affects a run. Each function reads a bounded number of samples, and reports its own failure as text instead of an error.
+package diagnose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Subject is a trained model and the data to assess it on.
+type Subject struct {
+	Task   *task.Task // the baseline is fitted to its training set
+	Params []float32  // of Task.Model
+	Data   dataset.Dataset
+	Split  string         // the name of Data: train, validation or test
+	Known  []report.Value // metrics of Params on Data, which are not computed again
+}
+
+const (
+	// minGain is the fraction of the baseline's error that a model must remove to beat it.
+	minGain = 0.05
+	// maxGap is the fraction of the baseline's error by which inference may be worse than training mode.
+	maxGap = 0.1
+)
+
+// Assess compares each output of a model with its baseline. If one doesn't beat it, the warnings include the likely causes.
+func Assess(ctx context.Context, s Subject) *report.Assessment {
+	a := &report.Assessment{}
+	if err := guarded(func() error { return s.assess(ctx, a) }); err != nil {
+		a.Warnings = append(a.Warnings, "the model could not be compared with a baseline: "+err.Error())
+	}
+	return a
+}
+
+func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
+	train, err := draw(ctx, s.Task, s.Task.Train, maxSamples)
+	held := train
+	if err == nil && s.Split != "train" {
+		held, err = draw(ctx, s.Task, s.Data, maxSamples)
+	}
+	if err != nil {
+		return err
+	}
+	failed := false
+	for _, o := range outputsOf(s.Task) {
+		c, warning, err := s.compare(ctx, o, train, held)
+		if err != nil {
+			return err
+		}
+		gap, err := s.statisticsGap(ctx, o, train)
+		if err != nil {
+			return err
+		}
+		a.Comparisons, a.Warnings, failed = append(a.Comparisons, c), appendText(a.Warnings, warning, gap), failed || !c.Beats
+	}
+	if failed {
+		for _, cause := range causesIn(s.Task, train) {
+			a.Warnings = append(a.Warnings, "likely cause: "+cause)
+		}
+	}
+	return nil
+}
+
+// compare compares an output with the better of its baselines on the samples held. warning is empty if the model beats it.
+func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c report.Comparison, warning string, err error) {
+	c = report.Comparison{Metric: o.prefix + o.metric, Split: s.Split, Samples: s.Data.Len(), Rule: o.rule}
+	model, known := o.knownError(s.Known)
+	if !known {
+		held = held.first(affordable(s.Task))
+		c.Samples = held.N
+		if model, err = s.modelError(ctx, o, held, false); err != nil {
+			return c, "", err
+		}
+	}
+	constant := o.constant(train)
+	baseline := o.error(held, func(int) []float32 { return constant })
+	if inTimeOrder(s.Task) {
+		last, err := o.lastValueError(ctx, held, constant)
+		if err != nil {
+			return c, "", err
+		}
+		if last < baseline {
+			baseline, c.Rule = last, "last value"
+		}
+	}
+	c.Model, c.Baseline, c.Beats = o.value(model), o.value(baseline), model < (1-minGain)*baseline
+	switch {
+	case c.Beats:
+	case model < baseline:
+		warning = "the model barely beats the baseline: " + c.String()
+	default:
+		warning = "the model does not beat the baseline: " + c.String()
+	}
+	return c, warning, nil
+}
+
+// statisticsGap returns a warning if the model is much worse with the moving statistics of batch normalization than with the batch
+// statistics, which the training metrics use.
+func (s Subject) statisticsGap(ctx context.Context, o output, train *sample) (string, error) {
+	if len(s.Task.BatchNorms()) == 0 {
+		return "", nil
+	}
+	constant, few := o.constant(train), train.first(min(affordable(s.Task), fewSamples))
+	saved, err := s.modelError(ctx, o, few, false)
+	if err != nil {
+		return "", err
+	}
+	training, err := s.modelError(ctx, o, few, true)
+	if err != nil || saved-training <= maxGap*o.error(few, func(int) []float32 { return constant }) {
+		return "", err
+	}
+	return fmt.Sprintf("the saved model has %s%s %.4g on %d train samples, but %.4g in training mode: the moving statistics of batch "+
+		"normalization differ from the batch statistics (train for more steps, lower momentum, or increase batch.microbatch)",
+		o.prefix, o.metric, float64(o.value(saved)), few.N, float64(o.value(training))), nil
+}
+
+// guarded calls f, and returns a panic as an error. Custom layers and datasets must not end a run that has succeeded.
+func guarded(f func() error) (err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("panic: %v", reason)
+		}
+	}()
+	return f()
+}
+
+// appendText appends the texts that are not empty.
+func appendText(all []string, texts ...string) []string {
+	return append(all, slices.DeleteFunc(texts, func(s string) bool { return s == "" })...)
+}

@@ -1,0 +1,106 @@
+package diagnose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// checks look for reasons why a model can't learn. Each receives some training samples, and returns the reason and its remedy, or "".
+var checks = []func(*task.Task, *sample) string{identicalInputs, averagedPadding, smallMicrobatch, unreachableTargets}
+
+// Causes warns of everything that will keep the model of a task from learning. It does not read a remote dataset.
+func Causes(ctx context.Context, t *task.Task) (notes []dataset.Note) {
+	s := &sample{}
+	if !dataset.Remote(t.Train) {
+		if err := guarded(func() (err error) { s, err = draw(ctx, t, t.Train, fewSamples); return err }); err != nil {
+			return []dataset.Note{{Text: "the samples could not be checked: " + err.Error()}}
+		}
+	}
+	for _, cause := range causesIn(t, s) {
+		notes = append(notes, dataset.Note{Warning: true, Text: cause})
+	}
+	return notes
+}
+
+func causesIn(t *task.Task, s *sample) (all []string) {
+	for _, check := range checks {
+		all = appendText(all, check(t, s.first(fewSamples)))
+	}
+	return all
+}
+
+// identicalInputs finds that nearly all samples are the same after preprocessing, such as texts that are truncated to a common prefix.
+func identicalInputs(_ *task.Task, s *sample) string {
+	counts, most := map[uint64]int{}, 0
+	for i := range s.N {
+		h := hash(s.x(i))
+		counts[h]++
+		most = max(most, counts[h])
+	}
+	if most < 2 || 10*most < 9*s.N {
+		return ""
+	}
+	return fmt.Sprintf("%d %% of the training samples have the same input after preprocessing, so the model can't tell them apart "+
+		"(dlnode data show prints the preprocessing)", 100*most/s.N)
+}
+
+// averagedPadding finds a mean over timesteps of which more than two thirds are padding. Only the 1D layer can mask them.
+func averagedPadding(t *task.Task, s *sample) string {
+	layers := t.Model.Summary()
+	pool := slices.IndexFunc(layers, func(l nn.Row) bool { return strings.HasPrefix(l.Kind, "global_average_pooling") })
+	p := t.Train.Info().Preprocess
+	if pool < 0 || p == nil || p.Text == nil || len(t.Model.Paddings()) > 0 && layers[pool].Kind == "global_average_pooling1d" {
+		return ""
+	}
+	ids, padding := s.X[:s.N*t.Model.InputLen()], 0
+	for _, id := range ids {
+		if int(id) == p.Text.PaddingID() {
+			padding++
+		}
+	}
+	if 3*padding <= 2*len(ids) {
+		return ""
+	}
+	return fmt.Sprintf("%d %% of the tokens are padding, which layer %s averages with the text (use global_average_pooling1d after an "+
+		"embedding with mask_zero: true, or reduce maxlen)", 100*padding/len(ids), layers[pool].Name)
+}
+
+// minBatchValues is the number of values per channel below which batch statistics remove most of the signal.
+const minBatchValues = 4
+
+// smallMicrobatch finds a batch normalization layer that has too few values to normalize.
+func smallMicrobatch(t *task.Task, _ *sample) string {
+	for _, l := range t.BatchNorms() {
+		if t.Plan.Micro*l.Positions < minBatchValues {
+			return fmt.Sprintf("layer %s normalizes each microbatch separately, which does not work with a microbatch size of %d "+
+				"(increase batch.microbatch, or use layer_normalization)", l.Name, t.Plan.Micro)
+		}
+	}
+	return ""
+}
+
+// unreachableTargets finds a regression output whose activation can't produce more than 5 % of the targets.
+func unreachableTargets(t *task.Task, s *sample) string {
+	for _, o := range outputsOf(t) {
+		activation, lo, hi := t.Model.OutputRange(o.index)
+		outside := 0
+		for i := range s.N {
+			for _, v := range o.truth(s, i) {
+				if o.kind == numbers && (float64(v) < lo || float64(v) > hi) {
+					outside++
+				}
+			}
+		}
+		if all := s.N * o.len; 20*outside > all {
+			return fmt.Sprintf("the output activation %s can't reach %d %% of the targets: after preprocessing, which may normalize them, "+
+				"they lie outside [%g, %g] (remove the activation from the last layer)", activation, 100*outside/all, lo, hi)
+		}
+	}
+	return ""
+}

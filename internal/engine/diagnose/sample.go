@@ -1,0 +1,101 @@
+package diagnose
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// Limits on what is read and computed.
+const (
+	maxSamples = 100_000 // of a split, for a baseline
+	fewSamples = 1000    // for everything else
+	minSamples = 64      // however large they are
+	maxValues  = 1 << 23 // of all samples that are drawn from a split
+	maxFLOPs   = 1e10    // of the forward passes over them
+)
+
+// sample is a subset of a dataset in memory. Any prefix of it is a random subset too, unless the dataset is remote.
+type sample struct {
+	nn.Batch
+	from    dataset.Dataset
+	indices []int
+}
+
+// draw reads up to n samples, always the same ones. From a remote dataset it reads the first samples, which share a few blocks.
+func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample, error) {
+	nx, ny := t.Model.InputLen(), d.Info().Target
+	n = min(n, d.Len(), max(minSamples, maxValues/(nx+ny)))
+	s := &sample{from: d, indices: shard.Plan{N: d.Len(), Global: n, Micro: n}.Samples(0, 0, nil)}
+	s.Batch = nn.Batch{N: n, X: make([]float32, n*nx), Y: make([]float32, n*ny), IDs: make([]uint64, n)}
+	remote := dataset.Remote(d)
+	for i := range n {
+		if remote {
+			s.indices[i] = i
+		}
+		var err error
+		if s.IDs[i], err = dataset.ReadContext(ctx, d, s.indices[i], s.x(i), s.y(i)); err == nil {
+			err = cmp.Or(ctx.Err(), t.CheckSample(s.x(i), s.y(i)))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("dataset %s: sample %d: %w", d.Info().Name, s.indices[i], err)
+		}
+	}
+	return s, nil
+}
+
+func (s *sample) x(i int) []float32 { return rows(s.X, len(s.IDs), i, i+1) }
+func (s *sample) y(i int) []float32 { return rows(s.Y, len(s.IDs), i, i+1) }
+
+// rows returns rows [lo, hi) of a matrix with n rows.
+func rows(matrix []float32, n, lo, hi int) []float32 {
+	width := len(matrix) / n
+	return matrix[lo*width : hi*width]
+}
+
+// first returns up to n of the samples. It shares their memory.
+func (s *sample) first(n int) *sample {
+	few := *s
+	few.N = min(n, s.N)
+	return &few
+}
+
+// affordable returns the number of samples that the model may be run on. A sequence counts for as many samples as it has labels.
+func affordable(t *task.Task) int {
+	flops, least := int64(1), minSamples
+	for _, layer := range t.Model.Summary() {
+		flops += layer.FLOPs
+	}
+	if info := t.Train.Info(); info.Sequence {
+		least = max(2, minSamples/info.Target)
+	}
+	return max(least, int(min(maxFLOPs/flops, maxSamples)))
+}
+
+// modelError runs the model on the samples, in microbatches as in training, and returns the error of an output.
+func (s Subject) modelError(ctx context.Context, o output, of *sample, training bool) (float64, error) {
+	m, micro, workspace := s.Task.Model, min(s.Task.Plan.Micro, of.N), (*nn.Model).NewPredictionWorkspace
+	if training {
+		workspace = (*nn.Model).NewWorkspace
+	}
+	w := workspace(m, micro)
+	w.Cancelled = func() bool { return ctx.Err() != nil }
+	var answers [][]float32
+	for lo := 0; lo < of.N; lo += micro {
+		hi := min(lo+micro, of.N)
+		out := w.Forward(s.Params, &nn.Batch{N: hi - lo, X: rows(of.X, len(of.IDs), lo, hi), IDs: of.IDs[lo:hi]}, nn.Key{}, training)
+		if out == nil {
+			return 0, context.Cause(ctx)
+		}
+		for p := range slices.Chunk(out, m.OutputLen()) {
+			answers = append(answers, o.answer(p[o.lo:o.hi]))
+		}
+	}
+	return o.error(of, func(i int) []float32 { return answers[i] }), nil
+}

@@ -1,0 +1,18 @@
+package step
+
+import (
+	"context"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+)
+
+// NotesWithin is like [Task.Notes], with the given limit for [diagnose.Overlap].
+func (t *Task) NotesWithin(ctx context.Context, limit int64) ([]dataset.Note, error) {
+	notes, err := t.Describe(t.startNotes, t.from != nil)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(notes, diagnose.Causes(ctx, &t.Task), diagnose.Overlap(ctx, t.Train, t.Validation, t.Test, limit)), nil
+}

@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// assessTimeout limits the assessment of the final model, which usually takes less than a second.
+const assessTimeout = time.Minute
+
+// startAssessment assesses the model of a finished run in the background, once, and writes the result to the log and the journal. The
+// state no longer changes. A node that reads its data from other nodes makes no assessment, since they may have exited.
+func (a *agent) startAssessment(ctx context.Context) {
+	if a.assessed != nil {
+		return
+	}
+	a.assessed = make(chan *report.Assessment, 1)
+	s := a.host.Node().State()
+	go func() {
+		defer close(a.assessed)
+		if p := a.cfg.FromPeers; p != nil && !p.OwnData {
+			return
+		}
+		limited, cancel := context.WithTimeout(ctx, assessTimeout)
+		defer cancel()
+		r := diagnose.Assess(limited, savedModel(a.task, s))
+		if ctx.Err() != nil {
+			return
+		}
+		if s.Skipped > 0 {
+			r.Warnings = append(r.Warnings, skippedText(s))
+		}
+		for _, c := range r.Comparisons {
+			a.log.Info("saved model: " + c.String())
+		}
+		for _, w := range r.Warnings {
+			a.log.Warn(w)
+		}
+		a.report.journal.Write(journal.Record{T: "assessment", Time: time.Now(), Transition: s.Transition, Step: s.Step, Assessment: r})
+		a.assessed <- r
+	}()
+}
+
+// assessment returns the result of startAssessment, or nil if there is none.
+func (a *agent) assessment(ctx context.Context) *report.Assessment {
+	a.startAssessment(ctx)
+	select {
+	case r := <-a.assessed:
+		return r
+	case <-time.After(assessTimeout + time.Second): // a read hangs
+		return nil
+	}
+}
+
+// savedModel returns the final model with its validation set and metrics, or else with the training set.
+func savedModel(t *step.Task, s *step.State) diagnose.Subject {
+	m := diagnose.Subject{Task: &t.Task, Params: t.WholeParams(s.Params()), Data: t.Train, Split: "train"}
+	if epoch := savedEpoch(s); t.Validation != nil && epoch > 0 {
+		m.Data, m.Split = t.Validation, "validation"
+		for i, v := range s.History[epoch-1].Validation {
+			m.Known = append(m.Known, report.Value{Name: t.Scalars()[i], Value: v})
+		}
+	}
+	return m
+}
+
+// savedEpoch returns the epoch whose weights a finished run has.
+func savedEpoch(s *step.State) int {
+	if s.HasBest {
+		return s.Stopping.BestEpoch
+	}
+	return len(s.History)
+}
+
+// checkSkipped returns an error if a finished run has skipped most of its steps. Under older numerics versions, that is only a warning.
+func checkSkipped(t *step.Task, s *step.State) error {
+	if 2*s.Skipped <= s.Step || numerics.Of(t.Job.Numerics) <= numerics.Second {
+		return nil
+	}
+	return &step.FatalError{Err: errors.New(skippedText(s))}
+}
+
+func skippedText(s *step.State) string {
+	return fmt.Sprintf("%d of %d steps were skipped because the gradient was not finite; lower the learning rate, or set clip_norm", s.Skipped, s.Step)
+}

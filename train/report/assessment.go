@@ -1,0 +1,25 @@
+package report
+
+import "fmt"
+
+// Assessment compares a trained model with trivial baselines, and warns if the model is unlikely to be useful.
+type Assessment struct {
+	Comparisons []Comparison `json:"comparisons,omitempty"` // one for each output that has a built-in loss
+	Warnings    []string     `json:"warnings,omitempty"`    // human-readable; the wording can change between releases
+}
+
+// Comparison holds a metric of a model, and the same metric of a baseline that ignores the inputs.
+type Comparison struct {
+	Metric   string `json:"metric"`   // accuracy, balanced_accuracy or root_mean_squared_error; prefixed by the layer if there are several outputs
+	Split    string `json:"split"`    // train, validation or test
+	Samples  int    `json:"samples"`  // number of samples in Model, which can be a random subset of the split
+	Model    Number `json:"model"`    // the metric of the model
+	Baseline Number `json:"baseline"` // the metric of the baseline
+	Rule     string `json:"rule"`     // what the baseline predicts: "most frequent class", "mean" or "last value"
+	Beats    bool   `json:"beats"`    // whether the error of the model is at least 5 % lower than that of the baseline
+}
+
+// String describes the comparison in one line.
+func (c Comparison) String() string {
+	return fmt.Sprintf("%s %.4g on %d %s samples, baseline %.4g (%s)", c.Metric, float64(c.Model), c.Samples, c.Split, float64(c.Baseline), c.Rule)
+}
