@@ -7,9 +7,11 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 )
@@ -29,7 +31,10 @@ type batcher struct {
 
 // add adds a sample to the batch. The batch is flushed first if the sample has another shape, and afterwards if it is full.
 func (b *batcher) add(ctx context.Context, s samples.Sample) (err error) {
-	if b.network == nil || !slices.Equal(s.Shape, b.shape) {
+	if s.Decode == nil && len(b.pending) == 0 { // it has nothing to wait for
+		return b.emit([]Prediction{predictionOf(s)})
+	}
+	if s.Decode != nil && (b.network == nil || !slices.Equal(s.Shape, b.shape)) {
 		if err := b.flush(ctx); err != nil {
 			return err
 		}
@@ -53,15 +58,16 @@ func (b *batcher) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	pending := b.pending
 	b.pending = b.pending[:0]
 	y, err := b.network.Predict(ctx, x)
 	if err != nil {
 		return err
 	}
-	width := b.network.Model.OutputLen()
+	width, names := b.network.Model.OutputLen(), b.model.targetNames()
 	for i := range batch {
-		if batch[i].Err == nil {
-			b.postprocess(&batch[i], y[:width:width])
+		if pending[i].Decode != nil && batch[i].Err == nil {
+			b.postprocess(&batch[i], y[:width:width], names)
 			y = y[width:]
 		}
 	}
@@ -74,10 +80,12 @@ func (b *batcher) decode(ctx context.Context) (batch []Prediction, valid []float
 	b.x = slices.Grow(b.x[:0], len(b.pending)*width)[:len(b.pending)*width]
 	batch = make([]Prediction, len(b.pending))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for i, s := range b.pending {
+	var taken atomic.Int64
+	for range min(runtime.GOMAXPROCS(0), len(batch)) {
 		g.Go(func() error {
-			batch[i] = b.decodeSample(s, b.x[i*width:(i+1)*width])
+			for i := int(taken.Add(1)) - 1; i < len(batch) && ctx.Err() == nil; i = int(taken.Add(1)) - 1 {
+				b.decodeSample(&b.pending[i], &batch[i], b.x[i*width:(i+1)*width])
+			}
 			return ctx.Err()
 		})
 	}
@@ -85,47 +93,67 @@ func (b *batcher) decode(ctx context.Context) (batch []Prediction, valid []float
 		return nil, nil, err
 	}
 	valid = b.x[:0]
-	for i, p := range batch {
-		if p.Err == nil {
+	for i := range batch {
+		if b.pending[i].Decode != nil && batch[i].Err == nil {
 			valid = append(valid, b.x[i*width:(i+1)*width]...)
 		}
 	}
 	return batch, valid, nil
 }
 
-func (b *batcher) decodeSample(s samples.Sample, x []float32) Prediction {
-	p := Prediction{File: s.File, Index: s.Index}
-	warnings, err := s.Decode(x)
+// predictionOf returns the Prediction of a sample, without results.
+func predictionOf(s samples.Sample) Prediction {
+	return Prediction{File: s.File, Index: s.Index, Line: s.Line, Kept: s.Kept, Err: s.Err}
+}
+
+func (b *batcher) decodeSample(s *samples.Sample, p *Prediction, x []float32) {
+	if *p = predictionOf(*s); s.Decode == nil {
+		return
+	}
+	err := s.Decode(x, func(w dataset.Warning) {
+		p.Causes, p.Warnings = append(p.Causes, w), append(p.Warnings, s.Prefix()+w.String())
+	})
 	if err == nil {
 		err = b.network.Model.CheckInput(x)
 	}
 	if err != nil {
-		p.Err = fmt.Errorf("%s%w", s.Prefix(), err)
-		return p
+		p.Err, p.Causes, p.Warnings = fmt.Errorf("%s%w", s.Prefix(), err), nil, nil
 	}
-	if !b.model.pre.Known(x) {
-		warnings = []string{"all words are out of vocabulary"}
-	}
-	for _, w := range warnings {
-		p.Warnings = append(p.Warnings, s.Prefix()+w)
-	}
-	return p
 }
 
-// postprocess sets the results of p from the network's output y, which it converts in place to the units of the targets.
-func (b *batcher) postprocess(p *Prediction, y []float32) {
-	n, pre, k := b.network, b.model.pre, cmp.Or(b.topK, math.MaxInt)
-	if n.Outputs() == nil {
-		pre.Restore(y)
+// postprocess sets the results of p from the network's output y, which it converts in place to the units of the targets. names
+// are those of the values of a single output.
+func (b *batcher) postprocess(p *Prediction, y []float32, names []string) {
+	outputs := b.network.Outputs()
+	if outputs == nil {
+		b.model.pre.Restore(y)
+		p.Output = b.output(b.network.Whole(), y, names)
+		return
 	}
-	for _, o := range n.Outputs() {
-		pre.RestoreLabel(o.Label.Name, o.Of(y))
-		p.Outputs = append(p.Outputs, Output{o.Name, o.Of(y), named(o.Choices(y, k), o.Label.ClassNames), named(o.Steps(y), o.Label.ClassNames)})
+	p.Values = y
+	for i := range outputs {
+		o := &outputs[i]
+		b.model.pre.RestoreLabel(o.Label.Name, o.Of(y))
+		p.Outputs = append(p.Outputs, b.output(o, y, nil))
 	}
-	p.Output = Output{"", y, named(n.Choices(y, k), b.model.ClassNames), named(n.Steps(y), b.model.ClassNames)}
 }
 
-func named(choices []inference.Choice, names []string) (classes []Class) {
+// output returns the result of one output layer.
+func (b *batcher) output(o *inference.PredictedOutput, y []float32, names []string) Output {
+	classes, threshold := o.Label.ClassNames, b.model.threshold
+	return Output{
+		Layer: o.Name, Values: o.Of(y), Names: names,
+		Classes: named(o.Decide(y, cmp.Or(b.topK, math.MaxInt), threshold), classes),
+		Labels:  named(o.Labels(y, threshold), names),
+		Steps:   named(o.Steps(y), classes),
+	}
+}
+
+func named(choices []inference.Choice, names []string) []Class {
+	if choices == nil {
+		return nil
+	}
+	classes := make([]Class, 0, len(choices))
 	for _, c := range choices {
 		class := Class{ID: c.Class, Probability: c.Probability}
 		if c.Class < len(names) {

@@ -46,6 +46,9 @@ func LoadEncoder(dir string) (*Encoder, error) {
 	return &Encoder{e.Width, e.Length, e}, nil
 }
 
+// Tokens returns the number of tokens of a text, including special tokens. Embed truncates the text if it exceeds MaxTokens.
+func (e *Encoder) Tokens(text string) int { return e.encoder.Tokens(text) }
+
 // Embed returns the embedding of each text, pooled and normalized as sentence-transformers does for the same directory. An
 // embedding doesn't depend on the other texts of the call.
 func (e *Encoder) Embed(ctx context.Context, texts ...string) ([][]float32, error) {

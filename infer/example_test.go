@@ -100,7 +100,7 @@ func ExampleModel_PredictFiles() {
 	}
 	// Output:
 	// row 0: 200 thousand, warnings: 0
-	// skipped: offers.csv: sample 1: column rooms: "many" is not a number
+	// skipped: offers.csv: line 3: column rooms: "many" is not a number
 	// row 2: 328 thousand, warnings: 1
 }
 

@@ -19,6 +19,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/infer"
 )
 
@@ -126,6 +128,80 @@ func TestWarningsAreReturned(t *testing.T) {
 	for want, got := range map[string][]string{`"Paris"`: category, "out of vocabulary": words, `" one"`: prompt} {
 		if len(got) != 1 || !strings.Contains(got[0], want) {
 			t.Errorf("got %q, want one warning with %s", got, want)
+		}
+	}
+}
+
+func TestWarningsHaveTheirCauses(t *testing.T) {
+	for _, c := range []struct {
+		model  string
+		input  infer.Input
+		kind   dataset.WarningKind
+		column string
+	}{
+		{"houses", infer.Row{"rooms": -999, "town": "Ulm"}, dataset.OutOfRange, "rooms"},
+		{"houses", infer.Row{"rooms": 2, "town": "Paris"}, dataset.UnseenCategory, "town"},
+		{"reviews", infer.Text("the good good good film"), dataset.TruncatedText, ""},
+	} {
+		p := must(load(c.model).Predict(t.Context(), c.input))
+		if len(p.Causes) != 1 || p.Causes[0].Kind != c.kind || p.Causes[0].Column != c.column || p.Warnings[0] != p.Causes[0].String() {
+			t.Errorf("%s: got %+v and %q, want kind %d in column %q", c.model, p.Causes, p.Warnings, c.kind, c.column)
+		}
+	}
+}
+
+func TestThresholdAppliesToThePositiveClass(t *testing.T) {
+	row := infer.Row{"rooms": 4, "town": "Ulm"}
+	flat := float64(1 - must(load("kinds").Predict(t.Context(), row)).Values[0])
+	for threshold, want := range map[float64]string{flat * 0.99: "flat", flat: "house", flat * 1.01: "house"} {
+		p := must(must(load("kinds").With(infer.Options{Threshold: threshold})).Predict(t.Context(), row))
+		if len(p.Classes) != 2 || p.Classes[0].Name != want {
+			t.Errorf("threshold %v: got %+v, want %s first", threshold, p.Classes, want)
+		}
+	}
+	if _, err := must(load("houses").With(infer.Options{Threshold: 0.3})).Predict(t.Context(), row); !errors.Is(err, infer.ErrIncompatible) {
+		t.Errorf("threshold for a regression model: %v", err)
+	}
+	if _, err := load("kinds").With(infer.Options{Threshold: 1}); err == nil {
+		t.Error("the threshold 1 was accepted")
+	}
+}
+
+func TestMissingValuesAreImputedOnRequest(t *testing.T) {
+	m, gap := load("commas"), infer.Row{"rooms": nil}
+	got := must(must(m.With(infer.Options{Missing: "median"})).Predict(t.Context(), gap))
+	want := must(m.Predict(t.Context(), infer.Row{"rooms": 4})) // between 3.5 and 4.5
+	if got.Values[0] != want.Values[0] || len(got.Causes) != 1 || got.Causes[0].Kind != dataset.MissingValue {
+		t.Errorf("got %v with %+v, want %v with one warning", got.Values, got.Causes, want.Values)
+	}
+	if _, err := m.Predict(t.Context(), gap); !errors.Is(err, column.ErrMissing) {
+		t.Errorf("the original model: %v", err)
+	}
+}
+
+func TestEveryLineKeepsItsPlace(t *testing.T) {
+	for _, c := range []struct{ model, kind, text, want string }{
+		{"reviews", "lines", "\ngood\n \r\nbad\n\n", "1:blank 2:ok 3:blank 4:ok 5:blank"},
+		{"reviews", "csv", "text\n\ngood\n\"bad\nfilm\"\n\ngood\n", "2:blank 3:ok 4:ok 6:blank 7:ok"},
+		{"houses", "csv", "rooms,town\n1,Ulm\n2\n\nmany,Ulm\n3,Bonn\n", "2:ok 3:error 4:blank 5:error 6:ok"},
+		{"houses", "json", "[1, 0, 1]\n\n[1,\n 0, 1] true\n[1, 0, 1]", "1:ok 3:ok 4:error 5:ok"},
+	} {
+		var got []string
+		opts := infer.FileOptions{Kind: c.kind, BlankLines: true, Stdin: strings.NewReader(c.text)}
+		for batch, err := range load(c.model).PredictFiles(t.Context(), []string{"-"}, opts) {
+			check(err)
+			for _, p := range batch {
+				state := "ok"
+				if p.Err != nil {
+					state = "error"
+				} else if p.Values == nil {
+					state = "blank"
+				}
+				got = append(got, fmt.Sprintf("%d:%s", p.Line, state))
+			}
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%q: got %s, want %s", c.text, got, c.want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type inputFunc func(context.Context, *Model) (samples.Sample, error)
 func (f inputFunc) sample(ctx context.Context, m *Model) (samples.Sample, error) { return f(ctx, m) }
 
 // raw returns a sample that decode preprocesses, or an error about the type of input if the model doesn't accept it.
-func (m *Model) raw(accepted bool, input string, decode func(x []float32) ([]string, error)) (samples.Sample, error) {
+func (m *Model) raw(accepted bool, input string, decode samples.Decode) (samples.Sample, error) {
 	if !accepted {
 		err := fmt.Errorf("the input is %s, but %s was trained on %s", input, m.name(), samples.TrainingData(m.pre))
 		return samples.Sample{}, inference.Incompatible(err)
@@ -39,9 +39,9 @@ func (m *Model) raw(accepted bool, input string, decode func(x []float32) ([]str
 // Text returns an input for a model that was trained on texts. The text is tokenized, then padded or truncated.
 func Text(text string) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
-		return m.raw(m.preprocess().Text != nil, "a text", func(x []float32) ([]string, error) {
-			m.pre.Text(text, x)
-			return nil, nil
+		return m.raw(m.preprocess().Text != nil, "a text", func(x []float32, warn func(dataset.Warning)) error {
+			m.pre.EncodeText(text, x, warn)
+			return nil
 		})
 	})
 }
@@ -62,12 +62,12 @@ func ImageBytes(file []byte) Input { return imageInput(func() ([]byte, error) { 
 
 func imageInput(encoded func() ([]byte, error)) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
-		return m.raw(m.pre.TakesImages(), "an image", func(x []float32) ([]string, error) {
+		return m.raw(m.pre.TakesImages(), "an image", func(x []float32, _ func(dataset.Warning)) error {
 			file, err := encoded()
 			if err != nil {
-				return nil, err
+				return err
 			}
-			return nil, m.pre.Image(file, x)
+			return m.pre.Image(file, x)
 		})
 	})
 }
@@ -83,7 +83,7 @@ func File(path string) Input {
 				return fmt.Errorf("%s has more than one sample; use Model.PredictFiles", path)
 			}
 			s = next
-			return nil
+			return s.Err
 		}
 		if stop := r.Read(ctx, path); stop != nil {
 			return s, stop
@@ -123,11 +123,11 @@ type Row map[string]any
 
 func (r Row) sample(_ context.Context, m *Model) (samples.Sample, error) {
 	table := m.preprocess().Table
-	return m.raw(table != nil, "a table row", func(x []float32) ([]string, error) {
+	return m.raw(table != nil, "a table row", func(x []float32, warn func(dataset.Warning)) error {
 		header := slices.Sorted(maps.Keys(r))
-		encode, err := m.pre.RowsOf(header)
+		encode, err := m.pre.RowEncoder(header, "")
 		if err != nil {
-			return nil, err
+			return err
 		}
 		decimalComma := map[int]bool{} // by index in header
 		for _, c := range table.Columns {
@@ -139,7 +139,7 @@ func (r Row) sample(_ context.Context, m *Model) (samples.Sample, error) {
 		for i, name := range header {
 			fields[i] = formatField(r[name], decimalComma[i])
 		}
-		return encode(fields, x)
+		return encode(fields, x, warn)
 	})
 }
 

@@ -32,6 +32,11 @@ metrics: [mean_absolute_error]`,
 data: {csv: {path: commas.csv, target: price}}
 model: [{dense: {units: 1}}]
 loss: mean_squared_error`,
+	"kinds": `
+data: {csv: {path: houses.csv, target: kind, ignore: [price, photo]}}
+model: [{dense: {units: 1, activation: sigmoid}}]
+loss: binary_crossentropy
+positive_class: flat`,
 	"homes": `
 data: {csv: {path: houses.csv, pictures: photo, size: [4, 4], targets: [price, kind]}}
 model:

@@ -28,6 +28,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -50,6 +51,8 @@ type Model struct {
 	snap *checkpoint.Snapshot // without optimizer state
 	job  *job.Maths
 	pre  *dataset.Preprocessing // nil if the checkpoint has none
+
+	threshold float64 // 0 if it is not set
 
 	mu       sync.Mutex
 	networks []network // the most recently built ones
@@ -112,6 +115,41 @@ func FromSnapshot(snap *checkpoint.Snapshot, path string) (*Model, error) {
 	return m, nil
 }
 
+// Options adjusts the predictions of a model. The zero value changes nothing.
+type Options struct {
+	// Threshold is the probability, between 0 and 1, above which a binary classifier predicts its positive class and a multi-label
+	// classifier predicts a label. The positive class is the one that the job's metrics use. Other models reject a threshold.
+	Threshold float64
+	// Missing is "median" to impute a missing value in a column that had none in training. The default, "error", rejects the row.
+	Missing string
+}
+
+// With returns a model that predicts with the given options and shares the weights of m. It doesn't affect [Model.Evaluate].
+func (m *Model) With(o Options) (*Model, error) {
+	err := errors.Join(field.Check(o.Threshold >= 0 && o.Threshold < 1, "Options.Threshold", o.Threshold, "a number between 0 and 1"),
+		field.OneOf("Options.Missing", cmp.Or(o.Missing, "error"), "error", "median"))
+	if err != nil {
+		return nil, err
+	}
+	with, err := FromSnapshot(m.snap, m.Checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	with.Step, with.Warnings, with.threshold = m.Step, m.Warnings, o.Threshold
+	if o.Missing == "median" {
+		if with.pre, err = with.pre.Imputing(); err != nil {
+			return nil, inference.Incompatible(fmt.Errorf("Options.Missing: %s: %w", m.name(), err))
+		}
+	}
+	return with, nil
+}
+
+// targetNames returns the name of each value that the model predicts, or nil.
+func (m *Model) targetNames() []string {
+	steps := m.preprocess()
+	return steps.TargetNames()
+}
+
 // name identifies the model in messages.
 func (m *Model) name() string {
 	if m.Checkpoint == "" {
@@ -139,6 +177,9 @@ func (m *Model) networkFor(shape []int) (*inference.Predictor, error) {
 	p, err := inference.NewPredictor(m.snap, shape)
 	if err != nil {
 		return nil, inference.Incompatible(err)
+	}
+	if m.threshold != 0 && !p.TakesThreshold() {
+		return nil, inference.Incompatible(fmt.Errorf("Options.Threshold requires a binary or multi-label classifier, but %s is neither", m.name()))
 	}
 	m.networks = append([]network{{shape, p}}, m.networks[:min(len(m.networks), maxNetworks-1)]...)
 	return p, nil

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"strconv"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -21,13 +22,20 @@ type Prediction struct {
 	Output
 	// Outputs has the results of a model with several outputs, in the order of the job. It is nil otherwise.
 	Outputs []Output
-	// Warnings describes input that was accepted but may degrade the prediction: unseen categories, or a text that consists
-	// entirely of out-of-vocabulary words.
+	// Warnings describes input that was accepted but may degrade the prediction, such as an unseen category, a value far outside
+	// the training range, or a truncated text.
 	Warnings []string
+	// Causes holds the kind, the column and the value of each of the Warnings.
+	Causes []dataset.Warning
 
 	// File is the path of the file that the sample was read from, if any, and Index its position there, from 0.
 	File  string
 	Index int
+	// Line is the line of File on which the sample starts, from 1. In a workbook or a Parquet file, it is the row number. It is 0
+	// for a sample that is a whole file, and in files of the kinds idx and npy.
+	Line int
+	// Kept holds the row's fields in the columns [FileOptions.Keep]. It is nil if the row can't be split into fields.
+	Kept []string
 	// Err is set by [Model.PredictFiles] for a sample or a file that can't be read. There is no result then.
 	Err error
 }
@@ -39,9 +47,16 @@ type Output struct {
 	// Values holds the outputs of the layer: probabilities for a classifier, and the predicted values for a regression model.
 	// Targets that were normalized for training are converted back to their original units.
 	Values []float32
-	// Classes lists the classes of a classifier, the most probable first. It is nil for other models, including multi-label
+	// Names holds the name of each of the Values: the target columns of a regression model, or the labels of a multi-label
+	// classifier. It is nil if they have no names. It must not be modified.
+	Names []string
+	// Classes lists the classes of a classifier. The first is the predicted class, which is the most probable one unless
+	// [Options.Threshold] is set. The others follow by decreasing probability. It is nil for other models, including multi-label
 	// classifiers, whose Values are independent probabilities.
 	Classes []Class
+	// Labels lists the labels of a multi-label classifier whose probability is above the threshold, 0.5 by default. It may be
+	// empty, but it is nil only for other models.
+	Labels []Class
 	// Steps has the most probable class of each time step if the model labels sequences. It is nil otherwise.
 	Steps []Class
 }
@@ -114,7 +129,7 @@ type FileOptions struct {
 	//	tsv    the same, tab-separated
 	//	idx    8-bit images in IDX format, scaled to [0, 1]
 	//	npy    a NumPy array (.npy, .npz) for a model trained on arrays; the first axis indexes the samples
-	//	json   one array of numbers per sample, nested to match the input shape
+	//	json   one array of numbers per sample, nested to match the input shape; or one object per row of a table
 	Kind string
 	// Column is the name of the text column in tables, for a text model. The default is that of the job, or else "text".
 	Column string
@@ -124,6 +139,11 @@ type FileOptions struct {
 	ImageDir string
 	// TopK limits [Output.Classes] to the most probable classes; 0 keeps all.
 	TopK int
+	// Keep names the columns of tables, such as an ID, whose fields are copied to [Prediction.Kept].
+	Keep []string
+	// BlankLines yields a [Prediction] with only File and Line for each line that holds no sample, so that predictions can be
+	// aligned with the input. Such lines are the blank lines in files of the kind lines, and the skipped lines before a table row.
+	BlankLines bool
 	// Stdin, if not nil, is read for the path "-".
 	Stdin io.Reader
 	// Note, if not nil, is called with remarks on how a table was parsed, such as its detected encoding.
@@ -136,9 +156,9 @@ var errStopped = errors.New("stopped")
 // PredictFiles predicts every sample in the given files and directory trees. It yields the predictions batch by batch, in input
 // order, and keeps only one batch of decoded samples in memory.
 //
-// A sample or a file that can't be read doesn't end the iteration: it is reported as a [Prediction] with Err set, possibly ahead
-// of earlier samples that are waiting for their batch to fill. Errors and warnings start with the file and the sample. The iteration
-// ends with a non-nil error if the options are invalid, ctx is done, or a file is incompatible with the model ([ErrIncompatible]).
+// A sample or a file that can't be read doesn't end the iteration: it is reported in its place, as a [Prediction] with Err set.
+// Errors and warnings start with the file and the line. The iteration ends with a non-nil error if the options are invalid, ctx is
+// done, or a file is incompatible with the model ([ErrIncompatible]).
 func (m *Model) PredictFiles(ctx context.Context, paths []string, opts FileOptions) iter.Seq2[[]Prediction, error] {
 	return func(yield func([]Prediction, error) bool) {
 		stopped := false
@@ -165,7 +185,7 @@ func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptio
 	b := &batcher{model: m, topK: opts.TopK, emit: emit}
 	r.Skip = func(file string, err error) {
 		if stop = context.Cause(ctx); stop == nil {
-			stop = emit([]Prediction{{File: file, Err: err}})
+			stop = b.add(ctx, samples.Sample{File: file, Err: err})
 		}
 	}
 	r.Use = func(s samples.Sample) error {
@@ -176,7 +196,7 @@ func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptio
 	}
 	for _, path := range paths {
 		if err := r.Read(ctx, path); err != nil || stop != nil {
-			return cmp.Or(err, stop)
+			return cmp.Or(stop, b.flush(ctx), err)
 		}
 	}
 	return b.flush(ctx)
@@ -187,6 +207,7 @@ func (m *Model) reader(o FileOptions) *samples.Reader {
 	r := &samples.Reader{
 		ModelName: m.name(), Job: m.job, Preprocessing: m.pre,
 		Kind: o.Kind, Column: o.Column, Decimal: cmp.Or(o.Decimal, "auto"), ImageDir: o.ImageDir, Stdin: o.Stdin, Note: o.Note,
+		Keep: o.Keep, BlankLines: o.BlankLines,
 	}
 	if r.Note == nil {
 		r.Note = func(string, string) {}

@@ -25,7 +25,7 @@ func (m *Main) newEmbedCommand() *cobra.Command {
 			"have similar embeddings, which makes them useful for search, for clustering, and as features of a table.\n\n" +
 			"MODEL is the directory of a Hugging Face encoder such as all-MiniLM-L6-v2: BERT, DistilBERT, or a model\n" +
 			"of the same architecture. The embeddings match those of sentence-transformers. FILE may be - for standard\n" +
-			"input. Blank lines are skipped.",
+			"input. Blank lines are skipped and long texts are truncated, each with a warning.",
 		Args: takes("MODEL", "FILE..."),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := interruptible(c.Context())
@@ -76,8 +76,20 @@ If it fine-tuned a Hugging Face encoder, export the weights into a copy of that 
 		texts = texts[:0]
 		return out.Flush()
 	}
+	var warnings warningSummary
+	defer warnings.print(m.notef)
 	for _, file := range files {
-		err := m.eachLine(file, encoding, func(text string) error {
+		err := m.eachLine(file, encoding, func(line int, text string) error {
+			at := place{file, line}
+			if text == "" {
+				warnings.add("blank", at, func() string { return fmt.Sprintf("%s: line %d is blank and has no embedding", file, line) })
+				return nil
+			}
+			if n := encoder.Tokens(text); n > encoder.MaxTokens {
+				warnings.add("truncated", at, func() string {
+					return fmt.Sprintf("%s: line %d: the text has %d tokens and is truncated to %d", file, line, n, encoder.MaxTokens)
+				})
+			}
 			if texts = append(texts, text); len(texts) == cap(texts) {
 				return flush()
 			}
@@ -107,8 +119,9 @@ func checkTextFiles(files []string) error {
 	return nil
 }
 
-// eachLine calls use for each non-blank line of a text file. It reads the whole file first, to detect its encoding.
-func (m *Main) eachLine(path, encoding string, use func(text string) error) (err error) {
+// eachLine calls use for each line of a text file, without surrounding whitespace. It reads the whole file first, to detect its
+// encoding.
+func (m *Main) eachLine(path, encoding string, use func(line int, text string) error) (err error) {
 	var r io.Reader = m.Stdin
 	if path != "-" {
 		f, err := os.Open(path)
@@ -126,11 +139,11 @@ func (m *Main) eachLine(path, encoding string, use func(text string) error) (err
 	if err != nil {
 		return exit(codeData, suggestEncoding(fmt.Errorf("%s: %w", path, err)))
 	}
+	n := 0
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" {
-			if err := use(line); err != nil {
-				return err
-			}
+		n++
+		if err := use(n, strings.TrimSpace(line)); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,16 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 )
@@ -18,6 +20,7 @@ import (
 // predictFlags are the flags of dlnode predict.
 type predictFlags struct {
 	format string
+	infer.Options
 	infer.FileOptions
 }
 
@@ -36,16 +39,23 @@ func (m *Main) newPredictCommand() *cobra.Command {
 			"  tsv    the same, tab-separated\n" +
 			"  idx    8-bit images in IDX format, scaled to [0, 1]; may be compressed (.gz)\n" +
 			"  npy    a NumPy array (.npy, .npz) for a model trained on arrays; the first axis indexes the samples\n" +
-			"  json   one array of numbers per sample, nested to match the input shape\n\n" +
-			"Files and samples that can't be read are reported and skipped; the exit code is then 3.\n" +
+			"  json   one array of numbers per sample, nested to match the input shape; or one object per table row\n\n" +
+			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
+			"output, they and blank lines keep their place as rows without a prediction.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE..."),
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("threshold") && !(f.Threshold > 0 && f.Threshold < 1) {
+				return usage("--threshold: %v is not allowed (want a number between 0 and 1)", f.Threshold)
+			}
 			return m.predict(c.Context(), args[0], args[1:], f)
 		},
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.format, "format", "table", "output `format`: table, or json for one object per line")
+	fl.StringVar(&f.format, "format", "table", "output `format`: table, csv, or json for one object per line")
+	fl.StringSliceVar(&f.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
+	fl.Float64Var(&f.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
+	fl.StringVar(&f.Missing, "missing", "error", "`action` for a missing value in a column that had none in training: error, or median to impute it")
 	fl.IntVar(&f.TopK, "top-k", 1, "`number` of most probable classes to print")
 	fl.StringVar(&f.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
 	fl.StringVar(&f.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
@@ -60,6 +70,12 @@ func (f predictFlags) validate() error {
 	if f.TopK < 1 {
 		return usage("--top-k: %d is not allowed (want at least 1)", f.TopK)
 	}
+	if f.TopK > 1 && f.format == "csv" {
+		return usage("--top-k doesn't apply to --format csv, which has the probabilities of all classes")
+	}
+	if f.Missing != "error" && f.Missing != "median" {
+		return usage("--missing: %q is not allowed (want error or median)", f.Missing)
+	}
 	if !slices.Contains([]string{"auto", "point", "comma"}, f.Decimal) {
 		return usage("--decimal: %q is not allowed (want auto, point or comma)", f.Decimal)
 	}
@@ -69,17 +85,18 @@ func (f predictFlags) validate() error {
 	return nil
 }
 
-// maxReported is the number of skipped samples, and of samples with warnings, that are reported individually.
+// maxReported is the number of skipped samples that are reported individually.
 const maxReported = 20
 
 // commandTerms translates the names in the messages of package infer to commands and flags.
 var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOptions.Decimal", "--decimal",
+	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing",
 	"Model.Generate", "dlnode generate", "Model.Evaluate on", "dlnode eval --on")
 
 func (m *Main) predict(ctx context.Context, path string, files []string, f predictFlags) error {
-	newWriter, ok := map[string]func(io.Writer) predictionWriter{"table": newTableWriter, "json": newJSONWriter}[f.format]
+	newWriter, ok := predictionWriters[f.format]
 	if !ok {
-		return usage("--format: %q is not allowed (want table or json)", f.format)
+		return usage("--format: %q is not allowed (want table, csv or json)", f.format)
 	}
 	if err := f.validate(); err != nil {
 		return err
@@ -90,71 +107,84 @@ func (m *Main) predict(ctx context.Context, path string, files []string, f predi
 	if err != nil {
 		return err
 	}
-	f.Stdin = m.Stdin
-	f.Note = func(file, text string) { m.notef("%s: %s", file, text) }
-	p := &predictionPrinter{out: newWriter(m.Stdout), notef: m.notef, args: files}
-	for batch, err := range model.PredictFiles(ctx, files, f.FileOptions) {
-		if errors.Is(err, infer.ErrIncompatible) {
-			return exit(codeForeign, errors.New(commandTerms.Replace(err.Error())))
-		}
-		if err == nil {
-			err = p.print(batch)
-		}
-		if err != nil {
-			return err
-		}
+	if f.format == "csv" {
+		f.TopK = 0
 	}
-	return p.finish()
+	f.Stdin, f.BlankLines = m.Stdin, f.format != "json" // the line field of JSON shows the gaps
+	f.Note = func(file, text string) { m.notef("%s: %s", file, text) }
+	p := &predictionPrinter{out: newWriter(m.Stdout, f.Keep), flags: f, notef: m.notef, args: files}
+	err = p.printAll(ctx, model)
+	p.warnings.print(m.notef)
+	if errors.Is(err, infer.ErrIncompatible) {
+		return exit(codeForeign, errors.New(commandTerms.Replace(err.Error())))
+	}
+	return cmp.Or(err, p.skippedError())
 }
 
 // predictionPrinter prints predictions to standard output, and their errors and warnings to standard error.
 type predictionPrinter struct {
-	out             predictionWriter
-	notef           func(format string, args ...any)
-	args            []string // the files on the command line
-	skipped, warned int
+	out   predictionWriter
+	flags predictFlags
+	notef func(format string, args ...any)
+	args  []string // the files on the command line
+
+	warnings warningSummary
+	skipped  int
+	missing  bool // a row was skipped for a missing value
 }
 
-func (p *predictionPrinter) print(batch []infer.Prediction) error {
-	for _, one := range batch {
-		p.report(one)
+func (p *predictionPrinter) printAll(ctx context.Context, model *infer.Model) error {
+	model, err := model.With(p.flags.Options)
+	if err != nil {
+		return err
 	}
-	for _, one := range batch {
-		if one.Err != nil {
-			continue
+	for batch, err := range model.PredictFiles(ctx, p.args, p.flags.FileOptions) {
+		if err != nil {
+			return err
 		}
-		if err := p.out.write(predictionOf(one)); err != nil {
+		for i := range batch {
+			p.report(&batch[i])
+			if err := p.out.write(&batch[i]); err != nil {
+				return err
+			}
+		}
+		if err := p.out.flush(false); err != nil {
 			return err
 		}
 	}
-	return p.out.flush()
+	return p.out.flush(true)
 }
 
-func (p *predictionPrinter) report(one infer.Prediction) {
-	if one.Err != nil {
+// report prints the error of a prediction and counts its warnings.
+func (p *predictionPrinter) report(one *infer.Prediction) {
+	at := place{one.File, one.Line}
+	for i, w := range one.Causes {
+		p.warnings.add(dataset.Warning{Kind: w.Kind, Column: w.Column}, at, func() string { return one.Warnings[i] })
+	}
+	switch {
+	case one.Err != nil:
+		p.missing = p.missing || errors.Is(one.Err, column.ErrMissing)
 		if p.skipped++; p.skipped <= maxReported {
 			p.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", p.args).Error()))
 		}
-	}
-	if len(one.Warnings) > 0 {
-		if p.warned++; p.warned <= maxReported {
-			for _, text := range one.Warnings {
-				p.notef("warning: %s", text)
-			}
-		}
+	case one.Values == nil && p.flags.format == "table":
+		p.warnings.add("blank", at, func() string {
+			return fmt.Sprintf("%s: line %d has no sample and is skipped (--format csv keeps its place)", one.File, one.Line)
+		})
 	}
 }
 
-// finish summarizes what was not reported individually. It returns an error if anything was skipped.
-func (p *predictionPrinter) finish() error {
-	if n := p.warned - maxReported; n > 0 {
-		p.notef("warning: %d more samples contain unseen categories or out-of-vocabulary words", n)
+// skippedError returns an error if anything was skipped.
+func (p *predictionPrinter) skippedError() error {
+	hint := ""
+	if p.missing && p.flags.Missing != "median" {
+		hint = " (--missing median imputes missing values)"
 	}
 	switch {
 	case p.skipped > maxReported:
-		return exit(codeData, fmt.Errorf("%d files or samples could not be read and were skipped; the first %d errors are listed above", p.skipped, maxReported))
+		return exit(codeData, fmt.Errorf("%d files or samples could not be read and were skipped; the first %d errors are listed above%s", p.skipped, maxReported, hint))
 	case p.skipped > 0:
-		return exit(codeData, fmt.Errorf("%d of the files or samples could not be read; see the errors above", p.skipped))
+		return exit(codeData, fmt.Errorf("%d of the files or samples could not be read; see the errors above%s", p.skipped, hint))
 	}
 	return nil
 }

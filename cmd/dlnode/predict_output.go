@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -8,27 +10,31 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"unicode"
 
 	"github.com/dlnode/dlnode/infer"
 )
 
 // prediction is the printed form of an infer.Prediction.
 type prediction struct {
-	File   string `json:"file"`
-	Sample int    `json:"sample"` // index in the file, from 0
+	File    string            `json:"file"`
+	Sample  int               `json:"sample"`            // index in the file, from 0
+	Line    int               `json:"line,omitempty"`    // in the file, from 1
+	Columns map[string]string `json:"columns,omitempty"` // the fields that --keep selects
 	answer
 	Outputs map[string]answer `json:"outputs,omitempty"` // by layer, if the model has several; Output then concatenates them
-	order   []string          // of the keys of Outputs
 }
 
 // answer is the printed form of an infer.Output.
 type answer struct {
-	Class       *int     `json:"class,omitempty"` // the most probable; absent unless the model is a classifier
-	Name        string   `json:"name,omitempty"`  // of the class
-	Probability *real    `json:"probability,omitempty"`
-	Top         []choice `json:"top,omitempty"`   // the most probable classes, if --top-k is above 1
-	Steps       []choice `json:"steps,omitempty"` // the most probable class of each time step, if the model labels sequences
-	Output      []real   `json:"output"`          // of the model
+	Class       *int            `json:"class,omitempty"` // the most probable; absent unless the model is a classifier
+	Name        string          `json:"name,omitempty"`  // of the class
+	Probability *real           `json:"probability,omitempty"`
+	Top         []choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
+	Steps       []choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
+	Labels      []choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
+	Output      []real          `json:"output"`            // of the model
+	Targets     map[string]real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
 }
 
 // choice is a class with its probability for a sample.
@@ -63,25 +69,57 @@ func (r real) MarshalJSON() ([]byte, error) {
 // String formats a number in its shortest form.
 func (r real) String() string { return strconv.FormatFloat(float64(r), 'g', -1, 32) }
 
-func predictionOf(p infer.Prediction) prediction {
-	line := prediction{File: p.File, Sample: p.Index, answer: answerOf(p.Output), Outputs: map[string]answer{}}
+// appendTo appends a number in its shortest form. As in JSON, only very large and very small numbers have an exponent.
+func (r real) appendTo(b []byte) []byte {
+	if abs := math.Abs(float64(r)); abs >= 1e-6 && abs < 1e21 {
+		return strconv.AppendFloat(b, float64(r), 'f', -1, 32)
+	}
+	return strconv.AppendFloat(b, float64(r), 'g', -1, 32)
+}
+
+// predictionOf converts a prediction. keep names its kept fields.
+func predictionOf(p *infer.Prediction, keep []string) prediction {
+	line := prediction{File: p.File, Sample: p.Index, Line: p.Line, answer: answerOf(p.Output)}
+	line.Columns = byName(keep, p.Kept)
+	if p.Outputs != nil {
+		line.Outputs = map[string]answer{}
+	}
 	for _, o := range p.Outputs {
-		line.order = append(line.order, o.Layer)
 		line.Outputs[o.Layer] = answerOf(o)
 	}
 	return line
 }
 
+// byName maps each name to the value at its index. It returns nil if there are no names.
+func byName[T any](names []string, values []T) map[string]T {
+	if len(names) == 0 {
+		return nil
+	}
+	all := make(map[string]T, len(names))
+	for i, name := range names {
+		all[name] = values[i]
+	}
+	return all
+}
+
+func choicesOf(classes []infer.Class) []choice {
+	if classes == nil {
+		return nil
+	}
+	all := make([]choice, len(classes))
+	for i, c := range classes {
+		all[i] = choice{c.ID, c.Name, real(c.Probability)}
+	}
+	return all
+}
+
 func answerOf(o infer.Output) answer {
-	a := answer{Output: make([]real, len(o.Values))}
+	a := answer{Output: make([]real, len(o.Values)), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
 	for i, v := range o.Values {
 		a.Output[i] = real(v)
 	}
-	for _, c := range o.Steps {
-		a.Steps = append(a.Steps, choice{c.ID, c.Name, real(c.Probability)})
-	}
-	for _, c := range o.Classes {
-		a.Top = append(a.Top, choice{c.ID, c.Name, real(c.Probability)})
+	if len(o.Names) > 1 {
+		a.Targets = byName(o.Names, a.Output)
 	}
 	if len(a.Top) > 0 {
 		first := a.Top[0]
@@ -93,95 +131,121 @@ func answerOf(o infer.Output) answer {
 	return a
 }
 
-// String formats the classes with their probabilities, or else the output values.
-func (a answer) String() string {
-	if a.Steps != nil {
-		return classes(a.Steps)
-	}
-	if a.Class == nil {
-		return reals(a.Output)
-	}
-	top := a.Top
-	if top == nil {
-		top = []choice{{*a.Class, a.Name, *a.Probability}}
-	}
-	return choices(top)
-}
-
-func choices(all []choice) string {
-	var list []string
-	for _, c := range all {
-		list = append(list, fmt.Sprintf("%v %.4f", c, c.Probability))
-	}
-	return strings.Join(list, ", ")
-}
-
-// classes formats the class of each time step, separated by spaces.
-func classes(steps []choice) string {
-	words := make([]string, len(steps))
-	for i, c := range steps {
-		words[i] = c.String()
-	}
-	return strings.Join(words, " ")
-}
-
-// predictionWriter writes predictions in one format.
+// predictionWriter writes predictions in one format. It also receives those without a result.
 type predictionWriter interface {
-	write(prediction) error
-	flush() error
+	write(*infer.Prediction) error
+	flush(last bool) error
 }
 
-type jsonWriter struct{ enc *json.Encoder }
+// predictionWriters holds a constructor for each format. keep names the fields of Prediction.Kept.
+var predictionWriters = map[string]func(w io.Writer, keep []string) predictionWriter{
+	"table": func(w io.Writer, keep []string) predictionWriter {
+		out := bufio.NewWriter(w)
+		return &tableWriter{out: out, w: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), keep: keep}
+	},
+	"json": func(w io.Writer, keep []string) predictionWriter { return jsonWriter{bufio.NewWriter(w), keep} },
+	"csv":  func(w io.Writer, keep []string) predictionWriter { return &csvWriter{out: w, keep: keep} },
+}
 
-func newJSONWriter(w io.Writer) predictionWriter { return jsonWriter{json.NewEncoder(w)} }
+type jsonWriter struct {
+	out  *bufio.Writer
+	keep []string
+}
 
-func (w jsonWriter) write(p prediction) error { return w.enc.Encode(p) }
-func (w jsonWriter) flush() error             { return nil }
+func (w jsonWriter) write(p *infer.Prediction) error {
+	if p.Values == nil {
+		return nil
+	}
+	return json.NewEncoder(w.out).Encode(predictionOf(p, w.keep))
+}
+
+func (w jsonWriter) flush(bool) error { return w.out.Flush() }
 
 // tableWriter writes the header with the first prediction, since its columns depend on the model.
 type tableWriter struct {
-	w       *tabwriter.Writer
+	out     *bufio.Writer
+	w       *tabwriter.Writer // writes to out
+	keep    []string
 	started bool
+
+	head, line []string // the cells of the header and of the current line
 }
 
-func newTableWriter(w io.Writer) predictionWriter {
-	return &tableWriter{w: tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)}
-}
-
-func (w *tableWriter) write(p prediction) error {
-	head, line := "FILE\tSAMPLE\tOUTPUT", fmt.Sprintf("%s\t%d\t%s", p.File, p.Sample, reals(p.Output))
-	if p.Steps != nil {
-		head, line = "FILE\tSAMPLE\tCLASSES", fmt.Sprintf("%s\t%d\t%s", p.File, p.Sample, classes(p.Steps))
+func (w *tableWriter) write(p *infer.Prediction) error {
+	if p.Values == nil {
+		return nil
 	}
-	if p.Class != nil {
-		head = "FILE\tSAMPLE\tCLASS\tPROBABILITY"
-		line = fmt.Sprintf("%s\t%d\t%v\t%.4f", p.File, p.Sample, choice{Class: *p.Class, Name: p.Name}, *p.Probability)
-	}
-	if len(p.Top) > 1 {
-		head += "\tNEXT"
-		line += "\t" + choices(p.Top[1:])
-	}
-	if len(p.order) > 0 {
-		head, line = "FILE\tSAMPLE", fmt.Sprintf("%s\t%d", p.File, p.Sample)
-		for _, name := range p.order {
-			head += "\t" + strings.ToUpper(name)
-			line += "\t" + p.Outputs[name].String()
-		}
-	}
+	w.head = append(append(w.head[:0], "file", "sample"), w.keep...)
+	w.line = append(append(w.line[:0], p.File, strconv.Itoa(p.Index)), p.Kept...)
+	w.addResults(p)
+	text := tableLine(w.line)
 	if !w.started {
 		w.started = true
-		line = head + "\n" + line
+		text = strings.ToUpper(tableLine(w.head)) + text
 	}
-	_, err := fmt.Fprintln(w.w, line)
+	_, err := io.WriteString(w.w, text)
 	return err
 }
 
-func (w *tableWriter) flush() error { return w.w.Flush() }
-
-func reals(all []real) string {
-	words := make([]string, len(all))
-	for i, r := range all {
-		words[i] = r.String()
+func (w *tableWriter) addResults(p *infer.Prediction) {
+	add := func(name, cell string) { w.head, w.line = append(w.head, name), append(w.line, cell) }
+	switch {
+	case p.Outputs != nil:
+		for _, o := range p.Outputs {
+			add(o.Layer, describeOutput(o))
+		}
+	case p.Steps != nil:
+		add("classes", joinClasses(p.Steps, " "))
+	case p.Classes != nil:
+		add("class", p.Classes[0].String())
+		add("probability", strconv.FormatFloat(float64(p.Classes[0].Probability), 'f', 4, 32))
+		if len(p.Classes) > 1 {
+			add("next", withProbabilities(p.Classes[1:]))
+		}
+	case p.Labels != nil && p.Names != nil:
+		add("labels", withProbabilities(p.Labels))
+	case len(p.Names) > 1:
+		for i, name := range p.Names {
+			add(name, real(p.Values[i]).String())
+		}
+	default:
+		add("output", describeOutput(p.Output))
 	}
-	return strings.Join(words, " ")
+}
+
+func (w *tableWriter) flush(bool) error { return cmp.Or(w.w.Flush(), w.out.Flush()) }
+
+// tableLine joins cells. It replaces their control characters, such as tabs and line breaks, with spaces.
+func tableLine(cells []string) string {
+	for i, c := range cells {
+		if strings.ContainsFunc(c, unicode.IsControl) {
+			cells[i] = strings.Join(strings.FieldsFunc(c, unicode.IsControl), " ")
+		}
+	}
+	return strings.Join(cells, "\t") + "\n"
+}
+
+// describeOutput formats the classes with their probabilities, or else the output values.
+func describeOutput(o infer.Output) string {
+	switch {
+	case o.Steps != nil:
+		return joinClasses(o.Steps, " ")
+	case o.Classes != nil:
+		return withProbabilities(o.Classes)
+	}
+	return joinFunc(o.Values, " ", func(v float32) string { return real(v).String() })
+}
+
+func withProbabilities(all []infer.Class) string {
+	return joinFunc(all, ", ", func(c infer.Class) string { return fmt.Sprintf("%v %.4f", c, c.Probability) })
+}
+
+func joinClasses(all []infer.Class, sep string) string { return joinFunc(all, sep, infer.Class.String) }
+
+func joinFunc[T any](all []T, sep string, format func(T) string) string {
+	words := make([]string, len(all))
+	for i, v := range all {
+		words[i] = format(v)
+	}
+	return strings.Join(words, sep)
 }

@@ -175,11 +175,14 @@ const (
 	batchTokens = 2048 // larger batches need more memory and are no faster
 )
 
+// Tokens returns the number of tokens of a text before truncation, including special tokens.
+func (e *Encoder) Tokens(text string) int { return e.tokens.RowLength(text) }
+
 // Embed returns the embedding of each text. It computes up to threads batches concurrently.
 func (e *Encoder) Embed(ctx context.Context, texts []string, threads int) ([][]float32, error) {
 	order, lengths := make([]int, len(texts)), make([]int, len(texts))
 	for i, text := range texts {
-		n := min(e.tokens.RowLength(text), e.Length)
+		n := min(e.Tokens(text), e.Length)
 		order[i], lengths[i] = i, min((n+lengthStep-1)/lengthStep*lengthStep, e.Length)
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return lengths[b] - lengths[a] }) // longest first, so that threads finish together

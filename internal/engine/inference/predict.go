@@ -29,7 +29,8 @@ type Predictor struct {
 	loss    string
 	target  nn.Target
 	outputs []PredictedOutput
-	spaces  sync.Pool // workspaces for a full microbatch, reused between calls
+	whole   PredictedOutput // the only output if outputs is nil
+	spaces  sync.Pool       // workspaces for a full microbatch, reused between calls
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
 }
@@ -46,7 +47,7 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	}
 	info := dataset.Info{Input: input}
 	if pre != nil {
-		info.Inputs, info.Labels = pre.Inputs, pre.Labels
+		info.Inputs, info.Labels, info.ClassNames = pre.Inputs, pre.Labels, pre.ClassNames
 	}
 	spec, err := m.NetworkFor(info)
 	if err != nil {
@@ -62,6 +63,10 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	}
 	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), loss: m.Loss, target: labels, params: make([]float32, model.NumParams())}
 	p.outputs = outputsOf(model, m.Outputs, info.Labels)
+	p.whole = PredictedOutput{Label: dataset.Label{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}, hi: model.OutputLen(), loss: m.Loss}
+	if err := p.findPositiveClasses(m.Objectives()); err != nil {
+		return nil, err
+	}
 	if p.spec = spec; pre != nil && pre.Preprocess != nil {
 		p.text = pre.Preprocess.Windows
 	}

@@ -3,16 +3,12 @@ package samples
 import (
 	"bufio"
 	"bytes"
-	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 )
@@ -29,23 +25,32 @@ func (r *Reader) lines(path string, b *bufio.Reader) error {
 	s := bufio.NewScanner(b)
 	s.Buffer(nil, maxLine)
 	s.Split(anyLine)
-	for n := 0; s.Scan(); {
-		if len(bytes.TrimSpace(s.Bytes())) == 0 {
-			continue
+	for n, line := 0, 1; s.Scan(); line++ {
+		if text := bytes.Clone(s.Bytes()); len(bytes.TrimSpace(text)) == 0 {
+			err = r.blank(path, line)
+		} else {
+			decode := func(x []float32, warn func(dataset.Warning)) error {
+				return r.Preprocessing.EncodeTextFile(text, x, warn)
+			}
+			err = r.Use(Sample{File: path, Index: n, Line: line, Shape: r.Preprocessing.Input, Decode: decode})
+			n++
 		}
-		line := bytes.Clone(s.Bytes())
-		err := r.Use(Sample{File: path, Index: n, Shape: r.Preprocessing.Input, Decode: func(x []float32) ([]string, error) {
-			return nil, r.Preprocessing.TextFile(line, x)
-		}})
 		if err != nil {
 			return err
 		}
-		n++
 	}
 	if err := s.Err(); err != nil {
 		return r.skipf(path, "%w", err)
 	}
 	return nil
+}
+
+// blank reports a line that holds no record.
+func (r *Reader) blank(path string, line int) error {
+	if !r.BlankLines {
+		return nil
+	}
+	return r.Use(Sample{File: path, Line: line})
 }
 
 // anyLine is like bufio.ScanLines, but accepts \n, \r\n and \r as line endings.
@@ -62,80 +67,6 @@ func anyLine(data []byte, atEOF bool) (advance int, line []byte, err error) {
 	return i + 1, data[:i], nil
 }
 
-// rows reads one sample from each row of a table, which is parsed with the options of the training table.
-func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) error {
-	table, column := dataset.Table{Delimiter: "auto", Header: true}, "text"
-	switch spec := r.Job.Data.(type) {
-	case *dataset.CSV:
-		table = spec.Table
-	case *dataset.TextCSV:
-		table, column = spec.Table, spec.Text
-	}
-	switch {
-	case r.Kind == tsvKind:
-		table.Delimiter = "tab"
-	case kind == tsvKind:
-		table.Delimiter = dataset.DelimiterOfTSV(r.Job.Numerics)
-	}
-	rows, err := table.Rows(ctx, b, r.Job.Numerics)
-	if err != nil {
-		return r.skipf(path, "%w", err)
-	}
-	rows.FindPictures(r.Preprocessing, r.imageDirs(path)...)
-	encode, err := r.rowEncoder(ctx, rows, cmp.Or(r.Column, column))
-	if err != nil {
-		return r.skipf(path, "%w", err)
-	}
-	for _, n := range rows.Notes() {
-		r.Note(path, n.Text)
-	}
-	for n := 0; ; n++ {
-		fields, line, err := rows.Next()
-		switch {
-		case err == io.EOF:
-			return nil
-		case errors.As(err, new(*dataset.BrokenRow)):
-			r.skipf(path, "%w", err)
-			continue
-		case err != nil: // the rest of the file can't be read either
-			return r.skipf(path, "line %d: %w", line, err)
-		}
-		fields = slices.Clone(fields)
-		decode := func(x []float32) ([]string, error) { return encode(fields, x) }
-		if err := r.Use(Sample{File: path, Index: n, Shape: r.Preprocessing.Input, Decode: decode}); err != nil {
-			return err
-		}
-	}
-}
-
-// imageDirs lists the candidate base directories of the image paths in a table.
-func (r *Reader) imageDirs(table string) []string {
-	switch {
-	case r.ImageDir != "":
-		return []string{r.ImageDir}
-	case r.JobImageDir != "":
-		return []string{filepath.Dir(table), r.JobImageDir}
-	}
-	return []string{filepath.Dir(table)}
-}
-
-// rowEncoder returns a function that converts a row to the model's input and returns warnings about it. It fails if a column that
-// the model was trained on is missing; other columns are ignored. column is the input of a text model.
-func (r *Reader) rowEncoder(ctx context.Context, rows *dataset.Rows, column string) (func([]string, []float32) ([]string, error), error) {
-	if trainedOn(r.Preprocessing) != textKind {
-		return rows.Encoder(ctx, r.Preprocessing, r.Decimal, "set FileOptions.Decimal to point or comma")
-	}
-	i := dataset.ColumnNamed(rows.Header, column)
-	if i < 0 {
-		return nil, fmt.Errorf("the column %q is missing (the table has %s; set FileOptions.Column to the name of the text column)",
-			column, strings.Join(rows.Header[:min(len(rows.Header), 20)], ", "))
-	}
-	return func(fields []string, x []float32) ([]string, error) {
-		r.Preprocessing.Text(fields[i], x)
-		return nil, nil
-	}, nil
-}
-
 // idx reads 8-bit images and scales them to [0, 1].
 func (r *Reader) idx(path string, b *bufio.Reader) error {
 	idx, err := dataset.DecodeIDX(b, dataset.MaxIDXBytes)
@@ -147,11 +78,11 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 	}
 	width := idx.RecordLen()
 	for n := range idx.Len() {
-		err := r.Use(Sample{File: path, Index: n, Shape: idx.Dims[1:], Decode: func(x []float32) ([]string, error) {
+		err := r.Use(Sample{File: path, Index: n, Shape: idx.Dims[1:], Decode: func(x []float32, _ func(dataset.Warning)) error {
 			for i, b := range idx.Data[n*width : (n+1)*width] {
 				x[i] = float32(b) / 255
 			}
-			return nil, nil
+			return nil
 		}})
 		if err != nil {
 			return err
@@ -168,9 +99,9 @@ func (r *Reader) npy(path string) error {
 	}
 	var stop error
 	err := r.Job.Data.(*dataset.NPZ).Inputs(path, func(n int, shape []int, values []float32, invalid error) error {
-		stop = r.Use(Sample{File: path, Index: n, Shape: shape, Decode: func(x []float32) ([]string, error) {
+		stop = r.Use(Sample{File: path, Index: n, Shape: shape, Decode: func(x []float32, _ func(dataset.Warning)) error {
 			copy(x, values)
-			return nil, invalid
+			return invalid
 		}})
 		return stop
 	})
@@ -183,10 +114,12 @@ func (r *Reader) npy(path string) error {
 // json reads a sequence of numeric arrays. It skips a value that is not a valid sample, and after a syntax error the rest of the
 // file.
 func (r *Reader) json(path string, b *bufio.Reader) error {
-	var first []int // shape of the first sample
-	dec := json.NewDecoder(b)
-	for n := 0; ; n++ {
+	var first []int         // shape of the first sample
+	var unread bytes.Buffer // what the decoder has read beyond the previous value
+	dec := json.NewDecoder(io.TeeReader(b, &unread))
+	for n, line := 0, 1; ; n++ {
 		var v any
+		from := dec.InputOffset()
 		err := dec.Decode(&v)
 		switch {
 		case err == io.EOF && n == 0:
@@ -196,20 +129,22 @@ func (r *Reader) json(path string, b *bufio.Reader) error {
 		case err != nil:
 			return r.skipf(path, "sample %d: invalid JSON: %w", n, err)
 		}
+		text := unread.Next(int(dec.InputOffset() - from))
+		line += bytes.Count(text, []byte{'\n'})
+		s := Sample{File: path, Index: n, Line: line - bytes.Count(bytes.TrimSpace(text), []byte{'\n'})}
 		var x []float32
-		shape, err := flatten(v, &x)
-		switch {
+		switch shape, err := flatten(v, &x); {
 		case err != nil:
-			r.skipf(path, "sample %d: %w", n, err)
+			s = s.failed(err)
 		case len(shape) == 0:
-			r.skipf(path, "sample %d: %v is not an array; each sample must be an array of numbers", n, v)
+			s = s.failed(fmt.Errorf("%v is not an array; each sample must be an array of numbers", v))
 		case first != nil && !slices.Equal(shape, first):
-			r.skipf(path, "sample %d: the shape is %v, but the previous samples have shape %v", n, shape, first)
+			s = s.failed(fmt.Errorf("the shape is %v, but the previous samples have shape %v", shape, first))
 		default:
-			first = shape
-			if err := r.Use(Sample{File: path, Index: n, Shape: shape, Decode: Values(x)}); err != nil {
-				return err
-			}
+			first, s.Shape, s.Decode = shape, shape, Values(x)
+		}
+		if err := r.Use(s); err != nil {
+			return err
 		}
 	}
 }

@@ -21,7 +21,7 @@ const (
 	tsvKind   = "tsv"   // likewise, tab-separated
 	idxKind   = "idx"   // 8-bit images
 	npyKind   = "npy"   // NumPy arrays
-	jsonKind  = "json"  // arrays of numbers
+	jsonKind  = "json"  // arrays of numbers, or objects that are the rows of a table
 )
 
 // Kinds lists the values of Reader.Kind.
@@ -35,7 +35,7 @@ var extensions = map[string][]string{
 	tsvKind:   {".tsv", ".tab"},
 	idxKind:   {".idx"},
 	npyKind:   {".npy", ".npz"},
-	jsonKind:  {".json", ".jsonl"},
+	jsonKind:  {".json", ".jsonl", ".ndjson"},
 }
 
 // directoryExtensions returns the extensions of the files that are read from a directory.
@@ -44,7 +44,7 @@ func directoryExtensions(kind string) []string {
 	case linesKind:
 		return extensions[textKind]
 	case csvKind, tsvKind:
-		return slices.Concat(extensions[csvKind], extensions[tsvKind])
+		return slices.Concat(extensions[csvKind], extensions[tsvKind], []string{".jsonl", ".ndjson"})
 	}
 	return extensions[kind]
 }
@@ -76,6 +76,23 @@ func (r *Reader) sniff(b *bufio.Reader) string {
 		return imageKind // the image decoder reports the error
 	}
 	return jsonKind
+}
+
+// startsWith reports whether the input starts with one of the prefixes, apart from whitespace and a byte order mark.
+func startsWith(b *bufio.Reader, prefixes ...string) bool {
+	head, _ := b.Peek(256) // an error recurs when the file is read
+	text := strings.Join(strings.Fields(strings.TrimPrefix(string(head), "\ufeff")), "")
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(text, p) })
+}
+
+// takesTables reports whether the model accepts the rows of a table.
+func (r *Reader) takesTables() bool {
+	return trainedOn(r.Preprocessing) == csvKind || trainedOn(r.Preprocessing) == textKind
+}
+
+// noColumns returns the error for Reader.Keep with a file that is not a table.
+func noColumns(path, kind string) error {
+	return inference.Incompatible(fmt.Errorf("%s: FileOptions.Keep requires a table, but the file is of kind %s", path, kind))
 }
 
 // trainedOn returns the kind of a model's training data.
@@ -117,6 +134,8 @@ func (r *Reader) checkKind(path, kind string) error {
 		accepted = append(accepted, npyKind)
 	}
 	switch {
+	case len(r.Keep) > 0 && !slices.Contains([]string{csvKind, tsvKind, jsonKind}, kind):
+		return noColumns(path, kind)
 	case slices.Contains(accepted, kind):
 		return nil
 	case p != nil && p.Preprocess != nil && p.Preprocess.Windows != nil:

@@ -18,22 +18,29 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/job"
 )
 
 // maxFile is the size limit, in bytes, of a file that holds a single sample.
 const maxFile = 256 << 20
 
-// A Sample is an input that has been found but not yet decoded, so that a batch can be decoded in parallel.
+// A Sample is an input that has been found but not yet decoded, so that a batch can be decoded in parallel. A record that can't be
+// read and a blank line have no Decode function. They keep their place among the samples.
 type Sample struct {
-	File  string // "" if the sample is not from a file
-	Index int    // in the file, from 0
-	Whole bool   // the whole file is this sample
+	File  string   // "" if the sample is not from a file
+	Index int      // in the file, from 0
+	Line  int      // where the sample starts, from 1; 0 if the file has no lines
+	Whole bool     // the whole file is this sample
+	Kept  []string // the fields of the columns Reader.Keep
 	Shape []int
 
-	// Decode writes the model's input to x. It is called once, from any goroutine.
-	Decode func(x []float32) (warnings []string, err error)
+	Decode Decode
+	Err    error // why the record can't be read; includes the Prefix
 }
+
+// A Decode function writes the model's input to x. It is called once, from any goroutine.
+type Decode func(x []float32, warn func(dataset.Warning)) error
 
 // Prefix returns the origin of the sample, as the start of a message.
 func (s Sample) Prefix() string {
@@ -42,15 +49,23 @@ func (s Sample) Prefix() string {
 		return ""
 	case s.Whole:
 		return s.File + ": "
+	case s.Line > 0:
+		return fmt.Sprintf("%s: line %d: ", s.File, s.Line)
 	}
 	return fmt.Sprintf("%s: sample %d: ", s.File, s.Index)
 }
 
+// failed returns s as a record that can't be read.
+func (s Sample) failed(err error) Sample {
+	s.Err = fmt.Errorf("%s%w", s.Prefix(), err)
+	return s
+}
+
 // Values returns a Decode function for an input that needs no preprocessing.
-func Values(values []float32) func([]float32) ([]string, error) {
-	return func(x []float32) ([]string, error) {
+func Values(values []float32) Decode {
+	return func(x []float32, _ func(dataset.Warning)) error {
 		copy(x, values)
-		return nil, nil
+		return nil
 	}
 }
 
@@ -66,26 +81,47 @@ type Reader struct {
 	ImageDir    string    // base directory of image paths in tables; "" tries the table's directory, then JobImageDir
 	JobImageDir string    // the base directory in the job file, if any
 	Stdin       io.Reader // is read for the path "-"; if nil, "-" is an ordinary file name
+	Keep        []string  // columns of tables whose fields are copied to Sample.Kept
+	BlankLines  bool      // pass the lines that hold no record to Use
 
 	Use  func(Sample) error           // receives each sample; an error stops reading
-	Skip func(file string, err error) // receives each file or record that can't be read
+	Skip func(file string, err error) // receives each file that can't be read to its end
 	Note func(file, text string)      // receives notes on how a table was parsed
 }
 
 // Read reads the samples of a file, of a directory tree, or of standard input. It returns the first error of Use, or an error
 // that matches inference.ErrIncompatible for a kind of file that the model doesn't accept.
 func (r *Reader) Read(ctx context.Context, path string) error {
-	if !r.isStdin(path) {
-		info, err := os.Stat(path)
-		if err != nil {
-			r.Skip(path, err)
-			return nil
-		}
-		if info.IsDir() {
-			return r.directory(ctx, path)
-		}
+	if r.isStdin(path) {
+		return r.file(ctx, path)
+	}
+	switch info, err := os.Stat(path); {
+	case err == nil && info.IsDir():
+		return r.directory(ctx, path)
+	case r.takesTables() && (strings.EqualFold(filepath.Ext(path), ".zip") || err != nil && isPattern(path)):
+		return r.tableFiles(ctx, path)
+	case err != nil:
+		r.Skip(path, err)
+		return nil
 	}
 	return r.file(ctx, path)
+}
+
+// isPattern distinguishes a glob pattern from a missing file, and from a text that was passed in place of a file.
+func isPattern(path string) bool { return strings.Contains(filepath.Base(path), "*") }
+
+// tableFiles reads the tables in a zip file, or those that match a pattern.
+func (r *Reader) tableFiles(ctx context.Context, path string) error {
+	files, err := tabular.FindFiles(path)
+	if err != nil {
+		r.Skip(path, err)
+	}
+	for _, file := range slices.Concat(files.All(), files.Unused) {
+		if err := r.file(ctx, file); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *Reader) isStdin(path string) bool { return path == "-" && r.Stdin != nil }
@@ -162,7 +198,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	}
 	in := r.Stdin
 	if !stdin {
-		f, err := os.Open(path)
+		f, err := tabular.OpenFile(path)
 		if err != nil {
 			r.Skip(path, err)
 			return nil
@@ -194,13 +230,15 @@ func (r *Reader) file(ctx context.Context, path string) error {
 		}
 		b = bufio.NewReaderSize(z, 64<<10)
 	}
-	switch kind {
-	case linesKind:
+	switch {
+	case kind == csvKind, kind == tsvKind, kind == jsonKind && r.takesTables() && startsWith(b, "{", "[{"):
+		return r.rows(ctx, path, kind, b)
+	case kind == linesKind:
 		return r.lines(path, b)
-	case jsonKind:
-		return r.json(path, b)
+	case len(r.Keep) > 0:
+		return noColumns(path, kind)
 	}
-	return r.rows(ctx, path, kind, b)
+	return r.json(path, b)
 }
 
 // wholeFile reads a file that is a single sample: an image or a text.
@@ -208,16 +246,15 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 	if err := r.checkKind(path, kind); err != nil {
 		return err
 	}
-	decode := r.Preprocessing.TextFile
-	if kind == imageKind {
-		decode = r.Preprocessing.Image
-	}
-	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Decode: func(x []float32) ([]string, error) {
+	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Decode: func(x []float32, warn func(dataset.Warning)) error {
 		b, err := content()
-		if err != nil {
-			return nil, err
+		switch {
+		case err != nil:
+			return err
+		case kind == imageKind:
+			return r.Preprocessing.Image(b, x)
 		}
-		return nil, decode(b, x)
+		return r.Preprocessing.EncodeTextFile(b, x, warn)
 	}})
 }
 

@@ -1,0 +1,121 @@
+package samples
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// rows reads one sample from each row of a table, which is parsed with the options of the training table.
+func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) error {
+	table, column := dataset.Table{Delimiter: "auto", Header: true}, "text"
+	switch spec := r.Job.Data.(type) {
+	case *dataset.CSV:
+		table = spec.Table
+	case *dataset.TextCSV:
+		table, column = spec.Table, spec.Text
+	}
+	switch {
+	case r.Kind == tsvKind:
+		table.Delimiter = "tab"
+	case kind == tsvKind:
+		table.Delimiter = dataset.DelimiterOfTSV(r.Job.Numerics)
+	}
+	hasLines := !startsWith(b, "[{") // the objects of a JSON array may span any number of lines
+	rows, err := table.Rows(ctx, b, r.Job.Numerics)
+	if err != nil {
+		return r.skipf(path, "%w", err)
+	}
+	rows.FindPictures(r.Preprocessing, r.imageDirs(path)...)
+	encode, err := r.rowEncoder(ctx, rows, cmp.Or(r.Column, column))
+	if err != nil {
+		return r.skipf(path, "%w", err)
+	}
+	keep, err := match.Columns(rows.Header, false, r.Keep...)
+	if err != nil {
+		return r.skipf(path, "FileOptions.Keep: %w", err)
+	}
+	defer func() {
+		for _, n := range rows.Notes() {
+			r.Note(path, n.Text)
+		}
+	}()
+	next := 1 // the line after the previous row
+	if table.Header {
+		next = 2
+	}
+	for n := 0; ; n++ {
+		fields, line, err := rows.Next()
+		s := Sample{File: path, Index: n, Line: line}
+		switch broken := (*dataset.BrokenRow)(nil); {
+		case err == nil:
+			s = r.row(s, slices.Clone(fields), keep, encode)
+		case err == io.EOF:
+			return nil
+		case errors.As(err, &broken):
+			s = s.failed(broken.Err)
+		default: // the rest of the file can't be read either
+			return r.skipf(path, "line %d: %w", line, err)
+		}
+		for ; hasLines && next < line; next++ {
+			if err := r.blank(path, next); err != nil {
+				return err
+			}
+		}
+		if err := r.Use(s); err != nil {
+			return err
+		}
+		next = line + 1
+		for _, f := range fields {
+			next += strings.Count(f, "\n")
+		}
+	}
+}
+
+// row completes the sample of a row. keep holds the indices of the fields to keep.
+func (r *Reader) row(s Sample, fields []string, keep []int, encode dataset.RowEncoder) Sample {
+	for _, i := range keep {
+		s.Kept = append(s.Kept, fields[i])
+	}
+	s.Shape = r.Preprocessing.Input
+	s.Decode = func(x []float32, warn func(dataset.Warning)) error { return encode(fields, x, warn) }
+	return s
+}
+
+// imageDirs lists the candidate base directories of the image paths in a table.
+func (r *Reader) imageDirs(table string) []string {
+	switch {
+	case r.ImageDir != "":
+		return []string{r.ImageDir}
+	case r.JobImageDir != "":
+		return []string{filepath.Dir(table), r.JobImageDir}
+	}
+	return []string{filepath.Dir(table)}
+}
+
+// rowEncoder returns a function that converts a row to the model's input and returns warnings about it. It fails if a column that
+// the model was trained on is missing; other columns are ignored. column is the input of a text model.
+func (r *Reader) rowEncoder(ctx context.Context, rows *dataset.Rows, column string) (dataset.RowEncoder, error) {
+	if trainedOn(r.Preprocessing) != textKind {
+		return rows.RowEncoder(ctx, r.Preprocessing, r.Decimal, "set FileOptions.Decimal to point or comma")
+	}
+	i := dataset.ColumnNamed(rows.Header, column)
+	if i < 0 {
+		return nil, fmt.Errorf("the column %q is missing (the table has %s; set FileOptions.Column to the name of the text column)",
+			column, diag.List(rows.Header))
+	}
+	return func(fields []string, x []float32, warn func(dataset.Warning)) error {
+		r.Preprocessing.EncodeText(fields[i], x, warn)
+		return nil
+	}, nil
+}
