@@ -16,6 +16,7 @@ package safetensors
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -72,15 +73,24 @@ type Encoder struct {
 
 // NewEncoder returns an encoder for the tensors. It panics if Check returns an error or the header would exceed MaxHeader.
 func NewEncoder(tensors []Tensor) *Encoder {
-	if err := Check(tensors); err != nil {
+	e, err := NewEncoderWithMetadata(tensors, nil)
+	if err != nil {
 		panic("safetensors: " + err.Error())
+	}
+	return e
+}
+
+// NewEncoderWithMetadata is like NewEncoder, but adds text entries to the header, and returns an error instead of panicking.
+func NewEncoderWithMetadata(tensors []Tensor, metadata map[string]string) (*Encoder, error) {
+	if err := Check(tensors); err != nil {
+		return nil, err
 	}
 	sorted := slices.Clone(tensors)
 	slices.SortFunc(sorted, func(a, b Tensor) int { return strings.Compare(a.Name, b.Name) })
 
-	prefix := appendHeader(make([]byte, 8), sorted)
+	prefix := appendHeader(make([]byte, 8), sorted, metadata)
 	if len(prefix)-8 > MaxHeader {
-		panic(fmt.Sprintf("safetensors: %d tensors need a header of %d bytes, more than %d", len(sorted), len(prefix)-8, MaxHeader))
+		return nil, fmt.Errorf("%d tensors and their metadata need a header of %d bytes, more than %d", len(sorted), len(prefix)-8, MaxHeader)
 	}
 	binary.LittleEndian.PutUint64(prefix, uint64(len(prefix)-8))
 
@@ -88,7 +98,7 @@ func NewEncoder(tensors []Tensor) *Encoder {
 	for _, t := range sorted {
 		e.size += 4 * int64(len(t.Data))
 	}
-	return e
+	return e, nil
 }
 
 // Size returns the size of the file in bytes.
@@ -138,11 +148,15 @@ func (c *chunked) flush() {
 }
 
 // appendHeader appends the JSON header with its padding. len(b) must be a multiple of eight.
-func appendHeader(b []byte, tensors []Tensor) []byte {
+func appendHeader(b []byte, tensors []Tensor, metadata map[string]string) []byte {
 	b = append(b, '{')
+	if len(metadata) > 0 {
+		entries, _ := json.Marshal(metadata) // can't fail for strings
+		b = fmt.Appendf(b, "%q:%s", format.MetadataKey, entries)
+	}
 	offset := int64(0)
 	for i, t := range tensors {
-		if i > 0 {
+		if i > 0 || len(metadata) > 0 {
 			b = append(b, ',')
 		}
 		b = appendString(b, t.Name)

@@ -20,8 +20,9 @@ func (m *Main) newExportCommand() *cobra.Command {
 		Use:   "export CHECKPOINT FILE",
 		Short: "Export a model to ONNX, or its weights to safetensors",
 		Long: "Export the model of a checkpoint to ONNX, for inference in Python, C++, browsers and on phones.\n" +
-			"Scaling of pixels and numeric columns is part of the exported model. FILE.safetensors exports only the\n" +
-			"weights. LoRA adapters are merged into their base weights. An existing file is replaced.\n" +
+			"Scaling of pixels and numeric columns is part of the exported model. FILE.safetensors exports the weights\n" +
+			"without the graph. Both formats store the preprocessing in their metadata. LoRA adapters are merged into\n" +
+			"their base weights. An existing file is replaced.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE"),
 		RunE: func(_ *cobra.Command, args []string) error { return m.export(args[0], args[1], o) },

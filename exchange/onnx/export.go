@@ -57,12 +57,12 @@ func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 		return nil, err
 	}
 	if len(spec.Outputs) == 0 {
-		e.output(m, "output", v, spec.Loss, targetsOf(prep), prep.ClassNames)
+		e.output(m, "output", v, spec.Loss, prep.Preprocess.TargetColumns(), prep.ClassNames)
 	}
 	for i, o := range spec.Outputs {
 		label := prep.Labels[i]
 		others := func(c dataset.Column) bool { return c.Name != label.Name }
-		e.output(m, o.Layer, e.outputs[o.Layer], o.Loss, slices.DeleteFunc(slices.Clone(targetsOf(prep)), others), label.ClassNames)
+		e.output(m, o.Layer, e.outputs[o.Layer], o.Loss, slices.DeleteFunc(slices.Clone(prep.Preprocess.TargetColumns()), others), label.ClassNames)
 	}
 	m.describe(snap, prep)
 	return m, nil

@@ -40,13 +40,15 @@ func (e *exporter) inputs(m *Model, parts []nn.Input, prep *dataset.Preprocessin
 	return e.outputs[parts[0].Name]
 }
 
-// stepsOf returns the preprocessing of input i. A table has one input per image column, and one for all other columns.
+// stepsOf returns the preprocessing of input i. A table has one input per image column and per text column, and one for all other columns.
 func stepsOf(p *dataset.Preprocess, i int) *dataset.Preprocess {
 	switch {
-	case p == nil || p.Table == nil || len(p.Table.Pictures) == 0:
+	case p == nil || p.Table == nil:
 		return p
 	case i < len(p.Table.Pictures):
 		return &dataset.Preprocess{Image: &p.Table.Pictures[i].Steps}
+	case i < len(p.Table.Pictures)+len(p.Table.Texts):
+		return &dataset.Preprocess{Text: p.Table.Tokenizer}
 	}
 	return &dataset.Preprocess{Table: &dataset.Columns{Columns: p.Table.Columns}}
 }

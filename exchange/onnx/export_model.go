@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,7 +57,8 @@ func (m *Model) Python(file string) string {
 
 // describe adds metadata that callers need and that is not part of the graph.
 func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing) {
-	add := func(key, value string) {
+	add := func(key, value string) { // replaces the description of an input of the same name, such as a column named text
+		m.file.MetadataProps = slices.DeleteFunc(m.file.MetadataProps, func(e *onnxpb.StringStringEntryProto) bool { return e.Key == key })
 		m.file.MetadataProps = append(m.file.MetadataProps, &onnxpb.StringStringEntryProto{Key: key, Value: value})
 	}
 	for _, in := range m.Inputs {
@@ -72,10 +74,12 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 		}
 	}
 	if prep.Preprocess != nil {
+		text, windows := prep.Preprocess.Text, prep.Preprocess.Windows
 		if t := prep.Preprocess.Table; t != nil {
 			add("columns", encoded(columnsOf(t)))
+			text = t.Tokenizer
 		}
-		switch text, windows := prep.Preprocess.Text, prep.Preprocess.Windows; {
+		switch {
 		case windows != nil:
 			add("tokenizer", encoded(windows.Tokenizer))
 		case text != nil && text.Subwords != nil:
@@ -86,6 +90,10 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 	}
 	add("run_fingerprint", hex.EncodeToString(snap.Trajectory[:]))
 	add("step", strconv.FormatUint(snap.Step, 10))
+	entries := provenance(snap)
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		add(key, entries[key])
+	}
 }
 
 // columnInfo describes a table column in the metadata.

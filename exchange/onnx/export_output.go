@@ -23,6 +23,8 @@ func (e *exporter) output(m *Model, name string, v *value, loss string, targets 
 	out := Output{Name: e.unique(name), Shape: v.shape, Content: "numbers", Classes: classes}
 	y := e.asLast(v)
 	switch {
+	case len(targets) == 1 && len(targets[0].Names) > 0:
+		out.Content, out.Classes = "the probability of each label", targets[0].Names
 	case len(targets) > 0:
 		y = e.restored(y, targets)
 		var names []string
@@ -43,14 +45,6 @@ func (e *exporter) output(m *Model, name string, v *value, loss string, targets 
 	}
 	e.result(y, out.Name, out.Shape)
 	m.Outputs = append(m.Outputs, out)
-}
-
-// targetsOf returns the numeric target columns of a model.
-func targetsOf(prep *dataset.Preprocessing) []dataset.Column {
-	if prep.Preprocess == nil || prep.Preprocess.Table == nil {
-		return nil
-	}
-	return prep.Preprocess.Table.Targets
 }
 
 // restored undoes the standardization of the target columns.

@@ -7,20 +7,30 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/nn"
 )
 
 // WriteWeights writes the model tensors of a checkpoint as a safetensors file and returns their number. As in [Export], LoRA adapters
-// are merged into their base weights, so the model computes the same without adapters.
+// are merged into their base weights, so the model computes the same without adapters. The metadata contains the preprocessing.
 func WriteWeights(w io.Writer, snap *checkpoint.Snapshot, o Options) (tensors int, err error) {
 	all, err := mergedWeights(snap, o)
-	if err == nil {
-		err = safetensors.Check(all)
+	if err != nil {
+		return 0, err
 	}
+	e, err := safetensors.NewEncoderWithMetadata(all, provenance(snap))
 	if err == nil {
-		_, err = safetensors.NewEncoder(all).WriteTo(w)
+		_, err = e.WriteTo(w)
 	}
 	return len(all), err
+}
+
+// provenance returns the metadata that lets a run which starts from an exported file keep the preprocessing of the checkpoint.
+func provenance(snap *checkpoint.Snapshot) map[string]string {
+	if len(snap.Data) == 0 {
+		return nil
+	}
+	return map[string]string{weights.PreprocessingKey: string(snap.Data), weights.JobKey: string(snap.Job)}
 }
 
 func mergedWeights(snap *checkpoint.Snapshot, o Options) ([]checkpoint.Tensor, error) {

@@ -122,6 +122,22 @@ func Decode(file []byte) (*ModelProto, error) {
 	return m, nil
 }
 
+// Metadata returns the metadata_props of a file without reading its graph.
+func Metadata(r io.ReaderAt, size int64) (map[string]string, error) {
+	all := map[string]string{}
+	return all, (&scanner{r: r}).each(root(size), func(f field) error {
+		if f.name != "metadata_props" || f.message == nil {
+			return nil
+		}
+		content, err := io.ReadAll(io.NewSectionReader(r, f.lo, f.hi-f.lo))
+		var entry StringStringEntryProto
+		if err == nil && proto.Unmarshal(content, &entry) == nil { // other programs may store bytes that are not UTF-8
+			all[entry.Key] = entry.Value
+		}
+		return err
+	})
+}
+
 // Initializers calls visit for each initializer of the graph without reading its elements, so the file may be larger than memory.
 // Only the name, shape, type and data location of t are set. data is its raw_data, float_data or double_data; nil if it has none.
 func Initializers(r io.ReaderAt, size int64, visit func(t *TensorProto, data *io.SectionReader) error) error {

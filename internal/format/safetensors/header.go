@@ -44,6 +44,34 @@ type Entry struct {
 //
 // With strict, only dtype F32 is accepted, and empty names, unknown fields and non-string metadata are errors.
 func ReadHeader(r io.Reader, size int64, strict bool) ([]Entry, error) {
+	header, err := readJSON(r, size)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := parseHeader(header, strict)
+	if err != nil {
+		return nil, fmt.Errorf("header: %w", err)
+	}
+	return entries, locate(entries, 8+int64(len(header)), size)
+}
+
+// ReadMetadata returns the metadata in the header of a file of size bytes. It skips values that are not strings.
+func ReadMetadata(r io.Reader, size int64) (map[string]string, error) {
+	var fields struct {
+		Metadata map[string]string `json:"__metadata__"`
+	}
+	header, err := readJSON(r, size)
+	if err == nil {
+		err = json.Unmarshal(header, &fields)
+	}
+	if errors.As(err, new(*json.UnmarshalTypeError)) {
+		err = nil
+	}
+	return fields.Metadata, err
+}
+
+// readJSON reads the bytes of the header.
+func readJSON(r io.Reader, size int64) ([]byte, error) {
 	if size < 8 {
 		return nil, fmt.Errorf("a safetensors file must have at least 8 bytes, got %d", size)
 	}
@@ -58,11 +86,7 @@ func ReadHeader(r io.Reader, size int64, strict bool) ([]Entry, error) {
 	if _, err := io.ReadFull(r, header); err != nil {
 		return nil, fmt.Errorf("read the header: %w", err)
 	}
-	entries, err := parseHeader(header, strict)
-	if err != nil {
-		return nil, fmt.Errorf("header: %w", err)
-	}
-	return entries, locate(entries, 8+int64(n), size)
+	return header, nil
 }
 
 // parseHeader decodes the header token by token, because json.Unmarshal ignores duplicate keys.

@@ -1,0 +1,28 @@
+package weights
+
+import (
+	"io"
+
+	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/format/safetensors"
+)
+
+// The keys that dlnode adds to the metadata of an exported file. The values are the files data.json and job.json of the checkpoint.
+const (
+	PreprocessingKey = "dlnode.preprocessing"
+	JobKey           = "dlnode.job"
+)
+
+// Metadata reads the text entries of a safetensors or ONNX file. It returns nil for the other formats.
+func (f *File) Metadata() (map[string]string, error) {
+	info, err := f.file.Stat()
+	switch {
+	case err != nil:
+		return nil, err
+	case f.format == "safetensors":
+		return safetensors.ReadMetadata(io.NewSectionReader(f.file, 0, info.Size()), info.Size())
+	case f.format == "ONNX":
+		return onnxpb.Metadata(f.file, info.Size())
+	}
+	return nil, nil
+}
