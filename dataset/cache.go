@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,19 +32,24 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	if err != nil {
 		return nil, nil, err
 	}
-	if _, ok := spec.(*CSV); ok && numerics.Of(env.Numerics) != numerics.Released {
+	if followsLoss(spec, env.Numerics) && numerics.Of(env.Numerics) != numerics.Released {
 		fields = fmt.Append(fields, "\ntarget ", env.Target)
 		if env.Targets != nil {
 			fields = fmt.Append(fields, "\ntargets ", env.Targets)
 		}
 	}
-	fields = append(fields, env.Fitted.Encode()...)
 	decoded, err := env.decodedDir()
 	if err != nil {
 		return nil, nil, err
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s\n%x", decoderVersions[numerics.Of(env.Numerics)], spec.Kind(), fields, sources))
-	dir := filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
+	dirOf := func(fitted *Preprocessing) string {
+		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s%s\n%x", decoderVersions[numerics.Of(env.Numerics)], spec.Kind(), fields, fitted.Encode(), sources))
+		return filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
+	}
+	dir := dirOf(env.Fitted)
+	if env.Fitted != nil && hasInputs(dirOf(nil), env.Fitted) { // the model was trained on this data, so a second copy would be the same
+		dir = dirOf(nil)
+	}
 	tr, te, _, err := openSet(dir)
 	if err == nil {
 		return asDatasets(tr, te, nil)
@@ -61,7 +67,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
-		w.numerics = numerics.Of(env.Numerics)
+		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
 		return decode(ctx, w)
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
@@ -69,6 +75,24 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	}
 	tr, te, _, err = openSet(dir)
 	return asDatasets(tr, te, err)
+}
+
+// followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.
+func followsLoss(spec Spec, version int) bool {
+	_, table := spec.(*CSV)
+	_, texts := spec.(*TextCSV)
+	return table || texts && numerics.Of(version) > numerics.Second
+}
+
+// hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.
+func hasInputs(dir string, fitted *Preprocessing) bool {
+	tr, te, _, err := openSet(dir)
+	train, test, err := asDatasets(tr, te, err)
+	if err != nil {
+		return false
+	}
+	defer Close(train, test) // only read from
+	return bytes.Equal(PreprocessingOf(train.Info()).WithoutLabels().Encode(), fitted.Encode())
 }
 
 // unreadable reports whether the operating system failed to read a file, for example for lack of permission. Such data is kept,

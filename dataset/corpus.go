@@ -75,6 +75,10 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 	if err != nil {
 		return nil, nil, err
 	}
+	if tok == nil && env.Fitted != nil {
+		tok = env.Fitted.Preprocess.Windows.Tokenizer
+	}
+	env.Fitted = nil // the tokenizer is part of the cache key
 	return c.decode(ctx, env, spec, tok)
 }
 

@@ -22,7 +22,7 @@ type Env struct {
 	Numerics  int                                  // numerics version that selects the rules for reading files, as in a job; 0 means the newest
 	Target    string                               // type of the job's loss: "number" (regression), "class" (classification), or "" if unknown
 	Targets   map[string]string                    // Target for each target column, if the job has several outputs; names are matched by SameColumn
-	Fitted    *Preprocessing                       // preprocessing of a trained model, to apply instead of fitting one; parts that it lacks, such as classes, are fitted
+	Fitted    *Preprocessing                       // preprocessing of a trained model, to apply instead of fitting one; parts that it lacks, such as classes, are fitted; packed data, Peers and data of another kind ignore it
 	Progress  func(Progress)                       // called during downloading and decoding, on the goroutine doing the work; may be nil
 	Log       *slog.Logger                         // nil discards log messages
 

@@ -68,6 +68,9 @@ func (f *Folder) decode(ctx context.Context, env Env, spec Spec, kind folder.Kin
 	}
 	return decodeArchive(ctx, env, spec, src, tmp, func(ctx context.Context, w *setWriter, files *archive.Files) error {
 		t, err := f.tree(ctx, files, kind, env.Numerics)
+		if err == nil {
+			err = env.Fitted.renumber(t)
+		}
 		if err != nil {
 			return err
 		}

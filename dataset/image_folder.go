@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -65,6 +66,9 @@ func (f *ImageFolder) fill(ctx context.Context, w *setWriter, t *folder.Tree) er
 			return err
 		}
 		s.Numerics, s.Levels = t.Numerics, levels
+	}
+	if w.fitted != nil {
+		s.Levels = cmp.Or(w.fitted.Preprocess.Image.Levels, s.Levels)
 	}
 	return f.writeFiles(ctx, w, t.Files, t.Train, t.Test, Info{
 		Name: "image_folder", Input: []int{s.Height, s.Width, s.Channels()}, Target: 1,

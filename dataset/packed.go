@@ -158,7 +158,7 @@ func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Datas
 		return nil, nil, err
 	}
 	err = s.sameAs(spec)
-	if _, table := spec.(*CSV); table && err == nil && env.Target == "number" && tr.Info().Classes > 2 {
+	if followsLoss(spec, env.Numerics) && err == nil && env.Target == "number" && tr.Info().Classes > 2 {
 		err = errors.New("it was packed for classification, but the loss is a regression loss (pack it again from the job file)")
 	}
 	if err != nil {

@@ -27,8 +27,9 @@ type setWriter struct {
 	dir            string
 	manifest       manifest
 	parts          []*part
-	validationFrom uint64 // training samples from this ID onward are the validation set; 0 for none
-	numerics       int    // numerics version whose reading rules apply
+	validationFrom uint64         // training samples from this ID onward are the validation set; 0 for none
+	numerics       int            // numerics version whose reading rules apply
+	fitted         *Preprocessing // as in Env; nil if everything is fitted to the data
 	budget         imagefile.Budget
 	progress       func(done, total int)
 }

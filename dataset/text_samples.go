@@ -59,9 +59,14 @@ func (c *labeledTexts) fill(ctx context.Context, w *setWriter) error {
 	return bad.Err(w.least())
 }
 
-// count reads every text and builds the vocabulary. It counts words in ID order, so that the vocabulary does not depend on
-// shuffling.
+// count reads every text and builds the vocabulary, unless a trained model provides it. It counts words in ID order, so that the
+// vocabulary does not depend on shuffling.
 func (c *labeledTexts) count(ctx context.Context, w *setWriter) (*text.Tokenizer, *diag.Failures, error) {
+	var tok *text.Tokenizer
+	if w.fitted != nil && w.fitted.Preprocess.Text != nil {
+		tok = w.fitted.Preprocess.Text
+		c.options = tok.Options
+	}
 	counter := text.NewCounter(c.options)
 	bad := &c.bad
 	bad.Skip, bad.Total = c.skip, max(c.train+c.test, c.bad.Total)
@@ -83,7 +88,9 @@ func (c *labeledTexts) count(ctx context.Context, w *setWriter) (*text.Tokenizer
 	if err != nil {
 		return nil, nil, err
 	}
-	tok, err := counter.Tokenizer()
+	if tok == nil {
+		tok, err = counter.Tokenizer()
+	}
 	if err == nil {
 		noteTexts(w, counter.Stats(), tok)
 	}

@@ -28,6 +28,9 @@ type Weights struct {
 	// Whether a layer whose shapes do not match the file is randomly initialized, such as a classifier head with a
 	// different number of classes. Otherwise a mismatch is an error.
 	SkipMismatch bool `yaml:"skip_mismatch"`
+	// Whether the preprocessing (vocabulary, categories, scales and classes) is fitted to the job's data. By default the run keeps
+	// the preprocessing that the weights were trained with. This field also applies to --fork, and "from" may then be omitted.
+	Refit bool `yaml:"refit,later,omitempty"`
 }
 
 // Renames is a list of renamings, sorted by From.
@@ -39,7 +42,7 @@ type Rename struct{ From, To string }
 func (w *Weights) validate() error {
 	digest, err := hex.DecodeString(w.SHA256)
 	return errors.Join(
-		field.Check(w.From != "", "from", w.From, "a weights file or a run directory"),
+		field.Check(w.From != "" || w.Refit, "from", w.From, "a weights file or a run directory"),
 		field.Check(w.SHA256 == "" || err == nil && len(digest) == 32, "sha256", w.SHA256, "64 hexadecimal digits, as sha256sum prints them"),
 		field.Check(!slices.Contains(w.Layers, ""), "layers", w.Layers, "layer names"),
 		w.Rename.validate(),

@@ -126,7 +126,12 @@ func (m *Main) newDataPackCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			fitted, err := m.inherited(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
 			err = m.withDataEnv(c.Context(), func(ctx context.Context, env dataset.Env) error {
+				env.Fitted = fitted
 				return dataset.Pack(ctx, spec, in(env), args[1])
 			})
 			if err == nil {

@@ -52,6 +52,21 @@ func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step
 	return t, loadError(ctx, err)
 }
 
+// inherited returns the preprocessing that a SPEC argument takes from pretrained weights, or nil.
+func (m *Main) inherited(ctx context.Context, spec string) (*dataset.Preprocessing, error) {
+	if !isJobFile(spec) {
+		return nil, nil
+	}
+	j, err := loadJob(spec)
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	fitted, err := m.loader(m.dataEnv(), uploads{}).Inherited(ctx, j)
+	return fitted, loadError(ctx, err)
+}
+
 // loadError gives an error of package startup its exit code.
 func loadError(ctx context.Context, err error) error {
 	switch {

@@ -59,9 +59,14 @@ func (t *Task) origin() Origin {
 }
 
 // MayAdopt reports whether this run, if it has not started yet, may adopt the initial state of fork. That must be a forked run, and this
-// one must differ from it only in not being forked.
+// one must differ from it only in not being forked. A fork keeps the preprocessing of its checkpoint, so data that was preprocessed
+// differently can be compared only after it has been read again.
 func (id Identity) MayAdopt(fork Identity) bool {
-	return fork.Origin == forked && id.Origin == initialized && id.Numerics == fork.Numerics && bytes.Equal(id.Job, fork.Job) && id.Data == fork.Data && id.Meaning == fork.Meaning
+	mayMatch := id.Data == fork.Data
+	if id.Meaning != fork.Meaning {
+		mayMatch = id.Numerics > numerics.Second
+	}
+	return fork.Origin == forked && id.Origin == initialized && id.Numerics == fork.Numerics && bytes.Equal(id.Job, fork.Job) && mayMatch
 }
 
 // Differences describes for the user how two runs differ. here and there are the names of the two nodes.

@@ -34,6 +34,8 @@ import (
 type Config struct {
 	Task      *step.Task // nil if FromPeers is set
 	FromPeers *FromPeers
+	// Reopen builds Task again for the initial state of a fork that has a different preprocessing. It is optional.
+	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
 
 	Gossip                    cluster.Config // if Incarnation is 0, Run chooses a random one
 	GRPC, AdvertiseGRPC, Zone string
@@ -153,7 +155,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 		case ctx.Err() != nil:
 			return r, err
 		case a.fork != nil:
-			if cfg, err = cfg.joining(a.fork); err != nil {
+			if cfg, err = cfg.joining(ctx, a.fork); err != nil {
 				return r, err
 			}
 		case replica.Returns(err, returns):

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 )
 
 // A fork starts from a checkpoint that other machines may not have. A node that was started without it copies the initial state from the
-// first node that it finds, and restarts as a node of the fork.
+// first node that it finds, and restarts as a node of the fork. That state includes the preprocessing, with which the node reads its data.
 
 // forkStart is the name under which the server sends the initial state. Names of data files contain a slash or an extension.
 const forkStart = "fork-start"
@@ -33,9 +34,10 @@ func (s *server) encodedStart() ([]byte, error) {
 
 // joinedFork is a fork that a node has to join.
 type joinedFork struct {
-	start *checkpoint.Snapshot // starting state
-	node  string               // that sent it
-	run   [32]byte             // fingerprint of the run that this node was started for
+	start      *checkpoint.Snapshot // starting state
+	node, addr string               // that sent it
+	run        [32]byte             // fingerprint of the run that this node was started for
+	reread     bool                 // the fork has a different preprocessing than that run
 }
 
 // adoptFork copies the initial state of the fork that another node trains, if that is why this node stopped.
@@ -50,7 +52,7 @@ func (a *agent) adoptFork(ended error) {
 	if err == nil {
 		var start *checkpoint.Snapshot
 		if start, err = checkpoint.Unmarshal(blob); err == nil {
-			a.fork = &joinedFork{start, other.Node, a.task.Trajectory}
+			a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, sha256.Sum256(start.Data) != a.task.Identity().Meaning}
 			return
 		}
 	}
@@ -66,33 +68,55 @@ func (f *joinedFork) event() report.Event {
 }
 
 // joining returns the configuration with which this node joins a fork.
-func (cfg Config) joining(fork *joinedFork) (Config, error) {
+func (cfg Config) joining(ctx context.Context, fork *joinedFork) (_ Config, err error) {
 	cfg.fork = fork
 	if cfg.Task != nil {
-		t, err := cfg.Task.WithStart(fork.start)
-		cfg.Task = t
+		if fork.reread && cfg.Reopen != nil {
+			cfg.Task, err = fork.check(cfg.Reopen(ctx, fork.start))
+		} else {
+			cfg.Task, err = fork.check(cfg.Task.WithStart(fork.start))
+		}
 		return cfg, err
 	}
 	from, open := *cfg.FromPeers, cfg.FromPeers.Open
+	if fork.reread && from.Forget != nil {
+		from.Kept, err = false, from.Forget()
+	}
 	from.Open = func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 		t, err := open(ctx, others)
 		if err != nil {
 			return nil, err
 		}
-		return t.WithStart(fork.start)
+		return fork.check(t.WithStart(fork.start))
 	}
 	cfg.FromPeers = &from
-	return cfg, nil
+	return cfg, err
 }
 
-// copyStart copies the initial state from a node of the run, for a job whose pretrained weights are not on this machine.
-func (a *agent) copyStart(ctx context.Context, t *step.Task) (started *step.Task, err error) {
-	_, err = a.peers.Whole(ctx, forkStart, maxSharedFile, func(blob []byte) error {
-		start, err := checkpoint.Unmarshal(blob)
-		if err == nil {
-			started, err = t.WithStart(start)
-		}
+// check passes on the result of building a task, unless the task is not that of the fork.
+func (f *joinedFork) check(t *step.Task, err error) (*step.Task, error) {
+	if err == nil && t.Trajectory != f.start.Trajectory {
+		return nil, &replica.IncompatibleError{Node: f.node, Addr: f.addr, Differences: []string{
+			"data: it trains a fork, and the samples of this node differ from those of the fork (use the same files, or --data peers)"}}
+	}
+	return t, err
+}
+
+// CopyStart copies the initial state from a node of the run, for a job whose pretrained weights are not on this machine. others is the
+// argument of [FromPeers.Open].
+func CopyStart(ctx context.Context, others dataset.Source) (start *checkpoint.Snapshot, err error) {
+	_, err = others.Whole(ctx, forkStart, maxSharedFile, func(blob []byte) (err error) {
+		start, err = checkpoint.Unmarshal(blob)
 		return err
 	})
-	return started, err
+	return start, err
+}
+
+// withPeersStart returns t with the initial state of the other nodes.
+func withPeersStart(ctx context.Context, t *step.Task, others dataset.Source) (*step.Task, error) {
+	start, err := CopyStart(ctx, others)
+	if err != nil {
+		return nil, err
+	}
+	return t.WithStart(start)
 }

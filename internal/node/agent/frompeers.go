@@ -52,7 +52,7 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		a.calls.Go(func() { a.followJob(opening) })
 		a.task, err = from.Open(ctx, a.peers)
 		if err == nil && a.task.LacksWeights() {
-			a.task, err = a.copyStart(ctx, a.task)
+			a.task, err = withPeersStart(ctx, a.task, a.peers)
 		}
 		opened()
 	}

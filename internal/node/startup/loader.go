@@ -69,7 +69,7 @@ func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot)
 	case t.LacksWeights():
 		loaded, err := LoadWeights(t)
 		if err != nil {
-			_ = dataset.Close(t.Train, t.Test) // err is what the user has to fix
+			closeData(t)
 		}
 		return loaded, err
 	case j.Weights != nil && j.Weights.From != "":
@@ -78,19 +78,36 @@ func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot)
 	return t, nil
 }
 
-// TaskWithoutWeights is like Task, but doesn't load pretrained weights. If the model doesn't fit the data, the error is an
-// *agent.ConfigError.
-func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (*step.Task, error) {
+// TaskWithoutWeights is like Task, but takes only the preprocessing from pretrained weights. If the model doesn't fit the data, the
+// error is an *agent.ConfigError.
+func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (t *step.Task, err error) {
+	s, err := sourceOf(j, from)
+	switch {
+	case err != nil:
+	case s == nil || j.Weights != nil && j.Weights.Refit:
+		t, _, err = l.build(ctx, j, from)
+	default:
+		t, err = l.inherit(ctx, j, from, s)
+	}
+	if err == nil && s != nil {
+		l.warnOfLostMeaning(t, s)
+	}
+	return t, err
+}
+
+// build opens the dataset of a job and builds its task. It returns the preprocessing of the data even if the model doesn't fit.
+func (l Loader) build(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (*step.Task, *dataset.Preprocessing, error) {
 	train, test, err := l.OpenData(ctx, j)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	own := preprocessingOf(train)
 	t, err := step.Fork(j, train, test, from)
 	if err != nil {
 		_ = dataset.Close(train, test) // err is what the user has to fix
-		return nil, &agent.ConfigError{Err: err}
+		return nil, own, &agent.ConfigError{Err: err}
 	}
-	return t, nil
+	return t, own, nil
 }
 
 // CheckpointDir returns the directory in which a node with the given run directory keeps the checkpoints of a job, and the URL of the

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -123,23 +124,24 @@ func (n *node) setTask(ctx context.Context) error {
 	}
 	awaits := awaitsWeights(n.Job, from, n.Gossip.Join)
 	open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
-		l, build := n.Loader, Loader.Task
-		if n.DataFromPeers {
-			l.Env.Peers = others
+		if !awaits {
+			return n.open(ctx, Loader.Task, others, from)
 		}
-		if awaits {
-			build = Loader.TaskWithoutWeights
-		}
-		t, err := build(l, ctx, n.Job, from)
+		start, err := agent.CopyStart(ctx, others)
 		if err != nil {
 			return nil, err
 		}
-		n.opened = append(n.opened, t.Train, t.Test)
-		return t, n.announce(ctx, t)
+		return n.open(ctx, Loader.TaskWithoutWeights, others, start)
+	}
+	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
+		return n.open(ctx, Loader.TaskWithoutWeights, nil, start)
 	}
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
 		n.Task, err = open(ctx, nil)
+		if errors.As(err, new(*agent.ConfigError)) && len(n.Gossip.Join) > 0 && from == nil {
+			return fmt.Errorf("%w\nIf the other nodes train a fork, this node needs its preprocessing: add --fork with a copy of the checkpoint, or --data peers", err)
+		}
 		return err
 	}
 	spec, ok := n.Job.Data.(dataset.Spec)
@@ -154,6 +156,23 @@ func (n *node) setTask(ctx context.Context) error {
 		Forget: func() error { return dataset.ForgetPeers(n.Loader.Env.KeepDir) },
 	}
 	return nil
+}
+
+// builder is Loader.Task or Loader.TaskWithoutWeights.
+type builder func(Loader, context.Context, *job.Job, *checkpoint.Snapshot) (*step.Task, error)
+
+// open builds and announces the task of the node. others serves the dataset if the node has none.
+func (n *node) open(ctx context.Context, build builder, others dataset.Source, from *checkpoint.Snapshot) (*step.Task, error) {
+	l := n.Loader
+	if n.DataFromPeers {
+		l.Env.Peers = others
+	}
+	t, err := build(l, ctx, n.Job, from)
+	if err != nil {
+		return nil, err
+	}
+	n.opened = append(n.opened, t.Train, t.Test)
+	return t, n.announce(ctx, t)
 }
 
 // announce passes a task to Built, and logs the summary of its dataset.

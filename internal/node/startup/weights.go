@@ -14,9 +14,14 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
+// modelFile is the file of a checkpoint that contains the weights.
+const modelFile = "model.safetensors"
+
 // LoadWeights returns a task that starts from the pretrained weights that its job names. The error is a StateError.
 func LoadWeights(t *step.Task) (*step.Task, error) {
-	if t.Job.Weights.From == "" { // the job was restored from a checkpoint
+	if w := t.Job.Weights; w.From == "" && w.Refit {
+		return nil, StateError{t.Job.Blame("weights.refit", errors.New("there are no weights to start from (set weights.from, or use --fork)"))}
+	} else if w.From == "" { // the job was restored from a checkpoint
 		return nil, StateError{errors.New("the run directory is missing the initial state: specify the job file with --job, so that the weights are loaded again")}
 	}
 	path, err := WeightsFile(t.Job.Weights.From)
@@ -48,7 +53,7 @@ func WeightsFile(path string) (string, error) {
 	}
 	for _, e := range slices.Backward(found.Entries) {
 		if e.Err == nil {
-			return filepath.Join(e.Path, "model.safetensors"), nil
+			return filepath.Join(e.Path, modelFile), nil
 		}
 	}
 	return "", fmt.Errorf("no intact checkpoint in %s", path)

@@ -1,0 +1,82 @@
+package dataset
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// WithoutLabels returns a copy of m without the classes and the scales of the targets. As [Env.Fitted], it prepares the data for a
+// model with a new head. It returns nil if m is nil.
+func (m *Preprocessing) WithoutLabels() *Preprocessing {
+	if m == nil {
+		return nil
+	}
+	steps := *cmp.Or(m.Preprocess, &Preprocess{})
+	steps.Targets, steps.Encoding = nil, "" // the encoding is a property of the files
+	if steps.Table != nil {
+		table := *steps.Table
+		table.Targets, steps.Table = nil, &table
+	}
+	return &Preprocessing{Input: m.Input, Inputs: m.Inputs, Preprocess: &steps}
+}
+
+// appliedTo returns the part of m that a spec applies, or nil if there is none.
+func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
+	if m == nil {
+		return nil
+	}
+	steps := cmp.Or(m.Preprocess, &Preprocess{})
+	switch s := spec.(type) {
+	case *CSV:
+		if steps.Table != nil {
+			return m
+		}
+	case *Corpus, *TinyShakespeare:
+		if steps.Windows != nil {
+			return m
+		}
+	case interface{ textOptions() text.Options }:
+		o := s.textOptions()
+		if steps.Text != nil && o.Tokenizer == "" {
+			tok := *steps.Text
+			tok.MaxLen = cmp.Or(o.MaxLen, tok.MaxLen) // the vocabulary doesn't depend on it
+			return &Preprocessing{Input: []int{tok.MaxLen}, ClassNames: m.ClassNames, Preprocess: &Preprocess{Text: &tok, Targets: steps.Targets}}
+		}
+		if m.ClassNames != nil || steps.Targets != nil {
+			return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Targets: steps.Targets}}
+		}
+	case *ImageFolder, *CatsVsDogs: // the spec sets all other steps
+		if levels := cmp.Or(steps.Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {
+			return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}
+		}
+	}
+	return nil
+}
+
+func (f *TextFolder) textOptions() text.Options { return f.Options }
+func (t *TextCSV) textOptions() text.Options    { return t.Options }
+
+// renumber gives the samples of a folder the class IDs of m, if m has classes. The folder may lack some of them.
+func (m *Preprocessing) renumber(t *folder.Tree) error {
+	if m == nil || m.ClassNames == nil {
+		return nil
+	}
+	ids := match.Index(m.ClassNames)
+	if i := slices.IndexFunc(t.Classes, func(c string) bool { _, known := ids[c]; return !known }); i >= 0 {
+		return fmt.Errorf("%s: %s is not a class of the trained model (expected one of %s)", t.Files.Path, t.Classes[i], diag.List(m.ClassNames))
+	}
+	for _, samples := range [][]folder.Sample{t.Train, t.Test} {
+		for i, s := range samples {
+			samples[i].Class = ids[t.Classes[s.Class]]
+		}
+	}
+	t.Classes = m.ClassNames
+	return nil
+}

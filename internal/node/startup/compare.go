@@ -1,0 +1,136 @@
+package startup
+
+import (
+	"cmp"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/job"
+)
+
+// preprocessingOf returns the preprocessing of a dataset, which is never nil.
+func preprocessingOf(d dataset.Dataset) *dataset.Preprocessing {
+	return withDataLabels(cmp.Or(dataset.PreprocessingOf(d.Info()), &dataset.Preprocessing{}))
+}
+
+// withDataLabels converts the labels of m from one per output of the model to one per target of the data.
+func withDataLabels(m *dataset.Preprocessing) *dataset.Preprocessing {
+	if len(m.Labels) > 0 {
+		info := dataset.Info{}.ForOutputs(m.Labels)
+		m.ClassNames, m.Labels = info.ClassNames, info.Labels
+	}
+	return m
+}
+
+// inputCoding returns the part of m that gives the input values their meaning, or nil if there is none. It leaves out the sizes of
+// images and the lengths of sequences, and is the same for a subword tokenizer in a corpus and in labeled texts.
+func inputCoding(m *dataset.Preprocessing) any {
+	switch p := m.WithoutLabels().Preprocess; {
+	case p.Table != nil:
+		return p.Table
+	case p.Windows != nil:
+		return p.Windows.Tokenizer
+	case p.Text != nil && p.Text.Subwords != nil:
+		return p.Text.Subwords
+	case p.Text != nil:
+		words := *p.Text
+		words.MaxLen = 0
+		return words
+	case p.Image != nil && p.Image.Levels != 0:
+		return p.Image.Levels
+	}
+	return nil
+}
+
+// keepsInputs reports whether data with the preprocessing own has the inputs that the source was trained on.
+func (s *source) keepsInputs(own *dataset.Preprocessing) bool {
+	return inputCoding(s.pre) == nil || sameJSON(inputCoding(s.pre), inputCoding(own))
+}
+
+// keepsTargets reports whether the targets of own have the class IDs and the scales that the source was trained on.
+func (s *source) keepsTargets(own *dataset.Preprocessing) bool {
+	return targetsOf(s.pre) == nil || sameJSON(targetsOf(s.pre), targetsOf(own))
+}
+
+// knowsTargets reports whether the source was trained on every target and every class of own.
+func (s *source) knowsTargets(own *dataset.Preprocessing) bool {
+	known, targets := targetsOf(s.pre), targetsOf(own)
+	for _, t := range targets {
+		i := slices.IndexFunc(known, func(k dataset.Column) bool { return k.Name == t.Name })
+		if i < 0 || (t.Names == nil) != (known[i].Names == nil) {
+			return false
+		}
+		classes := match.Index(known[i].Names)
+		if slices.ContainsFunc(t.Names, func(class string) bool { _, ok := classes[class]; return !ok }) {
+			return false
+		}
+	}
+	return len(targets) == len(known)
+}
+
+// targetsOf lists the targets of m with their classes or scales. A single class target has no name.
+func targetsOf(m *dataset.Preprocessing) (all []dataset.Column) {
+	if m.ClassNames != nil {
+		all = append(all, dataset.Column{Names: m.ClassNames})
+	}
+	for _, l := range m.Labels {
+		if l.ClassNames != nil {
+			all = append(all, dataset.Column{Name: l.Name, Names: l.ClassNames})
+		}
+	}
+	for _, c := range m.Preprocess.TargetColumns() {
+		all = append(all, dataset.Column{Name: c.Name, Names: c.Names, Center: c.Center, Scale: c.Scale})
+	}
+	return all
+}
+
+// describeTargets lists the classes of m, and the names of its other targets.
+func describeTargets(m *dataset.Preprocessing) string {
+	var all []string
+	for _, t := range targetsOf(m) {
+		all = append(all, cmp.Or(diag.List(t.Names), t.Name))
+	}
+	return cmp.Or(strings.Join(all, "; "), "unnamed targets")
+}
+
+func sameJSON(a, b any) bool {
+	x, errA := json.Marshal(a)
+	y, errB := json.Marshal(b)
+	return errA == nil && errB == nil && string(x) == string(y)
+}
+
+// The fields of a data section that a kept preprocessing overrides, as prefixes of the lines of job.Diff.
+var (
+	textFields  = regexp.MustCompile(`^(num_words|lower|filters|split|oov_token|padding|truncating|char_level)\b`)
+	tableFields = regexp.MustCompile(`^(numeric|categorical|names|ignore|normalize|indicator|dates|date_order|texts|text_options|pictures|size|filter|color)\b`)
+)
+
+// overridden lists the fields of a job that differ from those with which the preprocessing of the source was fitted.
+func (s *source) overridden(j *job.Job, own *dataset.Preprocessing) []string {
+	fields, here, there := textFields, dataFields(j.Canonical()), dataFields(s.job)
+	switch was, is := s.pre.WithoutLabels().Preprocess, own.WithoutLabels().Preprocess; {
+	case here == nil || there == nil:
+		return nil
+	case was.Table != nil:
+		fields = tableFields
+	case was.Text == nil || is.Text == nil:
+		return nil
+	}
+	return slices.DeleteFunc(job.Diff(here, there), func(line string) bool { return !fields.MatchString(line) })
+}
+
+// dataFields returns the fields of the data section in a canonical job, or nil if it has none or they only locate packed data.
+func dataFields(canonical []byte) []byte {
+	var j struct{ Data map[string]json.RawMessage }
+	if json.Unmarshal(canonical, &j) == nil && j.Data["packed"] == nil {
+		for _, fields := range j.Data {
+			return fields
+		}
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// node returns the configuration of one of three nodes, which has its own cache.
+func (w *workspace) node(name string, join []string, lines ...string) Config {
+	c := Config{Job: w.job(lines...), Loader: Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.at(name + "/cache")}}}
+	c.Gossip = cluster.Config{Name: name, Label: w.Name(), Bind: "127.0.0.1:0", Join: join, UpdateEvery: 20 * time.Millisecond}
+	c.Dir, c.Threads, c.Expect, c.NoStandby = w.at(name), 1, 3, true
+	return c
+}
+
+func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
+	for name, weights := range map[string][2]string{"fork": {}, "weights": {"weights: $/first", "weights: $/absent"}} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorkspace(t, reviews)
+			first := w.trained(texts("a"), textModel(3))
+			w.write("more/bad/1.txt", []byte("fine fine"))
+			w.write("more/good/1.txt", []byte("good"))
+			w.write("more/so-so/1.txt", []byte("fine bad"))
+			alone, err := step.Fit(t.Context(), w.task(first, texts("more"), textModel(3), weights[0]), 1, nil)
+			w.must(err)
+			want := fmt.Sprintf("%x", alone.Model)
+
+			var nodes sync.WaitGroup
+			defer nodes.Wait()
+			start := func(c Config) {
+				nodes.Go(func() {
+					if r, err := Run(t.Context(), c); err != nil || r.ModelSHA256 != want {
+						t.Errorf("%s: model %s, error %v; want %s", c.Gossip.Name, r.ModelSHA256, err, want)
+					}
+				})
+			}
+			seed := make(chan string, 1)
+			a := w.node("has-source", nil, texts("more"), textModel(3), weights[0])
+			a.Line = func(l agent.Line) {
+				if l.Ready != nil {
+					seed <- l.Ready.Gossip
+				}
+			}
+			if name == "fork" {
+				a.Fork = w.at("first")
+			}
+			start(a)
+			join := []string{<-seed}
+
+			_, err = Run(t.Context(), w.node("other-data", join, texts("c"), textModel(3), weights[1]))
+			if !errors.As(err, new(*replica.IncompatibleError)) {
+				t.Errorf("a node with other data ends with %v", err)
+			}
+			noData := w.node("no-data", join, texts("absent"), textModel(3), weights[1])
+			noData.DataFromPeers = true
+			start(noData)
+			start(w.node("own-data", join, texts("more"), textModel(3), weights[1]))
+		})
+	}
+}
