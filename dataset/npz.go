@@ -23,7 +23,7 @@ import (
 type NPZ struct {
 	Path    string  `yaml:"path" json:"-"`          // path of the .npz file or directory
 	X       string  `yaml:"x" json:"x"`             // name of the input array
-	Y       string  `yaml:"y" json:"y"`             // name of the target array, of shape [n], [n, 1] or [n, k]
+	Y       string  `yaml:"y" json:"y"`             // name of the target array, of shape [n], [n, 1] or [n, k]; with classes, [n, timesteps] holds one class ID per time step
 	XTest   string  `yaml:"x_test" json:"x_test"`   // name of the input array of the test set; by default there is no test set
 	YTest   string  `yaml:"y_test" json:"y_test"`   // name of the target array of the test set
 	Classes int     `yaml:"classes" json:"classes"` // number of classes, if the targets are class IDs; 0 for regression, which a regression loss implies
@@ -67,7 +67,7 @@ func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
 		return err
 	}
 	id := uint64(0)
-	var shape []int
+	var info Info // of the training set
 	for _, names := range [][2]string{{z.X, z.Y}, {z.XTest, z.YTest}} {
 		if names[0] == "" {
 			continue
@@ -82,17 +82,20 @@ func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
 			return err
 		}
 		defer y.Close() // only read from
-		if shape == nil {
-			shape = x.Shape[1:]
+		if id == 0 {
+			info = Info{Name: "npz", Input: x.Shape[1:], Classes: z.Classes}
+			if info.Sequence, err = z.labelsSteps(env, x, y); err != nil {
+				return err
+			}
 		}
-		if err := z.fits(x, y, shape); err != nil {
+		if err := z.fits(x, y, info); err != nil {
 			return err
 		}
 		key := z.orderKey(0)
 		if id > 0 || numerics.Of(env.Numerics) == numerics.Released {
 			key = 0 // the order of test samples does not matter
 		}
-		if id, err = z.part(ctx, w, x, y, id, key); err != nil {
+		if id, err = z.part(ctx, w, info, x, y, id, key); err != nil {
 			return err
 		}
 	}
@@ -112,8 +115,36 @@ func (z *NPZ) noteUnused(path string, w *setWriter) error {
 	return nil
 }
 
-// fits checks that two arrays have the same number of samples, and that the samples have the given shape.
-func (z *NPZ) fits(x, y *arrays.Reader, shape []int) error {
+// labelsSteps reports whether y holds one class ID for each time step of x. If there are as many steps as classes, y is one-hot or
+// multi-hot instead, unless a value exceeds 1.
+func (z *NPZ) labelsSteps(env Env, x, y *arrays.Reader) (bool, error) {
+	steps := y.Width()
+	if z.Classes == 0 || steps == 1 || len(x.Shape) < 2 || x.Shape[1] != steps {
+		return false, nil
+	}
+	if steps != z.Classes || numerics.Of(env.Numerics) <= numerics.Second {
+		return steps != z.Classes, nil
+	}
+	again, err := arrays.Open(env.at(z.Path), z.Y)
+	if err != nil {
+		return false, err
+	}
+	defer again.Close() // only read from
+	labels := make([]float32, steps)
+	for range again.Shape[0] {
+		if again.Next() != nil || again.Floats(labels, 1) != nil {
+			break // reported when the samples are read
+		}
+		if slices.Max(labels) > 1 {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// fits checks that two arrays have the same number of samples, and that the samples match info.
+func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
+	shape := info.Input
 	switch {
 	case len(x.Shape) < 2:
 		return fmt.Errorf("%s: shape %v, expected at least two axes: samples × features", x.Name, x.Shape)
@@ -123,15 +154,18 @@ func (z *NPZ) fits(x, y *arrays.Reader, shape []int) error {
 		return fmt.Errorf("%s: %d samples, but %s has %d", y.Name, y.Shape[0], x.Name, x.Shape[0])
 	case !slices.Equal(x.Shape[1:], shape):
 		return fmt.Errorf("%s: samples are %v, but those of %s are %v", x.Name, x.Shape[1:], z.X, shape)
-	case z.Classes > 0 && y.Width() != 1 && y.Width() != z.Classes:
-		return fmt.Errorf("%s: %d targets per sample, want 1 or %d", y.Name, y.Width(), z.Classes)
+	case info.Sequence && y.Width() != shape[0]:
+		return fmt.Errorf("%s: %d targets per sample, want one for each of the %d time steps", y.Name, y.Width(), shape[0])
+	case !info.Sequence && z.Classes > 0 && y.Width() != 1 && y.Width() != z.Classes:
+		return fmt.Errorf("%s: %d targets per sample, want 1 or %d, or one for each of the %d time steps", y.Name, y.Width(), z.Classes, shape[0])
 	}
 	return nil
 }
 
 // part packs one split, shuffled with a seed. Bytes that are divided by 255 are stored as bytes.
-func (z *NPZ) part(ctx context.Context, w *setWriter, x, y *arrays.Reader, id, key uint64) (uint64, error) {
-	meta := packMeta{inFloats, Info{Name: "npz", Input: x.Shape[1:], Target: y.Width(), Classes: z.Classes}}
+func (z *NPZ) part(ctx context.Context, w *setWriter, info Info, x, y *arrays.Reader, id, key uint64) (uint64, error) {
+	info.Target = y.Width()
+	meta := packMeta{inFloats, info}
 	if x.Type == "u1" && z.Scale == 255 {
 		meta.Encoding = inBytes
 	}
@@ -150,7 +184,7 @@ func (z *NPZ) samples(ctx context.Context, w *setWriter, p *part, x, y *arrays.R
 		if values == nil { // allocated only once a sample has been read, since the header may lie
 			values, targets = make([]float32, x.Width()), make([]float32, y.Width())
 		}
-		if err := z.targets(y, targets); err != nil {
+		if err := cmp.Or(y.Floats(targets, 1), p.Info.checkTarget(targets)); err != nil {
 			return fmt.Errorf("%s: sample %d: %w", y.Name, i, err)
 		}
 		if bytes {
@@ -202,15 +236,4 @@ func (z *NPZ) Inputs(path string, use func(i int, shape []int, x []float32, bad 
 		}
 	}
 	return a.End()
-}
-
-// targets converts the targets of the sample that y read last.
-func (z *NPZ) targets(y *arrays.Reader, dst []float32) error {
-	if err := y.Floats(dst, 1); err != nil {
-		return err
-	}
-	if z.Classes > 0 && len(dst) == 1 && !isClass(dst[0], z.Classes) {
-		return fmt.Errorf("class id is %v, want an integer from 0 to %d", dst[0], z.Classes-1)
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -90,12 +91,11 @@ func TestArraysOfADirectory(t *testing.T) {
 
 func TestArraysThatAreNotADatasetAreErrors(t *testing.T) {
 	for x, want := range map[string]string{
-		"half":    "dtype float16 is not supported",
-		"fortran": "the array is in Fortran order, expected C order",
-		"huge":    "golden.npz: huge: sample 0: value 1 is 1.6777217e+07, which float32 cannot represent exactly",
-		"nan":     "golden.npz: nan: sample 0: value 0 is NaN, expected a finite number in the range of float32",
-		"flat":    "golden.npz: flat: shape [2], expected at least two axes",
-		"none":    `there is no array "none" (set x and y to arrays among y, onehot, u1`,
+		"half": "dtype float16 is not supported",
+		"huge": "golden.npz: huge: sample 0: value 1 is 1.6777217e+07, which float32 cannot represent exactly",
+		"nan":  "golden.npz: nan: sample 0: value 0 is NaN, expected a finite number in the range of float32",
+		"flat": "golden.npz: flat: shape [2], expected at least two axes",
+		"none": `there is no array "none" (set x and y to arrays among y, onehot, u1`,
 	} {
 		if _, _, err := Open(t.Context(), npz(x, "y"), Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", x, err, want)
@@ -153,5 +153,45 @@ func TestSortedArraysAreShuffled(t *testing.T) {
 	spec.KeepOrder = false
 	if d, _ = opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: numerics.Released}); read(t, d, 7).ID != 7 {
 		t.Errorf("numerics version %d shuffles", numerics.Released)
+	}
+}
+
+func TestArraysInFortranOrderAreRead(t *testing.T) {
+	// numpy.asfortranarray(numpy.arange(12, dtype=">u2").reshape(2, 3, 2))
+	x := bytes.Replace(npyHead(">u2", "(2, 3, 2)"), []byte("False"), []byte("True "), 1)
+	for _, v := range []byte{0, 6, 2, 8, 4, 10, 1, 7, 3, 9, 5, 11} {
+		x = append(x, 0, v)
+	}
+	spec := npz("x", "y")
+	spec.Path = writeTree(t, map[string][]byte{"x.npy": x, "y.npy": append(npyHead("|u1", "(2,)"), 1, 0)})
+	d, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
+	want := []sample{{0, []float32{0, 1, 2, 3, 4, 5}, []float32{1}}, {1, []float32{6, 7, 8, 9, 10, 11}, []float32{0}}}
+	if diff := cmp.Diff(want, readAll(t, d)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestArraysMayHaveALabelForEachTimeStep(t *testing.T) {
+	dir := writeTree(t, map[string][]byte{
+		"x.npy":      append(npyHead("|u1", "(2, 3)"), 1, 2, 3, 4, 5, 6),
+		"tags.npy":   append(npyHead("|u1", "(2, 3)"), 0, 1, 1, 2, 0, 1),
+		"onehot.npy": append(npyHead("|u1", "(2, 3)"), 0, 1, 0, 1, 0, 0),
+	})
+	for _, c := range []struct {
+		y                string
+		classes, version int
+		sequence         bool
+	}{{"tags", 4, 0, true}, {"tags", 3, 0, true}, {"onehot", 2, 0, true}, {"onehot", 3, 0, false}, {"tags", 0, 0, false}, {"tags", 3, numerics.Second, false}} {
+		spec := npz("x", c.y)
+		spec.Path, spec.Classes = dir, c.classes
+		d, _ := opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: c.version})
+		if info := d.Info(); info.Sequence != c.sequence || info.Target != 3 || c.y == "tags" && !cmp.Equal(readAll(t, d)[1].Y, []float32{2, 0, 1}) {
+			t.Errorf("%+v: %+v", c, info)
+		}
+	}
+	spec := npz("x", "tags")
+	spec.Path = dir
+	if _, _, err := Open(t.Context(), spec, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "tags.npy: sample 1: class id is 2, want an integer from 0 to 1") {
+		t.Errorf("an ID that is too large: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/npy"
 )
 
-// Reader reads a NumPy array sample by sample.
+// Reader reads a NumPy array sample by sample. An array in Fortran order is held in memory, since its samples are interleaved.
 type Reader struct {
 	Name      string // for messages
 	Type      string // such as "f4"
@@ -61,8 +61,6 @@ func (a *Reader) header() error {
 		return errors.New("dtype float16 is not supported (convert the array to float32 or float64 with astype)")
 	case !slices.Contains(strings.Fields("b1 i1 i2 i4 i8 u1 u2 u4 u8 f4 f8"), h.Type):
 		return fmt.Errorf("dtype %.20q is not supported, expected bool, int, uint, float32 or float64", h.Descr)
-	case h.Fortran && len(h.Shape) > 1:
-		return errors.New("the array is in Fortran order, expected C order (convert it with numpy.ascontiguousarray)")
 	case len(h.Shape) > maxNPYAxes:
 		return fmt.Errorf("the array has %d dimensions, want at most %d", len(h.Shape), maxNPYAxes)
 	case len(h.Shape) == 0 || slices.Min(h.Shape) < 1:
@@ -74,6 +72,9 @@ func (a *Reader) header() error {
 			return fmt.Errorf("shape %v: a sample has more than %d bytes", h.Shape, maxNPYSample)
 		}
 		size *= d
+	}
+	if h.Fortran && len(h.Shape) > 1 {
+		return a.transpose(size)
 	}
 	return nil
 }
