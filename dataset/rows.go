@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,18 +15,22 @@ import (
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Rows reads the rows of a table sequentially, for inference.
+// Rows reads the rows of a table sequentially, for inference. It holds only a block of a large table in memory.
 type Rows struct {
 	Header    []string // column names
 	Directory string   // base directory of image paths, for Encoder; empty means the working directory
 
-	t      *reader.Table
-	at     int             // row to return next
-	last   int             // line of the previous row
-	broken []reader.Broken // invalid rows not yet returned
-	more   int             // invalid rows beyond those listed
-	fields [][]byte
-	texts  []string
+	stream    *reader.Stream
+	nextBlock func() (*reader.Table, error)
+	notes     []Note
+	t         *reader.Table   // the current block
+	at        int             // row to return next
+	last      int             // line of the previous row
+	broken    []reader.Broken // invalid rows not yet returned
+	more      int             // invalid rows beyond those listed
+	fields    [][]byte
+	joined    []byte
+	texts     []string
 }
 
 // BrokenRow is the error for a single invalid row. Reading can continue after it.
@@ -79,19 +84,36 @@ func (t *TextCSV) IsIn(ctx context.Context, path string, version int) bool {
 	return len(first) < 20 && slices.Contains(first, t.Text) && slices.Contains(first, t.Label)
 }
 
-// Rows starts reading a table with the settings of t and the rules of a numerics version.
+// Rows starts reading a table with the settings of t and the rules of a numerics version. The caller should close the result.
 func (t *Table) Rows(ctx context.Context, in io.Reader, version int) (*Rows, error) {
 	o := t.options(version)
 	o.Lenient = true
-	open, err := reader.Read(ctx, in, "", os.TempDir(), o)
-	if err != nil {
-		return nil, err
+	stream := reader.NewStream(ctx, in, os.TempDir(), o)
+	r := &Rows{stream: stream, nextBlock: func() (*reader.Table, error) { return stream.Next(ctx) }}
+	if err := r.advance(); err != nil {
+		return nil, errors.Join(err, r.Close())
 	}
-	r := &Rows{Header: open.Columns(), t: open}
-	r.broken, r.more = open.Broken()
-	r.more -= len(r.broken)
+	r.Header = r.t.Columns()
 	return r, nil
 }
+
+// advance reads the next block.
+func (r *Rows) advance() error {
+	t, err := r.nextBlock()
+	if err != nil {
+		return err
+	}
+	r.t, r.at = t, 0
+	r.broken, r.more = t.Broken()
+	r.more -= len(r.broken)
+	for _, n := range t.Notes() {
+		r.notes = append(r.notes, Note{Warning: n.Warning, Text: n.Text})
+	}
+	return nil
+}
+
+// Close releases temporary files. It does not close the input.
+func (r *Rows) Close() error { return r.stream.Close() }
 
 // Encoder returns a function that fills x from a row, like [Preprocessing.RowsOf], but adapts to the table's decimal separator.
 // decimal is "point", "comma", or "auto" to detect it. If the separator is ambiguous, the error ends with remedy.
@@ -123,17 +145,17 @@ func (r *Rows) FindPictures(m *Preprocessing, dirs ...string) {
 	}
 }
 
-// Notes returns the parser's notes about the table.
-func (r *Rows) Notes() (all []Note) {
-	for _, n := range r.t.Notes() {
-		all = append(all, Note{Warning: n.Warning, Text: n.Text})
-	}
-	return all
-}
+// Notes returns the parser's notes about the part of the table that has been read.
+func (r *Rows) Notes() []Note { return slices.Clip(r.notes) }
 
-// Next returns the fields of the next row, one per column, and the line on which the row starts. The fields are valid until the
+// Next returns the fields of the next row, one per column, and the line on which the row starts. The slice is valid until the
 // next call. The error is io.EOF after the last row and a [*BrokenRow] for an invalid row. Any other error ends the table.
 func (r *Rows) Next() (fields []string, line int, err error) {
+	for r.at == r.t.Len() && len(r.broken)+r.more == 0 {
+		if err := r.advance(); err != nil {
+			return nil, r.last, err
+		}
+	}
 	switch {
 	case len(r.broken) > 0 && (r.at == r.t.Len() || r.broken[0].Number < r.t.Number(r.at)):
 		b := r.broken[0]
@@ -143,17 +165,19 @@ func (r *Rows) Next() (fields []string, line int, err error) {
 		err := &BrokenRow{r.last, fmt.Errorf("%d more rows cannot be read", r.more)}
 		r.more = 0
 		return nil, r.last, err
-	case r.at == r.t.Len():
-		return nil, r.last, io.EOF
 	}
 	r.last = r.t.Line(r.at)
 	if r.fields, err = r.t.Row(r.at, r.fields); err != nil {
 		return nil, r.last, err
 	}
 	r.at++
-	r.texts = r.texts[:0]
+	r.joined, r.texts = r.joined[:0], r.texts[:0]
 	for _, f := range r.fields {
-		r.texts = append(r.texts, string(f))
+		r.joined = append(r.joined, f...)
+	}
+	rest := string(r.joined) // one allocation for all fields
+	for _, f := range r.fields {
+		r.texts, rest = append(r.texts, rest[:len(f)]), rest[len(f):]
 	}
 	return r.texts, r.last, nil
 }

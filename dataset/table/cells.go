@@ -2,11 +2,12 @@ package table
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"strconv"
 )
 
-// cellFormat is the text format that workbooks and Parquet files are converted to, one line per row, so that the rest of the
+// cellFormat is the text format that workbooks, JSON and Parquet files are converted to, one line per row, so that the rest of the
 // package can treat them as delimited text.
 var cellFormat = format{sep: '\x1f', quote: '"'}
 
@@ -34,12 +35,40 @@ func (c *cells) add(cell []byte) {
 	c.text = append(c.text, '"')
 }
 
+// addRow appends a whole row.
+func (c *cells) addRow(row [][]byte) {
+	for _, cell := range row {
+		c.add(cell)
+	}
+	c.endRow()
+}
+
 func (c *cells) endRow() {
 	c.text = append(c.text, '\n')
 	c.started = false
 }
 
-// appendFloat appends a number. Three decimals get a trailing zero, since 1.234 could also be parsed as 1234.
+// maxPadding is the maximum number of empty cells that padRows adds. A few stray cells could otherwise fill the memory.
+const maxPadding = 1 << 30
+
+// padRows appends empty cells to the rows of a text that have fewer than width. Empty lines stay empty.
+func padRows(text []byte, width int) ([]byte, error) {
+	out := make([]byte, 0, len(text))
+	var fields [][]byte
+	for row := range bytes.Lines(text) {
+		fields, _, _ = cellFormat.split(row, fields[:0]) // cells.add has quoted them correctly
+		out = append(out, row[:len(row)-1]...)
+		for n := len(fields); n < width && len(row) > 1; n++ {
+			out = append(out, cellFormat.sep)
+		}
+		if out = append(out, '\n'); len(out)-len(text) > maxPadding {
+			return nil, fmt.Errorf("the table has %d columns and more than %d empty cells (remove the columns that are not needed)", width, maxPadding)
+		}
+	}
+	return out, nil
+}
+
+// appendFloat appends a number.
 func appendFloat(b []byte, v float64, bits int) []byte {
 	if math.IsNaN(v) {
 		return b
@@ -49,6 +78,11 @@ func appendFloat(b []byte, v float64, bits int) []byte {
 	if len(b)-at > 40 {
 		b = strconv.AppendFloat(b[:at], v, 'g', -1, bits)
 	}
+	return markDecimals(b, at)
+}
+
+// markDecimals appends a zero if the number b[at:] has three decimals, since 1.234 could also be parsed as 1234.
+func markDecimals(b []byte, at int) []byte {
 	if i := bytes.IndexByte(b[at:], '.'); i >= 0 && len(b)-at-i == 4 {
 		b = append(b, '0')
 	}

@@ -92,7 +92,7 @@ func checkKind(b []byte) error {
 		if bytes.Contains(b[:min(len(b), 128)], []byte("opendocument")) {
 			return errors.New("this is an OpenDocument file: save it as .xlsx or CSV")
 		}
-		return errors.New("this is a zip archive: extract it")
+		return errors.New("this is a zip archive: extract it, or give it the extension .zip")
 	}
 	head := strings.ToLower(string(bytes.TrimSpace(bytes.TrimPrefix(b[:min(len(b), 512)], []byte("\ufeff")))))
 	for _, tag := range []string{"<!doctype html", "<html", "<head", "<body", "<table"} {
@@ -100,11 +100,8 @@ func checkKind(b []byte) error {
 			return errWebPage
 		}
 	}
-	switch {
-	case strings.HasPrefix(head, "<?xml"):
+	if strings.HasPrefix(head, "<?xml") {
 		return errors.New("this is an XML file, not a table: save it as .xlsx or CSV")
-	case strings.HasPrefix(head, "{\""), strings.HasPrefix(head, "[{"), strings.HasPrefix(head, "{\n"), strings.HasPrefix(head, "{\r\n"):
-		return errors.New("this is a JSON file, not a table: save it as CSV")
 	}
 	return nil
 }

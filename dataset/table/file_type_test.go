@@ -14,7 +14,6 @@ func TestOtherFileTypesAreReported(t *testing.T) {
 		"%PDF-1.7\n":                       "PDF",
 		"\x89PNG\r\n\x1a\n":                "an image",
 		"\n<!DOCTYPE html>\n<html>":        "web page",
-		"[{\"a\": 1}]":                     "JSON",
 		"PK\x03\x04mimetypeapplication/vnd.oasis.opendocument.spreadsheetPK": "OpenDocument",
 		"PK\x03\x04a.csv": "zip archive",
 		"PAR1":            "Parquet file",

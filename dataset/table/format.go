@@ -121,6 +121,8 @@ func (f format) plain(b []byte) (field []byte, end int) {
 	return field, end
 }
 
+var errUnclosed = errors.New("the opening quote is never closed")
+
 // quoted returns the content of the quoted field at the start of b, and the offset of the separator or line ending after it.
 func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	b = b[:min(len(b), MaxRow)]
@@ -129,7 +131,7 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	for {
 		i := bytes.IndexByte(b[at:], f.quote)
 		if i < 0 {
-			return nil, 0, errors.New("the opening quote is never closed")
+			return nil, 0, errUnclosed
 		}
 		if at += i + 1; at == len(b) || b[at] != f.quote {
 			break

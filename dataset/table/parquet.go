@@ -3,177 +3,193 @@ package table
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"math/big"
-	"strconv"
 	"strings"
-	"time"
 
+	"github.com/parquet-go/jsonlite"
 	"github.com/parquet-go/parquet-go"
-	types "github.com/parquet-go/parquet-go/format"
 )
 
-// parquet converts a Parquet file to cellFormat and sets the columns.
-func (t *Table) parquet(ctx context.Context, b []byte) ([]byte, error) {
-	f, err := parquet.OpenFile(bytes.NewReader(b), int64(len(b)), parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
+// parseParquet finds the rows of a Parquet file, which needs no layout.
+func (t *Table) parseParquet(ctx context.Context, b []byte, o Options) error {
+	p, err := openParquet(bytes.NewReader(b), int64(len(b)), o)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(p.read(ctx, t, math.MaxInt), p.rows.Close()); err == nil {
+		t.warnGarbled()
+	}
+	return err
+}
+
+// parquetFile converts the rows of a Parquet file to cellFormat.
+type parquetFile struct {
+	names   []string
+	columns []*parquetColumn
+	rows    parquet.Rows
+	done    bool              // all rows have been read
+	values  [][]parquet.Value // for each leaf column, the values of the current row that have not been written
+}
+
+// parquetColumn is a column, or a part of a nested one.
+type parquetColumn struct {
+	*parquet.Column
+	children   []*parquetColumn
+	first, end int         // range of its leaf columns
+	write      valueWriter // of a leaf
+}
+
+func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
+	f, err := parquet.OpenFile(in, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
 	if err != nil {
 		return nil, fmt.Errorf("reading a Parquet file: %w", err)
 	}
-	var writers []valueWriter
+	p := &parquetFile{}
+	metadata, _ := f.Lookup("ARROW:schema")
+	schema := arrowSchemaOf(metadata)
 	var head [][]byte
-	for _, c := range f.Root().Columns() {
-		if !c.Leaf() || c.Repeated() {
-			return nil, fmt.Errorf("column %s is a list or nested group, but only scalar columns are supported", c.Name())
+	for i, c := range f.Root().Columns() {
+		writerOf := valueWriterOf
+		if o.typed() || !c.Leaf() {
+			arrow, err := schema.typeOf(i)
+			if err != nil {
+				return nil, fmt.Errorf("column %s: %w", c.Name(), err)
+			}
+			writerOf = func(t parquet.Type) valueWriter { return typedWriterOf(t, arrow) }
 		}
+		p.columns = append(p.columns, p.newColumn(c, writerOf))
 		name := c.Name()
 		if strings.HasPrefix(name, "__index_level_") { // the row names of pandas
 			name = ""
 		}
 		head = append(head, []byte(name))
-		writers = append(writers, valueWriterOf(c.Type()))
 	}
-	if t.columns, err = names(head, false); err != nil {
+	if p.names, err = names(head, false); err != nil {
 		return nil, err
 	}
-	var out cells
-	rows := make([]parquet.Row, 256)
-	for _, group := range f.RowGroups() {
-		if err := writeGroup(ctx, group, rows, writers, &out); err != nil {
-			return nil, fmt.Errorf("reading a Parquet file: %w", err)
-		}
-	}
-	return out.text, nil
+	p.rows = parquet.MultiRowGroup(f.RowGroups()...).Rows()
+	return p, nil
 }
 
-func writeGroup(ctx context.Context, group parquet.RowGroup, rows []parquet.Row, writers []valueWriter, out *cells) error {
-	in := group.Rows()
+// newColumn returns the tree of a column, and adds its leaves to p.values.
+func (p *parquetFile) newColumn(c *parquet.Column, writerOf func(parquet.Type) valueWriter) *parquetColumn {
+	tree := &parquetColumn{Column: c, first: len(p.values)}
+	if c.Leaf() {
+		tree.write, p.values = writerOf(c.Type()), append(p.values, nil)
+	}
+	for _, child := range c.Columns() {
+		tree.children = append(tree.children, p.newColumn(child, writerOf))
+	}
+	tree.end = len(p.values)
+	return tree
+}
+
+// read fills t with the next rows, until their text has at least size bytes or the file ends.
+func (p *parquetFile) read(ctx context.Context, t *Table, size int) error {
+	var out cells
 	var cell []byte
-	for {
-		n, err := in.ReadRows(rows)
+	for rows := make([]parquet.Row, 64); !p.done && len(out.text) < size; {
+		n, err := p.rows.ReadRows(rows)
+		if p.done = err == io.EOF; err != nil && !p.done || ctx.Err() != nil {
+			return fmt.Errorf("reading a Parquet file: %w", errors.Join(err, ctx.Err()))
+		}
 		for _, row := range rows[:n] {
-			for _, v := range row {
-				if cell = cell[:0]; !v.IsNull() {
-					cell = writers[v.Column()](cell, v)
-				}
+			for i, values := range row.Range {
+				p.values[i] = values
+			}
+			for _, c := range p.columns {
+				cell = p.appendCell(cell[:0], c)
 				out.add(cell)
 			}
 			out.endRow()
 		}
-		if err != nil || ctx.Err() != nil {
-			if err == io.EOF {
-				err = nil
-			}
-			return errors.Join(err, ctx.Err(), in.Close())
-		}
+	}
+	t.columns, t.format, t.text = p.names, cellFormat, out.text
+	return t.findRows(ctx)
+}
+
+// peek returns the next value of the first leaf of a column, or a null value if there is none.
+func (p *parquetFile) peek(c *parquetColumn) parquet.Value {
+	if c.first == c.end || len(p.values[c.first]) == 0 {
+		return parquet.Value{}
+	}
+	return p.values[c.first][0]
+}
+
+// skip drops the next value of each leaf of a column.
+func (p *parquetFile) skip(c *parquetColumn) {
+	for i, values := range p.values[c.first:c.end] {
+		p.values[c.first+i] = values[min(1, len(values)):]
 	}
 }
 
-// valueWriter appends a value as text.
-type valueWriter func(b []byte, v parquet.Value) []byte
-
-// valueWriterOf returns how the values of a type are written.
-func valueWriterOf(t parquet.Type) valueWriter {
-	if l := t.LogicalType(); l != nil {
-		switch l := l.Value.(type) {
-		case *types.DateType:
-			return func(b []byte, v parquet.Value) []byte {
-				return time.Unix(86400*int64(v.Int32()), 0).UTC().AppendFormat(b, "2006-01-02")
-			}
-		case *types.TimestampType:
-			unit := unitOf(l.Unit)
-			return func(b []byte, v parquet.Value) []byte {
-				n := v.Int64()
-				return time.Unix(n/unit, n%unit*(1e9/unit)).UTC().AppendFormat(b, "2006-01-02 15:04:05")
-			}
-		case *types.DecimalType:
-			return decimalWriter(int(l.Scale))
-		case *types.Float16Type:
-			return appendHalf
-		case *types.IntType:
-			if !l.IsSigned && l.BitWidth == 64 {
-				return func(b []byte, v parquet.Value) []byte { return strconv.AppendUint(b, v.Uint64(), 10) }
-			} else if !l.IsSigned {
-				return func(b []byte, v parquet.Value) []byte { return strconv.AppendUint(b, uint64(v.Uint32()), 10) }
-			}
-		}
+// appendCell appends the field of a top-level column. A struct {bytes, path}, which is how Hugging Face stores a file, becomes a data
+// URL, or the path if the bytes are missing. Other nested values become JSON.
+func (p *parquetFile) appendCell(b []byte, c *parquetColumn) []byte {
+	switch v := p.peek(c); {
+	case c.isFile() && !v.IsNull():
+		return appendDataURL(b, v.ByteArray())
+	case c.isFile():
+		return p.appendCell(b, c.children[1])
+	case !c.Repeated() && v.DefinitionLevel() < c.MaxDefinitionLevel():
+		return b
+	case c.Leaf() && !c.Repeated():
+		return c.write(b, v)
 	}
-	switch t.Kind() {
-	case parquet.Boolean:
-		return func(b []byte, v parquet.Value) []byte { return strconv.AppendBool(b, v.Boolean()) }
-	case parquet.Int32:
-		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, int64(v.Int32()), 10) }
-	case parquet.Int64:
-		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, v.Int64(), 10) }
-	case parquet.Int96: // Spark timestamp: nanoseconds and Julian day
-		return func(b []byte, v parquet.Value) []byte {
-			at, first := v.Int96(), time.Unix(0, 0).UTC()
-			return first.AddDate(0, 0, int(at[2])-2440588).Add(time.Duration(at.Int64())).AppendFormat(b, "2006-01-02 15:04:05")
-		}
-	case parquet.Float:
-		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, float64(v.Float()), 32) }
-	case parquet.Double:
-		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, v.Double(), 64) }
-	case parquet.ByteArray:
-		return func(b []byte, v parquet.Value) []byte { return append(b, v.ByteArray()...) }
-	}
-	return func(b []byte, v parquet.Value) []byte { return append(b, v.String()...) }
+	return p.appendJSON(b, c)
 }
 
-// appendHalf appends a float16.
-func appendHalf(b []byte, v parquet.Value) []byte {
-	bits := binary.LittleEndian.Uint16(v.ByteArray())
-	exponent, digits := int(bits>>10&31), float64(bits&1023)
-	switch exponent {
-	case 0:
-		exponent = 1
-	case 31:
-		digits = math.Inf(1)
-		if bits&1023 != 0 {
-			digits = math.NaN()
-		}
-	default:
-		digits += 1024
-	}
-	if bits>>15 == 1 {
-		digits = -digits
-	}
-	return appendFloat(b, math.Ldexp(digits, exponent-25), 32)
+func (c *parquetColumn) isFile() bool {
+	return len(c.children) == 2 && !c.Repeated() && c.children[0].Name() == "bytes" && c.children[1].Name() == "path" &&
+		c.children[0].Leaf() && c.children[0].Type().Kind() == parquet.ByteArray
 }
 
-// unitOf returns the number of units per second.
-func unitOf(u types.TimeUnit) int64 {
-	switch u.Value.(type) {
-	case *types.MilliSeconds:
-		return 1e3
-	case *types.MicroSeconds:
-		return 1e6
+// appendJSON assembles the next value of a column from its definition and repetition levels (Melnik et al., "Dremel", section 4).
+func (p *parquetFile) appendJSON(b []byte, c *parquetColumn) []byte {
+	switch absent := p.peek(c).DefinitionLevel() < c.MaxDefinitionLevel(); {
+	case absent && c.Repeated():
+		p.skip(c)
+		return append(b, "[]"...)
+	case absent:
+		p.skip(c)
+		return append(b, "null"...)
+	case !c.Repeated():
+		return p.appendElement(b, c)
 	}
-	return 1e9
+	b = p.appendElement(append(b, '['), c)
+	for p.peek(c).RepetitionLevel() == c.MaxRepetitionLevel() {
+		b = p.appendElement(append(b, ','), c)
+	}
+	return append(b, ']')
 }
 
-// decimalWriter writes decimals that are stored as integer multiples of 10^-scale.
-func decimalWriter(scale int) valueWriter {
-	return func(b []byte, v parquet.Value) []byte {
-		n := new(big.Int)
-		switch v.Kind() {
-		case parquet.Int32:
-			n.SetInt64(int64(v.Int32()))
-		case parquet.Int64:
-			n.SetInt64(v.Int64())
-		default: // big-endian two's complement
-			raw := v.ByteArray()
-			if n.SetBytes(raw); len(raw) > 0 && raw[0] >= 0x80 {
-				n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))
-			}
+// appendElement appends one occurrence of a column as JSON.
+func (p *parquetFile) appendElement(b []byte, c *parquetColumn) []byte {
+	if c.Leaf() {
+		v := p.peek(c)
+		p.skip(c)
+		if v.IsNull() {
+			return append(b, "null"...)
 		}
-		f, _ := new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)).Float64()
-		if math.IsInf(f, 0) {
-			return b
+		text := c.write(nil, v)
+		if v.Kind() != parquet.ByteArray && json.Valid(text) {
+			return append(b, text...)
 		}
-		return appendFloat(b, f, 64)
+		return jsonlite.AppendQuote(b, string(text))
 	}
+	if len(c.children) == 1 && (c.children[0].Repeated() || c.Repeated() && c.Name() == "list") { // the groups that wrap a list
+		return p.appendJSON(b, c.children[0])
+	}
+	b = append(b, '{')
+	for i, child := range c.children {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child)
+	}
+	return append(b, '}')
 }

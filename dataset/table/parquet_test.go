@@ -2,12 +2,18 @@ package table
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/deprecated"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 func TestParquetFilesHaveTheirValues(t *testing.T) {
@@ -62,5 +68,89 @@ func TestNumbersOf16Bits(t *testing.T) {
 		if got := string(appendHalf(nil, parquet.FixedLenByteArrayValue([]byte(bits)))); got != want {
 			t.Errorf("% x: %s, want %s", bits, got, want)
 		}
+	}
+}
+
+// fixture returns a file that testdata/typed.py wrote.
+func fixture(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join("testdata", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// byColumn returns the fields of each column, given the header and the rows.
+func byColumn(rows [][]string) map[string][]string {
+	columns := map[string][]string{}
+	for _, row := range rows[1:] {
+		for i, field := range row {
+			columns[rows[0][i]] = append(columns[rows[0][i]], field)
+		}
+	}
+	return columns
+}
+
+func TestParquetColumnsOfEveryTypeAreRead(t *testing.T) {
+	_, got := read(t, fixture(t, "typed.parquet"), Options{})
+	want := map[string][]string{
+		"tokyo":   {"2024-01-01 02:00:00.25+09:00", "2024-07-01 23:30:00.75+09:00", ""},
+		"berlin":  {"2024-01-01 02:00:00.25+01:00", "2024-07-01 23:30:00.75+02:00", ""},
+		"offset":  {"2024-01-01 02:00:00.25-03:30", "2024-07-01 23:30:00.75-03:30", ""},
+		"naive":   {"2024-01-01 02:00:00.25", "2024-07-01 23:30:00.75", ""},
+		"clock":   {"08:30:00", "", "00:00:01"},
+		"seconds": {"90", "0", ""},
+		"millis":  {"1.5", "0", ""},
+		"nanos":   {"2", "0", ""},
+		"id":      {"ffffffff-ffff-ffff-ffff-fffffffffffe", "", ""},
+		"tags":    {`["a","b \"c\""]`, "[]", ""},
+		"grid":    {"[[1,2],[],[3]]", "[null,[null]]", ""},
+		"spans":   {`[{"at":1,"words":["x","y"]},{"at":null,"words":[]}]`, "[null]", "[]"},
+		"map":     {`[{"key":"k","value":0.5}]`, "", "[]"},
+		"image":   {"data:image/gif;base64,R0lGODlhAA==", "b.gif", ""},
+		"blob":    {"data:application/octet-stream;base64,/wA=", "text", ""},
+	}
+	if diff := cmp.Diff(want, byColumn(got)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestAMomentIsTheSameInParquetAndCSV(t *testing.T) {
+	_, rows := read(t, fixture(t, "typed.parquet"), Options{})
+	_, exported := read(t, fixture(t, "typed.csv"), Options{})
+	for name, fields := range byColumn(exported) {
+		for i, field := range fields {
+			want, _, ok := column.ParseDate([]byte(field), column.AnyOrder)
+			if got, _, _ := column.ParseDate([]byte(byColumn(rows)[name][i]), column.AnyOrder); !ok || !got.Equal(want) {
+				t.Errorf("%s: %v in Parquet, %v in CSV", name, got, want)
+			}
+		}
+	}
+}
+
+func TestNumerics3KeepsItsParquetValues(t *testing.T) {
+	tb, got := read(t, fixture(t, "typed.parquet"), Options{Numerics: numerics.Second})
+	if _, broken := tb.Broken(); broken != 1 { // its binary fields are not text
+		t.Errorf("%d malformed rows, want 1", broken)
+	}
+	if c := byColumn(got); c["tokyo"][0] != "2024-07-01 14:30:00" || c["clock"][1] != "1000000" {
+		t.Errorf("tokyo is %q and clock %q", c["tokyo"], c["clock"])
+	}
+}
+
+func TestACorruptArrowSchemaDoesNotPanic(t *testing.T) {
+	text := fixture(t, "typed.parquet")
+	f, err := parquet.OpenFile(strings.NewReader(text), int64(len(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	metadata, _ := f.Lookup("ARROW:schema")
+	schema := arrowSchemaOf(metadata)
+	for i := range schema {
+		schema[i] ^= 0xff
+		_, _ = schema.typeOf(0) // any result is acceptable
+		schema[i] ^= 0xff
+		_, _ = schema[:i].typeOf(6)
 	}
 }

@@ -50,9 +50,9 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 	candidates := []format{cellFormat}
 	switch {
 	case bytes.HasPrefix(b, []byte("PAR1")):
-		return t.parseParquet(ctx, b)
+		return t.parseParquet(ctx, b, o)
 	case isWorkbook(b):
-		if t.text, err = t.workbook(ctx, b, o.Sheet, tmp); err == nil {
+		if t.text, err = t.workbook(ctx, b, tmp, o); err == nil {
 			l, err = findLayout(t.text, 0, 1, candidates, o.NoHeader)
 		}
 	case o.Sheet != "" && !o.Lenient:
@@ -63,6 +63,9 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 		}
 		if err = errors.Join(checkKind(b), ctx.Err()); err == nil {
 			err = t.decode(b, o.Encoding)
+		}
+		if err == nil && isJSON(t.text) {
+			return t.parseJSON(ctx, o)
 		}
 		if err == nil {
 			l, candidates, err = t.separate(o)
@@ -81,7 +84,7 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 		head := t.text[l.rows[l.header].at:l.rows[l.header].end]
 		at = l.rows[l.header].end
 		if first, n := line(head); n == len(head) && t.width > 1 {
-			s.header = first
+			s.header, t.header = first, first
 		}
 	}
 	t.noteHead(l, o)
@@ -116,16 +119,12 @@ func looser(f format, candidates []format) (loose format, ok bool) {
 	return loose, f.quote != 0 && slices.Contains(candidates, loose)
 }
 
-// parseParquet finds the rows of a Parquet file, which needs no layout.
-func (t *Table) parseParquet(ctx context.Context, b []byte) (err error) {
-	if t.text, err = t.parquet(ctx, b); err != nil {
-		return err
-	}
-	t.format, t.width = cellFormat, len(t.columns)
-	f, err := (&scanner{format: t.format, text: t.text, columns: t.width}).scan(ctx, 0)
+// findRows finds the rows of t.text, whose format and columns are known.
+func (t *Table) findRows(ctx context.Context) error {
+	t.width = len(t.columns)
+	f, err := (&scanner{format: t.format, text: t.text, columns: t.width, header: t.header}).scan(ctx, 0)
 	if err == nil {
 		t.setRows(f)
-		t.warnGarbled()
 	}
 	return err
 }
@@ -279,13 +278,13 @@ func lines(first, last int) string {
 // setRows stores the rows that a scanner found.
 func (t *Table) setRows(f *found) {
 	t.rows = rows{starts: f.starts, gaps: f.gaps, broken: f.broken}
-	c := lineCounter{text: t.text, line: 1}
+	c := lineCounter{text: t.text, line: t.before + 1}
 	for i := range t.broken {
 		t.broken[i].Line = c.to(f.brokenAt[i])
 	}
 	t.mark(t.text)
 	if n := len(f.repeated); n > 0 {
-		c = lineCounter{text: t.text, line: 1}
+		c = lineCounter{text: t.text, line: t.before + 1}
 		t.notes = append(t.notes, Note{Skipped: n, Text: fmt.Sprintf("the header is repeated %d times, first in line %d; these lines are skipped", n, c.to(f.repeated[0]))})
 	}
 	t.dropFootnotes(f.brokenAt)

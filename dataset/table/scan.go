@@ -26,7 +26,7 @@ const (
 	// MaxRow is the maximum size of a row, in bytes.
 	MaxRow    = 16 << 20
 	maxBroken = 10_000
-	markEvery = 1024
+	markEvery = 16
 )
 
 // line returns the line that row i begins in.

@@ -1,4 +1,4 @@
-// Package table is the low-level reader of CSV, TSV, Excel and Parquet tables behind package dataset; most users don't need it.
+// Package table is the low-level reader of CSV, TSV, JSON, Excel and Parquet tables behind package dataset; most users don't need it.
 // It detects the encoding, the separator, the header and any surrounding titles, footnotes and totals, and reports what it
 // detected as notes. A [Table] keeps the text of the file and the offset of each row; fields are split when a row is read.
 package table
@@ -12,6 +12,7 @@ import (
 	"sort"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // Options specifies what is known about a file. Anything else is detected.
@@ -24,6 +25,9 @@ type Options struct {
 	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files; 0 means the newest
 }
+
+// typed reports whether values are converted according to their declared types, as they are since numerics version 4.
+func (o Options) typed() bool { return numerics.Of(o.Numerics) > numerics.Second }
 
 // Note reports how a file was interpreted, for the user to check.
 type Note struct {
@@ -50,7 +54,9 @@ type Table struct {
 	release   func() error
 	unchanged func() error
 	format    format
-	width     int // number of columns; a row may have more fields, which are empty
+	width     int    // number of columns; a row may have more fields, which are empty
+	header    []byte // the header line, which is skipped where it is repeated; may be nil
+	before    int    // number of lines before the text, if it is a block of a [Stream]
 	rows
 }
 
@@ -82,7 +88,7 @@ func (t *Table) Number(i int) int {
 }
 
 // Line returns the one-based line of the file where row i starts.
-func (t *Table) Line(i int) int { return t.line(t.text, i) }
+func (t *Table) Line(i int) int { return t.before + t.line(t.text, i) }
 
 // Broken returns the first malformed rows and their total number. The caller decides whether to continue without them.
 func (t *Table) Broken() (first []Broken, n int) { return t.broken, len(t.gaps) }

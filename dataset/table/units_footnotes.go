@@ -94,20 +94,24 @@ func isUnit(s string) bool {
 	return len(s) <= longest && !isNumber([]byte(s)) && s[0] != '#' && !slices.Contains(noUnits, strings.ToLower(s))
 }
 
+const (
+	maxFootnotes  = 5     // lines; any more are probably incomplete rows
+	footnoteMarks = " (`" // a footnote contains one of these characters
+)
+
 // dropFootnotes removes trailing malformed rows that are footnotes: they have a single field, or are in parentheses, such as (60
 // rows). at holds the offsets of the malformed rows.
 func (t *Table) dropFootnotes(at []int) {
-	const most = 5 // lines; any more are probably incomplete rows
 	n, notes := len(t.gaps), t.notes
 	for ; n > 0 && n <= len(at) && int(t.gaps[n-1]) == len(t.starts) && t.width > 1; n-- {
 		row, _ := line(t.text[at[n-1]:])
 		fields, _, err := t.format.split(row, nil)
-		if bracketed := len(row) > 0 && row[0] == '(' && row[len(row)-1] == ')'; !bracketed && (err != nil || filled(fields) != 1 || !bytes.ContainsAny(fields[0], " (`")) {
+		if bracketed := len(row) > 0 && row[0] == '(' && row[len(row)-1] == ')'; !bracketed && (err != nil || filled(fields) != 1 || !bytes.ContainsAny(fields[0], footnoteMarks)) {
 			break
 		}
 		t.notes = append(t.notes, Note{Warning: true, Skipped: 1, Text: fmt.Sprintf("line %d below the table is skipped: %q", t.broken[n-1].Line, short(row))})
 	}
-	if len(t.gaps)-n > most {
+	if len(t.gaps)-n > maxFootnotes {
 		t.notes = notes
 		return
 	}

@@ -1,13 +1,12 @@
 package table
 
 import (
+	"archive/zip"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,17 +16,32 @@ import (
 // maxWorkbook is the maximum decompressed size of a workbook, in bytes. Ten megabytes can expand to gigabytes.
 const maxWorkbook = 1 << 30
 
+// workbook is an open Excel workbook.
+type workbook struct {
+	*excelize.File
+	parts    *zip.Reader
+	from1904 bool // dates count the days since 1904 instead of 1900
+}
+
 // workbook converts a sheet of an Excel workbook to cellFormat: the named sheet, or else the first visible one with a table.
-func (t *Table) workbook(ctx context.Context, b []byte, sheet, tmp string) ([]byte, error) {
-	f, err := excelize.OpenReader(bytes.NewReader(b), excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: 16 << 20, TmpDir: tmp})
+func (t *Table) workbook(ctx context.Context, b []byte, tmp string, o Options) (text []byte, err error) {
+	w := &workbook{}
+	if w.parts, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err == nil {
+		w.File, err = excelize.OpenReader(bytes.NewReader(b), excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: 16 << 20, TmpDir: tmp})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading an Excel workbook: %w", err)
 	}
-	text, err := t.sheet(ctx, f, sheet)
-	return text, errors.Join(err, f.Close())
+	props, err := w.GetWorkbookProps()
+	if err == nil {
+		w.from1904 = props.Date1904 != nil && *props.Date1904
+		text, err = t.sheet(ctx, w, o)
+	}
+	return text, errors.Join(err, w.Close())
 }
 
-func (t *Table) sheet(ctx context.Context, f *excelize.File, sheet string) ([]byte, error) {
+func (t *Table) sheet(ctx context.Context, f *workbook, o Options) ([]byte, error) {
+	sheet := o.Sheet
 	var names []string
 	for _, name := range f.GetSheetList() {
 		if shown, err := f.GetSheetVisible(name); err == nil && shown || name == sheet {
@@ -38,10 +52,10 @@ func (t *Table) sheet(ctx context.Context, f *excelize.File, sheet string) ([]by
 		if !slices.Contains(names, sheet) {
 			return nil, fmt.Errorf("sheet: there is no sheet %q (expected one of %s)", sheet, strings.Join(names, ", "))
 		}
-		return t.readSheet(ctx, f, sheet)
+		return t.readSheet(ctx, f, sheet, o)
 	}
 	for i, name := range names {
-		text, err := t.readSheet(ctx, f, name)
+		text, err := t.readSheet(ctx, f, name, o)
 		if err != nil {
 			return nil, err
 		}
@@ -56,82 +70,79 @@ func (t *Table) sheet(ctx context.Context, f *excelize.File, sheet string) ([]by
 	return nil, errNoRows
 }
 
-func (t *Table) readSheet(ctx context.Context, f *excelize.File, sheet string) ([]byte, error) {
-	props, err := f.GetWorkbookProps()
-	if err != nil {
-		return nil, err
+func (t *Table) readSheet(ctx context.Context, w *workbook, sheet string, o Options) ([]byte, error) {
+	read := w.read
+	if !o.typed() {
+		read = w.readNumerics3
 	}
-	// A cell has a value, and a format that determines whether it is a date. The library returns either the raw value or the
-	// displayed text, so both are read.
-	values, err := f.Rows(sheet)
-	if err != nil {
-		return nil, err
-	}
-	shown, err := f.Rows(sheet)
-	if err != nil {
-		return nil, errors.Join(err, values.Close())
-	}
-	merged, err := findMerged(f, sheet)
-	if err != nil {
-		return nil, errors.Join(err, values.Close(), shown.Close())
-	}
-	text, err := writeCells(ctx, values, shown, merged, props.Date1904 != nil && *props.Date1904)
-	if merged.count > 0 {
+	text, merged, err := read(ctx, sheet)
+	if err == nil && merged.count > 0 {
 		t.note("%d merged cells were filled with the value of their first cell", merged.count)
 	}
-	return text, errors.Join(err, values.Close(), shown.Close())
+	return text, err
 }
 
-func writeCells(ctx context.Context, values, shown *excelize.Rows, merged *mergedCells, from1904 bool) ([]byte, error) {
+// read converts a sheet to cellFormat.
+func (w *workbook) read(ctx context.Context, sheet string) ([]byte, *mergedCells, error) {
+	types, merged, err := w.cellTypes(ctx, sheet)
+	if err != nil {
+		return nil, nil, fmt.Errorf("sheet %s: %w", sheet, err)
+	}
+	text, width, err := w.writeRows(ctx, sheet, merged, func(n int, row [][]byte) error {
+		for ; len(types) > 0 && int(types[0].row) <= n; types = types[1:] {
+			if c := types[0]; int(c.row) == n && int(c.column) <= len(row) {
+				row[c.column-1] = c.text(row[c.column-1], w.from1904)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	end := footnotesAt(text) // a sheet omits the empty cells at the end of a row
+	rows, err := padRows(text[:end], width)
+	return append(rows, text[end:]...), merged, err
+}
+
+// writeRows writes the stored values of a sheet in cellFormat, after convert has changed the cells of row n in place. width is the
+// number of cells in the longest row.
+func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCells, convert func(n int, row [][]byte) error) (text []byte, width int, err error) {
+	rows, err := w.Rows(sheet)
+	if err != nil {
+		return nil, 0, err
+	}
 	var out cells
 	var row [][]byte
-	for n := 1; values.Next() && shown.Next(); n++ {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		raw, err := values.Columns(excelize.Options{RawCellValue: true})
-		if err != nil {
-			return nil, err
-		}
-		texts, err := shown.Columns()
-		if err != nil {
-			return nil, err
-		}
+	for n := 1; err == nil && rows.Next(); n++ {
+		var values []string
+		values, err = rows.Columns(excelize.Options{RawCellValue: true})
 		row = row[:0]
-		for i, value := range raw {
-			text := value
-			if i < len(texts) {
-				text = texts[i]
+		for _, v := range values {
+			row = append(row, []byte(v))
+		}
+		err = errors.Join(err, convert(n, row), ctx.Err())
+		row = merged.fill(n, row)
+		width = max(width, len(row))
+		out.addRow(row)
+	}
+	return out.text, width, errors.Join(err, rows.Close())
+}
+
+// footnotesAt returns the offset of the few rows at the end of a text that may be footnotes, since they have only one cell with
+// several words.
+func footnotesAt(text []byte) int {
+	end := len(text)
+	for n := 0; end > 0 && n <= maxFootnotes; {
+		begin := bytes.LastIndexByte(text[:end-1], '\n') + 1
+		if row := text[begin : end-1]; len(row) > 0 {
+			if n++; bytes.IndexByte(row, cellFormat.sep) >= 0 || !bytes.ContainsAny(row, footnoteMarks) {
+				return end
 			}
-			row = append(row, cellText(value, text, from1904))
 		}
-		for _, cell := range merged.fill(n, row) {
-			out.add(cell)
-		}
-		out.endRow()
+		end = begin
 	}
-	return out.text, nil
+	return len(text)
 }
-
-// cellText returns a cell as text: a number at full precision regardless of its format, or a date as 2024-01-31.
-func cellText(value, shown string, from1904 bool) []byte {
-	v, err := strconv.ParseFloat(value, 64)
-	switch {
-	case err != nil || value == shown && !strings.Contains(value, "."):
-		return []byte(value)
-	case shown == "TRUE" || shown == "FALSE":
-		return []byte(shown)
-	case shownDate.MatchString(shown):
-		at, err := excelize.ExcelDateToTime(v, from1904)
-		if at = at.Round(time.Second); err == nil && (strings.Contains(shown, ":") || strings.Contains(shown, at.Format("06"))) {
-			return []byte(dateText(at, v < 1))
-		}
-	}
-	return appendFloat(nil, v, 64)
-}
-
-// shownDate matches the displayed text of a date or time: 1/31/24, 31-Jan-24, 12:30.
-var shownDate = regexp.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}\b|\d:\d\d|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)`)
 
 // dateText writes a date, a time, or both.
 func dateText(at time.Time, timeOnly bool) string {

@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/xuri/excelize/v2"
@@ -21,36 +20,21 @@ type mergedCell struct {
 	value       []byte
 }
 
-// findMerged returns the merged cells of a sheet. The library loads the whole sheet for that, so the raw XML is searched first.
-func findMerged(f *excelize.File, sheet string) (*mergedCells, error) {
-	m, some := &mergedCells{}, false
-	f.Pkg.Range(func(_, part any) bool {
-		b, ok := part.([]byte)
-		some = ok && bytes.Contains(b, []byte("<mergeCell "))
-		return !some
-	})
-	if !some {
-		return m, nil
-	}
-	list, err := f.GetMergeCells(sheet, true)
+// add adds the cells from one corner to another, such as A2 and A5. Call sort after the last.
+func (m *mergedCells) add(from, to string) error {
+	column, first, err := excelize.CellNameToCoordinates(from)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for _, c := range list {
-		column, first, err := excelize.CellNameToCoordinates(c.GetStartAxis())
-		if err != nil {
-			return nil, err
-		}
-		_, last, err := excelize.CellNameToCoordinates(c.GetEndAxis())
-		if err != nil {
-			return nil, err
-		}
-		if last > first {
-			m.all = append(m.all, mergedCell{column: column - 1, first: first, last: last})
-		}
+	_, last, err := excelize.CellNameToCoordinates(to)
+	if last > first {
+		m.all = append(m.all, mergedCell{column: column - 1, first: first, last: last})
 	}
+	return err
+}
+
+func (m *mergedCells) sort() {
 	slices.SortFunc(m.all, func(a, b mergedCell) int { return a.first - b.first })
-	return m, nil
 }
 
 // fill copies the values of merged cells into a row. Rows must be passed in order.

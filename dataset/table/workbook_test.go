@@ -1,15 +1,20 @@
 package table
 
 import (
+	"archive/zip"
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/xuri/excelize/v2"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // book returns an Excel workbook with a hidden sheet, a sheet People with a title, and another one.
@@ -99,4 +104,61 @@ func TestMergedCellsHaveOneValue(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(notes(tb), "4 merged cells") {
 		t.Errorf("%s\n%s", diff, notes(tb))
 	}
+}
+
+func TestCellsAreReadByTypeAndNumberFormat(t *testing.T) {
+	tb, got := read(t, fixture(t, "typed.xlsx"), Options{})
+	const day = "2023-06-23"
+	want := []string{day, day, day, day, day, "08:30:00", "90000", "12", "1.5", "1.10", "TRUE"}
+	if diff := cmp.Diff(want, byColumn(got)["value"]); diff != "" {
+		t.Error(diff)
+	}
+	if _, broken := tb.Broken(); broken != 0 || !strings.Contains(notes(tb), `line 14 below the table is skipped: "Source: a survey"`) {
+		t.Errorf("%d malformed rows, although only their last cells are empty; notes:\n%s", broken, notes(tb))
+	}
+}
+
+func TestNumerics3KeepsItsCellValues(t *testing.T) {
+	text := rewritten(t, fixture(t, "typed.xlsx"), `<c r="C1" t="inlineStr"><is><t>last</t></is></c>`, "")
+	_, got := read(t, text, Options{Numerics: numerics.Second})
+	want := []string{"2023-06-23", "45100", "45100", "2023-06-23", "45100", "08:30:00", "1900-01-01 01:00:00", "1900-01-12", "1.5", "1.1", "TRUE"}
+	if diff := cmp.Diff(want, byColumn(got)["value"]); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// The library keeps a sheet of more than 16 MiB in a temporary file.
+func TestMergedCellsAreFoundInLargeSheets(t *testing.T) {
+	longtest.Only(t)
+	text := rewritten(t, fixture(t, "typed.xlsx"), "</sheetData>",
+		`</sheetData><mergeCells><mergeCell ref="A2:A4"/></mergeCells>`+strings.Repeat(" ", 16<<20))
+	tb, got := read(t, text, Options{})
+	if got[3][0] != "d-mmm" || !strings.Contains(notes(tb), "2 merged cells") {
+		t.Errorf("the third row is %q; notes:\n%s", got[3], notes(tb))
+	}
+}
+
+// rewritten returns a workbook in whose XML a text has been replaced.
+func rewritten(t *testing.T, book, old, replacement string) string {
+	t.Helper()
+	z, err := zip.NewReader(strings.NewReader(book), int64(len(book)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	out := zip.NewWriter(&b)
+	for _, f := range z.File {
+		part, err := fs.ReadFile(z, f.Name)
+		w, createErr := out.CreateHeader(&zip.FileHeader{Name: f.Name})
+		if err = errors.Join(err, createErr); err == nil {
+			_, err = w.Write(bytes.Replace(part, []byte(old), []byte(replacement), 1))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := out.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
 }

@@ -1,7 +1,9 @@
 package imagefile
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,8 +28,20 @@ var (
 
 const directoryHint = "(set directory to the location of the images)"
 
-// Read reads the file that a table field refers to. Its errors do not include the path.
+// Embedded returns the base64 text of the file that a table field contains as a data URL, such as data:image/png;base64,iVBOR.
+func Embedded(field []byte) (encoded []byte, ok bool) {
+	if field = column.Trim(field); !bytes.HasPrefix(field, []byte("data:")) {
+		return nil, false
+	}
+	_, encoded, ok = bytes.Cut(field, []byte(";base64,"))
+	return encoded, ok
+}
+
+// Read reads the file that a table field refers to or contains. Its errors do not include the path.
 func Read(dir string, field []byte) ([]byte, error) {
+	if encoded, ok := Embedded(field); ok {
+		return base64.StdEncoding.AppendDecode(nil, encoded)
+	}
 	path, err := Find(dir, field)
 	if err != nil {
 		return nil, err
@@ -44,8 +58,11 @@ func withoutName(err error) error {
 }
 
 // Find returns the path of the file that a table field refers to, relative to dir. The field may use Windows separators, and
-// its extension may be missing or in a different case.
+// its extension may be missing or in a different case. The path of an embedded file is "".
 func Find(dir string, field []byte) (string, error) {
+	if _, ok := Embedded(field); ok {
+		return "", nil
+	}
 	name := string(column.Trim(field))
 	if name == "" || column.IsMissing([]byte(name)) {
 		return "", ErrMissing
@@ -91,8 +108,12 @@ func candidates(path string) []string {
 	return all
 }
 
-// IsPath reports whether a field looks like the path of an image file.
+// IsPath reports whether a field looks like the path of an image file, or like the beginning of an embedded one.
 func IsPath(field string) bool {
+	if encoded, ok := Embedded([]byte(field)); ok {
+		head, _ := base64.StdEncoding.AppendDecode(nil, encoded) // the part before any error
+		return picture.Look("", head).Name != ""
+	}
 	return slices.Contains(picture.Extensions(), strings.ToLower(filepath.Ext(field))) && !strings.Contains(field, "://")
 }
 

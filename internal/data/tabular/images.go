@@ -81,9 +81,10 @@ func (p *rowImages) values(ctx context.Context, dir string, fields [][]byte, x [
 	return x, err
 }
 
-// shownFile returns the prefix for an error about the file in a field, or "" if the field is missing.
+// shownFile returns the prefix for an error about the file in a field, or "" if the field is missing or contains the file itself.
 func shownFile(field []byte) string {
-	if b := column.Trim(field); len(b) > 0 && !column.IsMissing(b) {
+	_, embedded := imagefile.Embedded(field)
+	if b := column.Trim(field); len(b) > 0 && !embedded && !column.IsMissing(b) {
 		return column.Short(b) + ": "
 	}
 	return ""

@@ -84,6 +84,7 @@ var libraries = map[string][]string{
 	"github.com/klauspost/compress":    {"allreduce/packing/"},
 	"github.com/minio/minio-go/v7":     {"internal/net/bucket/"},
 	"gopkg.in/ini.v1":                  {"internal/net/bucket/"},
+	"github.com/parquet-go/jsonlite":   {"dataset/table/json.go", "dataset/table/parquet*.go"},
 	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go"},
 	"github.com/prometheus":            {"observe/metrics/"},
 	"github.com/xuri/excelize/v2":      {"dataset/table/workbook*.go"},

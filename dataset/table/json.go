@@ -1,0 +1,198 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/parquet-go/jsonlite"
+)
+
+// This file reads tables whose rows are JSON objects: JSON Lines, or an array. Each key is a column. A missing key and null are empty
+// fields, and a nested value is a field with its JSON text.
+
+var (
+	jsonStart      = regexp.MustCompile(`^\s*(\[\s*)?\{\s*"`)
+	jsonLinesStart = regexp.MustCompile(`^\s*\{[ \t]*"`)
+	// jsonNaN matches the NaN that Python writes for a missing value. It also matches strings, so that their contents are skipped.
+	jsonNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
+)
+
+// maxKeys is the maximum number of distinct keys.
+const maxKeys = 1 << 14
+
+func isJSON(text []byte) bool { return jsonStart.Match(text) }
+
+// jsonRows converts objects to cellFormat.
+type jsonRows struct {
+	cells
+	keys   [][]byte
+	places map[string]int // index of each key in keys
+	fixed  bool           // other keys are ignored
+	lines  int            // number of lines written
+	errs   map[int]error  // for the first lines that are not objects
+
+	compact bytes.Buffer
+	row     [][]byte
+}
+
+// parseJSON finds the rows of t.text. If t has columns already, other keys are ignored.
+func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
+	j := &jsonRows{places: map[string]int{}, fixed: t.columns != nil, errs: map[int]error{}}
+	for i, name := range t.columns {
+		j.places[name] = i
+	}
+	if j.fixed || jsonLinesStart.Match(t.text) {
+		err = j.addLines(ctx, t.text)
+	} else {
+		err = j.addDocument(ctx, t.text)
+	}
+	if err == nil && !j.fixed {
+		t.columns, err = names(j.keys, false)
+	}
+	if err == nil {
+		t.format = cellFormat
+		t.text, err = padRows(j.text, len(t.columns))
+	}
+	if err == nil {
+		err = t.findRows(ctx)
+	}
+	for i, b := range t.broken {
+		if cause := j.errs[b.Line-t.before]; cause != nil {
+			t.broken[i].Err = cause
+		}
+	}
+	switch {
+	case err != nil:
+		return err
+	case !o.Lenient && !j.fixed && t.Len()+len(t.gaps) == 1 && bytes.ContainsAny(t.text, "[{"):
+		return errors.New(`the file is a single JSON object, expected one object per row (in pandas, use to_json(orient="records", lines=True))`)
+	case !j.fixed:
+		t.warnGarbled()
+	}
+	return nil
+}
+
+// addLines adds a row for each line of a text.
+func (j *jsonRows) addLines(ctx context.Context, text []byte) error {
+	for object := range bytes.Lines(text) {
+		if err := errors.Join(j.addObject(object), ctx.Err()); err != nil {
+			return &lineError{j.lines + 1, err}
+		}
+	}
+	return nil
+}
+
+// addDocument adds the objects of an array, or a sequence of indented objects. The line of a row is the one in which its object
+// starts; objects that share a line are numbered consecutively.
+func (j *jsonRows) addDocument(ctx context.Context, text []byte) (err error) {
+	text = withoutNaN(text)
+	d, c := json.NewDecoder(bytes.NewReader(text)), lineCounter{text: text, line: 1}
+	array := bytes.TrimSpace(text)[0] == '['
+	if array {
+		_, err = d.Token()
+	}
+	for err == nil && d.More() {
+		var object json.RawMessage
+		if err = d.Decode(&object); err == nil {
+			for line := c.to(int(d.InputOffset()) - len(object)); j.lines+1 < line; j.lines++ {
+				j.endRow()
+			}
+			err = errors.Join(j.addObject(object), ctx.Err())
+		}
+	}
+	if err == nil && array {
+		_, err = d.Token()
+	}
+	end := len(text) - len(bytes.TrimLeft(text[d.InputOffset():], ", \t\r\n"))
+	if err == nil && end < len(text) {
+		err = errors.New("unexpected text after the last object")
+	}
+	if err != nil {
+		return &lineError{c.to(end), fmt.Errorf("invalid JSON: %w", err)}
+	}
+	return nil
+}
+
+// addObject adds a line: a row, an empty line, or a malformed row if the text is not an object.
+func (j *jsonRows) addObject(text []byte) error {
+	j.row = j.row[:0]
+	if text = bytes.TrimSpace(text); len(text) > 0 {
+		if err := j.setRow(text); err != nil {
+			j.row = append(j.row[:0], []byte{0}) // the scanner rejects it
+			if len(j.errs) < maxBroken {
+				j.errs[j.lines+1] = err
+			}
+		}
+	}
+	if len(j.keys) > maxKeys {
+		return fmt.Errorf("the objects have more than %d distinct keys, expected the same keys in each", maxKeys)
+	}
+	j.addRow(j.row)
+	j.lines++
+	return nil
+}
+
+// setRow sets j.row to the fields of an object.
+func (j *jsonRows) setRow(text []byte) error {
+	j.compact.Reset()
+	if err := json.Compact(&j.compact, withoutNaN(text)); err != nil {
+		return fmt.Errorf("invalid JSON in %q: %w", short(text), err)
+	}
+	object, err := jsonlite.ParseMaxDepth(j.compact.String(), 1)
+	if err != nil || object.Kind() != jsonlite.Object {
+		return errors.Join(fmt.Errorf("%q is not a JSON object", short(text)), err)
+	}
+	for key, value := range object.Object {
+		key = strings.TrimSpace(key)
+		at, known := j.places[key]
+		if !known && j.fixed {
+			continue
+		}
+		if !known {
+			at, j.places[key], j.keys = len(j.keys), len(j.keys), append(j.keys, []byte(key))
+		}
+		for len(j.row) <= at {
+			j.row = append(j.row, nil)
+		}
+		if j.row[at], err = jsonField(value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// jsonField returns the text of a value.
+func jsonField(v *jsonlite.Value) ([]byte, error) {
+	text := []byte(v.JSON())
+	switch kind := v.Kind(); {
+	case kind == jsonlite.Null:
+		return nil, nil
+	case kind == jsonlite.Number && !bytes.ContainsAny(text, "eE"):
+		return markDecimals(text, 0), nil
+	case kind != jsonlite.String:
+		return text, nil
+	case bytes.IndexByte(text, '\\') < 0:
+		return text[1 : len(text)-1], nil
+	}
+	var s string
+	err := json.Unmarshal(text, &s) // unlike jsonlite, it accepts the half of a surrogate pair that ends a truncated text
+	return []byte(s), err
+}
+
+// withoutNaN replaces NaN with null.
+func withoutNaN(text []byte) []byte {
+	if !bytes.Contains(text, []byte("NaN")) {
+		return text
+	}
+	return jsonNaN.ReplaceAllFunc(text, func(match []byte) []byte {
+		if match[0] == '"' {
+			return match
+		}
+		return []byte("null")
+	})
+}

@@ -1,0 +1,167 @@
+package table
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/big"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+	types "github.com/parquet-go/parquet-go/format"
+)
+
+// This file converts the scalar values of Parquet files to text.
+
+// valueWriter appends a value as text.
+type valueWriter func(b []byte, v parquet.Value) []byte
+
+// typedWriterOf returns how the values of a type are written since numerics version 4. Timestamps and times of day are written as
+// pandas writes them to CSV, durations in seconds, and binary data as data URLs.
+func typedWriterOf(t parquet.Type, arrow arrowType) valueWriter {
+	if l := t.LogicalType(); l != nil {
+		switch l := l.Value.(type) {
+		case *types.TimestampType:
+			if arrow.zone != nil {
+				return timeWriter(unitOf(l.Unit), arrow.zone, "2006-01-02 15:04:05.999999999-07:00")
+			}
+			return timeWriter(unitOf(l.Unit), time.UTC, "2006-01-02 15:04:05.999999999")
+		case *types.TimeType:
+			return timeWriter(unitOf(l.Unit), time.UTC, "15:04:05.999999999")
+		case *types.UUIDType:
+			return func(b []byte, v parquet.Value) []byte {
+				id := append(make([]byte, 0, 16), v.ByteArray()...)
+				return fmt.Appendf(b, "%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
+			}
+		case *types.StringType, *types.DecimalType, *types.Float16Type:
+			return valueWriterOf(t)
+		}
+	}
+	switch kind := t.Kind(); {
+	case kind == parquet.Int64 && arrow.perSecond > 0:
+		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, float64(v.Int64())/arrow.perSecond, 64) }
+	case kind == parquet.ByteArray, kind == parquet.FixedLenByteArray:
+		return func(b []byte, v parquet.Value) []byte {
+			if isText(v.ByteArray()) { // some programs don't mark their strings
+				return append(b, v.ByteArray()...)
+			}
+			return appendDataURL(b, v.ByteArray())
+		}
+	}
+	return valueWriterOf(t)
+}
+
+// timeWriter writes times that are stored as units since 1970, where a second has perSecond units.
+func timeWriter(perSecond int64, zone *time.Location, layout string) valueWriter {
+	return func(b []byte, v parquet.Value) []byte {
+		n := v.Int64()
+		return time.Unix(n/perSecond, n%perSecond*(1e9/perSecond)).In(zone).AppendFormat(b, layout)
+	}
+}
+
+// appendDataURL appends the contents of a file as a data URL (RFC 2397).
+func appendDataURL(b, file []byte) []byte {
+	return base64.StdEncoding.AppendEncode(fmt.Appendf(b, "data:%s;base64,", http.DetectContentType(file)), file)
+}
+
+// valueWriterOf returns how the values of a type are written in numerics version 3, and later unless typedWriterOf overrides it.
+func valueWriterOf(t parquet.Type) valueWriter {
+	if l := t.LogicalType(); l != nil {
+		switch l := l.Value.(type) {
+		case *types.DateType:
+			return func(b []byte, v parquet.Value) []byte {
+				return time.Unix(86400*int64(v.Int32()), 0).UTC().AppendFormat(b, "2006-01-02")
+			}
+		case *types.TimestampType:
+			return timeWriter(unitOf(l.Unit), time.UTC, "2006-01-02 15:04:05")
+		case *types.DecimalType:
+			return decimalWriter(int(l.Scale))
+		case *types.Float16Type:
+			return appendHalf
+		case *types.IntType:
+			if !l.IsSigned && l.BitWidth == 64 {
+				return func(b []byte, v parquet.Value) []byte { return strconv.AppendUint(b, v.Uint64(), 10) }
+			} else if !l.IsSigned {
+				return func(b []byte, v parquet.Value) []byte { return strconv.AppendUint(b, uint64(v.Uint32()), 10) }
+			}
+		}
+	}
+	switch t.Kind() {
+	case parquet.Boolean:
+		return func(b []byte, v parquet.Value) []byte { return strconv.AppendBool(b, v.Boolean()) }
+	case parquet.Int32:
+		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, int64(v.Int32()), 10) }
+	case parquet.Int64:
+		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, v.Int64(), 10) }
+	case parquet.Int96: // Spark timestamp: nanoseconds and Julian day
+		return func(b []byte, v parquet.Value) []byte {
+			at, first := v.Int96(), time.Unix(0, 0).UTC()
+			return first.AddDate(0, 0, int(at[2])-2440588).Add(time.Duration(at.Int64())).AppendFormat(b, "2006-01-02 15:04:05")
+		}
+	case parquet.Float:
+		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, float64(v.Float()), 32) }
+	case parquet.Double:
+		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, v.Double(), 64) }
+	case parquet.ByteArray:
+		return func(b []byte, v parquet.Value) []byte { return append(b, v.ByteArray()...) }
+	}
+	return func(b []byte, v parquet.Value) []byte { return append(b, v.String()...) }
+}
+
+// appendHalf appends a float16.
+func appendHalf(b []byte, v parquet.Value) []byte {
+	bits := binary.LittleEndian.Uint16(v.ByteArray())
+	exponent, digits := int(bits>>10&31), float64(bits&1023)
+	switch exponent {
+	case 0:
+		exponent = 1
+	case 31:
+		digits = math.Inf(1)
+		if bits&1023 != 0 {
+			digits = math.NaN()
+		}
+	default:
+		digits += 1024
+	}
+	if bits>>15 == 1 {
+		digits = -digits
+	}
+	return appendFloat(b, math.Ldexp(digits, exponent-25), 32)
+}
+
+// unitOf returns the number of units per second.
+func unitOf(u types.TimeUnit) int64 {
+	switch u.Value.(type) {
+	case *types.MilliSeconds:
+		return 1e3
+	case *types.MicroSeconds:
+		return 1e6
+	}
+	return 1e9
+}
+
+// decimalWriter writes decimals that are stored as integer multiples of 10^-scale.
+func decimalWriter(scale int) valueWriter {
+	return func(b []byte, v parquet.Value) []byte {
+		n := new(big.Int)
+		switch v.Kind() {
+		case parquet.Int32:
+			n.SetInt64(int64(v.Int32()))
+		case parquet.Int64:
+			n.SetInt64(v.Int64())
+		default: // big-endian two's complement
+			raw := v.ByteArray()
+			if n.SetBytes(raw); len(raw) > 0 && raw[0] >= 0x80 {
+				n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))
+			}
+		}
+		f, _ := new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)).Float64()
+		if math.IsInf(f, 0) {
+			return b
+		}
+		return appendFloat(b, f, 64)
+	}
+}

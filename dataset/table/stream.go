@@ -1,0 +1,184 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"unicode/utf8"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+)
+
+// streamBytes is the size of the blocks of a Stream.
+const streamBytes = 4 << 20
+
+// Stream reads a table in blocks of a few megabytes, so that its memory use does not depend on the number of rows. The layout and
+// the columns are detected in the first block, and only there are totals recognized.
+//
+// Delimited UTF-8 text, JSON Lines and Parquet files are divided into blocks. Other files, and all files in numerics versions 2 and
+// 3, are a single block.
+type Stream struct {
+	in      io.Reader
+	tmp     string
+	options Options
+	size    int // of a block, in bytes
+
+	rest    []byte // input that is not yet part of a block
+	eof     bool   // all input has been read
+	first   *Table // nil until the first block has been read
+	lines   int    // number of lines in the previous blocks
+	parquet *parquetFile
+	spool   *os.File // a copy of the Parquet file, which needs random access; already unlinked
+}
+
+// NewStream returns a stream that reads from r until ctx is done. Temporary files are created in the directory tmp.
+func NewStream(ctx context.Context, r io.Reader, tmp string, o Options) *Stream {
+	return &Stream{in: archive.Interruptible(ctx, r), tmp: tmp, options: o, size: streamBytes}
+}
+
+// Next returns the next block, or io.EOF after the last. A block may have no rows. Its line numbers refer to the whole input.
+func (s *Stream) Next(ctx context.Context) (t *Table, err error) {
+	switch {
+	case s.first == nil:
+		t, err = s.firstBlock(ctx)
+		s.first = t
+	case s.parquet != nil && !s.parquet.done:
+		t = &Table{before: s.lines}
+		err = s.parquet.read(ctx, t, s.size)
+	case s.parquet != nil || s.eof && len(s.rest) == 0:
+		err = io.EOF
+	default:
+		t, err = s.nextBlock(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.lines += bytes.Count(t.text, []byte{'\n'})
+	return t, nil
+}
+
+// Close releases the temporary file, if any.
+func (s *Stream) Close() (err error) {
+	if s.parquet != nil {
+		err = s.parquet.rows.Close()
+	}
+	if s.spool != nil {
+		err = errors.Join(err, s.spool.Close())
+	}
+	s.parquet, s.spool, s.rest, s.eof = nil, nil, nil, true
+	return err
+}
+
+func (s *Stream) firstBlock(ctx context.Context) (*Table, error) {
+	if err := s.fill(); err != nil {
+		return nil, err
+	}
+	o, head := s.options, s.rest[:bytes.LastIndexByte(s.rest, '\n')+1]
+	switch {
+	case o.Released || !o.typed():
+	case bytes.HasPrefix(s.rest, []byte("PAR1")):
+		return s.openParquet(ctx)
+	case !s.eof && isText(head):
+		// A block must end with a row, which depends on the format. If the first lines don't parse, the whole input decides.
+		t, err := parse(ctx, head, "", s.tmp, o)
+		if err != nil || t.format == cellFormat && !jsonLinesStart.Match(bytes.TrimPrefix(head, []byte("\ufeff"))) {
+			break
+		}
+		block, err := s.cut(t.format)
+		if err != nil || len(block) == len(head) {
+			return t, err
+		}
+		return parse(ctx, block, "", s.tmp, o)
+	}
+	in := io.MultiReader(bytes.NewReader(s.rest), s.in)
+	if s.eof {
+		in = bytes.NewReader(s.rest)
+	}
+	s.rest, s.eof = nil, true
+	return Read(ctx, in, "", s.tmp, o)
+}
+
+func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
+	t := &Table{columns: s.first.columns, format: s.first.format, header: s.first.header, before: s.lines}
+	block, err := s.cut(t.format)
+	if err != nil {
+		return nil, err
+	}
+	encoding := ""
+	if !utf8.Valid(block) {
+		encoding = s.options.Encoding
+	}
+	if err := t.decode(block, encoding); err != nil {
+		return nil, err
+	}
+	if t.format == cellFormat {
+		return t, t.parseJSON(ctx, s.options)
+	}
+	return t, t.findRows(ctx)
+}
+
+// fill appends a block of input to s.rest.
+func (s *Stream) fill() error {
+	b := bytes.NewBuffer(s.rest)
+	_, err := io.CopyN(b, s.in, int64(s.size))
+	if s.rest, s.eof = b.Bytes(), err == io.EOF; s.eof {
+		return nil
+	}
+	return err
+}
+
+// cut removes the complete rows from s.rest and returns them. It reads more input until there is at least one.
+func (s *Stream) cut(f format) (block []byte, err error) {
+	for end := 0; err == nil; err = s.fill() {
+		if end = len(s.rest); !s.eof {
+			end = f.completeRows(s.rest)
+		}
+		if end > 0 || s.eof {
+			block, s.rest = s.rest[:end], bytes.Clone(s.rest[end:])
+			break
+		}
+	}
+	return block, err
+}
+
+// completeRows returns the length of the rows at the start of b that more text cannot change.
+func (f format) completeRows(b []byte) (end int) {
+	b = b[:bytes.LastIndexByte(b, '\n')+1]
+	if f == cellFormat || f.quote == 0 || bytes.IndexByte(b, f.quote) < 0 { // each line is a row
+		return len(b)
+	}
+	var fields [][]byte
+	for n, err := 0, error(nil); end < len(b); end += n {
+		if fields, n, err = f.split(b[end:], fields[:0]); errors.Is(err, errUnclosed) && len(b)-end < MaxRow {
+			break
+		}
+	}
+	return end
+}
+
+// openParquet copies the input to a temporary file and returns its first block.
+func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
+	in, size := io.ReaderAt(bytes.NewReader(s.rest)), int64(len(s.rest))
+	if !s.eof {
+		if s.spool, err = os.CreateTemp(s.tmp, ".table.*.part"); err != nil {
+			return nil, err
+		}
+		if in, err = s.spool, os.Remove(s.spool.Name()); err == nil {
+			size, err = io.Copy(s.spool, io.MultiReader(bytes.NewReader(s.rest), s.in))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if s.parquet, err = openParquet(in, size, s.options); err != nil {
+		return nil, err
+	}
+	t = &Table{}
+	if err := s.parquet.read(ctx, t, s.size); err != nil {
+		return nil, err
+	}
+	t.warnGarbled()
+	return t, nil
+}

@@ -1,0 +1,172 @@
+package table
+
+import (
+	"bytes"
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xuri/excelize/v2"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+)
+
+// This file finds the types of the cells of a sheet, and its merged cells. The library reports them only after it has loaded the whole
+// sheet, which takes many times the size of its XML in memory.
+
+// cellType is the type of a cell that is stored as a number.
+type cellType uint8
+
+const (
+	numberCell cellType = iota
+	boolCell
+	dateCell     // a date, a time of day or both, in days since the epoch
+	durationCell // in days
+)
+
+// typedCell is a cell that does not hold text.
+type typedCell struct {
+	row, column int32 // one-based
+	cellType
+}
+
+// text converts a stored value: a number at full precision regardless of its format, a date as 2024-01-31, a duration in seconds.
+func (c cellType) text(value []byte, from1904 bool) []byte {
+	v, err := strconv.ParseFloat(string(value), 64)
+	switch {
+	case err != nil, c == numberCell && !bytes.ContainsAny(value, ".eE"):
+		return value
+	case c == boolCell:
+		return []byte(strings.ToUpper(strconv.FormatBool(v != 0)))
+	case c == durationCell:
+		v = math.Round(v*86400e3) / 1e3
+	case c == dateCell:
+		if at, err := excelize.ExcelDateToTime(v, from1904); err == nil { // a negative number is not a date
+			return []byte(dateText(at.Round(time.Second), v < 1))
+		}
+	}
+	return appendFloat(nil, v, 64)
+}
+
+// The parts of number formats, from ECMA-376, section 18.8.31.
+var (
+	formatLiteral = regexp.MustCompile(`"[^"]*"|[\\_*].`)
+	formatElapsed = regexp.MustCompile(`(?i)\[(h+|m+|s+)\]`)
+	formatBracket = regexp.MustCompile(`\[[^\]]*\]`) // a color, condition or locale
+)
+
+// typeOf returns the type that the number format of a style implies.
+func (w *workbook) typeOf(style int) cellType {
+	s, err := w.GetStyle(style)
+	if err != nil { // Excel uses the format General for an undefined style
+		return numberCell
+	}
+	code := ""
+	if s.CustomNumFmt != nil {
+		code = formatLiteral.ReplaceAllString(*s.CustomNumFmt, "")
+	}
+	switch id := s.NumFmt; { // the built-in formats, from section 18.8.30
+	case id == 46, id == 79, formatElapsed.MatchString(code):
+		return durationCell
+	case 14 <= id && id <= 22, 27 <= id && id <= 36, id == 45, id == 47, 50 <= id && id <= 58, 71 <= id && id <= 81,
+		strings.ContainsAny(formatBracket.ReplaceAllString(code, ""), "ymdhsYMDHS"):
+		return dateCell
+	}
+	return numberCell
+}
+
+// cellTypes returns the cells of a sheet that do not hold text, row by row, and its merged cells.
+func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell, merged *mergedCells, err error) {
+	part, err := w.openSheet(sheet)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer part.Close() // only read from
+	d := xml.NewDecoder(archive.Interruptible(ctx, part))
+	d.CharsetReader, merged = w.CharsetReader, &mergedCells{}
+	styles := map[string]cellType{}
+	for row, column := 0, 0; err == nil; {
+		var token xml.Token
+		token, err = d.RawToken()
+		switch e, _ := token.(xml.StartElement); e.Name.Local {
+		case "row":
+			if row, column = row+1, 0; attribute(e, "r") != "" {
+				row, err = strconv.Atoi(attribute(e, "r"))
+			}
+		case "c":
+			if column++; attribute(e, "r") != "" {
+				column, _, err = excelize.CellNameToCoordinates(attribute(e, "r"))
+			}
+			if t, ok := w.typeOfCell(e, styles); ok {
+				all = append(all, typedCell{int32(row), int32(column), t})
+			}
+		case "mergeCell":
+			if from, to, ok := strings.Cut(attribute(e, "ref"), ":"); ok {
+				err = merged.add(from, to)
+			}
+		}
+	}
+	if err != io.EOF {
+		return nil, nil, err
+	}
+	merged.sort()
+	return all, merged, nil
+}
+
+// typeOfCell returns the type of the element c; ok is false for text. styles caches the results of typeOf.
+func (w *workbook) typeOfCell(c xml.StartElement, styles map[string]cellType) (t cellType, ok bool) {
+	if stored := attribute(c, "t"); stored != "" && stored != "n" {
+		return boolCell, stored == "b"
+	}
+	style := attribute(c, "s")
+	if t, ok = styles[style]; !ok {
+		index, _ := strconv.Atoi(style) // the default is 0
+		t = w.typeOf(index)
+		styles[style] = t
+	}
+	return t, true
+}
+
+func attribute(e xml.StartElement, name string) string {
+	for _, a := range e.Attr {
+		if a.Name.Local == name {
+			return a.Value
+		}
+	}
+	return ""
+}
+
+// openSheet opens the XML of a sheet.
+func (w *workbook) openSheet(name string) (fs.File, error) {
+	var links struct {
+		Relationship []struct {
+			ID     string `xml:"Id,attr"`
+			Target string `xml:",attr"`
+		}
+	}
+	text, err := fs.ReadFile(w.parts, "xl/_rels/workbook.xml.rels")
+	if err = errors.Join(err, xml.Unmarshal(text, &links)); err != nil {
+		return nil, err
+	}
+	for _, sheet := range w.WorkBook.Sheets.Sheet {
+		for _, link := range links.Relationship {
+			if sheet.Name != name || link.ID != sheet.ID {
+				continue
+			}
+			if absolute, ok := strings.CutPrefix(link.Target, "/"); ok {
+				return w.parts.Open(absolute)
+			}
+			return w.parts.Open(path.Join("xl", link.Target))
+		}
+	}
+	return nil, fmt.Errorf("the workbook is corrupt: %w", fs.ErrNotExist)
+}
