@@ -2,8 +2,6 @@ package dataset
 
 import (
 	"context"
-	"fmt"
-	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/folder"
@@ -50,8 +48,7 @@ func (t *Table) origins(ctx context.Context, env Env) (map[uint64]string, error)
 	names := map[uint64]string{}
 	return names, t.with(ctx, env, func(g *tabular.Table) error {
 		for row := range len(g.Train) + len(g.Test) {
-			path, line := g.Position(row)
-			names[g.ID(row)] = fmt.Sprintf("%s:%d", filepath.Base(path), line)
+			names[g.ID(row)] = g.Origin(row)
 		}
 		return nil
 	})

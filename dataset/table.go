@@ -9,20 +9,22 @@ import (
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// Table holds the fields shared by the kinds that read one sample per row of a table: a delimited text file (plain or .gz), an
-// Excel workbook (.xlsx) or a Parquet file. Settings that are left unset are detected from the file and reported before the first
-// step. Title lines above the header, and rows of units or totals, are detected and skipped.
+// Table holds the fields shared by the kinds that read one sample per row of a table: a delimited text file or a JSON Lines file
+// (plain or .gz), an Excel workbook (.xlsx) or a Parquet file. Settings that are left unset are detected from the file and reported
+// before the first step. Title lines above the header, and rows of units or totals, are detected and skipped.
 //
-// A sample's ID is its row number, not counting the header, with training rows first.
+// A table may consist of several files with the same columns. Files that are named after splits, such as train-00000-of-00002.parquet,
+// validation.jsonl and test/part-0.csv, form the training, validation and test sets.
+//
+// A sample's ID is its row number, not counting headers, with training rows first.
 type Table struct {
-	Path      string  `yaml:"path" json:"-"`                            // path of the table
-	Test      string  `yaml:"test" json:"-"`                            // path of the table with the test set
+	Path      string  `yaml:"path" json:"-"`                            // path of the table: a file, a directory, a zip file, or a pattern such as data/train-*.parquet
+	Test      string  `yaml:"test" json:"-"`                            // path of the table with the test set, in the same forms as path
 	Delimiter string  `yaml:"delimiter" json:"delimiter"`               // field delimiter: "comma", "semicolon", "tab", "bar", "blank" for any run of whitespace, or "auto" to detect it
 	Encoding  string  `yaml:"encoding,later" json:"encoding,omitempty"` // character encoding, such as "windows-1252", "utf-16" or "shift_jis"; detected by default
 	Sheet     string  `yaml:"sheet,later" json:"sheet,omitempty"`       // name of the sheet in an Excel workbook; the first sheet by default
@@ -48,24 +50,12 @@ func (t *Table) check() error {
 // to the cache key h; it may write to the directory tmp.
 func (t *Table) decode(ctx context.Context, env Env, spec Spec, more func(tmp string, h hash.Hash) error, fill func(context.Context, *setWriter, *tabular.Table) error) (train, test Dataset, err error) {
 	h := sha256.New()
-	for _, path := range []string{t.Path, t.Test} {
-		if path == "" {
-			continue
-		}
-		if numerics.Of(env.Numerics) != numerics.Released {
-			if err := errors.Join(reader.CheckFile(env.at(path), t.options(env.Numerics)), tabular.CheckSize(env.at(path))); err != nil {
-				return nil, nil, err
-			}
-		}
-		digest, err := cachefs.Digest(ctx, env.at(path))
-		if err != nil {
-			return nil, nil, err
-		}
-		h.Write(digest[:])
+	src, err := t.source(env)
+	if err == nil {
+		err = src.Hash(ctx, h)
 	}
-	tmp, err := env.decodedDir()
 	if err == nil && more != nil {
-		err = more(tmp, h)
+		err = more(src.TempDir, h)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -78,6 +68,7 @@ func (t *Table) decode(ctx context.Context, env Env, spec Spec, more func(tmp st
 		}
 		return t.with(ctx, env, func(rows *tabular.Table) error {
 			w.manifest.Notes = append(w.manifest.Notes, rows.ParserNotes()...)
+			w.validationFrom = rows.ValidationID
 			return fill(ctx, w, rows)
 		})
 	})
@@ -85,15 +76,20 @@ func (t *Table) decode(ctx context.Context, env Env, spec Spec, more func(tmp st
 
 // with opens the table and calls use with it.
 func (t *Table) with(ctx context.Context, env Env, use func(*tabular.Table) error) error {
-	tmp, err := env.decodedDir()
+	src, err := t.source(env)
 	if err != nil {
 		return err
 	}
+	return tabular.With(ctx, src, use)
+}
+
+func (t *Table) source(env Env) (tabular.Source, error) {
+	tmp, err := env.decodedDir()
 	o := t.options(env.Numerics)
 	o.Lenient = env.lenient
-	return tabular.With(ctx, tabular.Source{
+	return tabular.Source{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: o, Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
-	}, use)
+	}, err
 }
 
 // options returns the parser options under a numerics version.

@@ -6,10 +6,10 @@ package tabular
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sort"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	reader "github.com/dlnode/dlnode/dataset/table"
@@ -18,13 +18,17 @@ import (
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
-// Table is an open table. Its rows are numbered across both files, those of the training file first.
+// Table is an open table. Its rows are numbered across all files: first the training files, then the validation files, then the test
+// files.
 type Table struct {
-	Header      []string
-	Train, Test []int          // rows in sample order
-	Failures    *diag.Failures // rows that cannot be parsed or encoded
+	Header       []string
+	Train, Test  []int          // rows in sample order; Train ends with the rows of the validation files
+	ValidationID uint64         // ID of the first row of the validation files; 0 if there are none
+	Failures     *diag.Failures // rows that cannot be parsed or encoded
 
 	files []*tableFile
+	parts bool           // the path of the table matched several files
+	notes diag.Log       // about the choice of files
 	na    []column.Marks // for each column, the values that read as empty; nil for none
 	comma []bool         // for each column, whether its decimal separator is a comma; nil until that is known
 }
@@ -36,16 +40,35 @@ func Of(t *reader.Table) *Table {
 
 // locate returns the file of a row and the row's index in it.
 func (g *Table) locate(row int) (*tableFile, int) {
-	if n := g.files[0].Len(); row >= n {
-		return g.files[1], row - n
+	f := g.files[sort.Search(len(g.files)-1, func(i int) bool { return g.files[i+1].firstRow > row })]
+	return f, row - f.firstRow
+}
+
+// Rows returns the rows of the split "train", "validation" or "test". The validation rows stand in for a missing test set, and the
+// training rows for a missing validation set.
+func (g *Table) Rows(part string) []int {
+	held := slices.IndexFunc(g.Train, func(row int) bool { return g.ValidationID > 0 && g.ID(row) >= g.ValidationID })
+	switch {
+	case part == "test" && len(g.Test) > 0:
+		return g.Test
+	case held < 0:
+		return g.Train
+	case part == "train":
+		return g.Train[:held]
 	}
-	return g.files[0], row
+	return g.Train[held:]
 }
 
 // Fields returns the fields of a row, reusing dst. They are valid until the next call with dst.
 func (g *Table) Fields(row int, dst [][]byte) ([][]byte, error) {
 	f, at := g.locate(row)
 	all, err := f.Row(at, dst)
+	if f.order != nil && err == nil {
+		for _, i := range f.order {
+			all = append(all, all[i])
+		}
+		all = append(all[:0], all[len(f.order):]...)
+	}
 	if g.na != nil {
 		for i, field := range all {
 			if g.na[i].Has(column.Trim(field), g.comma != nil && g.comma[i]) {
@@ -85,6 +108,29 @@ func (g *Table) Position(row int) (path string, line int) {
 	return f.path, f.Line(at)
 }
 
+// Where returns the line of a row for a message, and its file if the path of the table matched several.
+func (g *Table) Where(row int) string {
+	path, line := g.Position(row)
+	if g.parts {
+		return fmt.Sprintf("line %d of %s", line, g.shortName(path))
+	}
+	return fmt.Sprintf("line %d", line)
+}
+
+// Origin returns the file and line of a row, as in train.csv:12.
+func (g *Table) Origin(row int) string {
+	path, line := g.Position(row)
+	return fmt.Sprintf("%s:%d", g.shortName(path), line)
+}
+
+// shortName returns the name of a file, with its directory if that distinguishes it from other files of the table.
+func (g *Table) shortName(path string) string {
+	if g.parts && filepath.Dir(g.files[0].path) != filepath.Dir(g.files[len(g.files)-1].path) {
+		return filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path))
+	}
+	return filepath.Base(path)
+}
+
 // Errorf returns an error prefixed with the file and line of a row.
 func (g *Table) Errorf(row int, format string, args ...any) error {
 	path, line := g.Position(row)
@@ -94,11 +140,16 @@ func (g *Table) Errorf(row int, format string, args ...any) error {
 // commas reports whether the fields are separated by commas, which suggests decimal points.
 func (g *Table) commas() bool { return g.files[0].Separator() == ',' }
 
-// ParserNotes returns the parser's notes about the files, each prefixed with the file name.
-func (g *Table) ParserNotes() (all diag.Log) {
+// ParserNotes returns the notes about the choice of files, and those of the parser, each prefixed with the file name. What was
+// detected in several parts of a table is reported once.
+func (g *Table) ParserNotes() diag.Log {
+	all, seen := slices.Clone(g.notes), map[string]bool{}
 	for _, f := range g.files {
 		for _, n := range f.Notes() {
-			all = append(all, diag.Note{Warning: n.Warning, Text: filepath.Base(f.path) + ": " + n.Text, Skipped: n.Skipped})
+			if !g.parts || !seen[n.Text] || n.Warning || n.Skipped > 0 {
+				all = append(all, diag.Note{Warning: n.Warning, Text: g.shortName(f.path) + ": " + n.Text, Skipped: n.Skipped})
+			}
+			seen[n.Text] = true
 		}
 	}
 	return all
@@ -128,8 +179,10 @@ const rowsPerTask = 1 << 13
 // tableFile is one file of a table.
 type tableFile struct {
 	*reader.Table
-	path    string
-	firstID uint64 // ID of its first row, valid or not
+	path     string
+	firstID  uint64 // ID of its first row, valid or not
+	firstRow int    // number of its first valid row in the table
+	order    []int  // for each column of the table, its index in this file; nil if the order is the same
 }
 
 // Column returns the index of a column that a job field refers to.
@@ -148,96 +201,4 @@ func (g *Table) Column(field, name string) (int, error) {
 func (g *Table) ImageDir(dir string, row int) string {
 	f, _ := g.locate(row)
 	return cmp.Or(dir, filepath.Dir(f.path))
-}
-
-// Source describes the files of a table and how to split them.
-type Source struct {
-	Path, Test string // Test may be empty
-	Format     reader.Options
-	Shuffle    uint64  // seed for the order of the rows; 0 keeps the file order
-	TestSplit  float64 // fraction of the rows of Path, from the end, for the test set
-	Skip       bool    // skip invalid rows instead of failing
-	TempDir    string
-}
-
-// With opens a table, calls use with it and closes it. It fails if a file changes in the meantime.
-func With(ctx context.Context, t Source, use func(*Table) error) (err error) {
-	all := &Table{Failures: &diag.Failures{Skip: t.Skip}}
-	defer func() {
-		for _, f := range all.files {
-			err = errors.Join(err, f.Close())
-		}
-	}()
-	id, n := uint64(0), 0
-	for i, path := range []string{t.Path, t.Test} {
-		if path == "" {
-			continue
-		}
-		open, err := reader.Open(ctx, path, t.TempDir, t.Format)
-		if err != nil {
-			return err
-		}
-		f := &tableFile{open, path, id}
-		all.files = append(all.files, f)
-		listed, broken := f.Broken()
-		for _, b := range listed {
-			all.Failures.Add(fmt.Errorf("%s:%d: %w", f.path, b.Line, b.Err))
-		}
-		all.Failures.Count += broken - len(listed)
-		all.Failures.Total = int(id) + f.Len() + broken
-		if f.Len() == 0 {
-			return errors.Join(fmt.Errorf("%s: no rows", f.path), all.Failures.Err(0))
-		}
-		if header := f.Columns(); all.Header == nil {
-			all.Header = header
-		} else if !slices.Equal(header, all.Header) {
-			return fmt.Errorf("%s:1: columns are %s, but those of %s are %s", path, diag.List(header), t.Path, diag.List(all.Header))
-		}
-		*[]*[]int{&all.Train, &all.Test}[i] = split.Permutation(t.Shuffle, n, f.Len())
-		n += f.Len()
-		id = uint64(all.Failures.Total)
-	}
-	if all.Failures.Count > 0 && !all.Failures.Skip && !t.Format.Released {
-		return all.Failures.Err(0)
-	}
-	cut, err := split.TrainSize(len(all.Train), t.TestSplit)
-	if err != nil {
-		return err
-	}
-	if cut < len(all.Train) {
-		all.Train, all.Test = all.Train[:cut], all.Train[cut:]
-	}
-	err = reader.Guard(func() error { return use(all) })
-	for _, f := range all.files {
-		if changed := f.Unchanged(); changed != nil {
-			return changed
-		}
-	}
-	return err
-}
-
-// CheckSize returns an error if a table has too many rows, estimated from the first ones.
-func CheckSize(path string) error {
-	size, err := reader.Estimate(path)
-	if err != nil {
-		return nil // reported when the table is opened
-	}
-	if err := size.Check(); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return nil
-}
-
-// CheckMemory returns an error if reading a table would need more than limit bytes of memory, so that the process is not killed
-// halfway through.
-func CheckMemory(path string, limit int64) error {
-	size, err := reader.Estimate(path)
-	if err != nil {
-		return err
-	}
-	if need := size.Memory() / (recordsShare - 1) * recordsShare; need > limit {
-		return fmt.Errorf("%s: reading about %d rows and %d columns needs %d MB of memory, but the process is limited to %d MB (run dlnode data pack on a machine with more memory, and use the packed data)",
-			path, size.Rows, size.Columns, need>>20, limit>>20)
-	}
-	return nil
 }

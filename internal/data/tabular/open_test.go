@@ -1,0 +1,127 @@
+package tabular
+
+import (
+	"archive/zip"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// writeParts writes tables to a new directory, and also to all.zip in it. It makes that directory the working directory.
+func writeParts(t *testing.T) {
+	t.Helper()
+	tree := fstest.MapFS{}
+	for name, text := range map[string]string{
+		"hub/README.md": "text", "hub/dataset_info.json": "{}",
+		"hub/data/train-2.csv": "x,y\n1,a\n2,a\n", "hub/data/train-10.csv": "y,x\nb,3\n",
+		"hub/data/validation-0.jsonl": `{"y": "a", "x": 4}`, "hub/data/test-0.csv": "x,y\n5,b\n",
+		"spark/part-0.csv": "x,y\n1,a\n", "spark/part-1.csv": "x,y\n", "spark/part-2.csv": "x,y\n2,b\n",
+		"spark/_temporary/part-3.csv": "x,y\n9,b\n", "spark/.part-0.csv.crc": "?",
+		"contest/train.csv": "x,y\n1,a\n", "contest/test.csv": "x\n2\n", "contest/sample_submission.csv": "y\na\n",
+		"broken/train/0.csv": "x,y\n1,a\n", "broken/train/1.csv": "x,y\n2,a\n3,a\n4\n",
+		"mixed/a.csv": "x,y\n1,a\n", "mixed/b.csv": "x,z\n1,a\n",
+		"hive/year=2024/0.csv": "x,y\n1,a\n", "hive/year=2025/0.csv": "x,y\n2,a\n",
+	} {
+		tree[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	t.Chdir(t.TempDir())
+	var b strings.Builder
+	z := zip.NewWriter(&b)
+	if err := errors.Join(z.AddFS(tree), z.Close(), os.CopyFS(".", tree)); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile("all.zip", []byte(b.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// describe returns the rows of the three splits, each with its ID and origin, and the notes; or the error.
+func describe(t *testing.T, s Source) string {
+	t.Helper()
+	var b strings.Builder
+	err := With(t.Context(), s, func(g *Table) error {
+		for _, part := range []string{"train", "validation", "test"} {
+			fmt.Fprintf(&b, "%s:", part)
+			if err := g.Each(t.Context(), g.Rows(part), func(row int, fields [][]byte) error {
+				fmt.Fprintf(&b, " %d=%s%s@%s", g.ID(row), fields[0], fields[1], filepath.ToSlash(g.Origin(row)))
+				return nil
+			}); err != nil {
+				return err
+			}
+			b.WriteString("\n")
+		}
+		for _, n := range g.ParserNotes() {
+			fmt.Fprintln(&b, n.Text)
+		}
+		return nil
+	})
+	if err != nil {
+		return filepath.ToSlash(err.Error())
+	}
+	return b.String()
+}
+
+func TestATableMayConsistOfSeveralFiles(t *testing.T) {
+	writeParts(t)
+	const train = "train: 0=1a@train-2.csv:2 1=2a@train-2.csv:3 2=3b@train-10.csv:2\n"
+	for _, c := range []struct {
+		Source
+		want string
+	}{
+		{Source{Path: "hub"}, train + "validation: 3=4a@validation-0.jsonl:1\ntest: 4=5b@test-0.csv:2\ntraining files: train-2.csv, train-10.csv\n"},
+		{Source{Path: "hub/*/train-*", Test: "hub/data/t*"}, "test: 3=5b@test-0.csv:2\n"},
+		{Source{Path: "hub/data/train-*"}, train},
+		{Source{Path: "hub/data/test-*"}, "train: 0=5b@test-0.csv:2\n"},
+		{Source{Path: "hub", TestSplit: 0.4}, "validation: 3=4a@validation-0.jsonl:1\ntest: 2=3b@train-10.csv:2\n"},
+		{Source{Path: "hub", TestSplit: 0.4}, "unused files: test-0.csv"},
+		{Source{Path: "hub/data/train-2.csv", Test: "hub"}, "test: 2=5b@test-0.csv:2\n"},
+		{Source{Path: "spark"}, "train: 0=1a@part-0.csv:2 1=2b@part-2.csv:2\n"},
+		{Source{Path: "contest"}, "the test files are not used: "},
+		{Source{Path: "hive"}, "partition directories such as year=2024 are not read as columns"},
+		{Source{Path: "broken"}, "broken/train/1.csv:4: 1 fields, want 2"},
+		{Source{Path: "mixed"}, "mixed/b.csv:1: columns are x, z, but those of "},
+		{Source{Path: "hub/*.parquet"}, "hub/*.parquet: no tables found"},
+		{Source{Path: "hub/data/[tv][ea]*"}, "but no training files"},
+	} {
+		for _, root := range []string{"", "all.zip"} {
+			s := c.Source
+			if s.Path = filepath.Join(root, s.Path); s.Test != "" {
+				s.Test = filepath.Join(root, s.Test)
+			}
+			if got := describe(t, s); !strings.Contains(got, c.want) {
+				t.Errorf("%+v:\n%s\nwant %s", s, got, c.want)
+			}
+		}
+	}
+}
+
+func TestTheHashOfATableDependsOnItsFilesAndTheirSplits(t *testing.T) {
+	writeParts(t)
+	seen := map[string]string{}
+	add := func(what, path string) {
+		h := sha256.New()
+		if err := (Source{Path: path}).Hash(t.Context(), h); err != nil {
+			t.Fatal(err)
+		}
+		if other, ok := seen[string(h.Sum(nil))]; ok {
+			t.Errorf("%s and %s have the same hash", what, other)
+		}
+		seen[string(h.Sum(nil))] = what
+	}
+	for _, path := range []string{"hub", "all.zip/hub", "all.zip/mixed/a.csv", "all.zip/mixed/b.csv"} {
+		add(path, path)
+	}
+	if err := os.Rename("hub/data/test-0.csv", "hub/data/validation-1.csv"); err != nil {
+		t.Fatal(err)
+	}
+	add("a renamed part", "hub")
+	if err := os.WriteFile("hub/data/train-10.csv", []byte("x,y\n7,a\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	add("a changed part", "hub")
+}
