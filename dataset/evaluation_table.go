@@ -48,23 +48,19 @@ func (o *Other) openRows(ctx context.Context, env Env, c *CSV) (train, test Data
 
 // fillTable writes the rows of the requested split, or the training rows if the table has no such split.
 func (o *Other) fillTable(ctx context.Context, env Env, w *setWriter, g *tabular.Table, options tabular.Options) error {
-	options.Given.Evaluation = true
+	options.Given.Evaluation, options.Given.Test = true, o.Part == "test"
 	if name := options.SampleWeight; name != "" && match.Column(g.Header, name) < 0 {
 		w.Note("the table has no column %s, so every sample has the weight 1", name)
 		options.SampleWeight = ""
 	}
 	err := fillTable(ctx, env, w, g, options, func(r *tabular.Fitted) Info {
-		if o.Part == "test" && len(r.Test) > 0 {
-			r.Train = r.Test
-		}
-		r.Test = nil
 		info := o.info()
 		if info.Preprocess.MultiLabel() {
 			info.setLabels(r.ClassNames())
 		}
 		return info
 	})
-	if classes := options.Given.Targets[0].Classes; err == nil && o.Like.Classes > 0 {
+	if classes := options.Given.Targets[0].Classes; err == nil && classes != nil && len(o.Like.Labels) == 0 {
 		copy(classes.Counts, w.parts[0].counts)
 		return classes.Report(w.Log)
 	}

@@ -119,10 +119,10 @@ func givenTargets(info Info) (all []tabular.GivenTarget) {
 	columns, labels := info.Preprocess.TargetColumns(), info.Labels
 	switch {
 	case len(labels) > 0:
-	case len(columns) > 0:
-		labels = mapped(columns, func(c Column) Label { return Label{Name: c.Name} })
-	case info.Classes > 0:
+	case info.Classes > 0 && !info.Preprocess.MultiLabel():
 		labels = []Label{{Classes: info.Classes, ClassNames: info.ClassNames}}
+	default:
+		labels = mapped(columns, func(c Column) Label { return Label{Name: c.Name} })
 	}
 	for _, l := range labels {
 		t := tabular.GivenTarget{Column: tabular.Column{Name: l.Name, Scale: 1}}

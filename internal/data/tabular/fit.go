@@ -163,6 +163,9 @@ func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
 	if err := r.arrange(ctx); err != nil {
 		return nil, err
 	}
+	if r.Given.Evaluation {
+		r.selectRows()
+	}
 	if err := r.adaptGiven(ctx); err != nil || r.Given.Features != nil {
 		return uses, err
 	}
@@ -227,16 +230,17 @@ func (r *Fitted) columnUses() ([]use, error) {
 		}
 		return err
 	}
-	err := errors.Join(
+	given := func(name string) []string {
+		return slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" })
+	}
+	err := errors.Join(set("split_by_group", given(r.Grouping.Group), noInput),
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
-		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput))
+		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput),
+		set("sample_weight", given(r.SampleWeight), inferred))
 	if len(r.Targets) > 0 {
 		err = errors.Join(err, set("targets", r.Targets, noInput))
 	} else {
 		err = errors.Join(err, set("target", []string{r.Target}, noInput))
-	}
-	if r.SampleWeight != "" {
-		err = errors.Join(err, set("sample_weight", []string{r.SampleWeight}, inferred))
 	}
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -40,10 +41,11 @@ func SplitLabels(field []byte, separator string) (labels [][]byte, err error) {
 	return labels, nil
 }
 
-// surveyLabels collects the distinct labels of a multi-label column in the training rows.
+// surveyLabels collects the distinct labels of a multi-label column. It includes the test rows, since a rare label often occurs
+// only there.
 func (r *Fitted) surveyLabels(ctx context.Context, at int) (*column.Survey, error) {
 	s := &column.Survey{Exact: true, Limit: match.MaxClasses}
-	return s, r.Each(ctx, inFile(r.Train), func(row int, fields [][]byte) error {
+	return s, r.Each(ctx, inFile(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
 		labels, err := SplitLabels(fields[at], r.MultiLabel)
 		if err != nil {
 			return r.Errorf(row, "column %s: %w", r.Header[at], err)

@@ -154,14 +154,15 @@ type chunkReport struct {
 func (e *recordWriter) encode(ctx context.Context, first int, place []int32, some *records) (*chunkReport, error) {
 	odd, size := &chunkReport{}, e.part.RecordSize()
 	x, y := make([]float32, e.Transform.Width()), make([]float32, e.target.width())
-	row := 0
-	warn := func(w column.Warning) { odd.warnings.add(rowWarning{w, row, 1}) }
+	var doubts []column.Warning // of the current row
+	warn := func(w column.Warning) { doubts = append(doubts, w) }
 	var fields [][]byte
 	for i, at := range place {
 		if at == 0 {
 			continue
 		}
-		row = first + i
+		row := first + i
+		doubts = doubts[:0]
 		var err error
 		if fields, err = e.Fields(row, fields); err != nil {
 			return nil, err
@@ -180,6 +181,9 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 			odd.broken = append(odd.broken, rejected{row, err})
 		} else {
 			some.ids[at-1] = e.ID(row)
+			for _, w := range doubts {
+				odd.warnings.add(rowWarning{w, row, 1})
+			}
 			if err := e.part.PutFloats(payload, x, y); err != nil {
 				return nil, err
 			}
