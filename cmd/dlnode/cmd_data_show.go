@@ -99,6 +99,8 @@ func (m *Main) printData(train, test dataset.Dataset, texts int) error {
 		fmt.Fprintf(m.Stdout, "target  one of %d classes for each of %d steps\n", info.Classes, info.Target)
 	case info.Classes > 0:
 		fmt.Fprintf(m.Stdout, "target  one of %d classes\n", info.Classes)
+	case info.Preprocess.MultiLabel():
+		fmt.Fprintf(m.Stdout, "target  any of %d labels: %s\n", info.Target, strings.Join(info.Preprocess.TargetNames()[:min(info.Target, 12)], ", "))
 	case info.Target == 1:
 		fmt.Fprintln(m.Stdout, "target  a number")
 	default:
@@ -169,12 +171,23 @@ func (m *Main) printParts(train, test dataset.Dataset) error {
 	return w.Flush()
 }
 
-// className returns the name of a target's class, its id if it has no name, or the target itself
+// className returns the name of a target's class, its id if it has no name, or the target's labels or numbers
 // if there are no classes.
 func className(info dataset.Info, y []float32) string {
 	if c, ok := info.ClassOf(y); ok {
 		return info.ClassName(c)
 	}
+	if info.Preprocess.MultiLabel() {
+		var labels []string
+		for i, name := range info.Preprocess.TargetNames() {
+			if y[i] == 1 {
+				labels = append(labels, name)
+			}
+		}
+		return fmt.Sprint(labels)
+	}
+	y = slices.Clone(y)
+	dataset.PreprocessingOf(info).Restore(y)
 	return fmt.Sprint(y)
 }
 
@@ -228,6 +241,9 @@ func (m *Main) printPreprocessing(d dataset.Dataset, texts int) error {
 		fmt.Fprintln(w, "\nCOLUMN\tINPUT")
 		for _, c := range p.Table.Pictures {
 			fmt.Fprintf(w, "%s\timages of %d×%d pixels, %s, divided by 255\n", c.Name, c.Steps.Height, c.Steps.Width, c.Steps.Color)
+		}
+		for _, name := range p.Table.Texts {
+			fmt.Fprintf(w, "%s\ttoken ids, sequence length %d, vocabulary size %d\n", name, p.Table.Tokenizer.MaxLen, p.Table.Tokenizer.Vocabulary())
 		}
 		for _, c := range p.Table.Columns {
 			fmt.Fprintf(w, "%s\t%s\n", c.Name, c.Input())
