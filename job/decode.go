@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
+	texts "github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -284,6 +285,8 @@ func (d *decoder) optional(path string, n *yaml.Node, v reflect.Value) {
 		s.setDefaults()
 	case *augment.Spec:
 		*s = augment.Default()
+	case *texts.Options:
+		*s = texts.Default()
 	}
 	v.Set(p)
 	d.value(path, n, p.Elem())

@@ -282,7 +282,7 @@ func defaultText(v reflect.Value) string {
 // the field.
 func typeText(t reflect.Type, name string) string {
 	link := func(text string) string {
-		return "[" + text + "](#" + strings.ReplaceAll(name, "kernel_regularizer", "regularizers") + ")"
+		return "[" + text + "](#" + strings.NewReplacer("kernel_regularizer", "regularizers", "text_options", "text_csv").Replace(name) + ")"
 	}
 	switch t {
 	case pairType, maybePair:

@@ -47,6 +47,14 @@ func (o *Output) Column() string {
 	return o.Layer
 }
 
+// Figure returns the name under which a metric of the output is reported.
+func (o *Output) Figure(metric string) string {
+	if o.Layer == "" {
+		return metric
+	}
+	return o.Layer + "_" + metric
+}
+
 // Objectives returns the outputs of a multi-output model. For any other model it returns one Output without a layer name.
 func (m *Maths) Objectives() []Output {
 	if len(m.Outputs) > 0 {
@@ -149,17 +157,15 @@ func unknownColumn(o *Output, columns []string) error {
 // have the prefix val_.
 func (j *Job) Figures() []string {
 	all := []string{"loss"}
-	add := func(prefix string, metrics []string) {
-		for _, m := range metrics {
+	for _, o := range j.Objectives() {
+		if len(j.Outputs) > 0 {
+			all = append(all, o.Figure("loss"))
+		}
+		for _, m := range o.Metrics {
 			if m != nn.ConfusionMatrix { // not a number
-				all = append(all, prefix+m)
+				all = append(all, o.Figure(m))
 			}
 		}
-	}
-	add("", j.Metrics)
-	for _, o := range j.Outputs {
-		all = append(all, o.Layer+"_loss")
-		add(o.Layer+"_", o.Metrics)
 	}
 	return all
 }

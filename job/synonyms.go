@@ -47,6 +47,16 @@ var valueSynonyms = map[string]string{
 	"mse":       "mean_squared_error",
 	"silu":      "swish",
 	"hard_silu": "hard_swish",
+
+	"average_precision": "pr_auc",
+	"auc_pr":            "pr_auc",
+	"auprc":             "pr_auc",
+	"roc_auc":           "auc",
+	"auroc":             "auc",
+	"mape":              "mean_absolute_percentage_error",
+	"r2":                "r2_score",
+	"r_squared":         "r2_score",
+	"rmse":              "root_mean_squared_error",
 }
 
 // layerSpellings normalizes Keras' layer aliases, such as GlobalAvgPool2D, Convolution2D and Concatenate.

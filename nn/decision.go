@@ -1,6 +1,9 @@
 package nn
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // Decision is the rule that turns the probabilities of a classifier into predictions. With the zero value, class 1 is the positive
 // class and the threshold is 0.5.
@@ -25,6 +28,12 @@ func (d Decision) Class(p []float32) int {
 		return d.Positive()
 	}
 	return 1 - d.Positive()
+}
+
+// HasThreshold reports whether an output of the model applies the Threshold of its Decision. Only binary and multi-label
+// classifiers do.
+func (m *Model) HasThreshold() bool {
+	return slices.ContainsFunc(m.heads, func(h *head) bool { return h.decision.Threshold != 0 })
 }
 
 // probability returns the probability of the positive class, given that of class 1 or those of both classes.

@@ -19,6 +19,9 @@ type Output struct {
 
 	LabelSmoothing float64   // as in [Spec]
 	ClassWeights   []float64 // as in [Spec]
+
+	Decision Decision      // as in [Spec]
+	Scales   []TargetScale // as in [Spec]
 }
 
 // head is an output of a model with its loss. Most models have one.
@@ -43,6 +46,8 @@ type head struct {
 	inLogits  bool      // the gradient of the loss overwrites the logits, since outputs may be wide
 	smoothing float64   // label smoothing
 	weights   []float64 // of classes; nil: none
+
+	scoring
 }
 
 // p and y return the head's part of an output and of a label.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // metricKind is an entry of metrics.
@@ -23,35 +24,77 @@ type Metric struct {
 	Mean    bool // whether it is the mean of a per-sample value, see [Workspace.MetricValues]; otherwise see [Workspace.Marks]
 	Classes int  // number of classes of a confusion matrix, which has a Table and no Value; otherwise 0
 
+	TrainWidth int       // number of sums in training, at most Width
+	Unbounded  bool      // whether the terms of its sums can have any magnitude, unlike counts
+	Averaging  Averaging // which classes it describes, if its name does not say so
+
 	head    *head                        // whose outputs and labels it compares
 	number  func(p, y []float32) float64 // of a Mean; nil for the loss of the head
 	counter counter                      // of any other
 }
 
-// counter is a count-based metric. Output p and label y are those of one sample.
+// Averaging says which classes a metric such as recall or auc describes. The values are those of scikit-learn.
+type Averaging string
+
+// The values of Averaging.
+const (
+	BinaryAverage Averaging = "binary" // the positive class
+	MicroAverage  Averaging = "micro"  // all classes or labels, pooled
+)
+
+// scoring holds the settings of a head's metrics.
+type scoring struct {
+	decision Decision
+	scales   []TargetScale // one per unit, or nil
+	keras    bool          // numerics version 3 or older: 0/0 is 0, and two softmax units have no positive class
+}
+
+// counter is a metric that is not a mean over samples. Output p and label y are those of one sample.
 type counter interface {
 	// count adds what the sample contributes to the sums.
 	count(t *tally, p, y []float32)
 	// maxMarks returns the maximum number of sums that one sample with the given number of outputs adds to.
 	maxMarks(outputs int) int
-	// value is the metric; 0/0 is 0, as in Keras.
-	value(sums []float64) float64
+	// value returns the metric, or NaN if it is undefined.
+	value(sums []float64, samples float64) float64
+}
+
+// averager is a counter whose value is an average over the units of the output.
+type averager interface {
+	// perUnit returns the metric of each unit.
+	perUnit(sums []float64, samples float64) []float64
 }
 
 // mean returns a metric that is the mean of a per-sample value.
 func mean(number func(p, y []float32) float64) Metric {
-	return Metric{Width: 1, Mean: true, number: number}
+	return Metric{Width: 1, TrainWidth: 1, Mean: true, number: number}
 }
 
 // counted returns a count-based metric with the given number of sums.
-func counted(sums int, c counter) Metric { return Metric{Width: sums, counter: c} }
+func counted(sums int, c counter) Metric { return Metric{Width: sums, TrainWidth: sums, counter: c} }
 
-// Value computes the metric from its sums [Width] over count samples. count must be at least 1.
+// Value computes the metric from its sums, [Width] or [TrainWidth], over count samples. It returns NaN if the metric is undefined,
+// such as the precision of a model that never predicts the positive class.
 func (m Metric) Value(sums []float64, count uint64) float64 {
-	if m.Mean {
-		return sums[0] / float64(count)
+	v := sums[0] / float64(count)
+	if !m.Mean {
+		v = m.counter.value(sums, float64(count))
 	}
-	return m.counter.value(sums)
+	if math.IsNaN(v) {
+		return math.NaN() // the sign bit of 0/0 depends on the processor
+	}
+	return v
+}
+
+// PerUnit is like Value, but returns the metric of each target, label or class. It returns nil unless the metric is an average
+// over several of them.
+func (m Metric) PerUnit(sums []float64, count uint64) []float64 {
+	if a, ok := m.counter.(averager); ok {
+		if values := a.perUnit(sums, float64(count)); len(values) > 1 {
+			return values
+		}
+	}
+	return nil
 }
 
 // Table returns the confusion matrix for the sums [Width]. Row i, column j is the number of samples of class i that were predicted
@@ -86,7 +129,7 @@ func newTally(width, most, samples int) *tally {
 	return &tally{sums: make([]float64, width), touched: make([]int, 0, most), marks: make([]Mark, 0, most*samples)}
 }
 
-// add adds v, at least 0, to sum i.
+// add adds v to sum i.
 func (t *tally) add(i int, v float64) {
 	if v == 0 {
 		return
@@ -100,7 +143,9 @@ func (t *tally) add(i int, v float64) {
 // next ends a sample.
 func (t *tally) next() {
 	for _, i := range t.touched {
-		t.marks = append(t.marks, Mark{i, t.sums[i]})
+		if t.sums[i] != 0 { // a sum whose terms cancel may be listed twice
+			t.marks = append(t.marks, Mark{i, t.sums[i]})
+		}
 		t.sums[i] = 0
 	}
 	t.touched = t.touched[:0]
@@ -108,8 +153,7 @@ func (t *tally) next() {
 
 func (t *tally) bytes() int { return 8*(len(t.sums)+cap(t.touched)) + 16*cap(t.marks) }
 
-// maxSums bounds the sums of all metrics of a model: in each step every node sends all of
-// them to every other node.
+// maxSums bounds the total TrainWidth of a model's metrics. In each step, every node sends its sums to every other node.
 const maxSums = 1 << 16
 
 // MetricError is an error in one of a spec's metrics.
@@ -128,20 +172,30 @@ func (e *MetricError) Unwrap() error { return e.Err }
 // labels.
 func (b *builder) addMetrics(spec Spec) error {
 	if len(spec.Outputs) == 0 {
-		return b.addMetricsOf(b.m.heads[0], spec.Metrics)
+		return b.addMetricsOf(b.m.heads[0], Output{Metrics: spec.Metrics, Decision: spec.Decision, Scales: spec.Scales})
 	}
 	for i, o := range spec.Outputs {
 		h := b.m.heads[i]
-		b.m.metrics = append(b.m.metrics, Metric{Name: o.Layer + "_loss", Width: 1, Mean: true, head: h})
-		if err := b.addMetricsOf(h, o.Metrics); err != nil {
+		b.m.metrics = append(b.m.metrics, Metric{Name: o.Layer + "_loss", Width: 1, TrainWidth: 1, Mean: true, head: h})
+		if err := b.addMetricsOf(h, o); err != nil {
 			return fmt.Errorf("output %s: %w", o.Layer, err)
 		}
 	}
 	return nil
 }
 
-func (b *builder) addMetricsOf(h *head, names []string) error {
-	for i, name := range names {
+func (b *builder) addMetricsOf(h *head, o Output) error {
+	if o.Scales != nil && len(o.Scales) != h.target.Len {
+		return fmt.Errorf("got %d target scales for labels of length %d", len(o.Scales), h.target.Len)
+	}
+	h.scales, h.keras = slices.Clone(o.Scales), numerics.Of(b.numerics) <= numerics.Second
+	if h.twoClasses() || h.lossKind.labels == probabilities {
+		h.decision = o.Decision
+	}
+	if o.Decision.FirstPositive && !h.twoClasses() {
+		return fmt.Errorf("positive_class requires 1 sigmoid unit or 2 softmax units, got %d units", h.units)
+	}
+	for i, name := range o.Metrics {
 		kind := metrics[name]
 		if kind.fits != nil {
 			if err := kind.fits(h); err != nil {
@@ -149,13 +203,16 @@ func (b *builder) addMetricsOf(h *head, names []string) error {
 			}
 		}
 		m := kind.make(h)
+		if m.Mean && h.mask >= 0 && !h.keras {
+			m = counted(2, stepMean(m.number))
+		}
 		m.Name, m.head = name, h
 		if h.name != "" {
 			m.Name = h.name + "_" + name
 		}
-		sums := m.Width
+		sums := m.TrainWidth
 		for _, other := range b.m.metrics {
-			sums += other.Width
+			sums += other.TrainWidth
 		}
 		if sums > maxSums {
 			return &MetricError{i, name, fmt.Errorf("the metrics would need %d counters, but the limit is %d: use fewer classes or fewer per-class metrics", sums, maxSums)}
@@ -173,7 +230,10 @@ func Increases(metric string) bool { return metrics[metric].increases }
 func (h *head) accuracy() func(p, y []float32) float64 {
 	switch {
 	case h.units == 1 || h.lossKind.labels == probabilities:
-		return binaryHits
+		return h.decision.binaryHits
+	case h.binary():
+		l := h.labels()
+		return func(p, y []float32) float64 { return hit(h.decision.Class(p) == l.class(y)) }
 	case h.lossKind.labels == classIndex:
 		return sparseHit
 	}
@@ -196,11 +256,11 @@ func wantProbabilities(h *head) error {
 	return nil
 }
 
-func wantOneOutput(h *head) error {
-	if err := wantProbabilities(h); err != nil || h.units == 1 {
+func wantTwoClasses(h *head) error {
+	if err := wantProbabilities(h); err != nil || h.units == 1 || h.binary() {
 		return err
 	}
-	return fmt.Errorf("requires 1 unit, got %d: for several classes use %s, %s or %s", h.units, f1Macro, f1Micro, f1Weighted)
+	return fmt.Errorf("requires 1 sigmoid unit or 2 softmax units, got %d units: for several classes use %s, %s or %s", h.units, f1Macro, f1Micro, f1Weighted)
 }
 
 func wantSeveralOutputs(h *head) error {
@@ -218,63 +278,6 @@ func wantClasses(h *head) error {
 	return fmt.Errorf("requires single-label classification, got %s with %d units: use %s, %s, or one unit", h.loss, h.units, sparseCE, categoricalCE)
 }
 
-// labels reads a label as Keras' metrics do: one value for each output.
-type labels struct{ numbers bool } // a label is a class index
-
-func (h *head) labels() labels { return labels{h.lossKind.labels == classIndex} }
-
-func (l labels) at(y []float32, j int) float32 {
-	switch {
-	case !l.numbers:
-		return y[j]
-	case classOf(y) == j:
-		return 1
-	}
-	return 0
-}
-
-// class returns the class of a sample's label or output.
-func (l labels) class(y []float32) int {
-	switch {
-	case l.numbers:
-		return classOf(y)
-	case len(y) == 1:
-		return int(hit(y[0] > 0.5))
-	}
-	return argmax(y)
-}
-
-// classCounter counts true positives, predicted positives and actual positives, per class or over all classes: sums [classes, 3], in
-// this order. A class is predicted if its output is above 0.5, as in Keras' Precision and Recall, or if it equals the maximum
-// output, as in Keras' F1Score. NaN predicts nothing.
-type classCounter struct {
-	labels
-	classes int  // 1: all outputs count as one
-	top     bool // the greatest output is predicted, not those above one half
-	shares  bool // labels count by their value, as in F1Score; else by whether they are nonzero, as in Precision and Recall
-	support bool // classes are weighted by their support
-
-	score func(both, predicted, named float64) float64
-}
-
-// softmaxed reports whether outputs are those of a softmax. Averages over classes then predict
-// the class of the greatest output, as F1Score does by default.
-func (h *head) softmaxed() bool { return h.lossKind.labels != probabilities }
-
-func (h *head) quotients(classes int, top bool, score func(both, predicted, named float64) float64) Metric {
-	return counted(3*classes, &classCounter{labels: h.labels(), classes: classes, top: top, score: score})
-}
-
-func (h *head) f1(classes int, support bool) Metric {
-	return counted(3*classes, &classCounter{labels: h.labels(), classes: classes, top: h.softmaxed(), shares: true, support: support, score: f1Of})
-}
-
-func precisionOf(both, predicted, _ float64) float64 { return quotient(both, predicted) }
-func recallOf(both, _, named float64) float64        { return quotient(both, named) }
-
-// f1Of is the harmonic mean of precision and recall.
-func f1Of(both, predicted, named float64) float64 { return quotient(2*both, predicted+named) }
-
 // quotient is a/b, and 0 if b is 0.
 func quotient(a, b float64) float64 {
 	if b == 0 {
@@ -282,108 +285,6 @@ func quotient(a, b float64) float64 {
 	}
 	return a / b
 }
-
-func (a *classCounter) maxMarks(outputs int) int { return 3 * min(a.classes, outputs) }
-
-func (a *classCounter) count(t *tally, p, y []float32) {
-	greatest := p[0]
-	for _, v := range p[1:] {
-		greatest = max(greatest, v) // NaN if there is one: then nothing is predicted
-	}
-	for j, v := range p {
-		predicted, named := v > 0.5, float64(a.at(y, j))
-		if a.top {
-			predicted = v >= greatest
-		}
-		if !a.shares {
-			named = hit(named != 0)
-		}
-		at := 3 * min(j, a.classes-1)
-		if predicted {
-			t.add(at, named)
-			t.add(at+1, 1)
-		}
-		t.add(at+2, named)
-	}
-}
-
-func (a *classCounter) value(sums []float64) float64 {
-	var total, weights float64
-	for ; len(sums) > 0; sums = sums[3:] {
-		weight := 1.0
-		if a.support {
-			weight = sums[2]
-		}
-		total += float64(weight * a.score(sums[0], sums[1], sums[2]))
-		weights += weight
-	}
-	return quotient(total, weights)
-}
-
-// aucBuckets is the number of intervals between the thresholds of Keras' AUC, of which
-// there are 200 by default.
-const aucBuckets = 199
-
-// rocCurve counts the outputs between each threshold i/199 and the next: first those with a
-// positive label, then the others: sums [2, aucBuckets]. It is Keras' AUC: all outputs of a
-// sample count, labels other than 0 are positive, and straight lines join the points of the
-// thresholds. NaN lies above no threshold.
-type rocCurve struct{ labels }
-
-func (rocCurve) maxMarks(outputs int) int { return min(2*aucBuckets, outputs) }
-
-func (c rocCurve) count(t *tally, p, y []float32) {
-	for j, v := range p {
-		at := aucBucket(v)
-		if c.at(y, j) == 0 {
-			at += aucBuckets
-		}
-		t.add(at, 1)
-	}
-}
-
-// aucBucket computes in float32, like Keras: rounding the product decides on which side of
-// a threshold an output lies.
-func aucBucket(v float32) int {
-	switch {
-	case !(v > 0):
-		return 0
-	case v >= 1:
-		return aucBuckets - 1
-	}
-	return int(math.Ceil(float64(float32(v*aucBuckets)))) - 1
-}
-
-// value is the area under the curve of the true positive rate against the false positive rate, from the highest threshold down.
-func (rocCurve) value(sums []float64) float64 {
-	var area, above, negatives float64
-	for i := aucBuckets - 1; i >= 0; i-- {
-		positive, negative := sums[i], sums[aucBuckets+i]
-		area += float64(negative * (above + float64(positive/2)))
-		above += positive
-		negatives += negative
-	}
-	return quotient(area, float64(above*negatives))
-}
-
-// confusionCounter counts a confusion matrix: sums [classes, classes], indexed by the true class first.
-type confusionCounter struct {
-	labels
-	classes int
-}
-
-func confusionMatrix(h *head) Metric {
-	k := max(2, h.units)
-	return Metric{Width: k * k, Classes: k, counter: confusionCounter{h.labels(), k}}
-}
-
-func (confusionCounter) maxMarks(int) int { return 1 }
-
-func (c confusionCounter) count(t *tally, p, y []float32) {
-	t.add(c.class(y)*c.classes+labels{}.class(p), 1)
-}
-
-func (confusionCounter) value([]float64) float64 { panic("nn: a confusion matrix has no scalar value") }
 
 // sparseHit is 1 if the greatest output is that of class y[0].
 func sparseHit(p, y []float32) float64 { return hit(argmax(p) == classOf(y)) }
@@ -408,17 +309,29 @@ func amongTop(p []float32, c int) float64 {
 	return hit(greater < topKSize)
 }
 
-// binaryHits is the fraction of outputs that equal their label after thresholding at 0.5.
-func binaryHits(p, y []float32) float64 {
+// binaryHits is the fraction of outputs that equal their label after thresholding.
+func (d Decision) binaryHits(p, y []float32) float64 {
+	if len(p) == 1 {
+		return hit(float32(d.Class(p)) == y[0])
+	}
 	var hits float64
 	for j, v := range p {
-		hits += hit(hit(v > 0.5) == float64(y[j]))
+		hits += hit(hit(d.Exceeds(v)) == float64(y[j]))
 	}
 	return hits / float64(len(p))
 }
 
-func (l squaredError) metric(p, y []float32) float64  { return l.value(0, p, y) }
-func (l absoluteError) metric(p, y []float32) float64 { return l.value(0, p, y) }
+// stepMean is the mean of a value over all timesteps that are not padding: sums [2], of the values and of the steps.
+type stepMean func(p, y []float32) float64
+
+func (stepMean) maxMarks(int) int { return 2 }
+
+func (number stepMean) count(t *tally, p, y []float32) {
+	t.add(0, number(p, y))
+	t.add(1, 1)
+}
+
+func (stepMean) value(sums []float64, _ float64) float64 { return sums[0] / sums[1] }
 
 // argmax returns the index of the first maximum. NaN is never greater.
 func argmax(x []float32) int {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // metricCase is a set of outputs and labels, and what Keras and scikit-learn make
@@ -37,6 +39,10 @@ func readMetrics(t testing.TB) []metricCase {
 
 // metricModel is a model with a loss and a number of outputs.
 func metricModel(loss string, width int, metrics ...string) (*Model, error) {
+	return metricModelOf(numerics.Newest, loss, width, metrics...)
+}
+
+func metricModelOf(version int, loss string, width int, metrics ...string) (*Model, error) {
 	end, target := "softmax", Target{Len: width}
 	switch {
 	case loss == binaryCE:
@@ -46,7 +52,7 @@ func metricModel(loss string, width int, metrics ...string) (*Model, error) {
 	case loss != categoricalCE:
 		end = "linear"
 	}
-	return Build(Spec{Layers: []LayerSpec{NewDense(width, end)}, Loss: loss, Metrics: metrics}, []int{2}, target)
+	return Build(Spec{Layers: []LayerSpec{NewDense(width, end)}, Loss: loss, Metrics: metrics, Numerics: version}, []int{2}, target)
 }
 
 // sumsOf returns the sums of a metric over samples, added in an order.
@@ -78,12 +84,13 @@ const (
 	aucRounding   = 1e-6
 )
 
-func TestMetricsAreThoseOfKeras(t *testing.T) {
+// For the newest version, see TestMetricsEqualScikitLearn in package step.
+func TestMetricsOfNumerics3AreThoseOfKeras(t *testing.T) {
 	for _, c := range readMetrics(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			n := len(c.P) / c.Width
 			for name, want := range c.Values {
-				m, err := metricModel(c.Loss, c.Width, name)
+				m, err := metricModelOf(numerics.Second, c.Loss, c.Width, name)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -98,7 +105,7 @@ func TestMetricsAreThoseOfKeras(t *testing.T) {
 				}
 			}
 			if c.Table != nil {
-				m, err := metricModel(c.Loss, c.Width, confusion)
+				m, err := metricModelOf(numerics.Second, c.Loss, c.Width, confusion)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -108,23 +115,6 @@ func TestMetricsAreThoseOfKeras(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestEveryMetricThatCountsHasItsCases(t *testing.T) {
-	seen := map[string]int{}
-	for _, c := range readMetrics(t) {
-		for name := range c.Values {
-			seen[name]++
-		}
-		if c.Table != nil {
-			seen[confusion]++
-		}
-	}
-	for _, name := range Metrics() {
-		if counts(name) && seen[name] < 3 {
-			t.Errorf("%d cases of %s, want 3 or more", seen[name], name)
-		}
 	}
 }
 
@@ -144,7 +134,7 @@ func TestMetricsDoNotDependOnTheOrderOfSamples(t *testing.T) {
 			if name == perplexity { // whose numbers are not whole
 				continue
 			}
-			m, err := metricModel(c.Loss, c.Width, name)
+			m, err := metricModelOf(numerics.Second, c.Loss, c.Width, name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -193,10 +183,10 @@ func TestErrorsNameTheMetricThatDoesNotFit(t *testing.T) {
 		want  string
 	}{
 		{meanSquared, 1, []string{meanAbsolute, auc}, "metric auc: requires probabilities as outputs and a cross-entropy loss, got mean_squared_error"},
-		{sparseCE, 3, []string{f1Score}, "metric f1_score: requires 1 unit, got 3: for several classes use f1_score_macro, f1_score_micro or f1_score_weighted"},
+		{sparseCE, 3, []string{f1Score}, "metric f1_score: requires 1 sigmoid unit or 2 softmax units, got 3 units: for several classes use f1_score_macro, f1_score_micro or f1_score_weighted"},
 		{binaryCE, 1, []string{accuracy, precisionMacro}, "metric precision_macro: requires several units to average over, got 1: for a single unit use precision, recall or f1_score"},
 		{binaryCE, 2, []string{confusion}, "metric confusion_matrix: requires single-label classification, got binary_crossentropy with 2 units: use sparse_categorical_crossentropy, categorical_crossentropy, or one unit"},
-		{sparseCE, 256, []string{confusion, auc}, "metric auc: the metrics would need 65934 counters, but the limit is 65536: use fewer classes or fewer per-class metrics"},
+		{sparseCE, 256, []string{confusion, auc}, "metric auc: the metrics would need 69632 counters, but the limit is 65536: use fewer classes or fewer per-class metrics"},
 		{sparseCE, 257, []string{confusion}, "metric confusion_matrix: the metrics would need 66049 counters, but the limit is 65536: use fewer classes or fewer per-class metrics"},
 	} {
 		_, err := metricModel(c.loss, c.width, c.names...)

@@ -99,23 +99,27 @@ var losses = map[string]lossKind{
 
 // metrics are the metrics. See metricKind for their fields.
 var metrics = map[string]metricKind{
-	accuracy:       {true, nil, func(h *head) Metric { return mean(h.accuracy()) }},
-	auc:            {true, wantProbabilities, func(h *head) Metric { return counted(2*aucBuckets, rocCurve{h.labels()}) }},
-	binaryAccuracy: {true, wantEqualLengths, func(*head) Metric { return mean(binaryHits) }},
-	confusion:      {false, wantClasses, confusionMatrix},
-	f1Score:        {true, wantOneOutput, func(h *head) Metric { return h.f1(1, false) }},
-	f1Macro:        {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, false) }},
-	f1Micro:        {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(1, false) }},
-	f1Weighted:     {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, true) }},
-	meanAbsolute:   {false, wantEqualLengths, func(*head) Metric { return mean(absoluteError{}.metric) }},
-	meanSquared:    {false, wantEqualLengths, func(*head) Metric { return mean(squaredError{}.metric) }},
-	perplexity:     {false, wantClassIndices, func(*head) Metric { return counted(2, perplexityCounter{}) }},
-	precision:      {true, wantProbabilities, func(h *head) Metric { return h.quotients(1, false, precisionOf) }},
-	precisionMacro: {true, wantSeveralOutputs, func(h *head) Metric { return h.quotients(h.output, h.softmaxed(), precisionOf) }},
-	recall:         {true, wantProbabilities, func(h *head) Metric { return h.quotients(1, false, recallOf) }},
-	recallMacro:    {true, wantSeveralOutputs, func(h *head) Metric { return h.quotients(h.output, h.softmaxed(), recallOf) }},
-	sparseTopK:     {true, wantClassIndices, func(*head) Metric { return mean(sparseTopHit) }},
-	topK:           {true, wantEqualLengths, func(*head) Metric { return mean(topHit) }},
+	accuracy:        {true, nil, func(h *head) Metric { return mean(h.accuracy()) }},
+	auc:             {true, wantProbabilities, (*head).auc},
+	binaryAccuracy:  {true, wantEqualLengths, func(h *head) Metric { return mean(h.decision.binaryHits) }},
+	confusion:       {false, wantClasses, confusionMatrix},
+	f1Score:         {true, wantTwoClasses, func(h *head) Metric { return h.ofPositives(f1Of, true) }},
+	f1Macro:         {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, false) }},
+	f1Micro:         {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(1, false) }},
+	f1Weighted:      {true, wantSeveralOutputs, func(h *head) Metric { return h.f1(h.output, true) }},
+	meanAbsolute:    {false, wantEqualLengths, func(h *head) Metric { return absoluteErrors.orMean(h, absoluteError{}) }},
+	meanPercentage:  {false, wantEqualLengths, relativeErrors.on},
+	meanSquared:     {false, wantEqualLengths, func(h *head) Metric { return squaredErrors.orMean(h, squaredError{}) }},
+	perplexity:      {false, wantClassIndices, func(h *head) Metric { return counted(2, perplexityCounter{h.keras}) }},
+	prAUC:           {true, wantProbabilities, func(h *head) Metric { return h.curve(averagePrecision) }},
+	precision:       {true, wantProbabilities, func(h *head) Metric { return h.ofPositives(precisionOf, false) }},
+	precisionMacro:  {true, wantSeveralOutputs, func(h *head) Metric { return h.macro(precisionOf) }},
+	r2Score:         {true, wantEqualLengths, determination.on},
+	recall:          {true, wantProbabilities, func(h *head) Metric { return h.ofPositives(recallOf, false) }},
+	recallMacro:     {true, wantSeveralOutputs, func(h *head) Metric { return h.macro(recallOf) }},
+	rootMeanSquared: {false, wantEqualLengths, rootOfSquared.on},
+	sparseTopK:      {true, wantClassIndices, func(*head) Metric { return mean(sparseTopHit) }},
+	topK:            {true, wantEqualLengths, func(*head) Metric { return mean(topHit) }},
 }
 
 // initializers are the weight initializers other than constant(VALUE).
@@ -150,7 +154,7 @@ func Regression(loss string) bool {
 // UnitsOf returns the power of the target's unit in which a metric is measured: 2 for a squared error.
 func UnitsOf(metric string) int {
 	switch metric {
-	case meanAbsolute:
+	case meanAbsolute, rootMeanSquared:
 		return 1
 	case meanSquared:
 		return 2
@@ -171,25 +175,29 @@ const ConfusionMatrix = "confusion_matrix"
 // The names of losses and metrics, as a job file writes them. Their comments are the
 // descriptions in docs/reference/job-file.md.
 const (
-	sparseCE       = "sparse_categorical_crossentropy"   // the cross-entropy for integer class labels; the last activation must be softmax
-	categoricalCE  = "categorical_crossentropy"          // the cross-entropy for one-hot labels or probability distributions; the last activation must be softmax
-	binaryCE       = "binary_crossentropy"               // the cross-entropy for binary (0 or 1) labels; the last activation must be sigmoid
-	meanSquared    = "mean_squared_error"                // mean of the squared errors over the outputs
-	meanAbsolute   = "mean_absolute_error"               // mean of the absolute errors over the outputs
-	huber          = "huber"                             // Huber loss with δ = 1: half the squared error up to 1, and the absolute error minus 1/2 beyond
-	accuracy       = "accuracy"                          // fraction of correctly classified samples; the same as binary_accuracy for one output or binary_crossentropy
-	binaryAccuracy = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
-	topK           = "top_k_categorical_accuracy"        // the top-5 accuracy for one-hot labels
-	sparseTopK     = "sparse_top_k_categorical_accuracy" // the top-5 accuracy for integer class labels
-	auc            = "auc"                               // area under the ROC curve, approximated with 200 thresholds over all outputs
-	confusion      = ConfusionMatrix
-	f1Score        = "f1_score"          // harmonic mean of precision and recall, for one output: F1Score(threshold=0.5) in Keras
-	f1Macro        = "f1_score_macro"    // unweighted mean of the per-class F1 scores: F1Score(average="macro") in Keras
-	f1Micro        = "f1_score_micro"    // F1 score over all outputs: F1Score(average="micro") in Keras
-	f1Weighted     = "f1_score_weighted" // mean of the per-class F1 scores, weighted by support: F1Score(average="weighted") in Keras
-	perplexity     = "perplexity"        // exponential of the mean cross-entropy, without label smoothing
-	precision      = "precision"         // fraction of the predicted positives (outputs above 0.5) that are true positives
-	precisionMacro = "precision_macro"   // unweighted mean of the per-class precisions, as in scikit-learn
-	recall         = "recall"            // fraction of the positive labels that are predicted as positive (output above 0.5)
-	recallMacro    = "recall_macro"      // unweighted mean of the per-class recalls, as in scikit-learn
+	sparseCE        = "sparse_categorical_crossentropy"   // the cross-entropy for integer class labels; the last activation must be softmax
+	categoricalCE   = "categorical_crossentropy"          // the cross-entropy for one-hot labels or probability distributions; the last activation must be softmax
+	binaryCE        = "binary_crossentropy"               // the cross-entropy for binary (0 or 1) labels; the last activation must be sigmoid
+	meanSquared     = "mean_squared_error"                // mean of the squared errors over the outputs
+	meanAbsolute    = "mean_absolute_error"               // mean of the absolute errors over the outputs
+	huber           = "huber"                             // Huber loss with δ = 1: half the squared error up to 1, and the absolute error minus 1/2 beyond
+	accuracy        = "accuracy"                          // fraction of correctly classified samples; the same as binary_accuracy for one output or binary_crossentropy
+	binaryAccuracy  = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
+	topK            = "top_k_categorical_accuracy"        // the top-5 accuracy for one-hot labels
+	sparseTopK      = "sparse_top_k_categorical_accuracy" // the top-5 accuracy for integer class labels
+	auc             = "auc"                               // area under the ROC curve: roc_auc_score in scikit-learn
+	prAUC           = "pr_auc"                            // area under the precision-recall curve: average_precision_score in scikit-learn
+	meanPercentage  = "mean_absolute_percentage_error"    // mean of the absolute errors divided by the absolute targets; a fraction, as in scikit-learn, so 0.05 means 5%
+	rootMeanSquared = "root_mean_squared_error"           // square root of the mean squared error
+	r2Score         = "r2_score"                          // coefficient of determination R²: 1 for a perfect model, and 0 for predicting the mean
+	confusion       = ConfusionMatrix
+	f1Score         = "f1_score"          // harmonic mean of precision and recall, for two classes
+	f1Macro         = "f1_score_macro"    // unweighted mean of the per-class F1 scores: F1Score(average="macro") in Keras
+	f1Micro         = "f1_score_micro"    // F1 score over all outputs: F1Score(average="micro") in Keras
+	f1Weighted      = "f1_score_weighted" // mean of the per-class F1 scores, weighted by support: F1Score(average="weighted") in Keras
+	perplexity      = "perplexity"        // exponential of the mean cross-entropy, without label smoothing
+	precision       = "precision"         // fraction of the predicted positives that are true positives
+	precisionMacro  = "precision_macro"   // unweighted mean of the per-class precisions, as in scikit-learn
+	recall          = "recall"            // fraction of the positive labels that are predicted as positive
+	recallMacro     = "recall_macro"      // unweighted mean of the per-class recalls, as in scikit-learn
 )

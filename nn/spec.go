@@ -35,6 +35,11 @@ type Spec struct {
 	// is divided by the number of samples, not by the sum of their weights, and metrics are unweighted.
 	ClassWeights []float64
 
+	// Decision sets the positive class and the threshold of the metrics of a binary or multi-label classifier.
+	Decision Decision
+	// Scales describes each value of a label, so that regression metrics are in the units of the targets. It may be nil.
+	Scales []TargetScale
+
 	// Numerics is the numerics version of the layers, as in a job. 0 means the newest.
 	Numerics int
 }

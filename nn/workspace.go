@@ -309,7 +309,7 @@ func (w *Workspace) scoreSample(i int) {
 
 // count computes the marks of all samples for a count-based metric.
 func (w *Workspace) count(m *Metric, tally *tally) {
-	tally.marks = tally.marks[:0]
+	tally.marks, tally.train = tally.marks[:0], w.train
 	for i := range w.n {
 		p, y := m.head.p(row(w.out, i, w.m.output)), m.head.y(row(w.y, i, w.labels))
 		for t := range m.head.steps {

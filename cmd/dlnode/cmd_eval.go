@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -29,12 +30,16 @@ func (m *Main) newEvalCommand() *cobra.Command {
 			checkpointHelp,
 		Args: takes("CHECKPOINT"),
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("threshold") && !(f.threshold > 0 && f.threshold < 1) {
+				return usage("--threshold: %v is not allowed (want a number above 0 and below 1)", f.threshold)
+			}
 			return m.eval(c.Context(), args[0], f)
 		},
 	}
 	c.Flags().StringVar(&f.part, "split", "test", "`split` to evaluate on: train, validation or test")
 	c.Flags().StringVar(&f.jobFile, "job", "", jobUsage)
 	c.Flags().StringVar(&f.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
+	c.Flags().Float64Var(&f.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
 	c.Flags().IntVar(&f.worst, "worst", 0, "print this `number` of misclassified samples with their source files, the most confident first")
 	c.Flags().StringVar(&f.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
 	alias(c.Flags(), "split", "data")
@@ -50,6 +55,7 @@ const jobUsage = "job `file` with the paths of local data files (default: the on
 type evalFlags struct {
 	part, jobFile, on, plotDir string
 	worst                      int
+	threshold                  float64 // 0 if not given
 	json                       bool
 }
 
@@ -77,6 +83,10 @@ type evalResult struct {
 	Pictures   []string       `json:"pictures,omitempty"` // paths of the saved plots
 	ClassNames []string       `json:"class_names,omitempty"`
 	PerClass   []classMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
+
+	Positives []task.Positive `json:"positive_classes,omitempty"`
+	Threshold float64         `json:"threshold,omitempty"`  // the value of --threshold
+	PerTarget []targetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
 }
 
 func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
@@ -98,11 +108,18 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 		return err
 	}
 	t, data := d.task, d.data
+	if f.threshold != 0 {
+		if t, err = t.WithThreshold(f.threshold); err != nil {
+			return usage("--threshold: %w", err)
+		}
+	}
 	r := evalResult{Checkpoint: at, Step: snap.Step, Epoch: snap.Epoch, Data: f.part, On: f.on, Samples: data.Len(), ClassNames: t.ClassNames()}
-	if r.Values, r.Confusion, err = evaluate(ctx, t, snap, data); err != nil {
+	values, e, err := evaluate(ctx, t, snap, data)
+	if err != nil {
 		return err
 	}
-	r.PerClass = metricsOf(r.Confusion, r.ClassNames)
+	r.Values, r.Confusion, r.Positives, r.Threshold = values, e.Confusion, t.Positives(), f.threshold
+	r.PerClass, r.PerTarget = metricsOf(e.Confusion, r.ClassNames, t.Job.Numerics), perTarget(t, e)
 	if f.worst > 0 || f.plotDir != "" {
 		if err := m.findMistakes(ctx, snap, d, f, &r); err != nil {
 			return err
@@ -111,11 +128,11 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 	if f.json {
 		return json.NewEncoder(m.Stdout).Encode(r)
 	}
-	return m.printEval(r)
+	return m.printEval(r, t.PositiveText())
 }
 
-// evaluate returns the loss, the metrics and the confusion matrix of a checkpoint on a dataset.
-func evaluate(ctx context.Context, t *step.Task, snap *checkpoint.Snapshot, data dataset.Dataset) ([]train.Value, [][]uint64, error) {
+// evaluate returns the loss and the metrics of a checkpoint on a dataset, by name and in full.
+func evaluate(ctx context.Context, t *step.Task, snap *checkpoint.Snapshot, data dataset.Dataset) ([]train.Value, *step.Evaluation, error) {
 	params, err := t.LoadModel(snap)
 	if err != nil {
 		return nil, nil, exit(codeForeign, err)
@@ -128,18 +145,25 @@ func evaluate(ctx context.Context, t *step.Task, snap *checkpoint.Snapshot, data
 	for i, name := range t.Scalars() {
 		values[i] = train.Value{Name: name, Value: train.Number(e.Scalars[i])}
 	}
-	return values, e.Confusion, nil
+	return values, e, nil
 }
 
-func (m *Main) printEval(r evalResult) error {
+func (m *Main) printEval(r evalResult, positiveClass string) error {
 	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(w, "checkpoint\t%s\n", r.Checkpoint)
 	fmt.Fprintf(w, "trained\t%d steps, %d epochs\n", r.Step, r.Epoch)
 	fmt.Fprintf(w, "data\t%s, %d samples\n", cmp.Or(r.On, r.Data), r.Samples)
-	for _, v := range r.Values {
-		fmt.Fprintf(w, "%s\t%.6g\n", v.Name, float64(v.Value))
+	if positiveClass != "" {
+		fmt.Fprintf(w, "positive class\t%s\n", positiveClass)
 	}
-	if err := w.Flush(); err != nil {
+	if r.Threshold != 0 {
+		fmt.Fprintf(w, "threshold\t%v\n", r.Threshold)
+	}
+	fmt.Fprintf(w, "loss\t%.6g\n", float64(r.Values[0].Value))
+	for _, v := range r.Values[1:] {
+		fmt.Fprintf(w, "%s\t%s\n", v.Name, metricText("%.6g", float64(v.Value)))
+	}
+	if err := cmp.Or(w.Flush(), writeTargetMetrics(m.Stdout, r.PerTarget)); err != nil {
 		return err
 	}
 	if r.Confusion != nil {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"text/tabwriter"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -47,15 +48,15 @@ type classMetrics struct {
 	Class     int    `json:"class"`
 	Name      string `json:"name,omitempty"`
 	Samples   uint64 `json:"samples"`
-	Precision real   `json:"precision"` // share of the samples with this prediction that are of the class; 0 without any
-	Recall    real   `json:"recall"`    // share of the samples of the class with this prediction; 0 without any
+	Precision real   `json:"precision"` // share of the samples with this prediction that are of the class
+	Recall    real   `json:"recall"`    // share of the samples of the class with this prediction
 	F1        real   `json:"f1_score"`  // harmonic mean of both
 }
 
-// metricsOf returns the per-class metrics of a confusion matrix.
-func metricsOf(rows [][]uint64, names []string) []classMetrics {
+// metricsOf returns the per-class metrics of a confusion matrix. 0/0 is NaN, or 0 up to numerics version 3.
+func metricsOf(rows [][]uint64, names []string, version int) []classMetrics {
 	ratio := func(a, b float64) real {
-		if b == 0 {
+		if b == 0 && numerics.Of(version) <= numerics.Second {
 			return 0
 		}
 		return real(a / b)
@@ -79,9 +80,10 @@ func metricsOf(rows [][]uint64, names []string) []classMetrics {
 // writeClassMetrics writes the per-class metrics as a table.
 func writeClassMetrics(out io.Writer, all []classMetrics) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	text := func(x real) string { return metricText("%.4f", float64(x)) }
 	fmt.Fprintln(w, "CLASS\tSAMPLES\tPRECISION\tRECALL\tF1 SCORE")
 	for _, c := range all {
-		fmt.Fprintf(w, "%v\t%d\t%.4f\t%.4f\t%.4f\n", choice{Class: c.Class, Name: c.Name}, c.Samples, c.Precision, c.Recall, c.F1)
+		fmt.Fprintf(w, "%v\t%d\t%s\t%s\t%s\n", choice{Class: c.Class, Name: c.Name}, c.Samples, text(c.Precision), text(c.Recall), text(c.F1))
 	}
 	return w.Flush()
 }

@@ -31,11 +31,8 @@ func (m *Main) jobData(ctx context.Context, snap *checkpoint.Snapshot, at string
 	if err != nil {
 		return nil, err
 	}
-	t, err := m.openTask(ctx, j, m.dataEnv())
+	t, err := m.checkpointTask(ctx, j, snap, at)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkPreprocessing(t, snap, at); err != nil {
 		return nil, err
 	}
 	data, err := splitOf(t, f.part)

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // defaultWorst is the number of mistakes that --plots plots if --worst is not given.
@@ -24,7 +25,7 @@ type mistake struct {
 	Sample    int    `json:"sample"` // index in the split
 	ID        uint64 `json:"id"`
 	Class     choice `json:"class"`     // the true class
-	Predicted choice `json:"taken_for"` // the most probable class
+	Predicted choice `json:"taken_for"` // the predicted class
 	Text      string `json:"text,omitempty"`
 	Source    string `json:"source,omitempty"` // the file, or the line of a table
 }
@@ -46,6 +47,10 @@ func (m *Main) findMistakes(ctx context.Context, snap *checkpoint.Snapshot, d *e
 		return usage("--worst and --plots require a classifier, but this is a regression model")
 	}
 	s := &mistakeFinder{p: p, data: data, keep: cmp.Or(f.worst, defaultWorst)}
+	if s.decision, err = d.task.Job.Objectives()[0].Decision(data.Info().ClassNames); err != nil {
+		return exit(codeForeign, err)
+	}
+	s.decision.Threshold = f.threshold
 	if err := s.run(ctx); err != nil {
 		return dataError(ctx, err)
 	}
@@ -84,9 +89,10 @@ func (m *Main) addSources(ctx context.Context, d *evalData, all []mistake) error
 
 // mistakeFinder compares the predictions for a dataset with the true classes.
 type mistakeFinder struct {
-	p    *inference.Predictor
-	data dataset.Dataset
-	keep int // number of mistakes to keep
+	p        *inference.Predictor
+	data     dataset.Dataset
+	decision nn.Decision
+	keep     int // number of mistakes to keep
 
 	counts [][]uint64      // [true class][predicted class]
 	worst  []chart.Mistake // the worst first
@@ -122,22 +128,20 @@ func (s *mistakeFinder) run(ctx context.Context) error {
 
 // add counts the predictions for a batch that starts at sample lo.
 func (s *mistakeFinder) add(lo int, labels []int, out []float32, width int) {
-	classes := len(s.counts)
-	rows := make([]float32, len(labels)*classes)
 	for i, label := range labels {
-		all := s.p.Choices(out[i*width:(i+1)*width], classes)
-		for _, c := range all {
-			rows[i*classes+c.Class] = c.Probability
+		p := out[i*width : (i+1)*width]
+		predicted := s.decision.Class(p)
+		if width == 1 { // a sigmoid
+			p = []float32{1 - p[0], p[0]}
 		}
-		if !math.IsNaN(float64(all[0].Probability)) {
-			s.counts[label][all[0].Class]++
+		if predicted >= len(s.counts) || math.IsNaN(float64(p[predicted])) { // the model may have more units than classes
+			continue
+		}
+		if s.counts[label][predicted]++; predicted != label {
+			s.worst = append(s.worst, chart.Mistake{Sample: lo + i, Class: label, Predicted: predicted, Probability: p[predicted], Lead: p[predicted] - p[label]})
 		}
 	}
-	found := chart.Worst(rows, labels, s.keep)
-	for i := range found {
-		found[i].Sample += lo
-	}
-	s.worst = chart.WorstOf(append(s.worst, found...), s.keep)
+	s.worst = chart.WorstOf(s.worst, s.keep)
 }
 
 // mistakes returns the worst mistakes with their class names and texts.

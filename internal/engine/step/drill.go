@@ -38,8 +38,9 @@ func NewDrill(rank, world, elements, threads int) *Drill {
 		t.windows = append(t.windows, exact.Window{Lo: lo, Hi: min(lo+drillTensor, elements)})
 	}
 	for i, name := range t.scalarNames {
-		t.metrics = append(t.metrics, summedMetric{nn.Metric{Name: name, Width: 1, Mean: true}, i - 1, i, i + 1})
+		t.metrics = append(t.metrics, summedMetric{metric: nn.Metric{Name: name, Width: 1, Mean: true}, index: i - 1, lo: i, hi: i + 1})
 	}
+	t.trainMetrics = t.metrics
 	d := &Drill{
 		task: t, world: world, team: team.New(team.Config{Threads: threads}), sum: exact.NewSum(t.windows, world), scalars: t.newScalars(Update, world),
 		grad: pages.Float32s(elements), attempt: &Attempt{Kind: Update, GradExps: exact.StartExponents(len(t.windows)), ScalarExps: exact.StartExponents(len(t.metrics))},

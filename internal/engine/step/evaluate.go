@@ -40,6 +40,19 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 	}
 }
 
+// WithThreshold returns a copy of the task for Evaluate, whose metrics apply a decision threshold other than 0.5. It fails unless an
+// output of the model is a binary or multi-label classifier.
+func (t *Task) WithThreshold(threshold float64) (*Task, error) {
+	built, err := t.Task.WithThreshold(threshold)
+	if err != nil {
+		return nil, err
+	}
+	c := *t
+	c.Task = *built
+	c.setMetrics()
+	return &c, nil
+}
+
 // checkShapes returns an error if a dataset is empty or its shapes don't match the model. Label values are checked when they are read.
 func (t *Task) checkShapes(data dataset.Dataset) error {
 	got, want := data.Info(), t.Train.Info()

@@ -3,6 +3,7 @@ package step
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 
@@ -27,9 +28,9 @@ type header struct {
 	AuditNanos    uint64    // duration of the rank's last audit
 	CheckedAt     [2]uint64 // microbatches whose digests follow, 1-based; 0 is none
 	CheckedDigest [2]uint64
-	GradSeen      []int16   // largest exponent in the gradient of each tensor
-	ScalarSeen    []int16   // likewise of the loss and of each metric
-	Scalars       []float64 // sums of loss and metrics, as integers on their grids
+	GradSeen      []int16                 // largest exponent in the gradient of each tensor
+	ScalarSeen    []int16                 // likewise of the loss and of each metric
+	Scalars       iter.Seq2[int, float64] // sums of loss and metrics by index, as integers on their grids; set by parse
 }
 
 // The flags of a header.
@@ -61,12 +62,14 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 		h.Flags |= flagOverflow
 		h.CheckedAt[0], h.CheckedDigest[0] = uint64(o.unit)+1, o.digest
 	}
+	var sums []float64
 	if a.Kind == Update || a.Kind == Evaluate {
-		h.ScalarSeen, h.Scalars = c.Scalars.Seen(), c.Scalars.Acc()
+		h.ScalarSeen, sums = c.Scalars.Seen(), c.Scalars.Acc()
 	} else {
-		h.ScalarSeen, h.Scalars = nothingSeen(len(t.metricsOf(a.Kind))), make([]float64, t.numSums(a.Kind))
+		h.ScalarSeen, sums = nothingSeen(len(t.metricsOf(a.Kind))), make([]float64, t.numSums(a.Kind))
 	}
-	return h.append(make([]byte, 0, t.headerLen(a.Kind)))
+	b := h.append(make([]byte, 0, t.headerLen(a.Kind)-8*max(0, len(sums)-fewSums)))
+	return appendSums(b, sums, len(sums) > fewSums && !t.denseHeaders())
 }
 
 // nothingSeen returns the exponents of n sums without terms.
@@ -74,7 +77,7 @@ func nothingSeen(n int) []int16 { return slices.Repeat([]int16{exact.None}, n) }
 
 const headerFixed = 3 + 13*8
 
-// headerLen returns the length of the headers of attempts of a kind, in bytes.
+// headerLen returns the maximum length of the headers of attempts of a kind, in bytes.
 func (t *Task) headerLen(k Kind) int {
 	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + 8*t.numSums(k)
 }
@@ -87,6 +90,7 @@ func (h *header) fixed() [13]*uint64 {
 	}
 }
 
+// append encodes everything but the sums, which follow.
 func (h *header) append(b []byte) []byte {
 	b = append(b, h.Kind, h.Retries, h.Flags)
 	for _, v := range h.fixed() {
@@ -97,16 +101,13 @@ func (h *header) append(b []byte) []byte {
 			b = binary.LittleEndian.AppendUint16(b, uint16(e))
 		}
 	}
-	for _, v := range h.Scalars {
-		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(v))
-	}
 	return b
 }
 
 // parse decodes a header with the given numbers of tensors, metrics (including the loss) and metric sums.
-func (h *header) parse(b []byte, tensors, metrics, sums int) error {
-	if want := headerFixed + 2*tensors + 2*metrics + 8*sums; len(b) != want {
-		return fmt.Errorf("invalid step header: %d bytes, want %d", len(b), want)
+func (h *header) parse(b []byte, tensors, metrics, sums int) (err error) {
+	if least := headerFixed + 2*tensors + 2*metrics; len(b) < least || len(b) > least+8*sums {
+		return fmt.Errorf("invalid step header: %d bytes, want %d to %d", len(b), least, least+8*sums)
 	}
 	h.Kind, h.Retries, h.Flags = b[0], b[1], b[2]
 	b = b[3:]
@@ -115,11 +116,8 @@ func (h *header) parse(b []byte, tensors, metrics, sums int) error {
 	}
 	h.GradSeen, b = parseExps(b, tensors)
 	h.ScalarSeen, b = parseExps(b, metrics)
-	h.Scalars = make([]float64, sums)
-	for i := range h.Scalars {
-		h.Scalars[i] = math.Float64frombits(binary.LittleEndian.Uint64(b[8*i:]))
-	}
-	return nil
+	h.Scalars, err = parseSums(b, sums)
+	return err
 }
 
 func parseExps(b []byte, n int) (exps []int16, rest []byte) {

@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -15,43 +13,50 @@ import (
 // These sums share a grid.
 type summedMetric struct {
 	metric nn.Metric
-	index  int // in nn.Model.Metrics; -1 for the loss
-	lo, hi int // its sums among those of all metrics
+	index  int       // in nn.Model.Metrics; -1 for the loss
+	lo, hi int       // its sums among those of all metrics
+	units  []float64 // see Task.unitsOf
 }
 
-// summedMetrics lists the loss, the scalar metrics in the job's order, and then the confusion matrices, which only evaluations compute.
-// names holds the names of the loss and the scalar metrics.
-func summedMetrics(m *nn.Model) (all []summedMetric, names []string) {
-	add := func(metric nn.Metric, index int) {
+// setMetrics lists the loss, the scalar metrics in the job's order, and then the confusion matrices, which only evaluations compute.
+//
+// In training, the loss has a second sum, which only the state uses: the number of samples in the steps that were not skipped.
+func (t *Task) setMetrics() {
+	t.metrics, t.trainMetrics, t.scalarNames = nil, nil, nil
+	add := func(list *[]summedMetric, metric nn.Metric, index, width int) {
 		lo := 0
-		if len(all) > 0 {
-			lo = all[len(all)-1].hi
+		if n := len(*list); n > 0 {
+			lo = (*list)[n-1].hi
 		}
-		all = append(all, summedMetric{metric, index, lo, lo + metric.Width})
+		*list = append(*list, summedMetric{metric, index, lo, lo + width, t.unitsOf(metric)})
 	}
-	add(nn.Metric{Name: "loss", Width: 1, Mean: true}, -1)
-	for i, metric := range m.Metrics() {
-		if metric.Classes == 0 {
-			add(metric, i)
-		}
+	loss := nn.Metric{Name: "loss", Width: 1, TrainWidth: 2, Mean: true}
+	if t.countsSkipped() {
+		loss.TrainWidth = 1
 	}
-	for _, m := range all {
-		names = append(names, m.metric.Name)
-	}
-	for i, metric := range m.Metrics() {
-		if metric.Classes > 0 {
-			add(metric, i)
+	for i, m := range slices.Concat([]nn.Metric{loss}, t.Trained.Metrics()) {
+		if m.Classes == 0 {
+			add(&t.metrics, m, i-1, m.Width)
+			add(&t.trainMetrics, m, i-1, m.TrainWidth)
+			t.scalarNames = append(t.scalarNames, m.Name)
 		}
 	}
-	return all, names
+	for i, m := range t.Trained.Metrics() {
+		if m.Classes > 0 {
+			add(&t.metrics, m, i, m.Width)
+		}
+	}
 }
+
+// appliedSamples is the index in State.Running of the second sum of the loss.
+const appliedSamples = 1
 
 // metricsOf lists the loss and the metrics that attempts of a kind compute.
 func (t *Task) metricsOf(k Kind) []summedMetric {
 	if k == Evaluate {
 		return t.metrics
 	}
-	return t.metrics[:len(t.scalarNames)]
+	return t.trainMetrics
 }
 
 // numSums returns the total number of sums of metricsOf(k).
@@ -69,12 +74,12 @@ func (t *Task) newScalars(k Kind, terms int) *exact.Scalars {
 	return exact.NewScalars(widths, terms)
 }
 
-// startExponents returns the initial exponents for metricsOf(k). Those of means adapt in the first steps; a count is 1 for most samples.
+// startExponents returns the initial exponents for metricsOf(k). Those of means and errors adapt in the first steps; a count is 1 for most samples.
 func (t *Task) startExponents(k Kind) []int16 {
 	all := t.metricsOf(k)
 	exps := exact.StartExponents(len(all))
 	for i, m := range all {
-		if !m.metric.Mean {
+		if !m.metric.Mean && !m.metric.Unbounded {
 			exps[i] = exact.CountExponent
 		}
 	}
@@ -88,52 +93,6 @@ func (m summedMetric) sums(totals []float64, e int16, bits int) []float64 {
 		sums[i] = exact.Value(totals[m.lo+i], e, bits)
 	}
 	return sums
-}
-
-// inUnits converts the value of a metric to the original units of the target column, if the dataset normalizes it. The loss is not
-// converted: it stays the quantity that training minimizes.
-func (t *Task) inUnits(m summedMetric, value float64) float64 {
-	scale := t.scales[m.metric.Name]
-	for range scale.units {
-		value = float64(value * scale.by)
-	}
-	return value
-}
-
-// scale converts a metric to the units of a target column.
-type scale struct {
-	by    float64 // the divisor that normalized the target
-	units int     // the power of the target's unit in the metric: 2 for a squared error
-}
-
-// scalesOf returns the scales of a job's metrics by their names.
-func scalesOf(j *job.Job, info dataset.Info) map[string]scale {
-	all := map[string]scale{}
-	add := func(prefix string, metrics []string, by float64) {
-		for _, name := range metrics {
-			all[prefix+name] = scale{by, nn.UnitsOf(name)}
-		}
-	}
-	add("", j.Metrics, scaleOf(info, ""))
-	for i, o := range j.Outputs {
-		add(o.Layer+"_", o.Metrics, scaleOf(info, info.Labels[i].Name))
-	}
-	return all
-}
-
-// scaleOf returns the divisor that normalized a target column. "" selects the only target; with several, whose units may differ, the
-// result is 1.
-func scaleOf(info dataset.Info, column string) float64 {
-	p := info.Preprocess
-	if p == nil || p.Table == nil {
-		return 1
-	}
-	for _, c := range p.Table.Targets {
-		if c.Name == column || column == "" && len(p.Table.Targets) == 1 {
-			return math.Abs(c.Scale)
-		}
-	}
-	return 1
 }
 
 // ClassNames returns the class names of the dataset, which label the rows and columns of the confusion matrix. For a model with several
@@ -164,35 +123,44 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 		for j, x := range sums {
 			s.Running[m.lo+j] += report.Number(x)
 		}
-		vd.Metrics = append(vd.Metrics, t.inUnits(m, value))
+		vd.Metrics = append(vd.Metrics, m.inUnits(value))
+	}
+	if !t.countsSkipped() {
+		s.Running[appliedSamples] += report.Number(vd.Count)
 	}
 }
 
-// EpochMeans returns the loss and the metrics of the current epoch so far, as Task.Scalars. The
-// epoch must have samples.
+// EpochMeans returns the loss and the metrics of the current epoch so far, as Task.Scalars. They are NaN if all its steps were
+// skipped.
 func EpochMeans(t *Task, s *State) (values []report.Number) {
+	samples := s.Samples
+	if !t.countsSkipped() {
+		samples = uint64(s.Running[appliedSamples])
+	}
 	for _, m := range t.metricsOf(Update) {
 		sums := make([]float64, m.hi-m.lo)
 		for j := range sums {
 			sums[j] = float64(s.Running[m.lo+j])
 		}
-		values = append(values, report.Number(t.inUnits(m, m.metric.Value(sums, s.Samples))))
+		values = append(values, report.Number(m.inUnits(m.metric.Value(sums, samples))))
 	}
 	return values
 }
 
 // Evaluation holds the loss and the metrics of a model on a dataset.
 type Evaluation struct {
-	Scalars []float64 // in the order of Task.Scalars; NaN if the value of any sample is not finite
+	Scalars []float64 // in the order of Task.Scalars; NaN if undefined, or if the value of any sample is not finite
 	// Confusion is the confusion matrix, if the job has the metric confusion_matrix: row i and
 	// column j count the samples of class i that the model predicted as class j.
 	Confusion [][]uint64
+	// PerUnit has the values for each target, label or class of the metrics that average over several, by metric name.
+	PerUnit map[string][]float64
 }
 
 // evaluationOf returns the loss and the metrics of a successful attempt. totals holds their fixed-point sums, count is the number of
 // samples, and penalty is added to the loss. bad marks the metrics that are not finite.
 func (t *Task) evaluationOf(a *Attempt, totals []float64, bits int, count uint64, penalty float64, bad []bool) *Evaluation {
-	e := &Evaluation{}
+	e := &Evaluation{PerUnit: map[string][]float64{}}
 	for i, m := range t.metricsOf(Evaluate) {
 		switch {
 		case m.metric.Classes > 0:
@@ -202,7 +170,11 @@ func (t *Task) evaluationOf(a *Attempt, totals []float64, bits int, count uint64
 		case bad[i]:
 			e.Scalars = append(e.Scalars, math.NaN())
 		default:
-			e.Scalars = append(e.Scalars, t.inUnits(m, m.metric.Value(m.sums(totals, a.ScalarExps[i], bits), count)))
+			sums := m.sums(totals, a.ScalarExps[i], bits)
+			e.Scalars = append(e.Scalars, m.inUnits(m.metric.Value(sums, count)))
+			if values := m.metric.PerUnit(sums, count); values != nil {
+				e.PerUnit[m.metric.Name] = values
+			}
 		}
 	}
 	e.Scalars[0] += penalty

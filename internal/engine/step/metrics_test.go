@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -65,6 +66,7 @@ func (c fitCase) task(t *testing.T) *Task {
 		t.Fatal(err)
 	}
 	j := job.Default()
+	j.Numerics = numerics.Second // whose metrics are those of Keras
 	hidden, end := nn.NewDense(5, "tanh"), nn.NewDense(3, "softmax")
 	hidden.KernelRegularizer = c.Regularizer
 	if c.Loss == "binary_crossentropy" {
@@ -367,8 +369,8 @@ func TestMetricsOfNaNOutputs(t *testing.T) {
 			}
 		case "accuracy": // class 0 is the first of equals
 		default:
-			if got != 0 {
-				t.Errorf("%s is %v, want 0", name, got)
+			if got != 0 && !math.IsNaN(got) {
+				t.Errorf("%s is %v, want 0 or NaN", name, got)
 			}
 		}
 	}

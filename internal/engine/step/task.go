@@ -25,8 +25,8 @@ type Task struct {
 	startDigest     [32]byte             // of start, without the run fingerprint
 	scheme          scheme               // how updates are computed
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
-	metrics         []summedMetric       // loss, scalar metrics, confusion matrices
-	scales          map[string]scale     // by metric name; convert metrics to the units of the target
+	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation
+	trainMetrics    []summedMetric       // loss and scalar metrics, with their sums in training
 	scalarNames     []string             // names of the loss and the scalar metrics
 }
 
@@ -51,8 +51,8 @@ func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot)
 
 // taskOf adds the scheme, the metrics and the initial state to a task.
 func taskOf(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
-	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from, scales: scalesOf(built.Job, built.Train.Info())}
-	t.metrics, t.scalarNames = summedMetrics(t.Trained)
+	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from}
+	t.setMetrics()
 	if err := t.setScheme(); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,8 @@ type Task struct {
 	Backbone  *backbone.Backbone // the frozen first layers of Model; nil if there are none, or their features can't be cached
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained
+
+	threshold float64 // of the metrics, as in nn.Decision
 }
 
 // New builds the model of a job and checks that it fits the data. test may be nil.
@@ -65,7 +67,7 @@ func (t *Task) splitValidation() error {
 		}
 		t.Train, t.Validation = dataset.Slice(all, 0, n-held), dataset.Slice(all, n-held, n)
 	} else if v := t.Job.Validation; v != nil {
-		cut := n - int(float64(float64(n)*v.Split))
+		cut := dataset.SplitPoint(all, n-int(float64(float64(n)*v.Split)))
 		if cut == 0 || cut == n {
 			return t.Job.Blame("validation.split", fmt.Errorf("%v leaves %d of %d samples for training; neither split may be empty", v.Split, cut, n))
 		}
@@ -104,10 +106,8 @@ func (t *Task) buildModel() error {
 	if err != nil {
 		return err
 	}
-	if j.BalanceClasses {
-		if spec.ClassWeights, err = balancedWeights(t.Train); err != nil {
-			return j.Blame("balance_classes", err)
-		}
+	if err := t.fitObjectives(&spec); err != nil {
+		return err
 	}
 	model, err := nn.Build(spec, info.Input, nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence})
 	if layer := (*nn.LayerError)(nil); errors.As(err, &layer) {
@@ -166,11 +166,11 @@ func (t *Task) buildModel() error {
 // checkVocabulary returns an error if the vocabulary has token ids beyond the embedding. Training would otherwise fail at the first such
 // token, which may be rare.
 func (t *Task) checkVocabulary(model *nn.Model) error {
-	p := t.Train.Info().Preprocess
-	if p == nil || p.Text == nil || !checksVocabulary(t.Job) {
+	tokenizer := t.Train.Info().Preprocess.Tokenizer()
+	if tokenizer == nil || !checksVocabulary(t.Job) {
 		return nil
 	}
-	words := p.Text.Vocabulary()
+	words := tokenizer.Vocabulary()
 	if row := slices.Repeat([]float32{float32(words - 1)}, model.InputLen()); model.CheckInput(row) != nil {
 		return fmt.Errorf("the embedding is too small for the vocabulary: token ids go up to %d (set input_dim: %d, or limit num_words of the dataset to input_dim)", words-1, words)
 	}
@@ -183,36 +183,14 @@ func checkPadding(model *nn.Model, p *dataset.Preprocess) error {
 		return nil
 	}
 	for _, id := range model.Paddings() {
-		if p.Text != nil && id != p.Text.PaddingID() {
-			return fmt.Errorf("mask_zero masks id %d as padding, but texts are padded with id %d (set padding_id: %[2]d)", id, p.Text.PaddingID())
+		if tokenizer := p.Tokenizer(); tokenizer != nil && id != tokenizer.PaddingID() {
+			return fmt.Errorf("mask_zero masks id %d as padding, but texts are padded with id %d (set padding_id: %[2]d)", id, tokenizer.PaddingID())
 		}
 		if p.Windows != nil && p.Windows.MayHave(int32(id)) {
 			return fmt.Errorf("mask_zero would mask the token %q as padding, but corpus sequences are not padded (set mask_zero: false)", p.Windows.Text([]float32{float32(id)}))
 		}
 	}
 	return nil
-}
-
-// balancedWeights returns class weights that are inversely proportional to class frequency, with a mean of 1 over the samples.
-func balancedWeights(d dataset.Dataset) ([]float64, error) {
-	counts, err := dataset.ClassCounts(d)
-	if err == nil && d.Info().Sequence {
-		err = errors.New("class weights are not supported with one label per time step (remove them, or use sample weights)")
-	}
-	if err == nil && counts == nil {
-		err = errors.New("class_weight: balanced requires a dataset with class labels")
-	}
-	if err != nil {
-		return nil, err
-	}
-	weights := make([]float64, len(counts))
-	classes := len(slices.DeleteFunc(slices.Clone(counts), func(n int) bool { return n == 0 }))
-	for c, n := range counts {
-		if n > 0 {
-			weights[c] = float64(d.Len()) / float64(classes*n)
-		}
-	}
-	return weights, nil
 }
 
 // OptimizerWindows describes how the optimizer updates each tensor of a model. Batch statistics are treated like gradients: they are

@@ -251,19 +251,9 @@ func TestAConfusionMatrixShowsItsCounts(t *testing.T) {
 }
 
 func TestTheWorstMistakesComeFirst(t *testing.T) {
-	nan := float32(math.NaN())
-	got := Worst([]float32{
-		0.1, 0.9, // wrong by 0.8
-		0.6, 0.4, // right
-		0.4, 0.6, // wrong by 0.2
-		0.0, 1.0, // wrong by 1
-		nan, nan, // nobody knows
-	}, []int{0, 0, 0, 0, 0}, 2)
-	if want := "[{3 0 1 1 1} {0 0 1 0.9 0.79999995}]"; fmt.Sprint(got) != want {
-		t.Errorf("the worst are %v, want %s", got, want)
-	}
-	if got := Worst([]float32{1, 0}, []int{0}, 5); len(got) != 0 {
-		t.Errorf("a sample that is right is among the worst: %v", got)
+	got := WorstOf([]Mistake{{Sample: 0, Lead: 0.8}, {Sample: 1, Lead: 0.2}, {Sample: 2, Lead: 1}}, 2)
+	if len(got) != 2 || got[0].Sample != 2 || got[1].Sample != 0 {
+		t.Errorf("the worst are %v, want samples 2 and 0", got)
 	}
 }
 

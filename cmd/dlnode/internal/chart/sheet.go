@@ -16,32 +16,9 @@ import (
 type Mistake struct {
 	Sample      int // its index
 	Class       int
-	Predicted   int     // the most likely class
+	Predicted   int     // the predicted class
 	Probability float32 // of Predicted
 	Lead        float32 // Probability minus that of Class
-}
-
-// Worst returns at most n misclassified samples, sorted by descending Lead. probabilities has shape [samples, classes] and labels
-// holds the true classes. NaN predictions are skipped.
-func Worst(probabilities []float32, labels []int, n int) []Mistake {
-	if len(labels) == 0 || len(probabilities)%len(labels) != 0 {
-		panic(fmt.Sprintf("chart: %d probabilities for %d samples", len(probabilities), len(labels)))
-	}
-	classes := len(probabilities) / len(labels)
-	var all []Mistake
-	for i, class := range labels {
-		row := probabilities[i*classes : (i+1)*classes]
-		predicted := class
-		for j, p := range row {
-			if p > row[predicted] {
-				predicted = j
-			}
-		}
-		if predicted != class {
-			all = append(all, Mistake{i, class, predicted, row[predicted], row[predicted] - row[class]})
-		}
-	}
-	return WorstOf(all, n)
 }
 
 // WorstOf sorts mistakes by descending Lead and returns the first n.
