@@ -64,7 +64,8 @@ func (b *batcher) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	width, names := b.network.Model.OutputLen(), b.model.targetNames()
+	steps := b.model.preprocess()
+	width, names := b.network.Model.OutputLen(), steps.TargetNames()
 	for i := range batch {
 		if pending[i].Decode != nil && batch[i].Err == nil {
 			b.postprocess(&batch[i], y[:width:width], names)

@@ -144,12 +144,6 @@ func (m *Model) With(o Options) (*Model, error) {
 	return with, nil
 }
 
-// targetNames returns the name of each value that the model predicts, or nil.
-func (m *Model) targetNames() []string {
-	steps := m.preprocess()
-	return steps.TargetNames()
-}
-
 // name identifies the model in messages.
 func (m *Model) name() string {
 	if m.Checkpoint == "" {

@@ -18,50 +18,49 @@ type csvWriter struct {
 	out  io.Writer
 	keep []string
 
-	results int      // number of result columns; 0 until the first prediction, which determines the header
-	held    [][]byte // the origins of the rows before the first prediction
+	columns []string // names of the result columns; nil until the first prediction
+	started bool     // the header is written
+	held    [][]byte // the origins of the rows that wait for the header
 	text    []byte   // rows that are not yet written to out
+
+	results []byte // the result cells of the current row, each after a comma
+	cells   int    // their number
 }
 
 // maxHeld limits the rows that wait for the header.
 const maxHeld = 100_000
 
 func (w *csvWriter) write(p *infer.Prediction) error {
-	if w.results == 0 && p.Values == nil {
-		if w.held = append(w.held, w.appendOrigin(nil, p)); len(w.held) > maxHeld {
-			return exit(codeData, fmt.Errorf("none of the first %d lines could be predicted; see the errors above", maxHeld))
-		}
-		return nil
+	w.results, w.cells = w.results[:0], 0
+	for _, o := range p.Outputs {
+		w.addResults(o)
 	}
-	outputs := p.Outputs
-	if outputs == nil && p.Values != nil {
-		outputs = []infer.Output{p.Output}
+	if p.Outputs == nil {
+		w.addResults(p.Output)
 	}
-	if w.results == 0 {
-		w.start(outputs)
+	switch {
+	case w.cells > 0 && w.cells != len(w.columns):
+		return exit(codeData, fmt.Errorf("%s: the predictions have %d columns, but the previous ones have %d (use --format json)", p.File, w.cells, len(w.columns)))
+	case w.cells > 0:
+		w.start()
+		w.text = append(append(w.appendOrigin(w.text, p), w.results...), '\n')
+	case w.started:
+		w.addEmptyRow(w.appendOrigin(nil, p))
+	case len(w.held) == maxHeld:
+		return exit(codeData, fmt.Errorf("none of the first %d lines could be predicted; see the errors above", maxHeld))
+	default:
+		w.held = append(w.held, w.appendOrigin(nil, p))
 	}
-	start, cells := len(w.text), 0
-	w.text = w.appendOrigin(w.text, p)
-	for _, o := range outputs {
-		cells += w.appendResults(o)
-	}
-	if cells != 0 && cells != w.results {
-		w.text = w.text[:start]
-		return exit(codeData, fmt.Errorf("%s: the predictions have %d columns, but the previous ones have %d (use --format json)", p.File, cells, w.results))
-	}
-	w.endRow(cells)
 	return nil
 }
 
-// start adds the header and the rows that waited for it.
-func (w *csvWriter) start(outputs []infer.Output) {
-	names := slices.Concat([]string{"file", "sample", "line"}, w.keep)
-	for _, o := range outputs {
-		names = append(names, resultColumns(o)...)
+// start adds the header and the rows that waited for it, unless it has already done so.
+func (w *csvWriter) start() {
+	if w.started {
+		return
 	}
-	w.results = len(names) - 3 - len(w.keep)
 	taken := map[string]bool{}
-	for _, name := range names {
+	for _, name := range slices.Concat([]string{"file", "sample", "line"}, w.keep, w.columns) {
 		for taken[name] { // such as a kept column named file
 			name += "_"
 		}
@@ -70,10 +69,13 @@ func (w *csvWriter) start(outputs []infer.Output) {
 	}
 	w.text[len(w.text)-1] = '\n'
 	for _, origin := range w.held {
-		w.text = append(w.text, origin...)
-		w.endRow(0)
+		w.addEmptyRow(origin)
 	}
-	w.held = nil
+	w.started, w.held = true, nil
+}
+
+func (w *csvWriter) addEmptyRow(origin []byte) {
+	w.text = fmt.Appendf(w.text, "%s%s\n", origin, strings.Repeat(",", len(w.columns)))
 }
 
 // appendOrigin appends the cells file, sample and line, and the kept fields.
@@ -92,79 +94,45 @@ func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
 	return b
 }
 
-// resultColumns names the cells of appendResults.
-func resultColumns(o infer.Output) (names []string) {
-	column := func(words ...string) {
-		names = append(names, strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), "_"))
-	}
+// addResults adds the cells of one output to the current row.
+func (w *csvWriter) addResults(o infer.Output) {
 	kind := "predicted"
 	switch {
 	case o.Steps != nil:
-		column(kind, cmp.Or(o.Layer, "classes"))
-		return names
+		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "classes")), joinClasses(o.Steps, " "))
+		return
 	case o.Classes != nil:
-		column(kind, cmp.Or(o.Layer, "class"))
-		for _, c := range byID(o.Classes) {
-			column("probability", o.Layer, c.String())
+		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "class")), o.Classes[0].String())
+		for _, c := range slices.SortedFunc(slices.Values(o.Classes), func(a, b infer.Class) int { return a.ID - b.ID }) {
+			w.results = real(c.Probability).appendTo(w.cell("probability", o.Layer, c.String()))
 		}
-		return names
+		return
 	case o.Labels != nil:
-		column(kind, cmp.Or(o.Layer, "labels"))
+		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "labels")), joinClasses(o.Labels, ";"))
 		kind = "probability"
 	}
-	for i := range o.Values {
-		switch {
-		case o.Names != nil:
-			column(kind, o.Names[i])
-		case len(o.Values) > 1:
-			column(kind, o.Layer, strconv.Itoa(i))
-		default:
-			column(kind, cmp.Or(o.Layer, "value"))
+	for i, v := range o.Values {
+		name := ""
+		if o.Names != nil {
+			name = o.Names[i]
+		} else if o.Layer == "" || len(o.Values) > 1 {
+			name = strconv.Itoa(i)
 		}
+		w.results = real(v).appendTo(w.cell(kind, o.Layer, name))
 	}
-	return names
 }
 
-// appendResults appends the cells of one output and returns their number.
-func (w *csvWriter) appendResults(o infer.Output) (cells int) {
-	text := func(s string) { w.text, cells = appendCell(append(w.text, ','), s), cells+1 }
-	number := func(v float32) { w.text, cells = real(v).appendTo(append(w.text, ',')), cells+1 }
-	switch {
-	case o.Steps != nil:
-		text(joinClasses(o.Steps, " "))
-		return cells
-	case o.Classes != nil:
-		text(o.Classes[0].String())
-		for _, c := range byID(o.Classes) {
-			number(c.Probability)
-		}
-		return cells
-	case o.Labels != nil:
-		text(joinClasses(o.Labels, ";"))
+// cell begins a result cell and returns the text to append it to. In the first prediction, the words name the cell's column.
+func (w *csvWriter) cell(words ...string) []byte {
+	if w.cells++; !w.started {
+		w.columns = append(w.columns, strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), "_"))
 	}
-	for _, v := range o.Values {
-		number(v)
-	}
-	return cells
-}
-
-// byID returns all classes of an output in the order of their IDs.
-func byID(classes []infer.Class) []infer.Class {
-	sorted := make([]infer.Class, len(classes))
-	for _, c := range classes {
-		sorted[c.ID] = c
-	}
-	return sorted
-}
-
-// endRow completes a row that has the given number of result cells.
-func (w *csvWriter) endRow(cells int) {
-	w.text = append(append(w.text, strings.Repeat(",", w.results-cells)...), '\n')
+	return append(w.results, ',')
 }
 
 func (w *csvWriter) flush(last bool) error {
-	if last && w.results == 0 {
-		w.start(nil)
+	if last {
+		w.start()
 	}
 	_, err := w.out.Write(w.text)
 	w.text = w.text[:0]

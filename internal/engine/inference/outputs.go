@@ -23,7 +23,7 @@ type PredictedOutput struct {
 func (p *Predictor) Outputs() []PredictedOutput { return p.outputs }
 
 // Whole returns the output of a single-output model. Its name is empty.
-func (p *Predictor) Whole() *PredictedOutput { return &p.whole }
+func (p *Predictor) Whole() *PredictedOutput { return &p.whole[0] }
 
 // Of returns the values of this output. out is the model's output for one sample.
 func (o *PredictedOutput) Of(out []float32) []float32 { return out[o.lo:o.hi:o.hi] }
@@ -76,28 +76,15 @@ func (o *PredictedOutput) isMultiLabel() bool {
 
 // TakesThreshold reports whether the model has an output with two classes or with independent labels.
 func (p *Predictor) TakesThreshold() bool {
-	return slices.ContainsFunc(p.heads(), func(o *PredictedOutput) bool { return o.isBinary() || o.isMultiLabel() })
+	return slices.ContainsFunc(p.heads(), func(o PredictedOutput) bool { return o.isBinary() || o.isMultiLabel() })
 }
 
 // heads returns the outputs, one for each of the job's objectives.
-func (p *Predictor) heads() (all []*PredictedOutput) {
-	for i := range p.outputs {
-		all = append(all, &p.outputs[i])
+func (p *Predictor) heads() []PredictedOutput {
+	if p.outputs != nil {
+		return p.outputs
 	}
-	if all == nil {
-		all = append(all, &p.whole)
-	}
-	return all
-}
-
-// findPositiveClasses resolves the positive class of each output.
-func (p *Predictor) findPositiveClasses(objectives []job.Output) (err error) {
-	for i, o := range p.heads() {
-		if o.decision, err = objectives[i].Decision(o.Label.ClassNames); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.whole[:]
 }
 
 func outputsOf(m *nn.Model, outputs []job.Output, labels []dataset.Label) (all []PredictedOutput) {

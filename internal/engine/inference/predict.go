@@ -29,8 +29,8 @@ type Predictor struct {
 	loss    string
 	target  nn.Target
 	outputs []PredictedOutput
-	whole   PredictedOutput // the only output if outputs is nil
-	spaces  sync.Pool       // workspaces for a full microbatch, reused between calls
+	whole   [1]PredictedOutput // the only output if outputs is nil
+	spaces  sync.Pool          // workspaces for a full microbatch, reused between calls
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
 }
@@ -63,9 +63,12 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	}
 	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), loss: m.Loss, target: labels, params: make([]float32, model.NumParams())}
 	p.outputs = outputsOf(model, m.Outputs, info.Labels)
-	p.whole = PredictedOutput{Label: dataset.Label{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}, hi: model.OutputLen(), loss: m.Loss}
-	if err := p.findPositiveClasses(m.Objectives()); err != nil {
-		return nil, err
+	p.whole[0] = PredictedOutput{Label: dataset.Label{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}, hi: model.OutputLen(), loss: m.Loss}
+	for i, objective := range m.Objectives() {
+		o := &p.heads()[i]
+		if o.decision, err = objective.Decision(o.Label.ClassNames); err != nil {
+			return nil, err
+		}
 	}
 	if p.spec = spec; pre != nil && pre.Preprocess != nil {
 		p.text = pre.Preprocess.Windows
