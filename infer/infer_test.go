@@ -185,6 +185,8 @@ func TestEveryLineKeepsItsPlace(t *testing.T) {
 		{"reviews", "csv", "text\n\ngood\n\"bad\nfilm\"\n\ngood\n", "2:blank 3:ok 4:ok 6:blank 7:ok"},
 		{"houses", "csv", "rooms,town\n1,Ulm\n2\n\nmany,Ulm\n3,Bonn\n", "2:ok 3:error 4:blank 5:error 6:ok"},
 		{"houses", "json", "[1, 0, 1]\n\n[1,\n 0, 1] true\n[1, 0, 1]", "1:ok 3:ok 4:error 5:ok"},
+		{"reviews", "json", `{"text": "good"}` + "\n\n" + `{"text": "bad\n\nfilm"}` + "\n\n" + `{"text": "bad"}`, "1:ok 2:blank 3:ok 4:blank 5:ok"},
+		{"reviews", "json", `[{"text":` + "\n" + `"good"},` + "\n" + `{"text": "bad"}]`, "1:ok 3:ok"},
 	} {
 		var got []string
 		opts := infer.FileOptions{Kind: c.kind, BlankLines: true, Stdin: strings.NewReader(c.text)}

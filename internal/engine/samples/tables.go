@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,11 +32,25 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	case kind == tsvKind:
 		table.Delimiter = dataset.DelimiterOfTSV(r.Job.Numerics)
 	}
-	hasLines := !startsWith(b, "[{") // the objects of a JSON array may span any number of lines
+	first := 1 // line of the first row
+	if table.Header {
+		first = 2
+	}
+	if startsWith(b, "[{") { // the objects of a JSON array may span any number of lines
+		first = math.MaxInt
+	}
 	rows, err := table.Rows(ctx, b, r.Job.Numerics)
 	if err != nil {
 		return r.skipf(path, "%w", err)
 	}
+	defer func() {
+		for _, n := range rows.Notes() {
+			r.Note(path, n.Text)
+		}
+		if err := rows.Close(); err != nil {
+			r.Note(path, err.Error())
+		}
+	}()
 	rows.FindPictures(r.Preprocessing, r.imageDirs(path)...)
 	encode, err := r.rowEncoder(ctx, rows, cmp.Or(r.Column, column))
 	if err != nil {
@@ -45,15 +60,11 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	if err != nil {
 		return r.skipf(path, "FileOptions.Keep: %w", err)
 	}
-	defer func() {
-		for _, n := range rows.Notes() {
-			r.Note(path, n.Text)
-		}
-	}()
-	next := 1 // the line after the previous row
-	if table.Header {
-		next = 2
-	}
+	return r.eachRow(path, rows, keep, encode, first)
+}
+
+// eachRow passes the rows of a table to Use. The lines from next on that belong to no row are reported as blank.
+func (r *Reader) eachRow(path string, rows *dataset.Rows, keep []int, encode dataset.RowEncoder, next int) error {
 	for n := 0; ; n++ {
 		fields, line, err := rows.Next()
 		s := Sample{File: path, Index: n, Line: line}
@@ -67,7 +78,7 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 		default: // the rest of the file can't be read either
 			return r.skipf(path, "line %d: %w", line, err)
 		}
-		for ; hasLines && next < line; next++ {
+		for ; next < line; next++ {
 			if err := r.blank(path, next); err != nil {
 				return err
 			}
@@ -75,10 +86,10 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 		if err := r.Use(s); err != nil {
 			return err
 		}
-		next = line + 1
 		for _, f := range fields {
-			next += strings.Count(f, "\n")
+			line += strings.Count(f, "\n")
 		}
+		next = max(next, line+1)
 	}
 }
 
