@@ -68,7 +68,7 @@ func newCSV() *CSV {
 func (c *CSV) Validate() error {
 	o := c.options(Env{})
 	errs := []error{
-		c.check(), c.RowRoles.validate(o.TargetNames()), o.TextOptions.Validate(),
+		c.check(), c.RowRoles.validate(o.TargetNames()), field.Within("text_options", o.TextOptions.Validate()),
 		field.OneOf("target_type", c.TargetType, "class", "number"),
 		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
 		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none"),

@@ -39,16 +39,17 @@ func (o *Other) openRows(ctx context.Context, env Env, c *CSV) (train, test Data
 		if err != nil {
 			return err
 		}
-		if len(images) > 0 && options.Directory == "" && !g.HasImage("", g.Train[0], places[0]) {
+		if len(images) > 0 && options.Directory == "" && !g.HasImage("", g.Rows(o.Part)[0], places[0]) {
 			options.Directory = env.at(o.Directory)
 		}
 		return o.fillTable(ctx, env, w, g, options)
 	})
 }
 
-// fillTable writes the rows of the requested split, or the training rows if the table has no such split.
+// fillTable writes the rows of the requested split.
 func (o *Other) fillTable(ctx context.Context, env Env, w *setWriter, g *tabular.Table, options tabular.Options) error {
-	options.Given.Evaluation, options.Given.Test = true, o.Part == "test"
+	options.Given.Evaluation, options.Given.Part = true, o.Part
+	w.validationFrom = 0 // nothing is held out from an evaluation
 	if name := options.SampleWeight; name != "" && match.Column(g.Header, name) < 0 {
 		w.Note("the table has no column %s, so every sample has the weight 1", name)
 		options.SampleWeight = ""

@@ -273,6 +273,22 @@ func TestASplitByTimeHoldsOutTheLatestRows(t *testing.T) {
 	}
 }
 
+func TestValidationFilesAreNotSortedByTime(t *testing.T) {
+	spec := csvOf(t, "", "y")
+	spec.Path = tableFiles(t, map[string]string{"train.csv": "t,y\n7,7\n3,3\n5,5\n9,9\n", "validation.csv": "t,y\n4,4\n"})("")
+	spec.SplitByTime, spec.TestSplit = "t", 0.25
+	train, test := openTable(t, spec, Env{Target: "number"})
+	wantSamples(t, train, "[3]→[3]", "[5]→[5]", "[7]→[7]", "[4]→[4]")
+	wantSamples(t, test, "[9]→[9]")
+	if HeldOut(train) != 1 {
+		t.Errorf("%d validation samples, want 1", HeldOut(train))
+	}
+	other, _ := openTable(t, &Other{Spec: spec, Part: "validation", Like: train.Info()}, Env{})
+	if wantSamples(t, other, "[4]→[4]"); HeldOut(other) != 0 {
+		t.Error("an evaluation holds out samples")
+	}
+}
+
 func TestAGroupStaysOnOneSideOfEverySplit(t *testing.T) {
 	table := "patient,x,y\n"
 	for i := range 120 {

@@ -164,7 +164,7 @@ func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
 		return nil, err
 	}
 	if r.Given.Evaluation {
-		r.selectRows()
+		r.Train, r.Test, r.keys = r.Rows(r.Given.Part), nil, nil
 	}
 	if err := r.adaptGiven(ctx); err != nil || r.Given.Features != nil {
 		return uses, err

@@ -17,8 +17,8 @@ type Given struct {
 	// Evaluation means that no model is trained on the rows. Rows of unknown classes are then skipped, and the job's lists of features
 	// are not compared with the model's.
 	Evaluation bool
-	// Test selects the test rows for evaluation, if there are any, rather than the training rows.
-	Test bool
+	// Part is the split to evaluate, as in [Table.Rows]. Its rows take the place of the training rows.
+	Part string
 }
 
 // GivenTarget is the preprocessing of a target column.
@@ -86,14 +86,6 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 	}
 	r.images.places = r.places(r.Pictures)
 	return nil
-}
-
-// selectRows leaves only the rows to evaluate, in the place of the training rows.
-func (r *Fitted) selectRows() {
-	if r.Given.Test && len(r.Test) > 0 {
-		r.Train = r.Test
-	}
-	r.Test, r.keys = nil, nil
 }
 
 // adaptGiven adapts the given features and targets to the decimal separators of the table.

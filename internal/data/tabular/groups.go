@@ -18,7 +18,7 @@ type Grouping struct {
 }
 
 // arrange sorts the training rows by time or by group, so that any cut at the start of a group is a valid split, and cuts off the test
-// set.
+// set. The rows of validation files stay at the end.
 func (r *Fitted) arrange(ctx context.Context) error {
 	by := r.Grouping
 	field, name, findKeys := "split_by_group", by.Group, r.groupKeys
@@ -32,6 +32,10 @@ func (r *Fitted) arrange(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	own := r.Rows("train")
+	held := r.Train[len(own):]
+	r.Train = own
+	defer func() { r.Train = slices.Concat(r.Train, held) }()
 	if err := findKeys(ctx, at); err != nil {
 		return fmt.Errorf("%s: %w", field, err)
 	}

@@ -68,7 +68,7 @@ func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory in
 			}
 		}
 		e.part.Weigh(e.weights)
-		if k == 0 && r.keys != nil {
+		if k == 0 && r.keys != nil && r.ValidationID == 0 {
 			r.Groups = r.groupsOf(e.written)
 		}
 		e.weights, e.written = nil, nil
