@@ -152,10 +152,9 @@ func (h *header) overflowClaim(rank int) (c claim, reported bool) {
 	return h.claims(rank)[0], true
 }
 
-// WithSizes returns c with the sizes of the largest all-reduce of a task. Evaluations have the
-// longest headers.
+// WithSizes returns c with the sizes of the largest all-reduce of a task.
 func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
-	c.MaxElements, c.MaxHeader = SumLen(t), t.headerLen(Evaluate)
+	c.MaxElements, c.MaxHeader = SumLen(t), max(t.headerLen(Update), t.headerLen(Evaluate))
 	return c
 }
 
