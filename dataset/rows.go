@@ -27,7 +27,6 @@ type Rows struct {
 	at        int             // row to return next
 	last      int             // line of the previous row
 	broken    []reader.Broken // invalid rows not yet returned
-	more      int             // invalid rows beyond those listed
 	fields    [][]byte
 	joined    []byte
 	texts     []string
@@ -104,8 +103,7 @@ func (r *Rows) advance() error {
 		return err
 	}
 	r.t, r.at = t, 0
-	r.broken, r.more = t.Broken()
-	r.more -= len(r.broken)
+	r.broken, _ = t.Broken()
 	for _, n := range t.Notes() {
 		r.notes = append(r.notes, Note{Warning: n.Warning, Text: n.Text})
 	}
@@ -151,20 +149,15 @@ func (r *Rows) Notes() []Note { return slices.Clip(r.notes) }
 // Next returns the fields of the next row, one per column, and the line on which the row starts. The slice is valid until the
 // next call. The error is io.EOF after the last row and a [*BrokenRow] for an invalid row. Any other error ends the table.
 func (r *Rows) Next() (fields []string, line int, err error) {
-	for r.at == r.t.Len() && len(r.broken)+r.more == 0 {
+	for r.at == r.t.Len() && len(r.broken) == 0 {
 		if err := r.advance(); err != nil {
 			return nil, r.last, err
 		}
 	}
-	switch {
-	case len(r.broken) > 0 && (r.at == r.t.Len() || r.broken[0].Number < r.t.Number(r.at)):
+	if len(r.broken) > 0 && (r.at == r.t.Len() || r.broken[0].Number < r.t.Number(r.at)) {
 		b := r.broken[0]
 		r.broken = r.broken[1:]
 		return nil, b.Line, &BrokenRow{b.Line, b.Err}
-	case r.at == r.t.Len() && r.more > 0:
-		err := &BrokenRow{r.last, fmt.Errorf("%d more rows cannot be read", r.more)}
-		r.more = 0
-		return nil, r.last, err
 	}
 	r.last = r.t.Line(r.at)
 	if r.fields, err = r.t.Row(r.at, r.fields); err != nil {

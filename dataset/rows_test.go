@@ -2,6 +2,8 @@ package dataset
 
 import (
 	"encoding/json"
+	"errors"
+	"io"
 	"strings"
 	"testing"
 
@@ -65,5 +67,23 @@ func TestTheDecimalSeparatorOfAnInferenceTableIsDetected(t *testing.T) {
 		if got != c.want && !(strings.HasPrefix(c.want, "column") && strings.HasPrefix(got, c.want)) {
 			t.Errorf("%q, decimal: %s, after %q:\n got %s\nwant %s", c.text, c.decimal, c.trained, got, c.want)
 		}
+	}
+}
+
+func TestRowsReportEveryInvalidRowWithItsLine(t *testing.T) {
+	const valid, invalid = 600, 10_500
+	text := "a,b\n" + strings.Repeat("1,2\n", valid) + strings.Repeat("1\n", invalid) + "3,4\n"
+	rows, err := (&Table{Delimiter: "auto", Header: true}).Rows(t.Context(), strings.NewReader(text), numerics.Newest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want := 2; want <= valid+invalid+2; want++ {
+		_, line, err := rows.Next()
+		if broken := want > valid+1 && want <= valid+invalid+1; line != want || errors.As(err, new(*BrokenRow)) != broken {
+			t.Fatalf("line %d, want %d: %v", line, want, err)
+		}
+	}
+	if _, _, err := rows.Next(); err != io.EOF || rows.Close() != nil {
+		t.Errorf("after the last row: %v", err)
 	}
 }

@@ -16,8 +16,9 @@ import (
 // fields, and a nested value is a field with its JSON text.
 
 var (
-	jsonStart      = regexp.MustCompile(`^\s*(\[\s*)?\{\s*"`)
-	jsonLinesStart = regexp.MustCompile(`^\s*\{[ \t]*"`)
+	jsonStart = regexp.MustCompile(`^\s*(\[\s*)?\{\s*"`)
+	// jsonLinesStart allows a leading comment or Markdown fence, so that it is reported as an invalid row.
+	jsonLinesStart = regexp.MustCompile(`^\s*((#|//|\x60).*\n\s*)?\{[ \t]*"`)
 	// jsonNaN matches the NaN that Python writes for a missing value. It also matches strings, so that their contents are skipped.
 	jsonNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
 )
@@ -25,7 +26,7 @@ var (
 // maxKeys is the maximum number of distinct keys.
 const maxKeys = 1 << 14
 
-func isJSON(text []byte) bool { return jsonStart.Match(text) }
+func isJSON(text []byte) bool { return jsonStart.Match(text) || jsonLinesStart.Match(text) }
 
 // jsonRows converts objects to cellFormat.
 type jsonRows struct {
@@ -34,7 +35,7 @@ type jsonRows struct {
 	places map[string]int // index of each key in keys
 	fixed  bool           // other keys are ignored
 	lines  int            // number of lines written
-	errs   map[int]error  // for the first lines that are not objects
+	errs   map[int]error  // for the lines that are not objects
 
 	compact bytes.Buffer
 	row     [][]byte
@@ -124,9 +125,7 @@ func (j *jsonRows) addObject(text []byte) error {
 	if text = bytes.TrimSpace(text); len(text) > 0 {
 		if err := j.setRow(text); err != nil {
 			j.row = append(j.row[:0], []byte{0}) // the scanner rejects it
-			if len(j.errs) < maxBroken {
-				j.errs[j.lines+1] = err
-			}
+			j.errs[j.lines+1] = err
 		}
 	}
 	if len(j.keys) > maxKeys {

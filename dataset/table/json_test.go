@@ -27,6 +27,7 @@ func TestJSONObjectsAreRows(t *testing.T) {
 		`{"a": 1}` + "\n" + `{"a": null, "b": true}` + "\n" + `{"a": NaN, "b": "NaN"}`: {"a|b", "1: 1|", "2: |true", "3: |NaN"},
 		`{"a": ["x", "y"], "b": {"c": 1}}` + "\n" + `{"a": [], "b": 1.234}`:            {"a|b", `1: ["x","y"]|{"c":1}`, "2: []|1.2340"},
 		`{"a": "\u00e9 \"q\"\nz", "b": "1.10"}` + "\n" + `{"a": "\ud83d", "b": 1e-5}`:  {"a|b", `1: é "q" z|1.10`, "2: \ufffd|1e-5"},
+		"# rows\n{\"a\": 1}\n":                            {"a", "2: 1", `1: invalid JSON in "# rows": invalid character '#' looking for beginning of value`},
 		`[{"a": 1}, {"a": 2}]`:                            {"a", "1: 1", "2: 2"},
 		"[\n  {\n    \"a\": 1\n  },\n  {\n\"a\": 2}\n]\n": {"a", "2: 1", "5: 2"},
 		"{\n \"a\": 1\n}\n{\n \"a\": 2\n}\n":              {"a", "1: 1", "4: 2"},

@@ -24,7 +24,7 @@ func (e *lineError) Unwrap() error { return e.error }
 
 // parse finds the rows of a file's content.
 func parse(ctx context.Context, b []byte, name, tmp string, o Options) (t *Table, err error) {
-	t = &Table{name: name}
+	t = &Table{name: name, listAll: o.listAll}
 	if o.Released {
 		err = t.parseNumerics2(ctx, b, o)
 	} else {
@@ -78,7 +78,7 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 		return &lineError{l.rows[max(0, l.header)].line, err}
 	}
 	t.format, t.width = l.format, len(t.columns)
-	s := &scanner{format: l.format, text: t.text, columns: t.width}
+	s := &scanner{format: l.format, text: t.text, columns: t.width, listAll: t.listAll}
 	at := l.rows[0].at
 	if l.header >= 0 {
 		head := t.text[l.rows[l.header].at:l.rows[l.header].end]
@@ -122,7 +122,7 @@ func looser(f format, candidates []format) (loose format, ok bool) {
 // findRows finds the rows of t.text, whose format and columns are known.
 func (t *Table) findRows(ctx context.Context) error {
 	t.width = len(t.columns)
-	f, err := (&scanner{format: t.format, text: t.text, columns: t.width, header: t.header}).scan(ctx, 0)
+	f, err := (&scanner{format: t.format, text: t.text, columns: t.width, header: t.header, listAll: t.listAll}).scan(ctx, 0)
 	if err == nil {
 		t.setRows(f)
 	}

@@ -137,19 +137,19 @@ func (s *strictRows) quoted(at int) ([][]byte, error) {
 }
 
 // add adds the row at offset at, which starts in the given line. If err is not nil, the row is recorded as malformed.
-func (r *rows) add(at, line int, err error) error {
+func (t *Table) add(at, line int, err error) error {
 	if err == nil {
-		if len(r.starts)%markEvery == 0 {
-			r.marks = append(r.marks, line)
+		if len(t.starts)%markEvery == 0 {
+			t.marks = append(t.marks, line)
 		}
-		r.starts = append(r.starts, int64(at))
+		t.starts = append(t.starts, int64(at))
 	} else {
-		r.gaps = append(r.gaps, uint32(len(r.starts)))
-		if len(r.broken) < maxBroken {
-			r.broken = append(r.broken, Broken{len(r.starts) + len(r.gaps) - 1, line, err})
+		t.gaps = append(t.gaps, uint32(len(t.starts)))
+		if t.listAll || len(t.broken) < maxBroken {
+			t.broken = append(t.broken, Broken{len(t.starts) + len(t.gaps) - 1, line, err})
 		}
 	}
-	if len(r.starts)+len(r.gaps) > maxRows {
+	if len(t.starts)+len(t.gaps) > maxRows {
 		return fmt.Errorf("more than %d rows", maxRows)
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 type rows struct {
 	starts []int64  // offsets in the text
 	gaps   []uint32 // for each malformed row, the number of valid rows before it
-	broken []Broken // the first maxBroken of them
+	broken []Broken // the first maxBroken of them, or all in a block of a Stream
 	marks  []int    // line of each row whose number is a multiple of markEvery
 }
 
@@ -86,6 +86,7 @@ type scanner struct {
 	text    []byte
 	columns int    // number of fields per row; any further ones must be empty
 	header  []byte // the header line, skipped where it is repeated; nil if there is none
+	listAll bool   // as in Options
 }
 
 // found is what a scanner has found in a part of the text.
@@ -139,7 +140,7 @@ func (s *scanner) scan(ctx context.Context, from int) (*found, error) {
 		p := &parts[k]
 		before := len(all.starts)
 		for i, n := range p.gaps {
-			if i < len(p.broken) && len(all.broken) < maxBroken {
+			if i < len(p.broken) && (s.listAll || len(all.broken) < maxBroken) {
 				p.broken[i].Number += before + len(all.gaps) - i
 				all.broken = append(all.broken, p.broken[i])
 				all.brokenAt = append(all.brokenAt, p.brokenAt[i])
@@ -185,7 +186,7 @@ func (s *scanner) part(at, limit int) found {
 		case err == errEmptyRow:
 		default:
 			f.gaps = append(f.gaps, uint32(len(f.starts)))
-			if len(f.broken) < maxBroken {
+			if s.listAll || len(f.broken) < maxBroken {
 				f.broken = append(f.broken, Broken{Number: len(f.starts) + len(f.gaps) - 1, Err: err})
 				f.brokenAt = append(f.brokenAt, at)
 			}

@@ -17,8 +17,8 @@ const streamBytes = 4 << 20
 // Stream reads a table in blocks of a few megabytes, so that its memory use does not depend on the number of rows. The layout and
 // the columns are detected in the first block, and only there are totals recognized.
 //
-// Delimited UTF-8 text, JSON Lines and Parquet files are divided into blocks. Other files, and all files in numerics versions 2 and
-// 3, are a single block.
+// Delimited UTF-8 text, JSON Lines and Parquet files are divided into blocks. Other files are a single block, and so are all files in
+// numerics versions 2 and 3, whose results depend on the whole file.
 type Stream struct {
 	in      io.Reader
 	tmp     string
@@ -35,17 +35,19 @@ type Stream struct {
 
 // NewStream returns a stream that reads from r until ctx is done. Temporary files are created in the directory tmp.
 func NewStream(ctx context.Context, r io.Reader, tmp string, o Options) *Stream {
+	o.listAll = true
 	return &Stream{in: archive.Interruptible(ctx, r), tmp: tmp, options: o, size: streamBytes}
 }
 
-// Next returns the next block, or io.EOF after the last. A block may have no rows. Its line numbers refer to the whole input.
+// Next returns the next block, or io.EOF after the last. A block may have no rows. Its line numbers refer to the whole input, and
+// [Table.Broken] lists all its malformed rows.
 func (s *Stream) Next(ctx context.Context) (t *Table, err error) {
 	switch {
 	case s.first == nil:
 		t, err = s.firstBlock(ctx)
 		s.first = t
 	case s.parquet != nil && !s.parquet.done:
-		t = &Table{before: s.lines}
+		t = &Table{before: s.lines, listAll: true}
 		err = s.parquet.read(ctx, t, s.size)
 	case s.parquet != nil || s.eof && len(s.rest) == 0:
 		err = io.EOF
@@ -101,7 +103,7 @@ func (s *Stream) firstBlock(ctx context.Context) (*Table, error) {
 }
 
 func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
-	t := &Table{columns: s.first.columns, format: s.first.format, header: s.first.header, before: s.lines}
+	t := &Table{columns: s.first.columns, format: s.first.format, header: s.first.header, before: s.lines, listAll: true}
 	block, err := s.cut(t.format)
 	if err != nil {
 		return nil, err
@@ -175,7 +177,7 @@ func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 	if s.parquet, err = openParquet(in, size, s.options); err != nil {
 		return nil, err
 	}
-	t = &Table{}
+	t = &Table{listAll: true}
 	if err := s.parquet.read(ctx, t, s.size); err != nil {
 		return nil, err
 	}

@@ -24,6 +24,8 @@ type Options struct {
 	Lenient   bool   // Delimiter, Encoding and Sheet come from another file, and apply only where they fit
 	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files; 0 means the newest
+
+	listAll bool // list every malformed row, not only the first maxBroken
 }
 
 // typed reports whether values are converted according to their declared types, as they are since numerics version 4.
@@ -56,6 +58,7 @@ type Table struct {
 	format    format
 	width     int    // number of columns; a row may have more fields, which are empty
 	header    []byte // the header line, which is skipped where it is repeated; may be nil
+	listAll   bool   // as in Options
 	before    int    // number of lines before the text, if it is a block of a [Stream]
 	rows
 }
