@@ -29,17 +29,23 @@ func (m *Main) checkpointTask(ctx context.Context, j *job.Job, snap *checkpoint.
 	env := m.dataEnv()
 	env.Offline = mayHaveLostPath(j)
 	t, err := m.loader(env, uploads{}).TaskWithoutWeights(ctx, j, from)
-	if env.Offline && errors.Is(err, dataset.ErrOffline) {
-		return nil, usage("%s does not store whether it was trained on the published %s or on local files: "+
-			"specify the job file with --job, or download the dataset with: dlnode data get %[2]s", at, j.Data.Kind())
-	}
 	if err != nil {
-		return nil, loadError(ctx, err)
+		return nil, restoreError(ctx, err, j, at)
 	}
 	return t, checkPreprocessing(t, snap, at)
 }
 
+// restoreError is loadError for the job of the checkpoint at a path.
+func restoreError(ctx context.Context, err error, j *job.Job, at string) error {
+	if mayHaveLostPath(j) && errors.Is(err, dataset.ErrOffline) {
+		return usage("%s does not store whether it was trained on the published %s or on local files: "+
+			"specify the job file with --job, or download the dataset with: dlnode data get %[2]s", at, j.Data.Kind())
+	}
+	return loadError(ctx, err)
+}
+
 // mayHaveLostPath reports whether j was restored without its file, and names a published dataset that a local path can replace.
+// That dataset is then not downloaded, since the run may have been trained on other files.
 func mayHaveLostPath(j *job.Job) bool {
 	switch j.Data.(type) {
 	case *dataset.IMDb, *dataset.CatsVsDogs, *dataset.TinyShakespeare:

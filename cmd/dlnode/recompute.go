@@ -106,10 +106,12 @@ func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.S
 		from, _, err = r.m.loadCheckpoint(r.f.fork)
 	}
 	if err == nil {
-		r.task, err = r.m.loader(r.f.data.env(r.m.dataEnv(), r.log.Dir), uploads{}).Task(ctx, j, from)
+		env := r.f.data.env(r.m.dataEnv(), r.log.Dir)
+		env.Offline = mayHaveLostPath(j) && env.Packed == ""
+		r.task, err = r.m.loader(env, uploads{}).Task(ctx, j, from)
 	}
 	if err != nil {
-		return loadError(ctx, err)
+		return restoreError(ctx, err, j, at)
 	}
 	if err := checkPreprocessing(r.task, snap, at); err != nil {
 		return err

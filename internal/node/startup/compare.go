@@ -54,7 +54,11 @@ func (s *source) keepsInputs(own *dataset.Preprocessing) bool {
 
 // keepsTargets reports whether the targets of own have the class IDs and the scales that the source was trained on.
 func (s *source) keepsTargets(own *dataset.Preprocessing) bool {
-	return targetsOf(s.pre) == nil || sameJSON(targetsOf(s.pre), targetsOf(own))
+	if known := targetsOf(s.pre); known != nil {
+		return sameJSON(known, targetsOf(own))
+	}
+	scaled := func(c dataset.Column) bool { return c.Center != 0 || c.Scale != 1 }
+	return !slices.ContainsFunc(own.Preprocess.TargetColumns(), scaled) // numerics version 2 did not scale targets
 }
 
 // knowsTargets reports whether the source was trained on every target and every class of own.

@@ -216,6 +216,10 @@ func TestColumnsKeepTheirOrderAndScales(t *testing.T) {
 	w.wantRemark("no effect: normalize: none here, standard there")
 	w.wantSamples(w.task(nil, "data: {csv: {path: b.csv, target: price}}", model, "weights: {from: $/first, layers: [dense]}"), "[2 0 1] [-1]", "[0 0 1] [1]")
 	w.wantError("refit: true", first, "data: {csv: {path: c.csv, target: price}}", model)
+
+	unscaled := laterState(w.task(nil, "data: {csv: {path: a.csv, target: price, target_type: number}}", model, "numerics: 2"))
+	w.wantSamples(w.task(unscaled, "data: {csv: {path: b.csv, target: price}}", model), "[2 0 1] [-1]", "[0 0 1] [1]")
+	w.wantRemark("lose their meaning: top\n")
 }
 
 func TestACorpusKeepsItsCharacters(t *testing.T) {
