@@ -37,7 +37,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	table := tabular.IsTable(path)
 	if _, texts := job.(*TextCSV); texts && !table {
 		_, err := tabular.FindFiles(path)
-		table = err == nil && !folder.IsArchive(path)
+		table = err == nil && (!folder.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
 	}
 	if info, err := os.Stat(path); err == nil && steps.Text != nil { // any file that is not an archive is a table of texts
 		table = table || info.Mode().IsRegular() && !folder.IsArchive(path)
