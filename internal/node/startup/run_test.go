@@ -3,6 +3,7 @@ package startup
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -30,6 +31,8 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 			w.write("more/bad/1.txt", []byte("fine fine"))
 			w.write("more/good/1.txt", []byte("good"))
 			w.write("more/so-so/1.txt", []byte("fine bad"))
+			w.write("many/bad/1.txt", []byte("one two three"))
+			w.write("many/good/1.txt", []byte("four five"))
 			alone, err := step.Fit(t.Context(), w.task(first, texts("more"), textModel(3), weights[0]), 1, nil)
 			w.must(err)
 			want := fmt.Sprintf("%x", alone.Model)
@@ -59,6 +62,12 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 			_, err = Run(t.Context(), w.node("other-data", join, texts("c"), textModel(3), weights[1]))
 			if !errors.As(err, new(*replica.IncompatibleError)) {
 				t.Errorf("a node with other data ends with %v", err)
+			}
+			if name == "fork" { // the vocabulary of these texts is too large for the embedding
+				_, err = Run(t.Context(), w.node("more-words", join, texts("many"), textModel(3)))
+				if err == nil || !strings.Contains(err.Error(), "add --fork with a copy of the checkpoint, or --data peers") {
+					t.Errorf("a node that can't build the model ends with %v", err)
+				}
 			}
 			noData := w.node("no-data", join, texts("absent"), textModel(3), weights[1])
 			noData.DataFromPeers = true
