@@ -249,6 +249,16 @@ func TestARunThatIsExtendedHasANewResult(t *testing.T) {
 	}
 }
 
+func TestTheResultHasTheAssessment(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeJournal(t, dir, "a", start(0, "01"), update(100, 1, 1), `{"t":"step","kind":"finish",@110,"transition":2,"step":1}`,
+		`{"t":"assessment",@115,"assessment":{"warnings":["bad"]}}`, `{"t":"end",@120,"text":"finished","model_sha256":"ab"}`)
+	if r := open(t, dir).Run().Result; r.ModelSHA256 != "ab" || r.Assessment == nil || len(r.Assessment.Warnings) != 1 {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestARunWhoseNodesAreSilentHasStopped(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

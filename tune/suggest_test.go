@@ -72,6 +72,15 @@ func TestASuggestionDependsOnNothingButTheResultsThatItNeeds(t *testing.T) {
 	}
 }
 
+func TestSamplersSeeTheScoreOfTheSavedModel(t *testing.T) {
+	s := mixed("tpe")
+	s.Epochs, s.Lag = 3, 1
+	results := map[int]Result{0: {Curve: []float64{1, 3, 2}, Epochs: 3, Score: 3}, 1: {Curve: []float64{1, 3, 2}, Epochs: 3, Score: 2, Saved: 3}}
+	if got := s.scores(2, results); !slices.Equal(got, []float64{-3, -2}) {
+		t.Errorf("got %v, want the best epoch of an older search, and the saved one of a new search", got)
+	}
+}
+
 // The values are those of amd64: make arm64 runs this test, too.
 func TestSuggestionsAreTheRecordedOnes(t *testing.T) {
 	for method, want := range recorded {

@@ -53,7 +53,7 @@ func bestEpoch(j *job.Job, r train.Result) string {
 	}
 	figures := make([]string, len(values))
 	for i, v := range values {
-		figures[i] = prefix + r.Scalars[i] + " " + ui.Number(float64(v))
+		figures[i] = ui.Value{Name: prefix + r.Scalars[i], Value: float64(v)}.String()
 	}
 	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), strings.Join(figures, ", "))
 	switch {

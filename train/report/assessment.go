@@ -21,5 +21,10 @@ type Comparison struct {
 
 // String describes the comparison in one line.
 func (c Comparison) String() string {
-	return fmt.Sprintf("%s %.4g on %d %s samples, baseline %.4g (%s)", c.Metric, float64(c.Model), c.Samples, c.Split, float64(c.Baseline), c.Rule)
+	return fmt.Sprintf("%s %.6g on %d %s samples, baseline %.6g (%s)", c.Metric, c.Model, c.Samples, c.Split, c.Baseline, c.Rule)
+}
+
+// BaselineText is like String, but starts with the baseline.
+func (c Comparison) BaselineText() string {
+	return fmt.Sprintf("%s %.6g (%s); the model has %.6g", c.Metric, c.Baseline, c.Rule, c.Model)
 }

@@ -117,9 +117,9 @@ func (s Subject) statisticsGap(ctx context.Context, o output, train *sample) (st
 	if err != nil || saved-training <= maxGap*o.error(few, func(int) []float32 { return constant }) {
 		return "", err
 	}
-	return fmt.Sprintf("the saved model has %s%s %.4g on %d train samples, but %.4g in training mode: the moving statistics of batch "+
+	return fmt.Sprintf("the saved model has %s%s %.6g on %d train samples, but %.6g in training mode: the moving statistics of batch "+
 		"normalization differ from the batch statistics (train for more steps, lower momentum, or increase batch.microbatch)",
-		o.prefix, o.metric, float64(o.value(saved)), few.N, float64(o.value(training))), nil
+		o.prefix, o.metric, o.value(saved), few.N, o.value(training)), nil
 }
 
 // guarded calls f, and returns a panic as an error. Custom layers and datasets must not end a run that has succeeded.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -50,25 +49,43 @@ func identicalInputs(_ *task.Task, s *sample) string {
 		"(dlnode data show prints the preprocessing)", 100*most/s.N)
 }
 
-// averagedPadding finds a mean over timesteps of which more than two thirds are padding. Only the 1D layer can mask them.
+// averagedPadding finds a mean over timesteps of which more than two thirds are padding.
 func averagedPadding(t *task.Task, s *sample) string {
-	layers := t.Model.Summary()
-	pool := slices.IndexFunc(layers, func(l nn.Row) bool { return strings.HasPrefix(l.Kind, "global_average_pooling") })
-	p := t.Train.Info().Preprocess
-	if pool < 0 || p == nil || p.Text == nil || len(t.Model.Paddings()) > 0 && layers[pool].Kind == "global_average_pooling1d" {
+	info, layers := t.Train.Info(), t.Model.Summary()
+	tokenizer := info.Preprocess.Tokenizer()
+	onlyText := tokenizer != nil && info.Preprocess.Table == nil
+	pool := slices.IndexFunc(layers, func(l nn.Row) bool {
+		return l.Kind == "global_average_pooling1d" && len(t.Model.Paddings()) == 0 || l.Kind == "global_average_pooling2d" && onlyText
+	})
+	if pool < 0 || tokenizer == nil {
 		return ""
 	}
-	ids, padding := s.X[:s.N*t.Model.InputLen()], 0
-	for _, id := range ids {
-		if int(id) == p.Text.PaddingID() {
-			padding++
+	lo, hi := tokensOf(info)
+	padding, all := 0, s.N*(hi-lo)
+	for i := range s.N {
+		for _, id := range s.x(i)[lo:hi] {
+			if int(id) == tokenizer.PaddingID() {
+				padding++
+			}
 		}
 	}
-	if 3*padding <= 2*len(ids) {
+	if 3*padding <= 2*all {
 		return ""
 	}
 	return fmt.Sprintf("%d %% of the tokens are padding, which layer %s averages with the text (use global_average_pooling1d after an "+
-		"embedding with mask_zero: true, or reduce maxlen)", 100*padding/len(ids), layers[pool].Name)
+		"embedding with mask_zero: true, or reduce maxlen)", 100*padding/all, layers[pool].Name)
+}
+
+// tokensOf returns the part of a sample that holds texts. In a table, they follow the images.
+func tokensOf(info dataset.Info) (lo, hi int) {
+	table := info.Preprocess.Table
+	if table == nil {
+		return 0, info.InputLen()
+	}
+	for _, image := range info.Inputs[:len(table.Pictures)] {
+		lo += image.Len()
+	}
+	return lo, lo + len(table.Texts)*table.Tokenizer.MaxLen
 }
 
 // minBatchValues is the number of values per channel below which batch statistics remove most of the signal.

@@ -212,8 +212,16 @@ func (r *trial) remember() {
 // epoch notes a number after an epoch if it is the objective. Epochs that come before those that are known are repeated ones.
 func (r *trial) epoch(epoch int, name string, value float64) {
 	if name == r.t.cfg.Search.Objective.Name && epoch == len(r.curve)+1 {
-		r.curve = append(r.curve, value)
+		r.curve = append(r.curve, r.scored(value))
 	}
+}
+
+// scored returns the score of a value of the objective. As in scikit-learn, an undefined precision or the like scores 0.
+func (r *trial) scored(value float64) float64 {
+	if math.IsNaN(value) && r.t.cfg.Search.Objective.Maximize && numerics.Of(r.job.Numerics) > numerics.Second {
+		return 0
+	}
+	return value
 }
 
 // fleet trains with a process of its own until the end, a pause, or the end of ctx.
@@ -269,6 +277,9 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 	defer r.mu.Unlock()
 	if o.Finished {
 		r.curve = curve(r.t.cfg.Search.Objective.Name, o.Result)
+		for i, value := range r.curve {
+			r.curve[i] = r.scored(value)
+		}
 	}
 	r.judge()
 	state, model, epochs := tune.Finished, o.Result.ModelSHA256, len(r.curve)

@@ -17,7 +17,7 @@ func EpochText(e Epoch, rate float64, world, width int) string {
 		if validated && i > 0 && !strings.HasPrefix(v.Name, "val_") {
 			rank = rankTraining
 		}
-		parts = append(parts, part{v.Name + " " + Number(v.Value), rank})
+		parts = append(parts, part{v.String(), rank})
 	}
 	parts = append(parts, part{rateText(rate), rankRate}, part{worldText(world), rankWorld})
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.text == "" })

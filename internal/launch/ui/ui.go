@@ -92,7 +92,7 @@ func partsOf(p Progress, rate float64, eta time.Duration) []part {
 		if i > 0 {
 			rank = 8 + i
 		}
-		add(rank, v.Name+" "+Number(v.Value))
+		add(rank, v.String())
 	}
 	add(8, rateText(rate))
 	add(7, worldText(p.World))
@@ -191,6 +191,14 @@ func Plural(n int, thing string) string {
 		thing += "e"
 	}
 	return fmt.Sprintf("%d %ss", n, thing)
+}
+
+// String returns the name and the value. A metric is undefined if it has no samples, such as precision without a positive prediction.
+func (v Value) String() string {
+	if math.IsNaN(v.Value) && !strings.HasSuffix(v.Name, "loss") {
+		return v.Name + " undefined"
+	}
+	return v.Name + " " + Number(v.Value)
 }
 
 // Number writes a metric with four digits after the point, or with an exponent if it is very small

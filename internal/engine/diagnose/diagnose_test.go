@@ -1,0 +1,277 @@
+package diagnose_test
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// table returns a CSV file with n rows.
+func table(header string, n int, row func(i int) string) string {
+	lines := []string{header}
+	for i := range n {
+		lines = append(lines, row(i))
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+// taskOf builds a job whose data is the file data.csv.
+func taskOf(t *testing.T, csv, text string) *step.Task {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "data.csv"), []byte(csv), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	j, err := job.Parse("job.yaml", []byte(strings.ReplaceAll(text, "data.csv", filepath.Join(dir, "data.csv"))+"\noptimizer: {adam: 0.02}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	train, test, err := task.OpenData(t.Context(), j, dataset.Env{CacheDir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = dataset.Close(train, test) })
+	built, err := step.NewTask(j, train, test)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return built
+}
+
+// onTrain returns a model with the given parameters, followed by zeros, and its training set.
+func onTrain(built *step.Task, params ...float32) diagnose.Subject {
+	all := make([]float32, built.Model.NumParams())
+	copy(all, params)
+	return diagnose.Subject{Task: &built.Task, Params: all, Data: built.Train, Split: "train"}
+}
+
+func memory(t *testing.T, info dataset.Info, x, y []float32) dataset.Dataset {
+	t.Helper()
+	d, err := dataset.NewMemory(info, nil, x, y)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func wantTexts(t *testing.T, got []string, want ...string) {
+	t.Helper()
+	if !slices.EqualFunc(got, want, strings.Contains) {
+		t.Errorf("got %q, want texts that contain %q", got, want)
+	}
+}
+
+func textsOf(notes []dataset.Note) (all []string) {
+	for _, n := range notes {
+		all = append(all, map[bool]string{true: "warning: "}[n.Warning]+n.Text)
+	}
+	return all
+}
+
+var (
+	// rare has 20 rows. The class is b for x from 15.
+	rare = table("x,y", 20, func(i int) string { return fmt.Sprintf("%d,%c", i, "ab"[i/15]) })
+	// line has y = 10 x and z = 3 - x for x from 0 to 19.
+	line = table("x,y,z", 20, func(i int) string { return fmt.Sprintf("%d,%d,%d", i, 10*i, 3-i) })
+)
+
+const (
+	raw     = "data: {csv: {path: data.csv, target: y, normalize: none}}\n"
+	sigmoid = "model: [{dense: {units: 1, activation: sigmoid}}]\nloss: binary_crossentropy\n"
+	softmax = "model: [{dense: {units: 2, activation: softmax}}]\n"
+	linear  = "model: [{dense: {units: 1}}]\nloss: mean_squared_error\n"
+)
+
+// The baselines are those of scikit-learn's DummyClassifier and DummyRegressor.
+func TestComparisonsHaveTheRightValues(t *testing.T) {
+	const frequent, rmse = "most frequent class", "root_mean_squared_error"
+	std := math.Sqrt(399.0 / 12) // of 0 to 19
+	type want struct {
+		metric, rule    string
+		model, baseline float64
+		beats           bool
+	}
+	for _, c := range []struct {
+		name, csv, job string
+		params         []float32
+		want           []want
+	}{
+		{"sigmoid", rare, raw + sigmoid, []float32{1, -12.5}, []want{{"accuracy", frequent, 0.9, 0.75, true}}},
+		{"class ids", rare, raw + softmax + "loss: sparse_categorical_crossentropy", []float32{0, 1, 0, -7.5}, []want{{"accuracy", frequent, 0.65, 0.75, false}}},
+		{"one-hot", rare, raw + softmax + "loss: categorical_crossentropy", []float32{0, 1, 0, -14.5}, []want{{"accuracy", frequent, 1, 0.75, true}}},
+		{"class weights", rare, raw + sigmoid + "class_weight: balanced", []float32{1, -8.5}, []want{{"balanced_accuracy", frequent, 0.8, 0.5, true}}},
+		{"number", line, "data: {csv: {path: data.csv, target: y, ignore: [z]}}\n" + linear, []float32{0.5}, []want{{rmse, "mean", 5 * std, 10 * std, true}}},
+		{"numbers", line, "data: {csv: {path: data.csv, targets: [y, z]}}\nmodel: [{dense: {units: 2}}]\nloss: huber", []float32{1, 0},
+			[]want{{rmse, "mean", std / 2, 5.5 * std, true}}},
+		{"outputs", line, `data: {csv: {path: data.csv, targets: [y, z]}}
+model: [{dense: {units: 1, name: z}}, {dense: {units: 1, name: y}}]
+outputs: [{layer: y, loss: huber}, {layer: z, loss: huber}]`, []float32{-1},
+			[]want{{"y_" + rmse, "mean", 10 * std, 10 * std, false}, {"z_" + rmse, "mean", 0, std, true}}},
+		{"time order", line, "data: {csv: {path: data.csv, target: y, numeric: [z], split_by_time: x}}\n" + linear, []float32{-0.5},
+			[]want{{rmse, "last value", 5 * std, math.Sqrt((95*95 + 19*100) / 20.0), false}}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			a := diagnose.Assess(t.Context(), onTrain(taskOf(t, c.csv, c.job), c.params...))
+			if !slices.EqualFunc(a.Comparisons, c.want, func(got report.Comparison, w want) bool {
+				return got.Metric == w.metric && got.Rule == w.rule && got.Beats == w.beats && got.Samples == 20 &&
+					math.Abs(float64(got.Model)-w.model) < 1e-4 && math.Abs(float64(got.Baseline)-w.baseline) < 1e-4
+			}) {
+				t.Errorf("got %+v, want %+v", a, c.want)
+			}
+			if warned := len(a.Warnings) > 0; warned == c.want[0].beats {
+				t.Errorf("warnings: %q", a.Warnings)
+			}
+		})
+	}
+}
+
+func TestKnownMetricsAreNotComputedAgain(t *testing.T) {
+	s := onTrain(taskOf(t, rare, raw+sigmoid))
+	s.Params, s.Known = nil, []report.Value{{Name: "loss", Value: 3}, {Name: "binary_accuracy", Value: 0.76}}
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings,
+		"the model barely beats the baseline: accuracy 0.76 on 20 train samples, baseline 0.75 (most frequent class)")
+}
+
+func TestMaskedTimestepsAreNotCompared(t *testing.T) {
+	j, err := job.Parse("job.yaml", []byte(`data: mnist
+model: [{embedding: {input_dim: 3, output_dim: 2, mask_zero: true}}, {activation: softmax}]
+loss: sparse_categorical_crossentropy
+optimizer: adam`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := memory(t, dataset.Info{Input: []int{4}, Target: 4, Classes: 2, Sequence: true}, []float32{1, 0, 0, 0, 1, 1, 2, 0}, []float32{1, 0, 0, 0, 1, 1, 0, 0})
+	built, err := step.NewTask(j, d, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := diagnose.Assess(t.Context(), onTrain(built, 0, 1, 0, 1, 1, 0))
+	if len(a.Comparisons) != 1 || a.Comparisons[0].Model != 1 || a.Comparisons[0].Baseline != 0.75 {
+		t.Errorf("got %+v, want the accuracies 1 and 0.75", a)
+	}
+}
+
+func TestCausesAreFoundBeforeTraining(t *testing.T) {
+	texts := table("text,x,y", 20, func(i int) string { return fmt.Sprintf("dear sir word%d,%d,%c", i%4, i, "ab"[i%2]) })
+	textJob := func(data, embedding, pool string) string {
+		return "data: {" + data + "}\nloss: binary_crossentropy\nmodel: [{embedding: {input_dim: 9, output_dim: 2" + embedding + "}}, " + pool +
+			", {dense: {units: 1, activation: sigmoid}}]"
+	}
+	text := func(options string) string { return "text_csv: {path: data.csv, text: text, label: y, " + options + "}" }
+	const average, norm = "global_average_pooling1d", "model: [batch_normalization, {dense: {units: 1, activation: sigmoid}}]\nloss: binary_crossentropy\n"
+	regression := func(activation string) string {
+		return "data: {csv: {path: data.csv, target: y}}\nloss: huber\nmodel: [{dense: {units: 1, activation: " + activation + "}}]"
+	}
+	for _, c := range []struct{ name, csv, job, want string }{
+		{"truncated", texts, textJob(text("maxlen: 2, truncating: post"), "", average), "100 % of the training samples have the same input"},
+		{"padding", texts, textJob(text("maxlen: 30"), "", average), "90 % of the tokens are padding, which layer global_average_pooling1d averages"},
+		{"padding in 2D", texts, textJob(text("maxlen: 30"), ", mask_zero: true", "{reshape: {target_shape: [30, 1, 2]}}, global_average_pooling2d"), "90 % of the tokens"},
+		{"padding in a table", texts, textJob("csv: {path: data.csv, target: y, texts: [text], text_options: {maxlen: 12, split: \" \", padding: pre, truncating: pre}}", ", inputs: text", average), "75 % of the tokens"},
+		{"masked", texts, textJob(text("maxlen: 30"), ", mask_zero: true", average), ""},
+		{"little padding", texts, textJob(text("maxlen: 6"), "", average), ""},
+		{"microbatch", rare, raw + norm + "batch: {global: 4, microbatch: 1}", "does not work with a microbatch size of 1"},
+		{"larger microbatch", rare, raw + norm + "batch: {global: 4, microbatch: 4}", ""},
+		{"relu", line, regression("relu"), "relu can't reach 50 % of the targets"},
+		{"tanh", line, regression("tanh"), "tanh can't reach 40 % of the targets"},
+		{"linear", line, regression("linear"), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			built := taskOf(t, c.csv, c.job)
+			before := textsOf(diagnose.Causes(t.Context(), &built.Task))
+			after := diagnose.Assess(t.Context(), onTrain(built)).Warnings
+			if c.want == "" {
+				wantTexts(t, before)
+				wantTexts(t, after, "does not beat the baseline")
+				return
+			}
+			wantTexts(t, before, c.want)
+			wantTexts(t, after, "does not beat the baseline", c.want)
+		})
+	}
+}
+
+func TestLaggingStatisticsAreReportedBeforeAndAfterTraining(t *testing.T) {
+	csv := table("x,y", 64, func(i int) string { return fmt.Sprintf("%d,%c", 1000+i, "ab"[i/32]) })
+	for momentum, want := range map[float64][]string{
+		0.99: {"40 steps are too few for the moving statistics", "accuracy 0.5 on 64 train samples, but 1 in training mode"},
+		0.5:  nil,
+	} {
+		built := taskOf(t, csv, raw+fmt.Sprintf("model: [{batch_normalization: {momentum: %g}}, {dense: {units: 1, activation: sigmoid}}]\n", momentum)+
+			"loss: binary_crossentropy\nbatch: {global: 64, microbatch: 64}\nepochs: 40")
+		notes, err := built.Describe(nil, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, mean := onTrain(built), float32(1031.5*(1-math.Pow(momentum, 40)))
+		for _, w := range built.Model.Tensors() {
+			s.Params[w.Off] = map[string]float32{"gamma": 1, "moving_mean": mean, "moving_variance": 1, "kernel": 1}[path.Base(w.Name)]
+		}
+		all := append(textsOf(notes), diagnose.Assess(t.Context(), s).Warnings...)
+		wantTexts(t, slices.DeleteFunc(all, func(s string) bool { return !strings.Contains(s, "moving statistics") }), want...)
+	}
+}
+
+func TestSamplesInTwoSplitsAreCounted(t *testing.T) {
+	split := func(x ...float32) dataset.Dataset { // the label is the last digit, and the input the rest
+		y := make([]float32, len(x))
+		for i, v := range x {
+			x[i], y[i] = float32(int(v)/10), float32(int(v)%10)
+		}
+		return memory(t, dataset.Info{Input: []int{1}, Target: 1}, x, y)
+	}
+	many := make([]float32, 200)
+	many[0] = 30
+	train, validation, test := split(10, 10, 20, 40, 30), split(10, 10, 21, 30), split(many...)
+	wantTexts(t, textsOf(diagnose.Overlap(t.Context(), train, validation, test, diagnose.Thorough)),
+		"warning: 3 of 4 validation samples also occur in the training set", "1 of 200 test samples also occur")
+	if notes := diagnose.Overlap(t.Context(), train, nil, test, diagnose.Quick); len(notes) != 1 || notes[0].Warning {
+		t.Errorf("got %+v, want no warning for 0.5 %%", notes)
+	}
+	wantTexts(t, textsOf(diagnose.Overlap(t.Context(), train, validation, nil, 280)), "warning: at least 2 of 4 validation samples")
+}
+
+// huge is a dataset of a billion samples that counts its reads.
+type huge struct {
+	dataset.Dataset
+	reads atomic.Int64
+}
+
+func (h *huge) Len() int { return 1e9 }
+
+func (h *huge) Read(i int, x, y []float32) (uint64, error) {
+	h.reads.Add(1)
+	return h.Dataset.Read(i%h.Dataset.Len(), x, y)
+}
+
+func TestAHugeSplitIsSampled(t *testing.T) {
+	s := onTrain(taskOf(t, rare, raw+sigmoid), 1, -12.5)
+	d := &huge{Dataset: s.Data}
+	s.Data, s.Split = d, "test"
+	c := diagnose.Assess(t.Context(), s).Comparisons[0]
+	if d.reads.Load() != 100_000 || c.Samples != 100_000 || math.Abs(float64(c.Model)-0.9) > 0.01 || math.Abs(float64(c.Baseline)-0.75) > 0.01 {
+		t.Errorf("got %v after %d reads", c, d.reads.Load())
+	}
+}
+
+func TestAFailureIsOnlyAWarning(t *testing.T) {
+	s := onTrain(taskOf(t, rare, raw+sigmoid))
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	wantTexts(t, diagnose.Assess(canceled, s).Warnings, "context canceled")
+	s.Params = nil
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "could not be compared with a baseline: panic")
+}
