@@ -13,11 +13,8 @@ var ranges = map[string][2]float64{
 func (m *Model) OutputRange(i int) (activation string, lo, hi float64) {
 	h := m.heads[i]
 	r, bounded := ranges[h.end]
-	switch {
-	case !bounded:
+	if !bounded {
 		return "", math.Inf(-1), math.Inf(1)
-	case h.end == "softmax" && h.output == 1:
-		return h.end, 1, 1
 	}
 	return h.end, r[0], r[1]
 }

@@ -51,6 +51,9 @@ type Result struct {
 	Speedup     *Speedup    `json:"speedup,omitempty"`     // the last measurement; nil for a single node
 	SavedEpoch  int         `json:"saved_epoch,omitempty"` // the epoch whose weights the final model has; 0 if the run is not finished
 
+	// PositiveClass names the positive class of metrics such as recall, as in "fraud (precision, recall)". It is empty if there are none.
+	PositiveClass string `json:"positive_class,omitempty"`
+
 	// Assessment compares the final model with a trivial baseline. It is nil if the run is not finished, if the node was stopped
 	// meanwhile, and if the node reads its data from other nodes.
 	Assessment *Assessment `json:"assessment,omitempty"`
@@ -68,7 +71,7 @@ func publicResult(r *agent.Result) *Result {
 	}
 	return &Result{
 		r.Node, r.Finished, r.Reason, r.Error, r.Transition, r.Step, r.ModelSHA256, r.StateSHA256, r.Checkpoint,
-		r.Scalars, r.History, r.ClassNames, r.Repeats, r.Phases, r.Speedup, r.SavedEpoch, r.Assessment, r.Snapshot,
+		r.Scalars, r.History, r.ClassNames, r.Repeats, r.Phases, r.Speedup, r.SavedEpoch, r.PositiveClass, r.Assessment, r.Snapshot,
 	}
 }
 

@@ -179,7 +179,11 @@ func (m *Main) printTest(ctx context.Context, j *job.Job, path string) error {
 	if err != nil || t.Test == nil {
 		return err
 	}
-	values, _, err := evaluate(ctx, t, snap, t.Test)
+	params, err := t.LoadModel(snap)
+	if err != nil {
+		return exit(codeForeign, err)
+	}
+	values, _, err := evaluate(ctx, t, params, t.Test)
 	if err != nil {
 		return err
 	}

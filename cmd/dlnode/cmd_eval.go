@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/train"
@@ -87,6 +87,8 @@ type evalResult struct {
 	Positives []task.Positive `json:"positive_classes,omitempty"`
 	Threshold float64         `json:"threshold,omitempty"`  // the value of --threshold
 	PerTarget []targetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
+
+	Assessment *train.Assessment `json:"assessment"`
 }
 
 func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
@@ -114,10 +116,15 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 		}
 	}
 	r := evalResult{Checkpoint: at, Step: snap.Step, Epoch: snap.Epoch, Data: f.part, On: f.on, Samples: data.Len(), ClassNames: t.ClassNames()}
-	values, e, err := evaluate(ctx, t, snap, data)
+	params, err := t.LoadModel(snap)
+	if err != nil {
+		return exit(codeForeign, err)
+	}
+	values, e, err := evaluate(ctx, t, params, data)
 	if err != nil {
 		return err
 	}
+	r.Assessment = diagnose.Assess(ctx, diagnose.Subject{Task: &t.Task, Params: params, Data: data, Split: f.part, Known: values})
 	r.Values, r.Confusion, r.Positives, r.Threshold = values, e.Confusion, t.Positives(), f.threshold
 	r.PerClass, r.PerTarget = metricsOf(e.Confusion, r.ClassNames, t.Job.Numerics), perTarget(t, e)
 	if f.worst > 0 || f.plotDir != "" {
@@ -126,17 +133,18 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 		}
 	}
 	if f.json {
-		return json.NewEncoder(m.Stdout).Encode(r)
+		err = json.NewEncoder(m.Stdout).Encode(r)
+	} else {
+		err = m.printEval(r, t.PositiveText())
 	}
-	return m.printEval(r, t.PositiveText())
+	for _, text := range r.Assessment.Warnings {
+		m.notef("warning: %s", text)
+	}
+	return err
 }
 
-// evaluate returns the loss and the metrics of a checkpoint on a dataset, by name and in full.
-func evaluate(ctx context.Context, t *step.Task, snap *checkpoint.Snapshot, data dataset.Dataset) ([]train.Value, *step.Evaluation, error) {
-	params, err := t.LoadModel(snap)
-	if err != nil {
-		return nil, nil, exit(codeForeign, err)
-	}
+// evaluate returns the loss and the metrics of a model on a dataset, by name and in full.
+func evaluate(ctx context.Context, t *step.Task, params []float32, data dataset.Dataset) ([]train.Value, *step.Evaluation, error) {
 	e, err := t.Evaluate(ctx, params, data)
 	if err != nil {
 		return nil, nil, dataError(ctx, err)
@@ -162,6 +170,9 @@ func (m *Main) printEval(r evalResult, positiveClass string) error {
 	fmt.Fprintf(w, "loss\t%.6g\n", float64(r.Values[0].Value))
 	for _, v := range r.Values[1:] {
 		fmt.Fprintf(w, "%s\t%s\n", v.Name, metricText("%.6g", float64(v.Value)))
+	}
+	for _, c := range r.Assessment.Comparisons {
+		fmt.Fprintf(w, "baseline\t%s\n", c.BaselineText())
 	}
 	if err := cmp.Or(w.Flush(), writeTargetMetrics(m.Stdout, r.PerTarget)); err != nil {
 		return err

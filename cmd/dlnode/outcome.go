@@ -38,6 +38,7 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 	}
 	r := o.Result
 	row("best epoch", bestEpoch(o.job, r))
+	row("positive class", r.PositiveClass)
 	row("stopped early", stoppedEarly(o.job, r))
 	if !o.Finished {
 		m.printf(w, "left at step %d after %s; to resume:\n  %s\n", r.Step, took(o.Took), o.resume)

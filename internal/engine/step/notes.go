@@ -8,6 +8,11 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 )
 
+// Notes summarizes the dataset and the pretrained weights, and warns of likely mistakes.
+func (t *Task) Notes() ([]dataset.Note, error) {
+	return t.NotesWithin(context.Background(), diagnose.Quick)
+}
+
 // NotesWithin is like [Task.Notes], with the given limit for [diagnose.Overlap].
 func (t *Task) NotesWithin(ctx context.Context, limit int64) ([]dataset.Note, error) {
 	notes, err := t.Describe(t.startNotes, t.from != nil)

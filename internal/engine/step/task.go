@@ -98,6 +98,3 @@ func (t *Task) fingerprintData() [32]byte {
 
 // Scalars returns the names of the scalar results of an epoch: "loss", then the job's metrics except confusion_matrix.
 func (t *Task) Scalars() []string { return t.scalarNames }
-
-// Notes summarizes the dataset and the pretrained weights, and warns of likely mistakes.
-func (t *Task) Notes() ([]dataset.Note, error) { return t.Describe(t.startNotes, t.from != nil) }

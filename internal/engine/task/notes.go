@@ -23,6 +23,7 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 	if counts != nil {
 		notes = append(notes, dataset.Note{Text: classList(t.Train.Info(), counts)})
 	}
+	notes = append(notes, t.metricNotes(counts)...)
 	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 {
 		notes = append(notes, dataset.Note{Text: "validation.split is ignored because the dataset has its own validation set"})
 	}

@@ -25,6 +25,7 @@ type Result struct {
 	History                   []report.Epoch
 	Phases                    report.PhaseMillis
 	Speedup                   *report.Speedup
+	PositiveClass             string
 	SavedEpoch                int
 	Assessment                *report.Assessment
 	Snapshot                  *checkpoint.Snapshot

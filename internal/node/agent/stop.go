@@ -69,7 +69,7 @@ func (a *agent) result(exit replica.Exit) Result {
 		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
 		Phases: phaseMeans(a.phaseTotals()), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
-		Snapshot: step.Snapshot(a.task, s),
+		PositiveClass: a.task.PositiveText(), Snapshot: step.Snapshot(a.task, s),
 	}
 	if exit.Err != nil {
 		r.Error = exit.Err.Error()
