@@ -10,7 +10,7 @@ type Assessment struct {
 
 // Comparison holds a metric of a model, and the same metric of a baseline that ignores the inputs.
 type Comparison struct {
-	Metric   string `json:"metric"`   // accuracy, balanced_accuracy or root_mean_squared_error; prefixed by the layer if there are several outputs
+	Metric   string `json:"metric"`   // [LAYER_][weighted_] and accuracy, balanced_accuracy or root_mean_squared_error
 	Split    string `json:"split"`    // train, validation or test
 	Samples  int    `json:"samples"`  // number of samples in Model, which can be a random subset of the split
 	Model    Number `json:"model"`    // the metric of the model

@@ -121,6 +121,9 @@ func TestComparisonsHaveTheRightValues(t *testing.T) {
 model: [{dense: {units: 1, name: z}}, {dense: {units: 1, name: y}}]
 outputs: [{layer: y, loss: huber}, {layer: z, loss: huber}]`, []float32{-1},
 			[]want{{"y_" + rmse, "mean", 10 * std, 10 * std, false}, {"z_" + rmse, "mean", 0, std, true}}},
+		{"sample weights", table("x,y,w", 20, func(i int) string { return fmt.Sprintf("%d,%d,%d", i, 10*(i%2), 1+8*(i%2)) }),
+			"data: {csv: {path: data.csv, target: y, sample_weight: w, normalize_target: none}}\n" + linear, []float32{0, 10},
+			[]want{{"weighted_" + rmse, "mean", math.Sqrt(10), 3, false}}},
 		{"time order", line, "data: {csv: {path: data.csv, target: y, numeric: [z], split_by_time: x}}\n" + linear, []float32{-0.5},
 			[]want{{rmse, "last value", 5 * std, math.Sqrt((95*95 + 19*100) / 20.0), false}}},
 	} {

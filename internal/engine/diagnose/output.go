@@ -64,6 +64,9 @@ func outputsOf(t *task.Task) (all []output) {
 		case labels[i].Sequence && o.len == t.Model.InputLen():
 			o.padding = t.Model.Paddings()
 		}
+		if dataset.Weights(t.Train) != nil { // unlike the job's metrics, which are therefore never reused
+			o.prefix += "weighted_"
+		}
 		if builtIn {
 			all = append(all, o)
 		}
@@ -105,11 +108,13 @@ func (o output) truth(s *sample, i int) iter.Seq2[int, float32] {
 
 // constant returns the best answer that ignores the input: the mean of each number, or the most frequent class.
 func (o output) constant(s *sample) []float32 {
-	sums, counts := make([]float64, o.len), make([]int, o.hi-o.lo)
+	sums, counts, total := make([]float64, o.len), make([]float64, o.hi-o.lo), 0.0
 	for i := range s.N {
+		w := s.weight(i)
+		total += w
 		for j, v := range o.truth(s, i) {
-			if sums[j] += float64(v); o.kind >= oneHot {
-				counts[int(v)]++
+			if sums[j] += w * float64(v); o.kind >= oneHot {
+				counts[int(v)] += w
 			}
 		}
 	}
@@ -118,7 +123,7 @@ func (o output) constant(s *sample) []float32 {
 	}
 	means := make([]float32, o.len)
 	for j, sum := range sums {
-		means[j] = float32(sum / float64(s.N))
+		means[j] = float32(sum / total)
 	}
 	return o.answer(means)
 }
@@ -128,7 +133,7 @@ func (o output) constant(s *sample) []float32 {
 func (o output) error(s *sample, guess func(i int) []float32) float64 {
 	sums, counts := make([]float64, o.hi-o.lo+1), make([]float64, o.hi-o.lo+1)
 	for i := range s.N {
-		a := guess(i)
+		a, w := guess(i), s.weight(i)
 		for j, v := range o.truth(s, i) {
 			group := 0
 			if o.metric == balancedAccuracy {
@@ -136,11 +141,11 @@ func (o output) error(s *sample, guess func(i int) []float32) float64 {
 			}
 			if d := float64(a[j]) - float64(v); o.kind == numbers {
 				group = j
-				sums[j] += d * d
+				sums[j] += w * d * d
 			} else if d != 0 {
-				sums[group]++
+				sums[group] += w
 			}
-			counts[group]++
+			counts[group] += w
 		}
 	}
 	var total, groups float64

@@ -53,6 +53,13 @@ func draw(ctx context.Context, t *task.Task, d dataset.Dataset, n int) (*sample,
 func (s *sample) x(i int) []float32 { return rows(s.X, len(s.IDs), i, i+1) }
 func (s *sample) y(i int) []float32 { return rows(s.Y, len(s.IDs), i, i+1) }
 
+func (s *sample) weight(i int) float64 {
+	if weights := dataset.Weights(s.from); weights != nil {
+		return float64(weights.Weight(s.indices[i]))
+	}
+	return 1
+}
+
 // rows returns rows [lo, hi) of a matrix with n rows.
 func rows(matrix []float32, n, lo, hi int) []float32 {
 	width := len(matrix) / n
