@@ -81,6 +81,20 @@ func fixture(t *testing.T, name string) string {
 	return string(b)
 }
 
+// squares returns a Parquet file with n rows in several row groups.
+func squares(t *testing.T, n int) string {
+	t.Helper()
+	rows := make([]struct{ N, Square int }, n)
+	for i := range rows {
+		rows[i].N, rows[i].Square = i, i*i
+	}
+	var b bytes.Buffer
+	if err := parquet.Write(&b, rows, parquet.MaxRowsPerRowGroup(70)); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
 // byColumn returns the fields of each column, given the header and the rows.
 func byColumn(rows [][]string) map[string][]string {
 	columns := map[string][]string{}

@@ -1,35 +1,26 @@
 package table
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/parquet-go/parquet-go"
 )
 
 func TestAStreamHasTheRowsOfTheWholeTable(t *testing.T) {
-	type row struct{ N, Square int }
-	var numbers []row
 	csv, lines, array := "\ufeffTitle\nn;text\n", "", "["
 	for i := range 300 {
 		csv += fmt.Sprintf([]string{"%d;plain\r\n", "%d;\"two\n\nlines; \"\"quoted\"\"\"\n", "\n%d;a;b\n", "%d;é\nn;text\n", "%d;\"a\"b\n"}[i%5], i*i)
 		lines += fmt.Sprintf([]string{"{\"n\": %d, \"text\": \"a\"}\n", "\n{\"text\": \"b\", \"n\": %d}\n", "{\"n\": %d}\n", "{%d\n"}[i%4], i)
 		array += fmt.Sprintf("{\"n\": %d},\n", i)
-		numbers = append(numbers, row{i, i * i})
-	}
-	var file bytes.Buffer
-	if err := parquet.Write(&file, numbers, parquet.MaxRowsPerRowGroup(70)); err != nil {
-		t.Fatal(err)
 	}
 	for _, c := range []struct {
 		name, text string
 		divided    bool
 	}{
-		{"CSV", csv + "7;\"unclosed\n8;x\n", true}, {"JSON Lines", lines, true}, {"Parquet", file.String(), true},
+		{"CSV", csv + "7;\"unclosed\n8;x\n", true}, {"JSON Lines", lines, true}, {"Parquet", squares(t, 300), true},
 		{"JSON array", array + "{}]", false}, {"workbook", fixture(t, "typed.xlsx"), false},
 	} {
 		whole, _ := read(t, c.text, Options{})
