@@ -135,6 +135,5 @@ func (g *Table) repeatedHeader(seen map[string]*column.Tally) error {
 
 // example formats a field and its line for a message.
 func (g *Table) example(t column.Tally) string {
-	_, line := g.Position(t.Row)
-	return fmt.Sprintf("%q in line %d", diag.Short(t.Field), line)
+	return fmt.Sprintf("%q in %s", diag.Short(t.Field), g.Where(t.Row))
 }

@@ -31,11 +31,11 @@ func (all *warnings) add(w rowWarning) {
 func (r *Fitted) report(all warnings) {
 	slices.SortStableFunc(all, func(a, b rowWarning) int { return a.row - b.row })
 	for _, w := range all {
-		_, line := r.Position(w.row)
+		line := r.Where(w.row)
 		if w.Kind == column.UnseenCategory {
-			r.log.Warn("column %s: categories not seen in training (%d, such as %q in line %d) are encoded as all zeros", w.Column, w.n, w.Value, line)
+			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros", w.Column, w.n, w.Value, line)
 		} else {
-			r.log.Warn("%s (line %d; such rows: %d)", w.Warning, line, w.n)
+			r.log.Warn("%s (%s; such rows: %d)", w.Warning, line, w.n)
 		}
 	}
 }
