@@ -76,6 +76,7 @@ func TestGivenPreprocessingEncodesAnotherTable(t *testing.T) {
 		t.Error(diff)
 	}
 	wantOpenError(t, csvOf(t, "town,price\nUlm,1\nBonn,2\n", "price"), Env{Fitted: m}, "missing from the table: area", "train from scratch")
+	wantOpenError(t, csvOf(t, "town,area\nUlm,1\nBonn,2\n", "area"), Env{Fitted: m}, "the target column area is an input of the trained model")
 }
 
 func TestClassesAreGivenOrFittedForANewHead(t *testing.T) {

@@ -70,6 +70,9 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 		return err
 	}
 	for i, name := range r.Header {
+		if slices.Contains(r.TargetNames(), name) && slices.Contains(places, i) {
+			return fmt.Errorf("the target column %s is an input of the trained model (choose another target, or train from scratch)", name)
+		}
 		if r.hasRole(name) {
 			continue
 		}
