@@ -39,6 +39,14 @@ func workOf(n *net, t *turn) (w work, err error) {
 		w.flops += passes * flops * float64(t.Batch)
 		w.activations += 2 * float64(r.Memory) * float64(t.Batch)
 	}
+	if n.length != nil { // padding needs no work
+		tokens := 0
+		for _, length := range t.Lengths {
+			tokens += length
+		}
+		share := float64(tokens) / float64(t.Samples*n.info.InputLen())
+		w.flops, w.activations = share*w.flops, share*w.activations
+	}
 	w.live = w.activations / 2 * float64(min(t.Batch, t.Micro*t.Threads)) / float64(t.Batch)
 	w.state = 2 * 4 * stateVectors * float64(m.NumParams())
 	return w, nil

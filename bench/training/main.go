@@ -1,4 +1,4 @@
-// Command training compares training steps of package train with PyTorch, JAX and
+// Command training compares the training steps of a dlnode node with PyTorch, JAX and
 // Keras, and prints tables in Markdown:
 //
 //	cd bench && go run ./training -python /usr/bin/python3 -jax /tmp/venv/bin/python
@@ -33,6 +33,7 @@ type config struct {
 	jax      string   // interpreter with jax; "" for none
 	keras    string   // interpreter with tensorflow; "" for none
 	programs bool     // print one table with a line for each program
+	beside   []string // other builds of this program, or "fit"
 	switches []string
 	compile  bool
 	threads  []int
@@ -56,6 +57,9 @@ type turn struct {
 	WarmUp   int      `json:"warm_up"`            // steps before the first window
 	Seconds  float64  `json:"seconds"`            // of all windows
 	Windows  int      `json:"windows"`
+	Steps    int      `json:"steps,omitempty"`   // of each window; 0: as many as fill its time
+	Lengths  []int    `json:"lengths,omitempty"` // tokens of each sample; nil: there is no padding
+	Fit      bool     `json:"fit,omitempty"`     // dlnode runs train.Fit instead of a node
 	Pauses   bool     `json:"pauses,omitempty"`  // the process stops before each window; see process
 	Profile  string   `json:"profile,omitempty"` // file for a CPU profile of the windows
 	CPUs     int      `json:"-"`                 // that the process is bound to with Pauses; 0: as many as it has threads
@@ -85,6 +89,10 @@ func main() {
 	flag.StringVar(&pythons, "python", "python3", "interpreters with torch, separated by commas; empty for none")
 	flag.StringVar(&c.jax, "jax", "", "`interpreter` with jax and optax; empty for none")
 	flag.StringVar(&c.keras, "keras", "", "`interpreter` with tensorflow and keras; empty for none")
+	flag.Func("beside", "also compare dlnode with `fit`, which is train.Fit, or with the path of another build of this program; repeatable", func(s string) error {
+		c.beside = append(c.beside, s)
+		return nil
+	})
 	flag.BoolVar(&c.programs, "programs", false, "print the table of docs/reference/comparison.md instead")
 	flag.StringVar(&switches, "switches", "fused,channels_last", "settings of PyTorch: "+strings.Join(allSwitches, ", "))
 	flag.BoolVar(&c.compile, "compile", true, "also run PyTorch with torch.compile, which needs a C++ compiler")

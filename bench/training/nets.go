@@ -21,6 +21,9 @@ type net struct {
 	recipe    func(*job.Job) // changes the optimizer; nil: Adam with its defaults
 	slow      bool           // a step takes about a second
 	onlyTorch bool           // peer_jax.py and peer_keras.py don't have it
+
+	// length returns the tokens of sample i, which is padded with zeros; nil: there is no padding. Since steps then differ, each window is an epoch.
+	length func(i int) int
 }
 
 const (
@@ -93,6 +96,9 @@ var nets = []net{
 		layers: func() []job.Section { return characterModel(10, 256, 8) },
 		loss:   oneOfMany, samples: 12000, below: characters, info: text,
 	},
+	miniLM("uneven", "uneven texts", sentences, sentenceLength),
+	miniLM("sorted", "uneven texts, sorted for PyTorch", sentences, sentenceLength),
+	miniLM("filled", "texts of 128 tokens", 16, func(int) int { return bertLength }),
 }
 
 func conv(filters int) job.Section { return nn.NewConv2D(filters, nn.Pair{3, 3}, "relu") }
@@ -112,6 +118,12 @@ func (n *net) turn(batch, threads, micro int) turn {
 	t := turn{Net: n.name, Batch: batch, Threads: threads, Micro: micro, Samples: max(n.cut(batch), batch), WarmUp: 5, Windows: 10}
 	if n.slow {
 		t.WarmUp, t.Windows = 4, 6 // dlnode computes an early step twice, to find the grids of its sums
+	}
+	if n.length != nil {
+		t.Windows, t.Steps = 3, t.Samples/batch
+		for i := range t.Samples {
+			t.Lengths = append(t.Lengths, n.length(i))
+		}
 	}
 	return t
 }

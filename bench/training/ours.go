@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/pprof"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/google/pprof/profile"
 	"golang.org/x/sys/unix"
 
+	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
@@ -23,8 +25,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// train1 runs dlnode's turn: train.Fit with exact sums and their checks,
-// stopped after the last window.
+// train1 runs dlnode's turn: a node, or train.Fit, which is stopped after the last window.
 func train1(t *turn) (*report, error) {
 	n := named(t.Net)
 	if n == nil {
@@ -41,9 +42,12 @@ func train1(t *turn) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.alone() {
+	switch {
+	case t.Fit:
 		_, err = train.Fit(ctx, task, t.Threads, nil)
-	} else {
+	case t.alone():
+		err = trainAlone(ctx, task, t.Threads)
+	default:
 		err = trainTogether(ctx, task, t)
 	}
 	if !errors.Is(err, errFull) {
@@ -56,6 +60,18 @@ func train1(t *turn) (*report, error) {
 	}
 	w.report.Peak, err = peakMemory()
 	return &w.report, err
+}
+
+// trainAlone trains as the only node of a run, with its journal and its checksums, until ctx ends.
+func trainAlone(ctx context.Context, task *train.Task, threads int) error {
+	dir, err := os.MkdirTemp("", "bench-training-")
+	if err != nil {
+		return err
+	}
+	_, err = train.Run(ctx, train.Config{
+		Task: task, Gossip: cluster.Config{Name: "node"}, Dir: dir, Checkpoints: filepath.Join(dir, "checkpoints"), Threads: threads, ReserveProc: true,
+	})
+	return cmp.Or(os.RemoveAll(dir), err, context.Cause(ctx))
 }
 
 var errFull = errors.New("the last window is complete")
@@ -75,6 +91,13 @@ func (n *net) random(samples int) (x, y []float32) {
 	x, y = pages.Float32s(samples*n.info.InputLen()), make([]float32, samples*n.info.Target)
 	for i := range x {
 		x[i] = draw(n.below)
+	}
+	for i := 0; i < samples && n.length != nil; i++ {
+		text := x[i*bertLength:][:bertLength]
+		for j := range text {
+			text[j] = max(text[j], 1)
+		}
+		clear(text[n.length(i):])
 	}
 	for i := range y {
 		y[i] = draw(n.info.Classes)
@@ -148,7 +171,7 @@ func (w *watch) done(steps uint64) error {
 		w.first = moment{time.Now(), cpuTime()}
 		return w.begin(steps)
 	case w.turn.Rank > 0: // rank 0 measures; the others train until it has finished
-	case steps > uint64(w.turn.WarmUp) && now.After(w.until):
+	case steps > uint64(w.turn.WarmUp) && w.isFull(steps, now):
 		w.report.Rates = append(w.report.Rates, float64((steps-w.step)*uint64(w.turn.Batch))/now.Sub(w.started).Seconds())
 		if len(w.report.Rates) == w.turn.Windows {
 			w.report.Busy = (cpuTime() - w.first.cpu).Seconds() / now.Sub(w.first.wall).Seconds()
@@ -159,6 +182,14 @@ func (w *watch) done(steps uint64) error {
 		return w.begin(steps)
 	}
 	return nil
+}
+
+// isFull reports whether the current window is complete.
+func (w *watch) isFull(steps uint64, now time.Time) bool {
+	if w.turn.Steps > 0 {
+		return steps-w.step == uint64(w.turn.Steps)
+	}
+	return now.After(w.until)
 }
 
 // begin begins a window.

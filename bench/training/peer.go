@@ -31,6 +31,7 @@ type side struct {
 	python   string   // interpreter; "" for dlnode
 	script   string   // for the interpreter
 	program  string   // of dlnode; "" is this program
+	fit      bool     // dlnode runs train.Fit
 	prefix   []string // of the command line, such as ip netns exec NAME
 	switches []string
 	compile  bool  // with torch.compile
@@ -67,7 +68,7 @@ func reason(text string) string {
 }
 
 func (s *side) command(t *turn) (*exec.Cmd, error) {
-	t.Switches, t.Compile = s.switches, s.compile
+	t.Switches, t.Compile, t.Fit = s.switches, s.compile, s.fit
 	arg, err := json.Marshal(t)
 	if err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func (s *side) command(t *turn) (*exec.Cmd, error) {
 		argv := append(slices.Clone(s.prefix), program, "-child", string(arg))
 		cmd := exec.Command(argv[0], argv[1:]...)
 		procs := t.Threads
-		if len(s.prefix) > 0 && !t.alone() {
+		if len(s.prefix) > 0 && !t.alone() { // a node that is alone does this itself
 			procs++ // as dlnode run does on a machine of its own, so that the network is served while all threads compute
 		}
 		cmd.Env = append(os.Environ(), "GOMAXPROCS="+strconv.Itoa(procs))

@@ -102,6 +102,29 @@ def mobilenetv3():
     return models.mobilenet_v3_large(num_classes=10, dropout=0.0)
 
 
+class MiniLM(nn.Module):
+    """transformers' classifier. As with its data collator, a batch is padded to its longest text."""
+
+    def __init__(self):
+        from transformers import BertConfig, BertForSequenceClassification
+
+        super().__init__()
+        sizes = dict(hidden_size=384, num_hidden_layers=6, num_attention_heads=12, intermediate_size=1536)
+        self.bert = BertForSequenceClassification(BertConfig(hidden_dropout_prob=0, attention_probs_dropout_prob=0, **sizes))
+
+    def forward(self, x):
+        x = x[:, : (x != 0).sum(1).max()]
+        return self.bert(input_ids=x, attention_mask=(x != 0).long()).logits
+
+
+def sentences(n):
+    """Returns texts of the turn's lengths. In the best case of sorting by length, no batch has padding: all texts have the mean length."""
+    lengths = torch.tensor(turn["lengths"])
+    if turn["net"] == "sorted":
+        lengths[:] = lengths.float().mean().round()
+    return torch.randint(1, 30522, (n, 128)) * (torch.arange(128) < lengths[:, None]), torch.randint(0, 2, (n,))
+
+
 def digits(*shape):
     return lambda n: (torch.empty(n, *shape).uniform_(-1, 1), torch.randint(0, 10, (n,)))
 
@@ -152,6 +175,7 @@ NETS = {
 }
 
 NETS["characters10"] = (lambda: Characters(10, 256, 8), *NETS["characters"][1:])
+NETS["uneven"] = NETS["sorted"] = NETS["filled"] = (MiniLM, sentences, F.cross_entropy)
 
 make, samples, loss = NETS[turn["net"]]
 started = time.perf_counter()
@@ -166,6 +190,8 @@ if world > 1:
 options = {"fused": True} if "fused" in switches else {}
 if isinstance(net, Characters):
     optimizer = torch.optim.AdamW(net.parameters(), lr=1e-3, betas=(0.9, 0.99), weight_decay=0.1, **options)
+elif isinstance(net, MiniLM):
+    optimizer = torch.optim.AdamW(net.parameters(), lr=1e-3, **options)
 else:
     optimizer = torch.optim.Adam(net.parameters(), lr=1e-3, **options)
 parameters, clipped = list(net.parameters()), isinstance(net, Characters)
@@ -215,7 +241,7 @@ def window():
         step()
         n += turn["batch"]
         took = time.perf_counter() - started
-        if took >= turn["seconds"] / turn["windows"]:
+        if n == turn["steps"] * turn["batch"] if turn.get("steps") else took >= turn["seconds"] / turn["windows"]:
             return n / took
 
 

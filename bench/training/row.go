@@ -27,7 +27,11 @@ func (c *config) row(n *net, batch, threads int) *row {
 	for _, python := range c.pythons {
 		r.peers = append(r.peers, &side{name: python, python: python, script: torchScript})
 		if c.compile {
-			r.peers = append(r.peers, &side{name: python + " compiled", python: python, script: torchScript, compile: true})
+			compiled := &side{name: python + " compiled", python: python, script: torchScript, compile: true}
+			if n.length != nil { // each length of a batch would be compiled
+				compiled.missing = errNoNet
+			}
+			r.peers = append(r.peers, compiled)
 		}
 	}
 	for _, p := range []*side{{python: c.jax, script: jaxScript}, {python: c.keras, script: kerasScript}} {
@@ -39,6 +43,16 @@ func (c *config) row(n *net, batch, threads int) *row {
 			p.missing = errNoNet
 		}
 		r.peers = append(r.peers, p)
+	}
+	for _, other := range c.beside {
+		s := &side{name: "train.Fit", fit: true}
+		if other != "fit" {
+			s = &side{name: filepath.Base(other), program: other}
+		}
+		if s.program != "" && n.length != nil {
+			s.missing = errNoNet
+		}
+		r.peers = append(r.peers, s)
 	}
 	r.ratios = make([][]float64, len(r.peers))
 	if c.profiles != "" {
@@ -173,7 +187,7 @@ func (c *config) record(r *row, round int, all []*process) error {
 func (r *row) peer() int {
 	fastest := -1
 	for i, p := range r.peers {
-		if p.missing == nil && (fastest < 0 || median(r.ratios[i]) < median(r.ratios[fastest])) {
+		if p.missing == nil && p.python != "" && (fastest < 0 || median(r.ratios[i]) < median(r.ratios[fastest])) {
 			fastest = i
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"runtime"
 	"slices"
@@ -14,6 +15,7 @@ import (
 func (c *config) print(w io.Writer, rows []*row, where string) {
 	fmt.Fprintf(w, "%s; FMA peak %.0f GFLOP/s a core; medians of %d turns of %.3gs\n\n", where, c.peak, c.rounds, c.seconds)
 	printSpeed(w, rows)
+	printBeside(w, rows)
 	printSpent(w, rows)
 	printCost(w, rows)
 }
@@ -59,6 +61,25 @@ func printSpeed(w io.Writer, rows []*row) {
 	fmt.Fprintln(w)
 	if len(notes) > 0 {
 		fmt.Fprintln(w, "Failed:\n\n"+strings.Join(notes, "\n")+"\n")
+	}
+}
+
+// printBeside writes dlnode's speed divided by that of each side of -beside, and the geometric mean over the rows.
+func printBeside(w io.Writer, rows []*row) {
+	for i, p := range rows[0].peers {
+		if p.python != "" {
+			continue
+		}
+		printHead(w, "net", "batch", "threads", "dlnode / "+p.name)
+		var logs, n float64
+		for _, r := range rows {
+			if r.peers[i].missing == nil {
+				logs, n = logs+math.Log(median(r.ratios[i])), n+1
+				printCells(w, append(r.title(), fmt.Sprintf("%.2f", median(r.ratios[i]))))
+			}
+		}
+		printCells(w, []string{"geometric mean", "", "", fmt.Sprintf("**%.2f**", math.Exp(logs/n))})
+		fmt.Fprintln(w)
 	}
 }
 
