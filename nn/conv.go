@@ -92,6 +92,7 @@ func (c *Conv2D) over(b *builder, axes int) error {
 	p := conv{shape: convOf(g, c.KernelSize, c.Filters), inner: b.inner(), frozen: b.frozen}
 	p.shape.DH, p.shape.DW, p.shape.Groups = c.DilationRate[0], c.DilationRate[1], groups
 	b.fusePadding(&p.shape)
+	p.winograd = b.usesWinograd(p.shape)
 	weights := axesOf(axes, c.KernelSize[0], c.KernelSize[1], g.C/groups, c.Filters)
 	p.kernel, p.bias, err = b.kernelAndBias(c.KernelInitializer, c.KernelRegularizer, c.UseBias, c.BiasInitializer, weights...)
 	if err != nil {
@@ -131,8 +132,12 @@ type conv struct {
 	inner  bool   // see builder.inner
 	frozen bool
 
+	winograd bool // see conv_method.go
+
 	fusedNorms
 	x, y []float32
+
+	weights, weightsGrad []float32 // during a pass, in the form that it needs
 }
 
 // convOf returns the convolution with the given kernel size and the window geometry of a pooling. For a 1×1 kernel the image is
@@ -151,26 +156,14 @@ func convOut(g kernel.Conv) int { return g.OH * g.OW * g.F }
 
 func (c conv) bind(mem *arena, maxBatch int) op {
 	c.y = mem.output(maxBatch * convOut(c.shape))
-	mem.share(c.flippedLen())
+	mem.share(c.weightsRoom())
 	return &c
 }
-
-// flippedLen is the length of the flipped weights, from which the gradient of the input is
-// computed.
-func (c *conv) flippedLen() int {
-	if !c.inner {
-		return 0
-	}
-	return c.kernel.Len
-}
-
-// cost is that of a sample: forwards, or for one of its gradients.
-func (c *conv) cost() kernel.Cost { return kernel.ProductCost(c.shape.OH, c.shape.OW, c.kernel.Len) }
 
 // division returns how n samples are split among threads. Small samples are computed together, so they make few parts.
 func (c *conv) division(w *Workspace, n int) kernel.Division {
 	d := w.bySamples(n, c.cost())
-	if c.shape.Together() > 1 {
+	if c.together() > 1 {
 		return d.Coarse()
 	}
 	return d
@@ -180,10 +173,10 @@ func (c *conv) forward(w *Workspace, x []float32) []float32 {
 	c.x = x
 	y := w.output(c.y, w.n*convOut(c.shape))
 	c.after.begin(w)
+	c.prepareForward(w, w.work)
 	divide(w, c.division(w, w.n), w.n, c, y, x, func(c *conv, p part) {
-		W, bias := c.kernel.of(p.w.params), c.bias.orNil(p.w.params)
 		c.pieces(p.lo, p.hi, func(g kernel.Convs, x0, x1, y0, y1 int) {
-			g.Forward(p.s, c.input(p, p.src[x0:x1]), W, bias, c.relu, p.dst[y0:y1])
+			c.convolve(p, g, c.input(p, p.src[x0:x1]), p.dst[y0:y1])
 			c.after.observe(p, p.dst, y0, y1)
 		})
 	})
@@ -193,7 +186,7 @@ func (c *conv) forward(w *Workspace, x []float32) []float32 {
 // pieces calls do for a few small samples at a time, or for one sample, or for bands of one if a normalization is fused.
 func (c *conv) pieces(lo, hi int, do func(g kernel.Convs, x0, x1, y0, y1 int)) {
 	in, out := convIn(c.shape), convOut(c.shape)
-	if some := c.shape.Together(); some > 1 || !c.any() {
+	if some := c.together(); some > 1 || !c.any() || c.winograd {
 		for i := lo; i < hi; i += some {
 			end := min(i+some, hi)
 			do(kernel.Convs{Conv: c.shape, N: end - i}, i*in, end*in, i*out, end*out)
@@ -209,7 +202,10 @@ func (c *conv) pieces(lo, hi int, do func(g kernel.Convs, x0, x1, y0, y1 int)) {
 
 // readsAtOnce returns how many values of the input the operation reads at a time, at most.
 func (c conv) readsAtOnce(maxBatch int) int {
-	if c.shape.Together() > 1 {
+	if c.winograd {
+		return min(maxBatch, c.together()) * convIn(c.shape)
+	}
+	if c.together() > 1 {
 		return maxBatch * convIn(c.shape)
 	}
 	return convIn(c.shape)
@@ -217,11 +213,20 @@ func (c conv) readsAtOnce(maxBatch int) int {
 
 // backward: dW and db are accumulated sequentially over the pixels of all samples.
 func (c *conv) backward(w *Workspace, dy []float32) []float32 {
-	some := w.n // the weight gradient of small samples is faster for all at once
-	if c.shape.Together() == 1 {
-		some = w.samplesPerPass(c.cost(), convIn(c.shape)+convOut(c.shape))
+	some := w.n // the direct weight gradient of small samples is faster for all at once
+	if c.together() == 1 || c.winograd {
+		some = c.samplesPerPass(w)
 	}
 	return convBack{conv: c}.run(w, dy, some, w.work)
+}
+
+// samplesPerPass returns how many samples the backward pass takes at a time.
+func (c *conv) samplesPerPass(w *Workspace) int {
+	some := w.samplesPerPass(c.cost(), convIn(c.shape)+convOut(c.shape))
+	if c.winograd {
+		some = max(some, c.together()*w.scratch.Threads(kernel.Cost(w.n)*c.cost()))
+	}
+	return some
 }
 
 // convBack is the backward pass of a convolution. dW and db are accumulated sequentially over the pixels of all samples. So it
@@ -231,21 +236,21 @@ func (c *conv) backward(w *Workspace, dy []float32) []float32 {
 //	for each weight    dW += readᵀ·d
 type convBack struct {
 	*conv
-	pooled      *pooledConv // nil if there is no pooling
-	dx, flipped []float32   // nil if no operation before this one needs dx
+	pooled *pooledConv // nil if there is no pooling
+	dx     []float32   // nil if no operation before this one needs dx
 
 	convInput           // of the current samples
 	first     int       // index of the first of them
 	d         []float32 // their gradient at the convolution's output
 }
 
-// run returns dx. buf is storage for the flipped weights.
-func (c convBack) run(w *Workspace, dy []float32, some int, buf []float32) []float32 {
+// run returns dx. room is as in weightsRoom.
+func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []float32 {
 	in, out := convIn(c.shape), convOut(c.shape)
 	if c.inner {
-		c.dx, c.flipped = w.otherGrad(w.n*in), buf[:c.kernel.Len]
-		c.shape.Flip(&w.scratch, c.flipped, c.kernel.of(w.params))
+		c.dx = w.otherGrad(w.n * in)
 	}
+	c.prepareBackward(w, room)
 	for ; c.first < w.n; c.first += some {
 		end := min(c.first+some, w.n)
 		n := end - c.first
@@ -267,9 +272,7 @@ func (c convBack) run(w *Workspace, dy []float32, some int, buf []float32) []flo
 			c.before.addGradients(&w.scratch, c.dx[:end*in], c.x[:end*in])
 		}
 	}
-	if !c.frozen {
-		w.final(c.kernel)
-	}
+	c.learned(w)
 	return c.dx
 }
 
@@ -277,7 +280,7 @@ func (c convBack) run(w *Workspace, dy []float32, some int, buf []float32) []flo
 func (c convBack) samples(p part) {
 	in, out := convIn(c.shape), convOut(c.shape)
 	some := 1
-	if c.shape.Together() > 1 && c.pooled == nil {
+	if c.together() > 1 && c.pooled == nil {
 		some = p.hi - p.lo
 	}
 	for i := p.lo; i < p.hi; i += some {
@@ -295,18 +298,9 @@ func (c convBack) samples(p part) {
 		v := c.convInput.fill(c.before, i*in, x)
 		if c.inner {
 			dx := rows(c.dx, lo, hi, in)
-			kernel.Convs{Conv: c.shape, N: some}.InputGrad(p.s, d, c.flipped, dx)
+			c.inputGrad(p, kernel.Convs{Conv: c.shape, N: some}, d, dx)
 			c.before.back(p, dx, v, x)
 		}
-	}
-}
-
-// learn computes the gradient of the parameters, or adds to it if more, from x and from d,
-// the gradient of the output of g.
-func (c *conv) learn(w *Workspace, g kernel.Convs, x, d []float32, more bool) {
-	g.WeightGrad(&w.scratch, x, d, c.kernel.of(w.grads), more)
-	if c.bias.Len > 0 {
-		w.scratch.SumRows(c.bias.of(w.grads), d, more)
 	}
 }
 
@@ -338,16 +332,16 @@ func (c pooledConv) bind(mem *arena, maxBatch int) op {
 	if g := c.pool; c.divides() {
 		c.rows = min(g.OH, max(1, bandFloats/(g.SH*g.W*g.C)))
 	}
-	mem.share(c.buffer() + c.flippedLen())
+	mem.share(c.buffer() + c.weightsRoom())
 	return &c
 }
 
 func (c pooledConv) readsAtOnce(int) int { return convIn(c.shape) }
 
 // divides reports whether the convolution's output can be divided into bands: whether no two
-// rows of windows overlap, and convolution and pooling see the same image.
+// rows of windows overlap, and convolution and pooling see the same image. Bands would move Winograd's tiles.
 func (c *pooledConv) divides() bool {
-	return c.pool.SH >= c.pool.KH && c.pool.H == c.shape.OH && c.pool.W == c.shape.OW
+	return !c.winograd && c.pool.SH >= c.pool.KH && c.pool.H == c.shape.OH && c.pool.W == c.shape.OW
 }
 
 // buffer returns the scratch memory that bands need. The gradient of the input is computed for a whole sample at once.
@@ -402,15 +396,15 @@ func (c *pooledConv) firstRow(p int) int {
 
 func (c *pooledConv) forward(w *Workspace, x []float32) []float32 {
 	c.x = x
+	c.prepareForward(w, w.work[c.buffer():])
 	divide(w, w.bySamples(w.n, c.cost()), w.n, c, c.y, x, func(c *pooledConv, p part) {
 		in, out := convIn(c.shape), poolOut(c.pool)
-		W, bias := c.kernel.of(p.w.params), c.bias.orNil(p.w.params)
 		for i := p.lo; i < p.hi; i++ {
 			x, y, from := row(p.src, i, in), row(p.dst, i, out), row(c.from, i, out)
 			for at := 0; at < c.pool.OH; at += c.rows {
 				b := c.band(at, c.rows)
 				m := p.work(convOut(b.conv))
-				b.conv.Forward(p.s, c.input(p, x[b.x0:b.x1]), W, bias, c.relu, m)
+				c.convolve(p, kernel.Convs{Conv: b.conv, N: 1}, c.input(p, x[b.x0:b.x1]), m)
 				b.pool.Max(m, y[b.y0:b.y1], from[b.y0:b.y1])
 			}
 		}
@@ -429,7 +423,7 @@ func (c *pooledConv) gradient(dy []float32, i int) []float32 {
 
 func (c *pooledConv) backward(w *Workspace, dy []float32) []float32 {
 	in := convIn(c.shape)
-	if some := w.samplesPerPass(c.cost(), in+convOut(c.shape)); c.inner || some > 1 {
+	if some := c.samplesPerPass(w); c.inner || c.winograd || some > 1 {
 		return convBack{conv: &c.conv, pooled: c}.run(w, dy, some, w.work[c.buffer():])
 	}
 	for i := 0; i < w.n && !c.frozen; i++ { // without dx, a single thread needs only a band at a time
@@ -441,8 +435,6 @@ func (c *pooledConv) backward(w *Workspace, dy []float32) []float32 {
 			c.learn(w, kernel.Convs{Conv: b.conv, N: 1}, c.input(part{w: w, s: &w.scratch}, x[b.x0:b.x1]), m, i+at > 0)
 		}
 	}
-	if !c.frozen {
-		w.final(c.kernel)
-	}
+	c.learned(w)
 	return nil
 }

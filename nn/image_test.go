@@ -94,7 +94,7 @@ func TestAPooledConvolutionKeepsWhatThePoolingLeaves(t *testing.T) {
 	if want := 2*pooled + rest; kept < want || kept > want+want/100 {
 		t.Errorf("the summary says that %d values are kept of a sample, want %d", kept, want)
 	}
-	once := int64(72*72*64 + 3*3*32*64) // output of the second convolution for one sample, and its weights
+	once := int64(34*34*128 + 2*36*64*128) // output of the third convolution for one sample, its transformed weights and their gradient
 	const samples = 16
 	got, want := int64(m.NewWorkspace(samples).Bytes()/4), samples*(2*pooled+rest+gradients)+once
 	if got < want || got > want+want/100 {

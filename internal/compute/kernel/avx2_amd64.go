@@ -5,6 +5,12 @@ package kernel
 // avx2Functions are the functions of avx2_amd64.s.
 var avx2Functions = []implementation{
 	{"product", "avx2", productAVX2},
+	{"winogradInput", "avx2", winogradInputAVX2},
+	{"winogradInputGrad", "avx2", winogradInputGradAVX2},
+	{"winogradOutput", "avx2", winogradOutputAVX2},
+	{"winogradOutputGrad", "avx2", winogradOutputGradAVX2},
+	{"winogradTaps", "avx2", winogradTapsAVX2},
+	{"winogradTapsGrad", "avx2", winogradTapsGradAVX2},
 	{"copyTiles", "avx2", copyTilesAVX2},
 	{"prefetch", "avx2", prefetchAVX2},
 	{"add", "avx2", addAVX2},
@@ -103,6 +109,24 @@ var avx2Functions = []implementation{
 
 //go:noescape
 func productAVX2(w *panel)
+
+//go:noescape
+func winogradInputAVX2(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradInputGradAVX2(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradOutputAVX2(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradOutputGradAVX2(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradTapsAVX2(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradTapsGradAVX2(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 
 //go:noescape
 func copyTilesAVX2(dst, src *float32, tiles, steps, high, dstStride, srcStride int)

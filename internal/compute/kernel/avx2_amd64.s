@@ -9830,6 +9830,527 @@ GLOBL masks<>(SB), RODATA|NOPTR, $64
 DATA c7fc000007fc00000<>+0(SB)/8, $0x7fc000007fc00000
 GLOBL c7fc000007fc00000<>(SB), RODATA|NOPTR, $8
 
+// func winogradInputAVX2(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, FMA3
+TEXT ·winogradInputAVX2(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f6100003f610000<>+0(SB), Y0
+	VBROADCASTSS c4029000040290000<>+0(SB), Y1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Y2
+	VBROADCASTSS c4010000040100000<>+0(SB), Y3
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Y4
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Y5
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Y6
+	VMOVUPS      (R9)(R11*2), Y7
+	VMOVUPS      (R10), Y8
+	VMOVUPS      (R10)(R11*1), Y9
+	VMOVUPS      (R9), Y10
+	VMOVAPS      Y9, Y11
+	VFNMADD231PS Y1, Y7, Y11
+	VFMADD231PS  Y0, Y10, Y11
+	VMOVUPS      Y11, (BX)
+	VMOVUPS      (R10)(R11*2), Y10
+	VFNMADD231PS Y1, Y8, Y10
+	VFMADD231PS  Y0, Y6, Y10
+	VMOVUPS      Y10, (SI)(DI*2)
+	VMOVAPS      Y9, Y10
+	VFNMADD231PS Y3, Y7, Y10
+	VMOVAPS      Y8, Y11
+	VFNMADD231PS Y3, Y6, Y11
+	VMOVAPS      Y10, Y12
+	VFMADD231PS  Y4, Y11, Y12
+	VMOVUPS      Y12, (BX)(DI*1)
+	VFNMADD231PS Y4, Y11, Y10
+	VMOVUPS      Y10, (BX)(DI*2)
+	VFNMADD231PS Y2, Y7, Y9
+	VFNMADD231PS Y2, Y6, Y8
+	VMOVAPS      Y9, Y6
+	VFMADD231PS  Y5, Y8, Y6
+	VMOVUPS      Y6, (SI)
+	VFNMADD231PS Y5, Y8, Y9
+	VMOVUPS      Y9, (SI)(DI*1)
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000020, SI
+	ADDQ         $0x00000020, R9
+	ADDQ         $0x00000020, R10
+	SUBQ         $0x00000008, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA c3f6100003f610000<>+0(SB)/8, $0x3f6100003f610000
+GLOBL c3f6100003f610000<>(SB), RODATA|NOPTR, $8
+
+DATA c4029000040290000<>+0(SB)/8, $0x4029000040290000
+GLOBL c4029000040290000<>(SB), RODATA|NOPTR, $8
+
+DATA c3ec800003ec80000<>+0(SB)/8, $0x3ec800003ec80000
+GLOBL c3ec800003ec80000<>(SB), RODATA|NOPTR, $8
+
+DATA c4010000040100000<>+0(SB)/8, $0x4010000040100000
+GLOBL c4010000040100000<>(SB), RODATA|NOPTR, $8
+
+DATA c3f2000003f200000<>+0(SB)/8, $0x3f2000003f200000
+GLOBL c3f2000003f200000<>(SB), RODATA|NOPTR, $8
+
+DATA c3fc000003fc00000<>+0(SB)/8, $0x3fc000003fc00000
+GLOBL c3fc000003fc00000<>(SB), RODATA|NOPTR, $8
+
+// func winogradInputGradAVX2(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, FMA3
+TEXT ·winogradInputGradAVX2(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f6100003f610000<>+0(SB), Y0
+	VBROADCASTSS cc0290000c0290000<>+0(SB), Y1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Y2
+	VBROADCASTSS c4010000040100000<>+0(SB), Y3
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Y4
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Y5
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Y6
+	VMOVUPS      (R9)(R11*2), Y7
+	VSUBPS       Y7, Y6, Y8
+	VADDPS       Y7, Y6, Y6
+	VMOVUPS      (R10), Y7
+	VMOVUPS      (R10)(R11*1), Y9
+	VSUBPS       Y9, Y7, Y10
+	VADDPS       Y9, Y7, Y7
+	VMOVUPS      (R9), Y9
+	VMOVUPS      (BX), Y11
+	VFMADD231PS  Y0, Y9, Y11
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y12
+	VCMPPS       $0x03, Y11, Y11, Y13
+	VBLENDVPS    Y13, Y12, Y11, Y11
+	VMOVUPS      Y11, (BX)
+	VMULPS       Y1, Y9, Y11
+	VFNMADD231PS Y3, Y6, Y11
+	VFNMADD231PS Y2, Y7, Y11
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y12
+	VCMPPS       $0x03, Y11, Y11, Y13
+	VBLENDVPS    Y13, Y12, Y11, Y11
+	VMOVUPS      Y11, (BX)(DI*2)
+	VADDPS       Y7, Y6, Y6
+	VADDPS       Y9, Y6, Y6
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y7
+	VCMPPS       $0x03, Y6, Y6, Y9
+	VBLENDVPS    Y9, Y7, Y6, Y6
+	VMOVUPS      Y6, (SI)(DI*1)
+	VMOVUPS      (R10)(R11*2), Y6
+	VMOVUPS      (BX)(DI*1), Y7
+	VFMADD231PS  Y0, Y6, Y7
+	VBROADCASTSS cbfb40000bfb40000<>+0(SB), Y9
+	VFMADD231PS  Y9, Y8, Y7
+	VBROADCASTSS cbf160000bf160000<>+0(SB), Y9
+	VFMADD231PS  Y9, Y10, Y7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y9
+	VCMPPS       $0x03, Y7, Y7, Y11
+	VBLENDVPS    Y11, Y9, Y7, Y7
+	VMOVUPS      Y7, (BX)(DI*1)
+	VMULPS       Y1, Y6, Y7
+	VFMADD231PS  Y4, Y8, Y7
+	VFMADD231PS  Y5, Y10, Y7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y8
+	VCMPPS       $0x03, Y7, Y7, Y9
+	VBLENDVPS    Y9, Y8, Y7, Y7
+	VMOVUPS      Y7, (SI)
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y7
+	VCMPPS       $0x03, Y6, Y6, Y8
+	VBLENDVPS    Y8, Y7, Y6, Y6
+	VMOVUPS      Y6, (SI)(DI*2)
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000020, SI
+	ADDQ         $0x00000020, R9
+	ADDQ         $0x00000020, R10
+	SUBQ         $0x00000008, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA cc0290000c0290000<>+0(SB)/8, $0xc0290000c0290000
+GLOBL cc0290000c0290000<>(SB), RODATA|NOPTR, $8
+
+DATA cbfb40000bfb40000<>+0(SB)/8, $0xbfb40000bfb40000
+GLOBL cbfb40000bfb40000<>(SB), RODATA|NOPTR, $8
+
+DATA cbf160000bf160000<>+0(SB)/8, $0xbf160000bf160000
+GLOBL cbf160000bf160000<>(SB), RODATA|NOPTR, $8
+
+// func winogradOutputAVX2(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, FMA3
+TEXT ·winogradOutputAVX2(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Y0
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Y1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Y2
+	VBROADCASTSS c4010000040100000<>+0(SB), Y3
+	VBROADCASTSS c3e7a00003e7a0000<>+0(SB), Y4
+	VBROADCASTSS c4058000040580000<>+0(SB), Y5
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Y6
+	VMOVUPS      (R9)(R11*2), Y7
+	VSUBPS       Y7, Y6, Y8
+	VADDPS       Y7, Y6, Y6
+	VMOVUPS      (R10), Y7
+	VMOVUPS      (R10)(R11*1), Y9
+	VSUBPS       Y9, Y7, Y10
+	VADDPS       Y9, Y7, Y7
+	VADDPS       Y7, Y6, Y9
+	VMOVUPS      (R9), Y11
+	VADDPS       Y11, Y9, Y9
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y11
+	VCMPPS       $0x03, Y9, Y9, Y12
+	VBLENDVPS    Y12, Y11, Y9, Y9
+	VMOVUPS      Y9, (BX)
+	VMULPS       Y0, Y8, Y9
+	VFMADD231PS  Y1, Y10, Y9
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y11
+	VCMPPS       $0x03, Y9, Y9, Y12
+	VBLENDVPS    Y12, Y11, Y9, Y9
+	VMOVUPS      Y9, (BX)(DI*1)
+	VMULPS       Y2, Y6, Y6
+	VFMADD231PS  Y3, Y7, Y6
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y7
+	VCMPPS       $0x03, Y6, Y6, Y9
+	VBLENDVPS    Y9, Y7, Y6, Y6
+	VMOVUPS      Y6, (BX)(DI*2)
+	VMOVUPS      (R10)(R11*2), Y6
+	VFMADD231PS  Y4, Y8, Y6
+	VFMADD231PS  Y5, Y10, Y6
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y7
+	VCMPPS       $0x03, Y6, Y6, Y8
+	VBLENDVPS    Y8, Y7, Y6, Y6
+	VMOVUPS      Y6, (SI)
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000020, SI
+	ADDQ         $0x00000020, R9
+	ADDQ         $0x00000020, R10
+	SUBQ         $0x00000008, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA c3e7a00003e7a0000<>+0(SB)/8, $0x3e7a00003e7a0000
+GLOBL c3e7a00003e7a0000<>(SB), RODATA|NOPTR, $8
+
+DATA c4058000040580000<>+0(SB)/8, $0x4058000040580000
+GLOBL c4058000040580000<>(SB), RODATA|NOPTR, $8
+
+// func winogradOutputGradAVX2(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, FMA3
+TEXT ·winogradOutputGradAVX2(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Y0
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Y1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Y2
+	VBROADCASTSS c4010000040100000<>+0(SB), Y3
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9), Y4
+	VMOVUPS      (R9)(R11*1), Y5
+	VMOVUPS      (R9)(R11*2), Y6
+	VMOVUPS      (R10), Y7
+	VMOVUPS      Y4, (BX)
+	VMOVUPS      Y7, (SI)(DI*2)
+	VMOVAPS      Y4, Y8
+	VFMADD231PS  Y2, Y6, Y8
+	VMOVAPS      Y5, Y9
+	VFMADD231PS  Y2, Y7, Y9
+	VMOVAPS      Y8, Y10
+	VFMADD231PS  Y0, Y9, Y10
+	VMOVUPS      Y10, (BX)(DI*1)
+	VFNMADD231PS Y0, Y9, Y8
+	VMOVUPS      Y8, (BX)(DI*2)
+	VFMADD231PS  Y3, Y6, Y4
+	VFMADD231PS  Y3, Y7, Y5
+	VMOVAPS      Y4, Y6
+	VFMADD231PS  Y1, Y5, Y6
+	VMOVUPS      Y6, (SI)
+	VFNMADD231PS Y1, Y5, Y4
+	VMOVUPS      Y4, (SI)(DI*1)
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000020, SI
+	ADDQ         $0x00000020, R9
+	ADDQ         $0x00000020, R10
+	SUBQ         $0x00000008, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+// func winogradTapsAVX2(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, FMA3
+TEXT ·winogradTapsAVX2(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f91a2b43f91a2b4<>+0(SB), Y0
+	VBROADCASTSS cbf303b34bf303b34<>+0(SB), Y1
+	VBROADCASTSS c3df4c4013df4c401<>+0(SB), Y2
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Y3
+	VBROADCASTSS c4010000040100000<>+0(SB), Y4
+	VBROADCASTSS cbedc4a01bedc4a01<>+0(SB), Y5
+	VBROADCASTSS c3e3793013e379301<>+0(SB), Y6
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9), Y7
+	VMOVUPS      (R9)(R11*1), Y8
+	VMOVUPS      (R9)(R11*2), Y9
+	VMULPS       Y0, Y7, Y10
+	VMOVUPS      Y10, (BX)
+	VMOVUPS      Y9, (SI)(DI*2)
+	VMOVAPS      Y7, Y10
+	VFMADD231PS  Y3, Y9, Y10
+	VMULPS       Y1, Y10, Y10
+	VMOVAPS      Y10, Y11
+	VFMADD231PS  Y5, Y8, Y11
+	VMOVUPS      Y11, (BX)(DI*1)
+	VFNMADD231PS Y5, Y8, Y10
+	VMOVUPS      Y10, (BX)(DI*2)
+	VFMADD231PS  Y4, Y9, Y7
+	VMULPS       Y2, Y7, Y7
+	VMOVAPS      Y7, Y9
+	VFMADD231PS  Y6, Y8, Y9
+	VMOVUPS      Y9, (SI)
+	VFNMADD231PS Y6, Y8, Y7
+	VMOVUPS      Y7, (SI)(DI*1)
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000020, SI
+	ADDQ         $0x00000020, R9
+	ADDQ         $0x00000020, R10
+	SUBQ         $0x00000008, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA c3f91a2b43f91a2b4<>+0(SB)/8, $0x3f91a2b43f91a2b4
+GLOBL c3f91a2b43f91a2b4<>(SB), RODATA|NOPTR, $8
+
+DATA cbf303b34bf303b34<>+0(SB)/8, $0xbf303b34bf303b34
+GLOBL cbf303b34bf303b34<>(SB), RODATA|NOPTR, $8
+
+DATA c3df4c4013df4c401<>+0(SB)/8, $0x3df4c4013df4c401
+GLOBL c3df4c4013df4c401<>(SB), RODATA|NOPTR, $8
+
+DATA cbedc4a01bedc4a01<>+0(SB)/8, $0xbedc4a01bedc4a01
+GLOBL cbedc4a01bedc4a01<>(SB), RODATA|NOPTR, $8
+
+DATA c3e3793013e379301<>+0(SB)/8, $0x3e3793013e379301
+GLOBL c3e3793013e379301<>(SB), RODATA|NOPTR, $8
+
+// func winogradTapsGradAVX2(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, FMA3
+TEXT ·winogradTapsGradAVX2(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f91a2b43f91a2b4<>+0(SB), Y0
+	VBROADCASTSS cbf303b34bf303b34<>+0(SB), Y1
+	VBROADCASTSS c3df4c4013df4c401<>+0(SB), Y2
+	VBROADCASTSS cbedc4a01bedc4a01<>+0(SB), Y3
+	VBROADCASTSS c3e3793013e379301<>+0(SB), Y4
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Y5
+	VMOVUPS      (R9)(R11*2), Y6
+	VSUBPS       Y6, Y5, Y7
+	VADDPS       Y6, Y5, Y5
+	VMOVUPS      (R10), Y6
+	VMOVUPS      (R10)(R11*1), Y8
+	VSUBPS       Y8, Y6, Y9
+	VADDPS       Y8, Y6, Y6
+	VMOVUPS      (R9), Y8
+	VMULPS       Y0, Y8, Y8
+	VFMADD231PS  Y1, Y5, Y8
+	VFMADD231PS  Y2, Y6, Y8
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y10
+	VCMPPS       $0x03, Y8, Y8, Y11
+	VBLENDVPS    Y11, Y10, Y8, Y8
+	VMOVUPS      Y8, (BX)
+	VMULPS       Y3, Y7, Y7
+	VFMADD231PS  Y4, Y9, Y7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y8
+	VCMPPS       $0x03, Y7, Y7, Y9
+	VBLENDVPS    Y9, Y8, Y7, Y7
+	VMOVUPS      Y7, (BX)(DI*1)
+	VMOVUPS      (R10)(R11*2), Y7
+	VBROADCASTSS cbe89ae41be89ae41<>+0(SB), Y8
+	VFMADD231PS  Y8, Y5, Y7
+	VBROADCASTSS c3e89ae413e89ae41<>+0(SB), Y5
+	VFMADD231PS  Y5, Y6, Y7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y5
+	VCMPPS       $0x03, Y7, Y7, Y6
+	VBLENDVPS    Y6, Y5, Y7, Y7
+	VMOVUPS      Y7, (BX)(DI*2)
+	ADDQ         $0x00000020, BX
+	ADDQ         $0x00000020, SI
+	ADDQ         $0x00000020, R9
+	ADDQ         $0x00000020, R10
+	SUBQ         $0x00000008, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA cbe89ae41be89ae41<>+0(SB)/8, $0xbe89ae41be89ae41
+GLOBL cbe89ae41be89ae41<>(SB), RODATA|NOPTR, $8
+
+DATA c3e89ae413e89ae41<>+0(SB)/8, $0x3e89ae413e89ae41
+GLOBL c3e89ae413e89ae41<>(SB), RODATA|NOPTR, $8
+
 // func copyTilesAVX2(dst *float32, src *float32, tiles int, steps int, high int, dstStride int, srcStride int)
 // Requires: AVX
 TEXT ·copyTilesAVX2(SB), $0-56

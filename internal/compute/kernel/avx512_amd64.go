@@ -5,6 +5,12 @@ package kernel
 // avx512Functions are the functions of avx512_amd64.s.
 var avx512Functions = []implementation{
 	{"product", "avx512", productAVX512},
+	{"winogradInput", "avx512", winogradInputAVX512},
+	{"winogradInputGrad", "avx512", winogradInputGradAVX512},
+	{"winogradOutput", "avx512", winogradOutputAVX512},
+	{"winogradOutputGrad", "avx512", winogradOutputGradAVX512},
+	{"winogradTaps", "avx512", winogradTapsAVX512},
+	{"winogradTapsGrad", "avx512", winogradTapsGradAVX512},
 	{"copyTiles", "avx512", copyTilesAVX512},
 	{"prefetch", "avx512", prefetchAVX512},
 	{"add", "avx512", addAVX512},
@@ -100,6 +106,24 @@ var avx512Functions = []implementation{
 
 //go:noescape
 func productAVX512(w *panel)
+
+//go:noescape
+func winogradInputAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradInputGradAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradOutputAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradOutputGradAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradTapsAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradTapsGradAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 
 //go:noescape
 func copyTilesAVX512(dst, src *float32, tiles, steps, high, dstStride, srcStride int)

@@ -18906,6 +18906,527 @@ packfour6number:
 DATA c7fc000007fc00000<>+0(SB)/8, $0x7fc000007fc00000
 GLOBL c7fc000007fc00000<>(SB), RODATA|NOPTR, $8
 
+// func winogradInputAVX512(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, AVX512F
+TEXT ·winogradInputAVX512(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f6100003f610000<>+0(SB), Z0
+	VBROADCASTSS c4029000040290000<>+0(SB), Z1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Z2
+	VBROADCASTSS c4010000040100000<>+0(SB), Z3
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Z4
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Z5
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Z6
+	VMOVUPS      (R9)(R11*2), Z7
+	VMOVUPS      (R10), Z8
+	VMOVUPS      (R10)(R11*1), Z9
+	VMOVUPS      (R9), Z10
+	VMOVAPS      Z9, Z11
+	VFNMADD231PS Z1, Z7, Z11
+	VFMADD231PS  Z0, Z10, Z11
+	VMOVUPS      Z11, (BX)
+	VMOVUPS      (R10)(R11*2), Z10
+	VFNMADD231PS Z1, Z8, Z10
+	VFMADD231PS  Z0, Z6, Z10
+	VMOVUPS      Z10, (SI)(DI*2)
+	VMOVAPS      Z9, Z10
+	VFNMADD231PS Z3, Z7, Z10
+	VMOVAPS      Z8, Z11
+	VFNMADD231PS Z3, Z6, Z11
+	VMOVAPS      Z10, Z12
+	VFMADD231PS  Z4, Z11, Z12
+	VMOVUPS      Z12, (BX)(DI*1)
+	VFNMADD231PS Z4, Z11, Z10
+	VMOVUPS      Z10, (BX)(DI*2)
+	VFNMADD231PS Z2, Z7, Z9
+	VFNMADD231PS Z2, Z6, Z8
+	VMOVAPS      Z9, Z6
+	VFMADD231PS  Z5, Z8, Z6
+	VMOVUPS      Z6, (SI)
+	VFNMADD231PS Z5, Z8, Z9
+	VMOVUPS      Z9, (SI)(DI*1)
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000040, SI
+	ADDQ         $0x00000040, R9
+	ADDQ         $0x00000040, R10
+	SUBQ         $0x00000010, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA c3f6100003f610000<>+0(SB)/8, $0x3f6100003f610000
+GLOBL c3f6100003f610000<>(SB), RODATA|NOPTR, $8
+
+DATA c4029000040290000<>+0(SB)/8, $0x4029000040290000
+GLOBL c4029000040290000<>(SB), RODATA|NOPTR, $8
+
+DATA c3ec800003ec80000<>+0(SB)/8, $0x3ec800003ec80000
+GLOBL c3ec800003ec80000<>(SB), RODATA|NOPTR, $8
+
+DATA c4010000040100000<>+0(SB)/8, $0x4010000040100000
+GLOBL c4010000040100000<>(SB), RODATA|NOPTR, $8
+
+DATA c3f2000003f200000<>+0(SB)/8, $0x3f2000003f200000
+GLOBL c3f2000003f200000<>(SB), RODATA|NOPTR, $8
+
+DATA c3fc000003fc00000<>+0(SB)/8, $0x3fc000003fc00000
+GLOBL c3fc000003fc00000<>(SB), RODATA|NOPTR, $8
+
+// func winogradInputGradAVX512(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, AVX512F
+TEXT ·winogradInputGradAVX512(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f6100003f610000<>+0(SB), Z0
+	VBROADCASTSS cc0290000c0290000<>+0(SB), Z1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Z2
+	VBROADCASTSS c4010000040100000<>+0(SB), Z3
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Z4
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Z5
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Z6
+	VMOVUPS      (R9)(R11*2), Z7
+	VSUBPS       Z7, Z6, Z8
+	VADDPS       Z7, Z6, Z6
+	VMOVUPS      (R10), Z7
+	VMOVUPS      (R10)(R11*1), Z9
+	VSUBPS       Z9, Z7, Z10
+	VADDPS       Z9, Z7, Z7
+	VMOVUPS      (R9), Z9
+	VMOVUPS      (BX), Z11
+	VFMADD231PS  Z0, Z9, Z11
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z12
+	VCMPPS       $0x03, Z11, Z11, K1
+	VMOVAPS      Z12, K1, Z11
+	VMOVUPS      Z11, (BX)
+	VMULPS       Z1, Z9, Z11
+	VFNMADD231PS Z3, Z6, Z11
+	VFNMADD231PS Z2, Z7, Z11
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z12
+	VCMPPS       $0x03, Z11, Z11, K1
+	VMOVAPS      Z12, K1, Z11
+	VMOVUPS      Z11, (BX)(DI*2)
+	VADDPS       Z7, Z6, Z6
+	VADDPS       Z9, Z6, Z6
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z7
+	VCMPPS       $0x03, Z6, Z6, K1
+	VMOVAPS      Z7, K1, Z6
+	VMOVUPS      Z6, (SI)(DI*1)
+	VMOVUPS      (R10)(R11*2), Z6
+	VMOVUPS      (BX)(DI*1), Z7
+	VFMADD231PS  Z0, Z6, Z7
+	VBROADCASTSS cbfb40000bfb40000<>+0(SB), Z9
+	VFMADD231PS  Z9, Z8, Z7
+	VBROADCASTSS cbf160000bf160000<>+0(SB), Z9
+	VFMADD231PS  Z9, Z10, Z7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z9
+	VCMPPS       $0x03, Z7, Z7, K1
+	VMOVAPS      Z9, K1, Z7
+	VMOVUPS      Z7, (BX)(DI*1)
+	VMULPS       Z1, Z6, Z7
+	VFMADD231PS  Z4, Z8, Z7
+	VFMADD231PS  Z5, Z10, Z7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z8
+	VCMPPS       $0x03, Z7, Z7, K1
+	VMOVAPS      Z8, K1, Z7
+	VMOVUPS      Z7, (SI)
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z7
+	VCMPPS       $0x03, Z6, Z6, K1
+	VMOVAPS      Z7, K1, Z6
+	VMOVUPS      Z6, (SI)(DI*2)
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000040, SI
+	ADDQ         $0x00000040, R9
+	ADDQ         $0x00000040, R10
+	SUBQ         $0x00000010, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA cc0290000c0290000<>+0(SB)/8, $0xc0290000c0290000
+GLOBL cc0290000c0290000<>(SB), RODATA|NOPTR, $8
+
+DATA cbfb40000bfb40000<>+0(SB)/8, $0xbfb40000bfb40000
+GLOBL cbfb40000bfb40000<>(SB), RODATA|NOPTR, $8
+
+DATA cbf160000bf160000<>+0(SB)/8, $0xbf160000bf160000
+GLOBL cbf160000bf160000<>(SB), RODATA|NOPTR, $8
+
+// func winogradOutputAVX512(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, AVX512F
+TEXT ·winogradOutputAVX512(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Z0
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Z1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Z2
+	VBROADCASTSS c4010000040100000<>+0(SB), Z3
+	VBROADCASTSS c3e7a00003e7a0000<>+0(SB), Z4
+	VBROADCASTSS c4058000040580000<>+0(SB), Z5
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Z6
+	VMOVUPS      (R9)(R11*2), Z7
+	VSUBPS       Z7, Z6, Z8
+	VADDPS       Z7, Z6, Z6
+	VMOVUPS      (R10), Z7
+	VMOVUPS      (R10)(R11*1), Z9
+	VSUBPS       Z9, Z7, Z10
+	VADDPS       Z9, Z7, Z7
+	VADDPS       Z7, Z6, Z9
+	VMOVUPS      (R9), Z11
+	VADDPS       Z11, Z9, Z9
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z11
+	VCMPPS       $0x03, Z9, Z9, K1
+	VMOVAPS      Z11, K1, Z9
+	VMOVUPS      Z9, (BX)
+	VMULPS       Z0, Z8, Z9
+	VFMADD231PS  Z1, Z10, Z9
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z11
+	VCMPPS       $0x03, Z9, Z9, K1
+	VMOVAPS      Z11, K1, Z9
+	VMOVUPS      Z9, (BX)(DI*1)
+	VMULPS       Z2, Z6, Z6
+	VFMADD231PS  Z3, Z7, Z6
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z7
+	VCMPPS       $0x03, Z6, Z6, K1
+	VMOVAPS      Z7, K1, Z6
+	VMOVUPS      Z6, (BX)(DI*2)
+	VMOVUPS      (R10)(R11*2), Z6
+	VFMADD231PS  Z4, Z8, Z6
+	VFMADD231PS  Z5, Z10, Z6
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z7
+	VCMPPS       $0x03, Z6, Z6, K1
+	VMOVAPS      Z7, K1, Z6
+	VMOVUPS      Z6, (SI)
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000040, SI
+	ADDQ         $0x00000040, R9
+	ADDQ         $0x00000040, R10
+	SUBQ         $0x00000010, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA c3e7a00003e7a0000<>+0(SB)/8, $0x3e7a00003e7a0000
+GLOBL c3e7a00003e7a0000<>(SB), RODATA|NOPTR, $8
+
+DATA c4058000040580000<>+0(SB)/8, $0x4058000040580000
+GLOBL c4058000040580000<>(SB), RODATA|NOPTR, $8
+
+// func winogradOutputGradAVX512(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, AVX512F
+TEXT ·winogradOutputGradAVX512(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f2000003f200000<>+0(SB), Z0
+	VBROADCASTSS c3fc000003fc00000<>+0(SB), Z1
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Z2
+	VBROADCASTSS c4010000040100000<>+0(SB), Z3
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9), Z4
+	VMOVUPS      (R9)(R11*1), Z5
+	VMOVUPS      (R9)(R11*2), Z6
+	VMOVUPS      (R10), Z7
+	VMOVUPS      Z4, (BX)
+	VMOVUPS      Z7, (SI)(DI*2)
+	VMOVAPS      Z4, Z8
+	VFMADD231PS  Z2, Z6, Z8
+	VMOVAPS      Z5, Z9
+	VFMADD231PS  Z2, Z7, Z9
+	VMOVAPS      Z8, Z10
+	VFMADD231PS  Z0, Z9, Z10
+	VMOVUPS      Z10, (BX)(DI*1)
+	VFNMADD231PS Z0, Z9, Z8
+	VMOVUPS      Z8, (BX)(DI*2)
+	VFMADD231PS  Z3, Z6, Z4
+	VFMADD231PS  Z3, Z7, Z5
+	VMOVAPS      Z4, Z6
+	VFMADD231PS  Z1, Z5, Z6
+	VMOVUPS      Z6, (SI)
+	VFNMADD231PS Z1, Z5, Z4
+	VMOVUPS      Z4, (SI)(DI*1)
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000040, SI
+	ADDQ         $0x00000040, R9
+	ADDQ         $0x00000040, R10
+	SUBQ         $0x00000010, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+// func winogradTapsAVX512(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, AVX512F
+TEXT ·winogradTapsAVX512(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f91a2b43f91a2b4<>+0(SB), Z0
+	VBROADCASTSS cbf303b34bf303b34<>+0(SB), Z1
+	VBROADCASTSS c3df4c4013df4c401<>+0(SB), Z2
+	VBROADCASTSS c3ec800003ec80000<>+0(SB), Z3
+	VBROADCASTSS c4010000040100000<>+0(SB), Z4
+	VBROADCASTSS cbedc4a01bedc4a01<>+0(SB), Z5
+	VBROADCASTSS c3e3793013e379301<>+0(SB), Z6
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9), Z7
+	VMOVUPS      (R9)(R11*1), Z8
+	VMOVUPS      (R9)(R11*2), Z9
+	VMULPS       Z0, Z7, Z10
+	VMOVUPS      Z10, (BX)
+	VMOVUPS      Z9, (SI)(DI*2)
+	VMOVAPS      Z7, Z10
+	VFMADD231PS  Z3, Z9, Z10
+	VMULPS       Z1, Z10, Z10
+	VMOVAPS      Z10, Z11
+	VFMADD231PS  Z5, Z8, Z11
+	VMOVUPS      Z11, (BX)(DI*1)
+	VFNMADD231PS Z5, Z8, Z10
+	VMOVUPS      Z10, (BX)(DI*2)
+	VFMADD231PS  Z4, Z9, Z7
+	VMULPS       Z2, Z7, Z7
+	VMOVAPS      Z7, Z9
+	VFMADD231PS  Z6, Z8, Z9
+	VMOVUPS      Z9, (SI)
+	VFNMADD231PS Z6, Z8, Z7
+	VMOVUPS      Z7, (SI)(DI*1)
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000040, SI
+	ADDQ         $0x00000040, R9
+	ADDQ         $0x00000040, R10
+	SUBQ         $0x00000010, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA c3f91a2b43f91a2b4<>+0(SB)/8, $0x3f91a2b43f91a2b4
+GLOBL c3f91a2b43f91a2b4<>(SB), RODATA|NOPTR, $8
+
+DATA cbf303b34bf303b34<>+0(SB)/8, $0xbf303b34bf303b34
+GLOBL cbf303b34bf303b34<>(SB), RODATA|NOPTR, $8
+
+DATA c3df4c4013df4c401<>+0(SB)/8, $0x3df4c4013df4c401
+GLOBL c3df4c4013df4c401<>(SB), RODATA|NOPTR, $8
+
+DATA cbedc4a01bedc4a01<>+0(SB)/8, $0xbedc4a01bedc4a01
+GLOBL cbedc4a01bedc4a01<>(SB), RODATA|NOPTR, $8
+
+DATA c3e3793013e379301<>+0(SB)/8, $0x3e3793013e379301
+GLOBL c3e3793013e379301<>(SB), RODATA|NOPTR, $8
+
+// func winogradTapsGradAVX512(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
+// Requires: AVX, AVX512F
+TEXT ·winogradTapsGradAVX512(SB), $0-96
+	MOVQ         n+48(FP), AX
+	MOVQ         count+56(FP), CX
+	MOVQ         dst_base+0(FP), BX
+	MOVQ         dstStep+64(FP), DI
+	MOVQ         dstNext+80(FP), R8
+	SUBQ         AX, R8
+	SHLQ         $0x02, R8
+	SHLQ         $0x02, DI
+	LEAQ         (BX)(DI*2), SI
+	ADDQ         DI, SI
+	MOVQ         src_base+24(FP), R9
+	MOVQ         srcStep+72(FP), R11
+	MOVQ         srcNext+88(FP), R12
+	SUBQ         AX, R12
+	SHLQ         $0x02, R12
+	SHLQ         $0x02, R11
+	LEAQ         (R9)(R11*2), R10
+	ADDQ         R11, R10
+	VBROADCASTSS c3f91a2b43f91a2b4<>+0(SB), Z0
+	VBROADCASTSS cbf303b34bf303b34<>+0(SB), Z1
+	VBROADCASTSS c3df4c4013df4c401<>+0(SB), Z2
+	VBROADCASTSS cbedc4a01bedc4a01<>+0(SB), Z3
+	VBROADCASTSS c3e3793013e379301<>+0(SB), Z4
+
+next:
+	MOVQ AX, DX
+
+vectors:
+	VMOVUPS      (R9)(R11*1), Z5
+	VMOVUPS      (R9)(R11*2), Z6
+	VSUBPS       Z6, Z5, Z7
+	VADDPS       Z6, Z5, Z5
+	VMOVUPS      (R10), Z6
+	VMOVUPS      (R10)(R11*1), Z8
+	VSUBPS       Z8, Z6, Z9
+	VADDPS       Z8, Z6, Z6
+	VMOVUPS      (R9), Z8
+	VMULPS       Z0, Z8, Z8
+	VFMADD231PS  Z1, Z5, Z8
+	VFMADD231PS  Z2, Z6, Z8
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z10
+	VCMPPS       $0x03, Z8, Z8, K1
+	VMOVAPS      Z10, K1, Z8
+	VMOVUPS      Z8, (BX)
+	VMULPS       Z3, Z7, Z7
+	VFMADD231PS  Z4, Z9, Z7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z8
+	VCMPPS       $0x03, Z7, Z7, K1
+	VMOVAPS      Z8, K1, Z7
+	VMOVUPS      Z7, (BX)(DI*1)
+	VMOVUPS      (R10)(R11*2), Z7
+	VBROADCASTSS cbe89ae41be89ae41<>+0(SB), Z8
+	VFMADD231PS  Z8, Z5, Z7
+	VBROADCASTSS c3e89ae413e89ae41<>+0(SB), Z5
+	VFMADD231PS  Z5, Z6, Z7
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z5
+	VCMPPS       $0x03, Z7, Z7, K1
+	VMOVAPS      Z5, K1, Z7
+	VMOVUPS      Z7, (BX)(DI*2)
+	ADDQ         $0x00000040, BX
+	ADDQ         $0x00000040, SI
+	ADDQ         $0x00000040, R9
+	ADDQ         $0x00000040, R10
+	SUBQ         $0x00000010, DX
+	JG           vectors
+	ADDQ         R8, BX
+	ADDQ         R8, SI
+	ADDQ         R12, R9
+	ADDQ         R12, R10
+	DECQ         CX
+	JNZ          next
+	VZEROUPPER
+	RET
+
+DATA cbe89ae41be89ae41<>+0(SB)/8, $0xbe89ae41be89ae41
+GLOBL cbe89ae41be89ae41<>(SB), RODATA|NOPTR, $8
+
+DATA c3e89ae413e89ae41<>+0(SB)/8, $0x3e89ae413e89ae41
+GLOBL c3e89ae413e89ae41<>(SB), RODATA|NOPTR, $8
+
 // func copyTilesAVX512(dst *float32, src *float32, tiles int, steps int, high int, dstStride int, srcStride int)
 // Requires: AVX, AVX512F
 TEXT ·copyTilesAVX512(SB), $0-56

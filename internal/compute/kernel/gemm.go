@@ -12,6 +12,7 @@ type Scratch struct {
 	parts         []float32 // of the windows of several samples
 	phase         []float32 // of the strides, of several samples
 	columns       []span    // of an image, by the taps that they meet
+	tiles         tileBuffers
 	filters       filters
 	prefetchLists prefetchLists
 	panel         panel

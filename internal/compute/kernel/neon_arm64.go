@@ -5,6 +5,12 @@ package kernel
 // neonFunctions are the functions of neon_arm64.s.
 var neonFunctions = []implementation{
 	{"product", "neon", productNEON},
+	{"winogradInput", "neon", winogradInputNEON},
+	{"winogradInputGrad", "neon", winogradInputGradNEON},
+	{"winogradOutput", "neon", winogradOutputNEON},
+	{"winogradOutputGrad", "neon", winogradOutputGradNEON},
+	{"winogradTaps", "neon", winogradTapsNEON},
+	{"winogradTapsGrad", "neon", winogradTapsGradNEON},
 	{"copyTiles", "neon", copyTilesNEON},
 	{"prefetch", "neon", prefetchNEON},
 	{"add", "neon", addNEON},
@@ -101,6 +107,24 @@ var neonFunctions = []implementation{
 
 //go:noescape
 func productNEON(w *panel)
+
+//go:noescape
+func winogradInputNEON(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradInputGradNEON(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradOutputNEON(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradOutputGradNEON(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradTapsNEON(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
+
+//go:noescape
+func winogradTapsGradNEON(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 
 //go:noescape
 func copyTilesNEON(dst, src *float32, tiles, steps, high, dstStride, srcStride int)

@@ -14590,6 +14590,599 @@ packfull6number:
 	FSTPQ (F22, F23), 32(R0)
 	RET
 
+TEXT ·winogradInputNEON(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD n+48(FP), R1
+	MOVD count+56(FP), R2
+	MOVD dst_base+0(FP), R3
+	MOVD dstStep+64(FP), R4
+	MOVD dstNext+80(FP), R5
+	SUB R1, R5, R5
+	LSL $2, R5, R5
+	LSL $2, R4, R4
+	ADD R4<<1, R3, R6
+	ADD R4, R6, R6
+	MOVD src_base+24(FP), R7
+	MOVD srcStep+72(FP), R8
+	MOVD srcNext+88(FP), R9
+	SUB R1, R9, R9
+	LSL $2, R9, R9
+	LSL $2, R8, R8
+	ADD R8<<1, R7, R10
+	ADD R8, R10, R10
+	FMOVQ 80(R0), F0
+	FMOVQ 96(R0), F1
+	FMOVQ 112(R0), F2
+	FMOVQ 128(R0), F3
+	FMOVQ 144(R0), F4
+	FMOVQ 160(R0), F5
+
+next:
+	MOVD R1, R0
+
+vectors:
+	ADD R8<<0, R7, R11
+	FLDPQ 0(R11), (F6, F7)
+	ADD R8<<1, R7, R11
+	FLDPQ 0(R11), (F8, F9)
+	FLDPQ 0(R10), (F10, F11)
+	ADD R8<<0, R10, R11
+	FLDPQ 0(R11), (F12, F13)
+	FLDPQ 0(R7), (F14, F15)
+	VMOV V12.B16, V16.B16
+	WORD $0x4ea1cd10 // fmls v16.4s, v8.4s, v1.4s
+	VMOV V13.B16, V17.B16
+	WORD $0x4ea1cd31 // fmls v17.4s, v9.4s, v1.4s
+	WORD $0x4e20cdd0 // fmla v16.4s, v14.4s, v0.4s
+	WORD $0x4e20cdf1 // fmla v17.4s, v15.4s, v0.4s
+	FSTPQ (F16, F17), 0(R3)
+	ADD R8<<1, R10, R11
+	FLDPQ 0(R11), (F14, F15)
+	WORD $0x4ea1cd4e // fmls v14.4s, v10.4s, v1.4s
+	WORD $0x4ea1cd6f // fmls v15.4s, v11.4s, v1.4s
+	WORD $0x4e20ccce // fmla v14.4s, v6.4s, v0.4s
+	WORD $0x4e20ccef // fmla v15.4s, v7.4s, v0.4s
+	ADD R4<<1, R6, R11
+	FSTPQ (F14, F15), 0(R11)
+	VMOV V12.B16, V14.B16
+	WORD $0x4ea3cd0e // fmls v14.4s, v8.4s, v3.4s
+	VMOV V13.B16, V15.B16
+	WORD $0x4ea3cd2f // fmls v15.4s, v9.4s, v3.4s
+	VMOV V10.B16, V16.B16
+	WORD $0x4ea3ccd0 // fmls v16.4s, v6.4s, v3.4s
+	VMOV V11.B16, V17.B16
+	WORD $0x4ea3ccf1 // fmls v17.4s, v7.4s, v3.4s
+	VMOV V14.B16, V18.B16
+	WORD $0x4e24ce12 // fmla v18.4s, v16.4s, v4.4s
+	VMOV V15.B16, V19.B16
+	WORD $0x4e24ce33 // fmla v19.4s, v17.4s, v4.4s
+	ADD R4<<0, R3, R11
+	FSTPQ (F18, F19), 0(R11)
+	WORD $0x4ea4ce0e // fmls v14.4s, v16.4s, v4.4s
+	WORD $0x4ea4ce2f // fmls v15.4s, v17.4s, v4.4s
+	ADD R4<<1, R3, R11
+	FSTPQ (F14, F15), 0(R11)
+	WORD $0x4ea2cd0c // fmls v12.4s, v8.4s, v2.4s
+	WORD $0x4ea2cd2d // fmls v13.4s, v9.4s, v2.4s
+	WORD $0x4ea2ccca // fmls v10.4s, v6.4s, v2.4s
+	WORD $0x4ea2cceb // fmls v11.4s, v7.4s, v2.4s
+	VMOV V12.B16, V6.B16
+	WORD $0x4e25cd46 // fmla v6.4s, v10.4s, v5.4s
+	VMOV V13.B16, V7.B16
+	WORD $0x4e25cd67 // fmla v7.4s, v11.4s, v5.4s
+	FSTPQ (F6, F7), 0(R6)
+	WORD $0x4ea5cd4c // fmls v12.4s, v10.4s, v5.4s
+	WORD $0x4ea5cd6d // fmls v13.4s, v11.4s, v5.4s
+	ADD R4<<0, R6, R11
+	FSTPQ (F12, F13), 0(R11)
+	ADD $32, R3, R3
+	ADD $32, R6, R6
+	ADD $32, R7, R7
+	ADD $32, R10, R10
+	SUBS $8, R0, R0
+	BGT vectors
+	ADD R5, R3, R3
+	ADD R5, R6, R6
+	ADD R9, R7, R7
+	ADD R9, R10, R10
+	SUBS $1, R2, R2
+	BNE next
+	RET
+
+TEXT ·winogradInputGradNEON(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD n+48(FP), R1
+	MOVD count+56(FP), R2
+	MOVD dst_base+0(FP), R3
+	MOVD dstStep+64(FP), R4
+	MOVD dstNext+80(FP), R5
+	SUB R1, R5, R5
+	LSL $2, R5, R5
+	LSL $2, R4, R4
+	ADD R4<<1, R3, R6
+	ADD R4, R6, R6
+	MOVD src_base+24(FP), R7
+	MOVD srcStep+72(FP), R8
+	MOVD srcNext+88(FP), R9
+	SUB R1, R9, R9
+	LSL $2, R9, R9
+	LSL $2, R8, R8
+	ADD R8<<1, R7, R10
+	ADD R8, R10, R10
+	FMOVQ 80(R0), F0
+	FMOVQ 176(R0), F1
+	FMOVQ 112(R0), F2
+	FMOVQ 128(R0), F3
+	FMOVQ 144(R0), F4
+	FMOVQ 160(R0), F5
+
+next:
+	MOVD R1, R11
+
+vectors:
+	ADD R8<<0, R7, R12
+	FLDPQ 0(R12), (F6, F7)
+	ADD R8<<1, R7, R12
+	FLDPQ 0(R12), (F8, F9)
+	WORD $0x4ea8d4ca // fsub v10.4s, v6.4s, v8.4s
+	WORD $0x4ea9d4eb // fsub v11.4s, v7.4s, v9.4s
+	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
+	FLDPQ 0(R10), (F8, F9)
+	ADD R8<<0, R10, R12
+	FLDPQ 0(R12), (F12, F13)
+	WORD $0x4eacd50e // fsub v14.4s, v8.4s, v12.4s
+	WORD $0x4eadd52f // fsub v15.4s, v9.4s, v13.4s
+	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
+	WORD $0x4e2dd529 // fadd v9.4s, v9.4s, v13.4s
+	FLDPQ 0(R7), (F12, F13)
+	FLDPQ 0(R3), (F16, F17)
+	WORD $0x4e20cd90 // fmla v16.4s, v12.4s, v0.4s
+	WORD $0x4e20cdb1 // fmla v17.4s, v13.4s, v0.4s
+	FMOVQ 64(R0), F18
+	WORD $0x4e30e613 // fcmeq v19.4s, v16.4s, v16.4s
+	WORD $0x4e31e634 // fcmeq v20.4s, v17.4s, v17.4s
+	WORD $0x6ef31e50 // bif v16.16b, v18.16b, v19.16b
+	WORD $0x6ef41e51 // bif v17.16b, v18.16b, v20.16b
+	FSTPQ (F16, F17), 0(R3)
+	WORD $0x6e21dd90 // fmul v16.4s, v12.4s, v1.4s
+	WORD $0x6e21ddb1 // fmul v17.4s, v13.4s, v1.4s
+	WORD $0x4ea3ccd0 // fmls v16.4s, v6.4s, v3.4s
+	WORD $0x4ea3ccf1 // fmls v17.4s, v7.4s, v3.4s
+	WORD $0x4ea2cd10 // fmls v16.4s, v8.4s, v2.4s
+	WORD $0x4ea2cd31 // fmls v17.4s, v9.4s, v2.4s
+	FMOVQ 64(R0), F18
+	WORD $0x4e30e613 // fcmeq v19.4s, v16.4s, v16.4s
+	WORD $0x4e31e634 // fcmeq v20.4s, v17.4s, v17.4s
+	WORD $0x6ef31e50 // bif v16.16b, v18.16b, v19.16b
+	WORD $0x6ef41e51 // bif v17.16b, v18.16b, v20.16b
+	ADD R4<<1, R3, R12
+	FSTPQ (F16, F17), 0(R12)
+	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
+	WORD $0x4e2cd4c6 // fadd v6.4s, v6.4s, v12.4s
+	WORD $0x4e2dd4e7 // fadd v7.4s, v7.4s, v13.4s
+	FMOVQ 64(R0), F8
+	WORD $0x4e26e4c9 // fcmeq v9.4s, v6.4s, v6.4s
+	WORD $0x4e27e4ec // fcmeq v12.4s, v7.4s, v7.4s
+	WORD $0x6ee91d06 // bif v6.16b, v8.16b, v9.16b
+	WORD $0x6eec1d07 // bif v7.16b, v8.16b, v12.16b
+	ADD R4<<0, R6, R12
+	FSTPQ (F6, F7), 0(R12)
+	ADD R8<<1, R10, R12
+	FLDPQ 0(R12), (F6, F7)
+	ADD R4<<0, R3, R12
+	FLDPQ 0(R12), (F8, F9)
+	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
+	WORD $0x4e20cce9 // fmla v9.4s, v7.4s, v0.4s
+	FMOVQ 192(R0), F12
+	WORD $0x4e2ccd48 // fmla v8.4s, v10.4s, v12.4s
+	WORD $0x4e2ccd69 // fmla v9.4s, v11.4s, v12.4s
+	FMOVQ 208(R0), F12
+	WORD $0x4e2ccdc8 // fmla v8.4s, v14.4s, v12.4s
+	WORD $0x4e2ccde9 // fmla v9.4s, v15.4s, v12.4s
+	FMOVQ 64(R0), F12
+	WORD $0x4e28e50d // fcmeq v13.4s, v8.4s, v8.4s
+	WORD $0x4e29e530 // fcmeq v16.4s, v9.4s, v9.4s
+	WORD $0x6eed1d88 // bif v8.16b, v12.16b, v13.16b
+	WORD $0x6ef01d89 // bif v9.16b, v12.16b, v16.16b
+	FSTPQ (F8, F9), 0(R12)
+	WORD $0x6e21dcc8 // fmul v8.4s, v6.4s, v1.4s
+	WORD $0x6e21dce9 // fmul v9.4s, v7.4s, v1.4s
+	WORD $0x4e24cd48 // fmla v8.4s, v10.4s, v4.4s
+	WORD $0x4e24cd69 // fmla v9.4s, v11.4s, v4.4s
+	WORD $0x4e25cdc8 // fmla v8.4s, v14.4s, v5.4s
+	WORD $0x4e25cde9 // fmla v9.4s, v15.4s, v5.4s
+	FMOVQ 64(R0), F10
+	WORD $0x4e28e50b // fcmeq v11.4s, v8.4s, v8.4s
+	WORD $0x4e29e52c // fcmeq v12.4s, v9.4s, v9.4s
+	WORD $0x6eeb1d48 // bif v8.16b, v10.16b, v11.16b
+	WORD $0x6eec1d49 // bif v9.16b, v10.16b, v12.16b
+	FSTPQ (F8, F9), 0(R6)
+	FMOVQ 64(R0), F8
+	WORD $0x4e26e4c9 // fcmeq v9.4s, v6.4s, v6.4s
+	WORD $0x4e27e4ea // fcmeq v10.4s, v7.4s, v7.4s
+	WORD $0x6ee91d06 // bif v6.16b, v8.16b, v9.16b
+	WORD $0x6eea1d07 // bif v7.16b, v8.16b, v10.16b
+	ADD R4<<1, R6, R12
+	FSTPQ (F6, F7), 0(R12)
+	ADD $32, R3, R3
+	ADD $32, R6, R6
+	ADD $32, R7, R7
+	ADD $32, R10, R10
+	SUBS $8, R11, R11
+	BGT vectors
+	ADD R5, R3, R3
+	ADD R5, R6, R6
+	ADD R9, R7, R7
+	ADD R9, R10, R10
+	SUBS $1, R2, R2
+	BNE next
+	RET
+
+TEXT ·winogradOutputNEON(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD n+48(FP), R1
+	MOVD count+56(FP), R2
+	MOVD dst_base+0(FP), R3
+	MOVD dstStep+64(FP), R4
+	MOVD dstNext+80(FP), R5
+	SUB R1, R5, R5
+	LSL $2, R5, R5
+	LSL $2, R4, R4
+	ADD R4<<1, R3, R6
+	ADD R4, R6, R6
+	MOVD src_base+24(FP), R7
+	MOVD srcStep+72(FP), R8
+	MOVD srcNext+88(FP), R9
+	SUB R1, R9, R9
+	LSL $2, R9, R9
+	LSL $2, R8, R8
+	ADD R8<<1, R7, R10
+	ADD R8, R10, R10
+	FMOVQ 144(R0), F0
+	FMOVQ 160(R0), F1
+	FMOVQ 112(R0), F2
+	FMOVQ 128(R0), F3
+	FMOVQ 224(R0), F4
+	FMOVQ 240(R0), F5
+
+next:
+	MOVD R1, R11
+
+vectors:
+	ADD R8<<0, R7, R12
+	FLDPQ 0(R12), (F6, F7)
+	ADD R8<<1, R7, R12
+	FLDPQ 0(R12), (F8, F9)
+	WORD $0x4ea8d4ca // fsub v10.4s, v6.4s, v8.4s
+	WORD $0x4ea9d4eb // fsub v11.4s, v7.4s, v9.4s
+	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
+	FLDPQ 0(R10), (F8, F9)
+	ADD R8<<0, R10, R12
+	FLDPQ 0(R12), (F12, F13)
+	WORD $0x4eacd50e // fsub v14.4s, v8.4s, v12.4s
+	WORD $0x4eadd52f // fsub v15.4s, v9.4s, v13.4s
+	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
+	WORD $0x4e2dd529 // fadd v9.4s, v9.4s, v13.4s
+	WORD $0x4e28d4cc // fadd v12.4s, v6.4s, v8.4s
+	WORD $0x4e29d4ed // fadd v13.4s, v7.4s, v9.4s
+	FLDPQ 0(R7), (F16, F17)
+	WORD $0x4e30d58c // fadd v12.4s, v12.4s, v16.4s
+	WORD $0x4e31d5ad // fadd v13.4s, v13.4s, v17.4s
+	FMOVQ 64(R0), F16
+	WORD $0x4e2ce591 // fcmeq v17.4s, v12.4s, v12.4s
+	WORD $0x4e2de5b2 // fcmeq v18.4s, v13.4s, v13.4s
+	WORD $0x6ef11e0c // bif v12.16b, v16.16b, v17.16b
+	WORD $0x6ef21e0d // bif v13.16b, v16.16b, v18.16b
+	FSTPQ (F12, F13), 0(R3)
+	WORD $0x6e20dd4c // fmul v12.4s, v10.4s, v0.4s
+	WORD $0x6e20dd6d // fmul v13.4s, v11.4s, v0.4s
+	WORD $0x4e21cdcc // fmla v12.4s, v14.4s, v1.4s
+	WORD $0x4e21cded // fmla v13.4s, v15.4s, v1.4s
+	FMOVQ 64(R0), F16
+	WORD $0x4e2ce591 // fcmeq v17.4s, v12.4s, v12.4s
+	WORD $0x4e2de5b2 // fcmeq v18.4s, v13.4s, v13.4s
+	WORD $0x6ef11e0c // bif v12.16b, v16.16b, v17.16b
+	WORD $0x6ef21e0d // bif v13.16b, v16.16b, v18.16b
+	ADD R4<<0, R3, R12
+	FSTPQ (F12, F13), 0(R12)
+	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
+	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
+	WORD $0x4e23cd06 // fmla v6.4s, v8.4s, v3.4s
+	WORD $0x4e23cd27 // fmla v7.4s, v9.4s, v3.4s
+	FMOVQ 64(R0), F8
+	WORD $0x4e26e4c9 // fcmeq v9.4s, v6.4s, v6.4s
+	WORD $0x4e27e4ec // fcmeq v12.4s, v7.4s, v7.4s
+	WORD $0x6ee91d06 // bif v6.16b, v8.16b, v9.16b
+	WORD $0x6eec1d07 // bif v7.16b, v8.16b, v12.16b
+	ADD R4<<1, R3, R12
+	FSTPQ (F6, F7), 0(R12)
+	ADD R8<<1, R10, R12
+	FLDPQ 0(R12), (F6, F7)
+	WORD $0x4e24cd46 // fmla v6.4s, v10.4s, v4.4s
+	WORD $0x4e24cd67 // fmla v7.4s, v11.4s, v4.4s
+	WORD $0x4e25cdc6 // fmla v6.4s, v14.4s, v5.4s
+	WORD $0x4e25cde7 // fmla v7.4s, v15.4s, v5.4s
+	FMOVQ 64(R0), F8
+	WORD $0x4e26e4c9 // fcmeq v9.4s, v6.4s, v6.4s
+	WORD $0x4e27e4ea // fcmeq v10.4s, v7.4s, v7.4s
+	WORD $0x6ee91d06 // bif v6.16b, v8.16b, v9.16b
+	WORD $0x6eea1d07 // bif v7.16b, v8.16b, v10.16b
+	FSTPQ (F6, F7), 0(R6)
+	ADD $32, R3, R3
+	ADD $32, R6, R6
+	ADD $32, R7, R7
+	ADD $32, R10, R10
+	SUBS $8, R11, R11
+	BGT vectors
+	ADD R5, R3, R3
+	ADD R5, R6, R6
+	ADD R9, R7, R7
+	ADD R9, R10, R10
+	SUBS $1, R2, R2
+	BNE next
+	RET
+
+TEXT ·winogradOutputGradNEON(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD n+48(FP), R1
+	MOVD count+56(FP), R2
+	MOVD dst_base+0(FP), R3
+	MOVD dstStep+64(FP), R4
+	MOVD dstNext+80(FP), R5
+	SUB R1, R5, R5
+	LSL $2, R5, R5
+	LSL $2, R4, R4
+	ADD R4<<1, R3, R6
+	ADD R4, R6, R6
+	MOVD src_base+24(FP), R7
+	MOVD srcStep+72(FP), R8
+	MOVD srcNext+88(FP), R9
+	SUB R1, R9, R9
+	LSL $2, R9, R9
+	LSL $2, R8, R8
+	ADD R8<<1, R7, R10
+	ADD R8, R10, R10
+	FMOVQ 144(R0), F0
+	FMOVQ 160(R0), F1
+	FMOVQ 112(R0), F2
+	FMOVQ 128(R0), F3
+
+next:
+	MOVD R1, R0
+
+vectors:
+	FLDPQ 0(R7), (F4, F5)
+	ADD R8<<0, R7, R11
+	FLDPQ 0(R11), (F6, F7)
+	ADD R8<<1, R7, R11
+	FLDPQ 0(R11), (F8, F9)
+	FLDPQ 0(R10), (F10, F11)
+	FSTPQ (F4, F5), 0(R3)
+	ADD R4<<1, R6, R11
+	FSTPQ (F10, F11), 0(R11)
+	VMOV V4.B16, V12.B16
+	WORD $0x4e22cd0c // fmla v12.4s, v8.4s, v2.4s
+	VMOV V5.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V6.B16, V14.B16
+	WORD $0x4e22cd4e // fmla v14.4s, v10.4s, v2.4s
+	VMOV V7.B16, V15.B16
+	WORD $0x4e22cd6f // fmla v15.4s, v11.4s, v2.4s
+	VMOV V12.B16, V16.B16
+	WORD $0x4e20cdd0 // fmla v16.4s, v14.4s, v0.4s
+	VMOV V13.B16, V17.B16
+	WORD $0x4e20cdf1 // fmla v17.4s, v15.4s, v0.4s
+	ADD R4<<0, R3, R11
+	FSTPQ (F16, F17), 0(R11)
+	WORD $0x4ea0cdcc // fmls v12.4s, v14.4s, v0.4s
+	WORD $0x4ea0cded // fmls v13.4s, v15.4s, v0.4s
+	ADD R4<<1, R3, R11
+	FSTPQ (F12, F13), 0(R11)
+	WORD $0x4e23cd04 // fmla v4.4s, v8.4s, v3.4s
+	WORD $0x4e23cd25 // fmla v5.4s, v9.4s, v3.4s
+	WORD $0x4e23cd46 // fmla v6.4s, v10.4s, v3.4s
+	WORD $0x4e23cd67 // fmla v7.4s, v11.4s, v3.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e21ccc8 // fmla v8.4s, v6.4s, v1.4s
+	VMOV V5.B16, V9.B16
+	WORD $0x4e21cce9 // fmla v9.4s, v7.4s, v1.4s
+	FSTPQ (F8, F9), 0(R6)
+	WORD $0x4ea1ccc4 // fmls v4.4s, v6.4s, v1.4s
+	WORD $0x4ea1cce5 // fmls v5.4s, v7.4s, v1.4s
+	ADD R4<<0, R6, R11
+	FSTPQ (F4, F5), 0(R11)
+	ADD $32, R3, R3
+	ADD $32, R6, R6
+	ADD $32, R7, R7
+	ADD $32, R10, R10
+	SUBS $8, R0, R0
+	BGT vectors
+	ADD R5, R3, R3
+	ADD R5, R6, R6
+	ADD R9, R7, R7
+	ADD R9, R10, R10
+	SUBS $1, R2, R2
+	BNE next
+	RET
+
+TEXT ·winogradTapsNEON(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD n+48(FP), R1
+	MOVD count+56(FP), R2
+	MOVD dst_base+0(FP), R3
+	MOVD dstStep+64(FP), R4
+	MOVD dstNext+80(FP), R5
+	SUB R1, R5, R5
+	LSL $2, R5, R5
+	LSL $2, R4, R4
+	ADD R4<<1, R3, R6
+	ADD R4, R6, R6
+	MOVD src_base+24(FP), R7
+	MOVD srcStep+72(FP), R8
+	MOVD srcNext+88(FP), R9
+	SUB R1, R9, R9
+	LSL $2, R9, R9
+	LSL $2, R8, R8
+	FMOVQ 256(R0), F0
+	FMOVQ 272(R0), F1
+	FMOVQ 288(R0), F2
+	FMOVQ 112(R0), F3
+	FMOVQ 128(R0), F4
+	FMOVQ 304(R0), F5
+	FMOVQ 320(R0), F6
+
+next:
+	MOVD R1, R0
+
+vectors:
+	FLDPQ 0(R7), (F7, F8)
+	ADD R8<<0, R7, R10
+	FLDPQ 0(R10), (F9, F10)
+	ADD R8<<1, R7, R10
+	FLDPQ 0(R10), (F11, F12)
+	WORD $0x6e20dced // fmul v13.4s, v7.4s, v0.4s
+	WORD $0x6e20dd0e // fmul v14.4s, v8.4s, v0.4s
+	FSTPQ (F13, F14), 0(R3)
+	ADD R4<<1, R6, R10
+	FSTPQ (F11, F12), 0(R10)
+	VMOV V7.B16, V13.B16
+	WORD $0x4e23cd6d // fmla v13.4s, v11.4s, v3.4s
+	VMOV V8.B16, V14.B16
+	WORD $0x4e23cd8e // fmla v14.4s, v12.4s, v3.4s
+	WORD $0x6e21ddad // fmul v13.4s, v13.4s, v1.4s
+	WORD $0x6e21ddce // fmul v14.4s, v14.4s, v1.4s
+	VMOV V13.B16, V15.B16
+	WORD $0x4e25cd2f // fmla v15.4s, v9.4s, v5.4s
+	VMOV V14.B16, V16.B16
+	WORD $0x4e25cd50 // fmla v16.4s, v10.4s, v5.4s
+	ADD R4<<0, R3, R10
+	FSTPQ (F15, F16), 0(R10)
+	WORD $0x4ea5cd2d // fmls v13.4s, v9.4s, v5.4s
+	WORD $0x4ea5cd4e // fmls v14.4s, v10.4s, v5.4s
+	ADD R4<<1, R3, R10
+	FSTPQ (F13, F14), 0(R10)
+	WORD $0x4e24cd67 // fmla v7.4s, v11.4s, v4.4s
+	WORD $0x4e24cd88 // fmla v8.4s, v12.4s, v4.4s
+	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
+	WORD $0x6e22dd08 // fmul v8.4s, v8.4s, v2.4s
+	VMOV V7.B16, V11.B16
+	WORD $0x4e26cd2b // fmla v11.4s, v9.4s, v6.4s
+	VMOV V8.B16, V12.B16
+	WORD $0x4e26cd4c // fmla v12.4s, v10.4s, v6.4s
+	FSTPQ (F11, F12), 0(R6)
+	WORD $0x4ea6cd27 // fmls v7.4s, v9.4s, v6.4s
+	WORD $0x4ea6cd48 // fmls v8.4s, v10.4s, v6.4s
+	ADD R4<<0, R6, R10
+	FSTPQ (F7, F8), 0(R10)
+	ADD $32, R3, R3
+	ADD $32, R6, R6
+	ADD $32, R7, R7
+	SUBS $8, R0, R0
+	BGT vectors
+	ADD R5, R3, R3
+	ADD R5, R6, R6
+	ADD R9, R7, R7
+	SUBS $1, R2, R2
+	BNE next
+	RET
+
+TEXT ·winogradTapsGradNEON(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD n+48(FP), R1
+	MOVD count+56(FP), R2
+	MOVD dst_base+0(FP), R3
+	MOVD dstStep+64(FP), R4
+	MOVD dstNext+80(FP), R5
+	SUB R1, R5, R5
+	LSL $2, R5, R5
+	LSL $2, R4, R4
+	MOVD src_base+24(FP), R6
+	MOVD srcStep+72(FP), R7
+	MOVD srcNext+88(FP), R8
+	SUB R1, R8, R8
+	LSL $2, R8, R8
+	LSL $2, R7, R7
+	ADD R7<<1, R6, R9
+	ADD R7, R9, R9
+	FMOVQ 256(R0), F0
+	FMOVQ 272(R0), F1
+	FMOVQ 288(R0), F2
+	FMOVQ 304(R0), F3
+	FMOVQ 320(R0), F4
+
+next:
+	MOVD R1, R10
+
+vectors:
+	ADD R7<<0, R6, R11
+	FLDPQ 0(R11), (F5, F6)
+	ADD R7<<1, R6, R11
+	FLDPQ 0(R11), (F7, F8)
+	WORD $0x4ea7d4a9 // fsub v9.4s, v5.4s, v7.4s
+	WORD $0x4ea8d4ca // fsub v10.4s, v6.4s, v8.4s
+	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
+	FLDPQ 0(R9), (F7, F8)
+	ADD R7<<0, R9, R11
+	FLDPQ 0(R11), (F11, F12)
+	WORD $0x4eabd4ed // fsub v13.4s, v7.4s, v11.4s
+	WORD $0x4eacd50e // fsub v14.4s, v8.4s, v12.4s
+	WORD $0x4e2bd4e7 // fadd v7.4s, v7.4s, v11.4s
+	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
+	FLDPQ 0(R6), (F11, F12)
+	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
+	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
+	WORD $0x4e21ccab // fmla v11.4s, v5.4s, v1.4s
+	WORD $0x4e21cccc // fmla v12.4s, v6.4s, v1.4s
+	WORD $0x4e22cceb // fmla v11.4s, v7.4s, v2.4s
+	WORD $0x4e22cd0c // fmla v12.4s, v8.4s, v2.4s
+	FMOVQ 64(R0), F15
+	WORD $0x4e2be570 // fcmeq v16.4s, v11.4s, v11.4s
+	WORD $0x4e2ce591 // fcmeq v17.4s, v12.4s, v12.4s
+	WORD $0x6ef01deb // bif v11.16b, v15.16b, v16.16b
+	WORD $0x6ef11dec // bif v12.16b, v15.16b, v17.16b
+	FSTPQ (F11, F12), 0(R3)
+	WORD $0x6e23dd29 // fmul v9.4s, v9.4s, v3.4s
+	WORD $0x6e23dd4a // fmul v10.4s, v10.4s, v3.4s
+	WORD $0x4e24cda9 // fmla v9.4s, v13.4s, v4.4s
+	WORD $0x4e24cdca // fmla v10.4s, v14.4s, v4.4s
+	FMOVQ 64(R0), F11
+	WORD $0x4e29e52c // fcmeq v12.4s, v9.4s, v9.4s
+	WORD $0x4e2ae54d // fcmeq v13.4s, v10.4s, v10.4s
+	WORD $0x6eec1d69 // bif v9.16b, v11.16b, v12.16b
+	WORD $0x6eed1d6a // bif v10.16b, v11.16b, v13.16b
+	ADD R4<<0, R3, R11
+	FSTPQ (F9, F10), 0(R11)
+	ADD R7<<1, R9, R11
+	FLDPQ 0(R11), (F9, F10)
+	FMOVQ 336(R0), F11
+	WORD $0x4e2bcca9 // fmla v9.4s, v5.4s, v11.4s
+	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
+	FMOVQ 352(R0), F5
+	WORD $0x4e25cce9 // fmla v9.4s, v7.4s, v5.4s
+	WORD $0x4e25cd0a // fmla v10.4s, v8.4s, v5.4s
+	FMOVQ 64(R0), F5
+	WORD $0x4e29e526 // fcmeq v6.4s, v9.4s, v9.4s
+	WORD $0x4e2ae547 // fcmeq v7.4s, v10.4s, v10.4s
+	WORD $0x6ee61ca9 // bif v9.16b, v5.16b, v6.16b
+	WORD $0x6ee71caa // bif v10.16b, v5.16b, v7.16b
+	ADD R4<<1, R3, R11
+	FSTPQ (F9, F10), 0(R11)
+	ADD $32, R3, R3
+	ADD $32, R6, R6
+	ADD $32, R9, R9
+	SUBS $8, R10, R10
+	BGT vectors
+	ADD R5, R3, R3
+	ADD R8, R6, R6
+	ADD R8, R9, R9
+	SUBS $1, R2, R2
+	BNE next
+	RET
+
 TEXT ·copyTilesNEON(SB), $0-56
 	MOVD dst+0(FP), R0
 	MOVD src+8(FP), R1
@@ -14689,7 +15282,7 @@ TEXT ·sumF64NEON(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 80(R0), F0
+	FMOVQ 368(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -14744,7 +15337,7 @@ TEXT ·sumShortNEON(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 80(R0), F0
+	FMOVQ 368(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -14813,7 +15406,7 @@ TEXT ·sumShortsNEON(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 80(R0), F0
+	FMOVQ 368(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -14937,7 +15530,7 @@ underloop:
 
 done:
 	WORD $0x4ea11c00 // orr v0.16b, v0.16b, v1.16b
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea11c00 // orr v0.16b, v0.16b, v1.16b
 	FMOVD F0, R0
@@ -14948,7 +15541,7 @@ TEXT ·lengthenNEON(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
-	FMOVQ 80(R0), F0
+	FMOVQ 368(R0), F0
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -15007,14 +15600,14 @@ TEXT ·roundAddNEON(SB), $0-68
 	MOVD g_base+24(FP), R25
 	FMOVD scale+48(FP), F0
 	WORD $0x4e080400 // dup v0.2d, v0.d[0]
-	FMOVQ 80(R0), F1
+	FMOVQ 368(R0), F1
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVQ 112(R0), F3
+	FMOVQ 400(R0), F3
 	VMOV V2.B16, V4.B16
 	VMOV V2.B16, V5.B16
 	VMOV V2.B16, V6.B16
-	FMOVQ 128(R0), F7
-	FMOVQ 144(R0), F8
+	FMOVQ 416(R0), F7
+	FMOVQ 432(R0), F8
 	MOVD g_len+32(FP), R2
 
 loop:
@@ -15125,15 +15718,15 @@ underloop:
 
 done:
 	WORD $0x4ee684a0 // add v0.2d, v5.2d, v6.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R1
 	MOVD R1, ints+56(FP)
-	FMOVQ 96(R0), F0
+	FMOVQ 384(R0), F0
 	WORD $0x4e000080 // tbl v0.16b, {v4.16b}, v0.16b
 	WORD $0x6ea06480 // umax v0.4s, v4.4s, v0.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -15146,14 +15739,14 @@ TEXT ·roundNewNEON(SB), $0-68
 	MOVD g_base+24(FP), R25
 	FMOVD scale+48(FP), F0
 	WORD $0x4e080400 // dup v0.2d, v0.d[0]
-	FMOVQ 80(R0), F1
+	FMOVQ 368(R0), F1
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVQ 112(R0), F3
+	FMOVQ 400(R0), F3
 	VMOV V2.B16, V4.B16
 	VMOV V2.B16, V5.B16
 	VMOV V2.B16, V6.B16
-	FMOVQ 128(R0), F7
-	FMOVQ 144(R0), F8
+	FMOVQ 416(R0), F7
+	FMOVQ 432(R0), F8
 	MOVD g_len+32(FP), R2
 
 loop:
@@ -15256,15 +15849,15 @@ underloop:
 
 done:
 	WORD $0x4ee684a0 // add v0.2d, v5.2d, v6.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R1
 	MOVD R1, ints+56(FP)
-	FMOVQ 96(R0), F0
+	FMOVQ 384(R0), F0
 	WORD $0x4e000080 // tbl v0.16b, {v4.16b}, v0.16b
 	WORD $0x6ea06480 // umax v0.4s, v4.4s, v0.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -15281,8 +15874,8 @@ TEXT ·narrowNEON(SB), $0-64
 	VMOV V1.B16, V2.B16
 	VMOV V1.B16, V3.B16
 	FMOVQ 64(R0), F4
-	FMOVQ 128(R0), F5
-	FMOVQ 144(R0), F6
+	FMOVQ 416(R0), F5
+	FMOVQ 432(R0), F6
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -15390,7 +15983,7 @@ underloop:
 
 done:
 	WORD $0x4ee38440 // add v0.2d, v2.2d, v3.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R0
@@ -15409,8 +16002,8 @@ TEXT ·narrowDivNEON(SB), $0-72
 	VMOV V2.B16, V3.B16
 	VMOV V2.B16, V4.B16
 	FMOVQ 64(R0), F5
-	FMOVQ 128(R0), F6
-	FMOVQ 144(R0), F7
+	FMOVQ 416(R0), F6
+	FMOVQ 432(R0), F7
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -15522,7 +16115,7 @@ underloop:
 
 done:
 	WORD $0x4ee48460 // add v0.2d, v3.2d, v4.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R0
@@ -15556,7 +16149,7 @@ TEXT ·regridNEON(SB), $0-80
 	VMOV V1.B16, V9.B16
 	FMOVS c_factor+60(FP), F10
 	WORD $0x4e04054a // dup v10.4s, v10.s[0]
-	FMOVQ 112(R0), F11
+	FMOVQ 400(R0), F11
 	VMOV V0.B16, V12.B16
 	MOVD g_len+32(FP), R2
 
@@ -15651,37 +16244,37 @@ underloop:
 
 done:
 	WORD $0x4ea48462 // add v2.4s, v3.4s, v4.4s
-	FMOVQ 96(R0), F3
+	FMOVQ 384(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 160(R0), F3
+	FMOVQ 448(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, high+64(FP)
 	WORD $0x4ea784c2 // add v2.4s, v6.4s, v7.4s
-	FMOVQ 96(R0), F3
+	FMOVQ 384(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 160(R0), F3
+	FMOVQ 448(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, middle+68(FP)
 	WORD $0x4ea98421 // add v1.4s, v1.4s, v9.4s
-	FMOVQ 96(R0), F2
+	FMOVQ 384(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
-	FMOVQ 160(R0), F2
+	FMOVQ 448(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
 	FMOVS F1, R1
 	MOVW R1, low+72(FP)
 	WORD $0x6eac6400 // umax v0.4s, v0.4s, v12.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -15715,7 +16308,7 @@ TEXT ·regridAddNEON(SB), $0-80
 	VMOV V1.B16, V9.B16
 	FMOVS c_factor+60(FP), F10
 	WORD $0x4e04054a // dup v10.4s, v10.s[0]
-	FMOVQ 112(R0), F11
+	FMOVQ 400(R0), F11
 	VMOV V0.B16, V12.B16
 	MOVD g_len+32(FP), R2
 
@@ -15817,37 +16410,37 @@ underloop:
 
 done:
 	WORD $0x4ea48462 // add v2.4s, v3.4s, v4.4s
-	FMOVQ 96(R0), F3
+	FMOVQ 384(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 160(R0), F3
+	FMOVQ 448(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, high+64(FP)
 	WORD $0x4ea784c2 // add v2.4s, v6.4s, v7.4s
-	FMOVQ 96(R0), F3
+	FMOVQ 384(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 160(R0), F3
+	FMOVQ 448(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, middle+68(FP)
 	WORD $0x4ea98421 // add v1.4s, v1.4s, v9.4s
-	FMOVQ 96(R0), F2
+	FMOVQ 384(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
-	FMOVQ 160(R0), F2
+	FMOVQ 448(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
 	FMOVS F1, R1
 	MOVW R1, low+72(FP)
 	WORD $0x6eac6400 // umax v0.4s, v0.4s, v12.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -15857,7 +16450,7 @@ done:
 TEXT ·maxBitsNEON(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
-	FMOVQ 112(R0), F0
+	FMOVQ 400(R0), F0
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x4e201c21 // and v1.16b, v1.16b, v0.16b
 	VMOV V1.B16, V2.B16
@@ -15893,10 +16486,10 @@ underloop:
 
 done:
 	WORD $0x6ea26420 // umax v0.4s, v1.4s, v2.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -15906,7 +16499,7 @@ done:
 TEXT ·minusZeroNEON(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
-	FMOVQ 112(R0), F0
+	FMOVQ 400(R0), F0
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x6e201c21 // eor v1.16b, v1.16b, v0.16b
 	VMOV V1.B16, V2.B16
@@ -15942,10 +16535,10 @@ underloop:
 
 done:
 	WORD $0x6ea26420 // umax v0.4s, v1.4s, v2.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -15957,8 +16550,8 @@ TEXT ·unitNEON(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
 	MOVD src_len+32(FP), R3
-	FMOVQ 176(R0), F0
-	FMOVQ 192(R0), F1
+	FMOVQ 464(R0), F0
+	FMOVQ 480(R0), F1
 
 loop:
 	SUBS $8, R3, R3
@@ -16100,79 +16693,79 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 208(R0), F4
+	FMOVQ 496(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 208(R0), F0
+	FMOVQ 496(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F3
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 144(R0), F5
-	FMOVQ 240(R0), F7
+	FMOVQ 432(R0), F5
+	FMOVQ 528(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 256(R0), F10
+	FMOVQ 544(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 272(R0), F10
+	FMOVQ 560(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 288(R0), F10
+	FMOVQ 576(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 304(R0), F5
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F5
+	FMOVQ 592(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 320(R0), F12
+	FMOVQ 608(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16181,7 +16774,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 336(R0), F12
+	FMOVQ 624(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16190,7 +16783,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 352(R0), F12
+	FMOVQ 640(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16199,7 +16792,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 368(R0), F12
+	FMOVQ 656(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16208,7 +16801,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 384(R0), F12
+	FMOVQ 672(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16217,7 +16810,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 400(R0), F12
+	FMOVQ 688(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16226,7 +16819,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 416(R0), F12
+	FMOVQ 704(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16235,7 +16828,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 432(R0), F12
+	FMOVQ 720(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16244,7 +16837,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 448(R0), F12
+	FMOVQ 736(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -16286,83 +16879,83 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 208(R0), F2
+	FMOVQ 496(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F6
+	FMOVQ 544(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F6
+	FMOVQ 560(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 288(R0), F6
+	FMOVQ 576(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 304(R0), F3
+	FMOVQ 592(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 320(R0), F6
+	FMOVQ 608(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 336(R0), F6
+	FMOVQ 624(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 352(R0), F6
+	FMOVQ 640(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 368(R0), F6
+	FMOVQ 656(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 384(R0), F6
+	FMOVQ 672(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 400(R0), F6
+	FMOVQ 688(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 416(R0), F6
+	FMOVQ 704(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F6
+	FMOVQ 720(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -16396,83 +16989,83 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 208(R0), F2
+	FMOVQ 496(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 224(R0), F1
+	FMOVQ 512(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F6
+	FMOVQ 544(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F6
+	FMOVQ 560(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 288(R0), F6
+	FMOVQ 576(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 304(R0), F3
+	FMOVQ 592(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 320(R0), F6
+	FMOVQ 608(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 336(R0), F6
+	FMOVQ 624(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 352(R0), F6
+	FMOVQ 640(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 368(R0), F6
+	FMOVQ 656(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 384(R0), F6
+	FMOVQ 672(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 400(R0), F6
+	FMOVQ 688(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 416(R0), F6
+	FMOVQ 704(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F6
+	FMOVQ 720(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -16507,83 +17100,83 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 464(R0), F4
+	FMOVQ 752(R0), F4
 	WORD $0x4e641c25 // bic v5.16b, v1.16b, v4.16b
 	WORD $0x4e641c06 // bic v6.16b, v0.16b, v4.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
 	WORD $0x4e201c80 // and v0.16b, v4.16b, v0.16b
-	FMOVQ 480(R0), F4
+	FMOVQ 768(R0), F4
 	WORD $0x6ee4e4a7 // fcmgt v7.2d, v5.2d, v4.2d
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ee4e4c5 // fcmgt v5.2d, v6.2d, v4.2d
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e67d4e4 // fadd v4.2d, v7.2d, v7.2d
 	WORD $0x4e65d4a5 // fadd v5.2d, v5.2d, v5.2d
-	FMOVQ 464(R0), F6
+	FMOVQ 752(R0), F6
 	WORD $0x4e661c67 // bic v7.16b, v3.16b, v6.16b
 	WORD $0x4e661c48 // bic v8.16b, v2.16b, v6.16b
 	WORD $0x4e231cc3 // and v3.16b, v6.16b, v3.16b
 	WORD $0x4e221cc2 // and v2.16b, v6.16b, v2.16b
-	FMOVQ 480(R0), F6
+	FMOVQ 768(R0), F6
 	WORD $0x6ee6e4e9 // fcmgt v9.2d, v7.2d, v6.2d
 	WORD $0x6e671cc9 // bsl v9.16b, v6.16b, v7.16b
 	WORD $0x6ee6e507 // fcmgt v7.2d, v8.2d, v6.2d
 	WORD $0x6e681cc7 // bsl v7.16b, v6.16b, v8.16b
 	WORD $0x4e69d526 // fadd v6.2d, v9.2d, v9.2d
 	WORD $0x4e67d4e7 // fadd v7.2d, v7.2d, v7.2d
-	FMOVQ 144(R0), F8
-	FMOVQ 240(R0), F9
+	FMOVQ 432(R0), F8
+	FMOVQ 528(R0), F9
 	WORD $0x6e69dc8a // fmul v10.2d, v4.2d, v9.2d
 	WORD $0x6e69dca9 // fmul v9.2d, v5.2d, v9.2d
 	WORD $0x4e68d54a // fadd v10.2d, v10.2d, v8.2d
 	WORD $0x4e68d529 // fadd v9.2d, v9.2d, v8.2d
 	WORD $0x4ee8d54b // fsub v11.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
-	FMOVQ 256(R0), F12
+	FMOVQ 544(R0), F12
 	WORD $0x4eec854a // add v10.2d, v10.2d, v12.2d
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
-	FMOVQ 272(R0), F12
+	FMOVQ 560(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd0c // fmul v12.2d, v8.2d, v12.2d
 	WORD $0x4eedd484 // fsub v4.2d, v4.2d, v13.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
-	FMOVQ 288(R0), F12
+	FMOVQ 576(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd08 // fmul v8.2d, v8.2d, v12.2d
 	WORD $0x4eebd484 // fsub v4.2d, v4.2d, v11.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 144(R0), F8
-	FMOVQ 240(R0), F11
+	FMOVQ 432(R0), F8
+	FMOVQ 528(R0), F11
 	WORD $0x6e6bdccc // fmul v12.2d, v6.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4e68d58c // fadd v12.2d, v12.2d, v8.2d
 	WORD $0x4e68d56b // fadd v11.2d, v11.2d, v8.2d
 	WORD $0x4ee8d58d // fsub v13.2d, v12.2d, v8.2d
 	WORD $0x4ee8d568 // fsub v8.2d, v11.2d, v8.2d
-	FMOVQ 256(R0), F14
+	FMOVQ 544(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 272(R0), F14
+	FMOVQ 560(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edd0e // fmul v14.2d, v8.2d, v14.2d
 	WORD $0x4eefd4c6 // fsub v6.2d, v6.2d, v15.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
-	FMOVQ 288(R0), F14
+	FMOVQ 576(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edd08 // fmul v8.2d, v8.2d, v14.2d
 	WORD $0x4eedd4c6 // fsub v6.2d, v6.2d, v13.2d
 	WORD $0x4ee8d4e7 // fsub v7.2d, v7.2d, v8.2d
-	FMOVQ 304(R0), F8
-	FMOVQ 304(R0), F13
+	FMOVQ 592(R0), F8
+	FMOVQ 592(R0), F13
 	WORD $0x6e64dd0e // fmul v14.2d, v8.2d, v4.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddaf // fmul v15.2d, v13.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 320(R0), F16
+	FMOVQ 608(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16592,7 +17185,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 336(R0), F16
+	FMOVQ 624(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16601,7 +17194,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 352(R0), F16
+	FMOVQ 640(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16610,7 +17203,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 368(R0), F16
+	FMOVQ 656(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16619,7 +17212,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 384(R0), F16
+	FMOVQ 672(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16628,7 +17221,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 400(R0), F16
+	FMOVQ 688(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16637,7 +17230,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 416(R0), F16
+	FMOVQ 704(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16646,7 +17239,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 432(R0), F16
+	FMOVQ 720(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16655,7 +17248,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 448(R0), F16
+	FMOVQ 736(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -16666,12 +17259,12 @@ many:
 	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
 	WORD $0x6e6adc84 // fmul v4.2d, v4.2d, v10.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4ee8d54a // fsub v10.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
 	WORD $0x4e6ad484 // fadd v4.2d, v4.2d, v10.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 496(R0), F8
+	FMOVQ 784(R0), F8
 	WORD $0x4e68d489 // fadd v9.2d, v4.2d, v8.2d
 	WORD $0x4e68d4a8 // fadd v8.2d, v5.2d, v8.2d
 	WORD $0x6e69fc84 // fdiv v4.2d, v4.2d, v9.2d
@@ -16680,12 +17273,12 @@ many:
 	WORD $0x4ea01ca0 // orr v0.16b, v5.16b, v0.16b
 	WORD $0x6e6cdcc4 // fmul v4.2d, v6.2d, v12.2d
 	WORD $0x6e6bdce5 // fmul v5.2d, v7.2d, v11.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4ee6d587 // fsub v7.2d, v12.2d, v6.2d
 	WORD $0x4ee6d566 // fsub v6.2d, v11.2d, v6.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	FMOVQ 496(R0), F6
+	FMOVQ 784(R0), F6
 	WORD $0x4e66d487 // fadd v7.2d, v4.2d, v6.2d
 	WORD $0x4e66d4a6 // fadd v6.2d, v5.2d, v6.2d
 	WORD $0x6e67fc84 // fdiv v4.2d, v4.2d, v7.2d
@@ -16717,97 +17310,97 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 464(R0), F2
+	FMOVQ 752(R0), F2
 	WORD $0x4e621c23 // bic v3.16b, v1.16b, v2.16b
 	WORD $0x4e621c04 // bic v4.16b, v0.16b, v2.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
-	FMOVQ 480(R0), F2
+	FMOVQ 768(R0), F2
 	WORD $0x6ee2e465 // fcmgt v5.2d, v3.2d, v2.2d
 	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
 	WORD $0x4e65d4a2 // fadd v2.2d, v5.2d, v5.2d
 	WORD $0x4e63d463 // fadd v3.2d, v3.2d, v3.2d
-	FMOVQ 144(R0), F4
-	FMOVQ 240(R0), F5
+	FMOVQ 432(R0), F4
+	FMOVQ 528(R0), F5
 	WORD $0x6e65dc46 // fmul v6.2d, v2.2d, v5.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee8d463 // fsub v3.2d, v3.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
-	FMOVQ 304(R0), F4
+	FMOVQ 592(R0), F4
 	WORD $0x6e62dc87 // fmul v7.2d, v4.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 320(R0), F8
+	FMOVQ 608(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 336(R0), F8
+	FMOVQ 624(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 352(R0), F8
+	FMOVQ 640(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 368(R0), F8
+	FMOVQ 656(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 384(R0), F8
+	FMOVQ 672(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 400(R0), F8
+	FMOVQ 688(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 416(R0), F8
+	FMOVQ 704(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 432(R0), F8
+	FMOVQ 720(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce2 // fmul v2.2d, v7.2d, v2.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 448(R0), F4
+	FMOVQ 736(R0), F4
 	WORD $0x4ee4d4c6 // fsub v6.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
 	WORD $0x4e66d442 // fadd v2.2d, v2.2d, v6.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 496(R0), F4
+	FMOVQ 784(R0), F4
 	WORD $0x4e64d445 // fadd v5.2d, v2.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e65fc42 // fdiv v2.2d, v2.2d, v5.2d
@@ -16839,97 +17432,97 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 464(R0), F2
+	FMOVQ 752(R0), F2
 	WORD $0x4e621c03 // bic v3.16b, v0.16b, v2.16b
 	WORD $0x4e621c24 // bic v4.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 480(R0), F2
+	FMOVQ 768(R0), F2
 	WORD $0x6ee2e465 // fcmgt v5.2d, v3.2d, v2.2d
 	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
 	WORD $0x4e65d4a2 // fadd v2.2d, v5.2d, v5.2d
 	WORD $0x4e63d463 // fadd v3.2d, v3.2d, v3.2d
-	FMOVQ 144(R0), F4
-	FMOVQ 240(R0), F5
+	FMOVQ 432(R0), F4
+	FMOVQ 528(R0), F5
 	WORD $0x6e65dc46 // fmul v6.2d, v2.2d, v5.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee8d463 // fsub v3.2d, v3.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
-	FMOVQ 304(R0), F4
+	FMOVQ 592(R0), F4
 	WORD $0x6e62dc87 // fmul v7.2d, v4.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 320(R0), F8
+	FMOVQ 608(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 336(R0), F8
+	FMOVQ 624(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 352(R0), F8
+	FMOVQ 640(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 368(R0), F8
+	FMOVQ 656(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 384(R0), F8
+	FMOVQ 672(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 400(R0), F8
+	FMOVQ 688(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 416(R0), F8
+	FMOVQ 704(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 432(R0), F8
+	FMOVQ 720(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce2 // fmul v2.2d, v7.2d, v2.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 448(R0), F4
+	FMOVQ 736(R0), F4
 	WORD $0x4ee4d4c6 // fsub v6.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
 	WORD $0x4e66d442 // fadd v2.2d, v2.2d, v6.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 496(R0), F4
+	FMOVQ 784(R0), F4
 	WORD $0x4e64d445 // fadd v5.2d, v2.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e65fc42 // fdiv v2.2d, v2.2d, v5.2d
@@ -16962,85 +17555,85 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 464(R0), F4
+	FMOVQ 752(R0), F4
 	WORD $0x6e241c21 // eor v1.16b, v1.16b, v4.16b
 	WORD $0x6e241c00 // eor v0.16b, v0.16b, v4.16b
-	FMOVQ 464(R0), F4
+	FMOVQ 752(R0), F4
 	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
 	WORD $0x6e241c42 // eor v2.16b, v2.16b, v4.16b
-	FMOVQ 208(R0), F4
+	FMOVQ 496(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 208(R0), F0
+	FMOVQ 496(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F3
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 144(R0), F5
-	FMOVQ 240(R0), F7
+	FMOVQ 432(R0), F5
+	FMOVQ 528(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 256(R0), F10
+	FMOVQ 544(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 272(R0), F10
+	FMOVQ 560(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 288(R0), F10
+	FMOVQ 576(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 304(R0), F5
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F5
+	FMOVQ 592(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 320(R0), F12
+	FMOVQ 608(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17049,7 +17642,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 336(R0), F12
+	FMOVQ 624(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17058,7 +17651,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 352(R0), F12
+	FMOVQ 640(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17067,7 +17660,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 368(R0), F12
+	FMOVQ 656(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17076,7 +17669,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 384(R0), F12
+	FMOVQ 672(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17085,7 +17678,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 400(R0), F12
+	FMOVQ 688(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17094,7 +17687,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 416(R0), F12
+	FMOVQ 704(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17103,7 +17696,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 432(R0), F12
+	FMOVQ 720(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17112,7 +17705,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 448(R0), F12
+	FMOVQ 736(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -17121,7 +17714,7 @@ many:
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
 	WORD $0x6e62dd62 // fmul v2.2d, v11.2d, v2.2d
 	WORD $0x6e61dd21 // fmul v1.2d, v9.2d, v1.2d
-	FMOVQ 448(R0), F5
+	FMOVQ 736(R0), F5
 	WORD $0x6e66dc84 // fmul v4.2d, v4.2d, v6.2d
 	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
@@ -17130,7 +17723,7 @@ many:
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6e63fca3 // fdiv v3.2d, v5.2d, v3.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 448(R0), F4
+	FMOVQ 736(R0), F4
 	WORD $0x6e68dc42 // fmul v2.2d, v2.2d, v8.2d
 	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
 	WORD $0x4e68d442 // fadd v2.2d, v2.2d, v8.2d
@@ -17164,91 +17757,91 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 464(R0), F2
+	FMOVQ 752(R0), F2
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
-	FMOVQ 208(R0), F2
+	FMOVQ 496(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F6
+	FMOVQ 544(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F6
+	FMOVQ 560(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 288(R0), F6
+	FMOVQ 576(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 304(R0), F3
+	FMOVQ 592(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 320(R0), F6
+	FMOVQ 608(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 336(R0), F6
+	FMOVQ 624(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 352(R0), F6
+	FMOVQ 640(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 368(R0), F6
+	FMOVQ 656(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 384(R0), F6
+	FMOVQ 672(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 400(R0), F6
+	FMOVQ 688(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 416(R0), F6
+	FMOVQ 704(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F6
+	FMOVQ 720(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
@@ -17282,91 +17875,91 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 464(R0), F2
+	FMOVQ 752(R0), F2
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
-	FMOVQ 208(R0), F2
+	FMOVQ 496(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 224(R0), F1
+	FMOVQ 512(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F6
+	FMOVQ 544(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F6
+	FMOVQ 560(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 288(R0), F6
+	FMOVQ 576(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 304(R0), F3
+	FMOVQ 592(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 320(R0), F6
+	FMOVQ 608(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 336(R0), F6
+	FMOVQ 624(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 352(R0), F6
+	FMOVQ 640(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 368(R0), F6
+	FMOVQ 656(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 384(R0), F6
+	FMOVQ 672(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 400(R0), F6
+	FMOVQ 688(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 416(R0), F6
+	FMOVQ 704(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F6
+	FMOVQ 720(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
@@ -17402,73 +17995,73 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 512(R0), F5
+	FMOVQ 800(R0), F5
 	WORD $0x6ee58446 // sub v6.2d, v2.2d, v5.2d
 	WORD $0x6ee58405 // sub v5.2d, v0.2d, v5.2d
-	FMOVQ 496(R0), F7
+	FMOVQ 784(R0), F7
 	WORD $0x4ee784c8 // add v8.2d, v6.2d, v7.2d
 	WORD $0x4ee784a7 // add v7.2d, v5.2d, v7.2d
 	WORD $0x6f4c0508 // ushr v8.2d, v8.2d, #52
 	WORD $0x6f4c04e7 // ushr v7.2d, v7.2d, #52
-	FMOVQ 528(R0), F9
+	FMOVQ 816(R0), F9
 	WORD $0x4ee98508 // add v8.2d, v8.2d, v9.2d
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
-	FMOVQ 544(R0), F9
+	FMOVQ 832(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 560(R0), F9
+	FMOVQ 848(R0), F9
 	WORD $0x4e291cc6 // and v6.16b, v6.16b, v9.16b
 	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
-	FMOVQ 512(R0), F9
+	FMOVQ 800(R0), F9
 	WORD $0x4ee984c6 // add v6.2d, v6.2d, v9.2d
 	WORD $0x4ee984a5 // add v5.2d, v5.2d, v9.2d
-	FMOVQ 448(R0), F9
+	FMOVQ 736(R0), F9
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
 	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
-	FMOVQ 496(R0), F9
+	FMOVQ 784(R0), F9
 	WORD $0x4e69d4ca // fadd v10.2d, v6.2d, v9.2d
 	WORD $0x4e69d4a9 // fadd v9.2d, v5.2d, v9.2d
 	WORD $0x6e6afcc6 // fdiv v6.2d, v6.2d, v10.2d
 	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
 	WORD $0x6e66dcc9 // fmul v9.2d, v6.2d, v6.2d
 	WORD $0x6e65dcaa // fmul v10.2d, v5.2d, v5.2d
-	FMOVQ 512(R0), F11
+	FMOVQ 800(R0), F11
 	WORD $0x6eeb848c // sub v12.2d, v4.2d, v11.2d
 	WORD $0x6eeb846b // sub v11.2d, v3.2d, v11.2d
-	FMOVQ 496(R0), F13
+	FMOVQ 784(R0), F13
 	WORD $0x4eed858e // add v14.2d, v12.2d, v13.2d
 	WORD $0x4eed856d // add v13.2d, v11.2d, v13.2d
 	WORD $0x6f4c05ce // ushr v14.2d, v14.2d, #52
 	WORD $0x6f4c05ad // ushr v13.2d, v13.2d, #52
-	FMOVQ 528(R0), F15
+	FMOVQ 816(R0), F15
 	WORD $0x4eef85ce // add v14.2d, v14.2d, v15.2d
 	WORD $0x4eef85ad // add v13.2d, v13.2d, v15.2d
-	FMOVQ 544(R0), F15
+	FMOVQ 832(R0), F15
 	WORD $0x4eefd5ce // fsub v14.2d, v14.2d, v15.2d
 	WORD $0x4eefd5ad // fsub v13.2d, v13.2d, v15.2d
-	FMOVQ 560(R0), F15
+	FMOVQ 848(R0), F15
 	WORD $0x4e2f1d8c // and v12.16b, v12.16b, v15.16b
 	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
-	FMOVQ 512(R0), F15
+	FMOVQ 800(R0), F15
 	WORD $0x4eef858c // add v12.2d, v12.2d, v15.2d
 	WORD $0x4eef856b // add v11.2d, v11.2d, v15.2d
-	FMOVQ 448(R0), F15
+	FMOVQ 736(R0), F15
 	WORD $0x4eefd58c // fsub v12.2d, v12.2d, v15.2d
 	WORD $0x4eefd56b // fsub v11.2d, v11.2d, v15.2d
-	FMOVQ 496(R0), F15
+	FMOVQ 784(R0), F15
 	WORD $0x4e6fd590 // fadd v16.2d, v12.2d, v15.2d
 	WORD $0x4e6fd56f // fadd v15.2d, v11.2d, v15.2d
 	WORD $0x6e70fd8c // fdiv v12.2d, v12.2d, v16.2d
 	WORD $0x6e6ffd6b // fdiv v11.2d, v11.2d, v15.2d
 	WORD $0x6e6cdd8f // fmul v15.2d, v12.2d, v12.2d
 	WORD $0x6e6bdd70 // fmul v16.2d, v11.2d, v11.2d
-	FMOVQ 576(R0), F17
-	FMOVQ 576(R0), F18
+	FMOVQ 864(R0), F17
+	FMOVQ 864(R0), F18
 	WORD $0x6e69de33 // fmul v19.2d, v17.2d, v9.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	WORD $0x6e6fde54 // fmul v20.2d, v18.2d, v15.2d
 	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 592(R0), F21
+	FMOVQ 880(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -17477,7 +18070,7 @@ many:
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
 	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 608(R0), F21
+	FMOVQ 896(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -17486,7 +18079,7 @@ many:
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
 	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 624(R0), F21
+	FMOVQ 912(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -17495,7 +18088,7 @@ many:
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
 	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 640(R0), F21
+	FMOVQ 928(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -17504,7 +18097,7 @@ many:
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
 	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 656(R0), F21
+	FMOVQ 944(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -17513,7 +18106,7 @@ many:
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
 	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
 	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 672(R0), F21
+	FMOVQ 960(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -17522,61 +18115,61 @@ many:
 	WORD $0x6e6ade2a // fmul v10.2d, v17.2d, v10.2d
 	WORD $0x6e6fde8f // fmul v15.2d, v20.2d, v15.2d
 	WORD $0x6e70de50 // fmul v16.2d, v18.2d, v16.2d
-	FMOVQ 496(R0), F17
+	FMOVQ 784(R0), F17
 	WORD $0x4e71d529 // fadd v9.2d, v9.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
-	FMOVQ 288(R0), F9
+	FMOVQ 576(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dce9 // fmul v9.2d, v7.2d, v9.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
-	FMOVQ 272(R0), F9
+	FMOVQ 560(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
-	FMOVQ 688(R0), F7
+	FMOVQ 976(R0), F7
 	WORD $0x4e61e448 // fcmeq v8.2d, v2.2d, v1.2d
 	WORD $0x4e61e409 // fcmeq v9.2d, v0.2d, v1.2d
 	WORD $0x6ea81ce6 // bit v6.16b, v7.16b, v8.16b
 	WORD $0x6ea91ce5 // bit v5.16b, v7.16b, v9.16b
-	FMOVQ 80(R0), F7
+	FMOVQ 368(R0), F7
 	WORD $0x6e61e448 // fcmge v8.2d, v2.2d, v1.2d
 	WORD $0x6e61e409 // fcmge v9.2d, v0.2d, v1.2d
 	WORD $0x6ee81ce6 // bif v6.16b, v7.16b, v8.16b
 	WORD $0x6ee91ce5 // bif v5.16b, v7.16b, v9.16b
-	FMOVQ 704(R0), F7
+	FMOVQ 992(R0), F7
 	WORD $0x4e67e448 // fcmeq v8.2d, v2.2d, v7.2d
 	WORD $0x4e67e407 // fcmeq v7.2d, v0.2d, v7.2d
 	WORD $0x6ea81c46 // bit v6.16b, v2.16b, v8.16b
 	WORD $0x6ea71c05 // bit v5.16b, v0.16b, v7.16b
 	WORD $0x6e6fdd80 // fmul v0.2d, v12.2d, v15.2d
 	WORD $0x6e70dd62 // fmul v2.2d, v11.2d, v16.2d
-	FMOVQ 288(R0), F7
+	FMOVQ 576(R0), F7
 	WORD $0x6e67ddc8 // fmul v8.2d, v14.2d, v7.2d
 	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
 	WORD $0x4e68d400 // fadd v0.2d, v0.2d, v8.2d
 	WORD $0x4e67d442 // fadd v2.2d, v2.2d, v7.2d
-	FMOVQ 272(R0), F7
+	FMOVQ 560(R0), F7
 	WORD $0x6e67ddc8 // fmul v8.2d, v14.2d, v7.2d
 	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
 	WORD $0x4e68d400 // fadd v0.2d, v0.2d, v8.2d
 	WORD $0x4e67d442 // fadd v2.2d, v2.2d, v7.2d
-	FMOVQ 688(R0), F7
+	FMOVQ 976(R0), F7
 	WORD $0x4e61e488 // fcmeq v8.2d, v4.2d, v1.2d
 	WORD $0x4e61e469 // fcmeq v9.2d, v3.2d, v1.2d
 	WORD $0x6ea81ce0 // bit v0.16b, v7.16b, v8.16b
 	WORD $0x6ea91ce2 // bit v2.16b, v7.16b, v9.16b
-	FMOVQ 80(R0), F7
+	FMOVQ 368(R0), F7
 	WORD $0x6e61e488 // fcmge v8.2d, v4.2d, v1.2d
 	WORD $0x6e61e461 // fcmge v1.2d, v3.2d, v1.2d
 	WORD $0x6ee81ce0 // bif v0.16b, v7.16b, v8.16b
 	WORD $0x6ee11ce2 // bif v2.16b, v7.16b, v1.16b
-	FMOVQ 704(R0), F1
+	FMOVQ 992(R0), F1
 	WORD $0x4e61e487 // fcmeq v7.2d, v4.2d, v1.2d
 	WORD $0x4e61e461 // fcmeq v1.2d, v3.2d, v1.2d
 	WORD $0x6ea71c80 // bit v0.16b, v4.16b, v7.16b
@@ -17607,95 +18200,95 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 512(R0), F3
+	FMOVQ 800(R0), F3
 	WORD $0x6ee38444 // sub v4.2d, v2.2d, v3.2d
 	WORD $0x6ee38403 // sub v3.2d, v0.2d, v3.2d
-	FMOVQ 496(R0), F5
+	FMOVQ 784(R0), F5
 	WORD $0x4ee58486 // add v6.2d, v4.2d, v5.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
 	WORD $0x6f4c04c6 // ushr v6.2d, v6.2d, #52
 	WORD $0x6f4c04a5 // ushr v5.2d, v5.2d, #52
-	FMOVQ 528(R0), F7
+	FMOVQ 816(R0), F7
 	WORD $0x4ee784c6 // add v6.2d, v6.2d, v7.2d
 	WORD $0x4ee784a5 // add v5.2d, v5.2d, v7.2d
-	FMOVQ 544(R0), F7
+	FMOVQ 832(R0), F7
 	WORD $0x4ee7d4c6 // fsub v6.2d, v6.2d, v7.2d
 	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 560(R0), F7
+	FMOVQ 848(R0), F7
 	WORD $0x4e271c84 // and v4.16b, v4.16b, v7.16b
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
-	FMOVQ 512(R0), F7
+	FMOVQ 800(R0), F7
 	WORD $0x4ee78484 // add v4.2d, v4.2d, v7.2d
 	WORD $0x4ee78463 // add v3.2d, v3.2d, v7.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 496(R0), F7
+	FMOVQ 784(R0), F7
 	WORD $0x4e67d488 // fadd v8.2d, v4.2d, v7.2d
 	WORD $0x4e67d467 // fadd v7.2d, v3.2d, v7.2d
 	WORD $0x6e68fc84 // fdiv v4.2d, v4.2d, v8.2d
 	WORD $0x6e67fc63 // fdiv v3.2d, v3.2d, v7.2d
 	WORD $0x6e64dc87 // fmul v7.2d, v4.2d, v4.2d
 	WORD $0x6e63dc68 // fmul v8.2d, v3.2d, v3.2d
-	FMOVQ 576(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x6e67dd2a // fmul v10.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 592(R0), F11
+	FMOVQ 880(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 608(R0), F11
+	FMOVQ 896(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 624(R0), F11
+	FMOVQ 912(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 640(R0), F11
+	FMOVQ 928(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 656(R0), F11
+	FMOVQ 944(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 672(R0), F11
+	FMOVQ 960(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd47 // fmul v7.2d, v10.2d, v7.2d
 	WORD $0x6e68dd28 // fmul v8.2d, v9.2d, v8.2d
-	FMOVQ 496(R0), F9
+	FMOVQ 784(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
-	FMOVQ 288(R0), F7
+	FMOVQ 576(R0), F7
 	WORD $0x6e67dcc8 // fmul v8.2d, v6.2d, v7.2d
 	WORD $0x6e67dca7 // fmul v7.2d, v5.2d, v7.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
-	FMOVQ 272(R0), F7
+	FMOVQ 560(R0), F7
 	WORD $0x6e67dcc6 // fmul v6.2d, v6.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
-	FMOVQ 688(R0), F5
+	FMOVQ 976(R0), F5
 	WORD $0x4e61e446 // fcmeq v6.2d, v2.2d, v1.2d
 	WORD $0x4e61e407 // fcmeq v7.2d, v0.2d, v1.2d
 	WORD $0x6ea61ca4 // bit v4.16b, v5.16b, v6.16b
 	WORD $0x6ea71ca3 // bit v3.16b, v5.16b, v7.16b
-	FMOVQ 80(R0), F5
+	FMOVQ 368(R0), F5
 	WORD $0x6e61e446 // fcmge v6.2d, v2.2d, v1.2d
 	WORD $0x6e61e401 // fcmge v1.2d, v0.2d, v1.2d
 	WORD $0x6ee61ca4 // bif v4.16b, v5.16b, v6.16b
 	WORD $0x6ee11ca3 // bif v3.16b, v5.16b, v1.16b
-	FMOVQ 704(R0), F1
+	FMOVQ 992(R0), F1
 	WORD $0x4e61e445 // fcmeq v5.2d, v2.2d, v1.2d
 	WORD $0x4e61e401 // fcmeq v1.2d, v0.2d, v1.2d
 	WORD $0x6ea51c44 // bit v4.16b, v2.16b, v5.16b
@@ -17725,95 +18318,95 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 512(R0), F3
+	FMOVQ 800(R0), F3
 	WORD $0x6ee38404 // sub v4.2d, v0.2d, v3.2d
 	WORD $0x6ee38443 // sub v3.2d, v2.2d, v3.2d
-	FMOVQ 496(R0), F5
+	FMOVQ 784(R0), F5
 	WORD $0x4ee58486 // add v6.2d, v4.2d, v5.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
 	WORD $0x6f4c04c6 // ushr v6.2d, v6.2d, #52
 	WORD $0x6f4c04a5 // ushr v5.2d, v5.2d, #52
-	FMOVQ 528(R0), F7
+	FMOVQ 816(R0), F7
 	WORD $0x4ee784c6 // add v6.2d, v6.2d, v7.2d
 	WORD $0x4ee784a5 // add v5.2d, v5.2d, v7.2d
-	FMOVQ 544(R0), F7
+	FMOVQ 832(R0), F7
 	WORD $0x4ee7d4c6 // fsub v6.2d, v6.2d, v7.2d
 	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 560(R0), F7
+	FMOVQ 848(R0), F7
 	WORD $0x4e271c84 // and v4.16b, v4.16b, v7.16b
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
-	FMOVQ 512(R0), F7
+	FMOVQ 800(R0), F7
 	WORD $0x4ee78484 // add v4.2d, v4.2d, v7.2d
 	WORD $0x4ee78463 // add v3.2d, v3.2d, v7.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 496(R0), F7
+	FMOVQ 784(R0), F7
 	WORD $0x4e67d488 // fadd v8.2d, v4.2d, v7.2d
 	WORD $0x4e67d467 // fadd v7.2d, v3.2d, v7.2d
 	WORD $0x6e68fc84 // fdiv v4.2d, v4.2d, v8.2d
 	WORD $0x6e67fc63 // fdiv v3.2d, v3.2d, v7.2d
 	WORD $0x6e64dc87 // fmul v7.2d, v4.2d, v4.2d
 	WORD $0x6e63dc68 // fmul v8.2d, v3.2d, v3.2d
-	FMOVQ 576(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x6e67dd2a // fmul v10.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 592(R0), F11
+	FMOVQ 880(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 608(R0), F11
+	FMOVQ 896(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 624(R0), F11
+	FMOVQ 912(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 640(R0), F11
+	FMOVQ 928(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 656(R0), F11
+	FMOVQ 944(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 672(R0), F11
+	FMOVQ 960(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e67dd47 // fmul v7.2d, v10.2d, v7.2d
 	WORD $0x6e68dd28 // fmul v8.2d, v9.2d, v8.2d
-	FMOVQ 496(R0), F9
+	FMOVQ 784(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
-	FMOVQ 288(R0), F7
+	FMOVQ 576(R0), F7
 	WORD $0x6e67dcc8 // fmul v8.2d, v6.2d, v7.2d
 	WORD $0x6e67dca7 // fmul v7.2d, v5.2d, v7.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
-	FMOVQ 272(R0), F7
+	FMOVQ 560(R0), F7
 	WORD $0x6e67dcc6 // fmul v6.2d, v6.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
-	FMOVQ 688(R0), F5
+	FMOVQ 976(R0), F5
 	WORD $0x4e61e406 // fcmeq v6.2d, v0.2d, v1.2d
 	WORD $0x4e61e447 // fcmeq v7.2d, v2.2d, v1.2d
 	WORD $0x6ea61ca4 // bit v4.16b, v5.16b, v6.16b
 	WORD $0x6ea71ca3 // bit v3.16b, v5.16b, v7.16b
-	FMOVQ 80(R0), F5
+	FMOVQ 368(R0), F5
 	WORD $0x6e61e406 // fcmge v6.2d, v0.2d, v1.2d
 	WORD $0x6e61e441 // fcmge v1.2d, v2.2d, v1.2d
 	WORD $0x6ee61ca4 // bif v4.16b, v5.16b, v6.16b
 	WORD $0x6ee11ca3 // bif v3.16b, v5.16b, v1.16b
-	FMOVQ 704(R0), F1
+	FMOVQ 992(R0), F1
 	WORD $0x4e61e405 // fcmeq v5.2d, v0.2d, v1.2d
 	WORD $0x4e61e441 // fcmeq v1.2d, v2.2d, v1.2d
 	WORD $0x6ea51c04 // bit v4.16b, v0.16b, v5.16b
@@ -17857,79 +18450,79 @@ many:
 	WORD $0x4e291c6a // and v10.16b, v3.16b, v9.16b
 	WORD $0x6e641c20 // bsl v0.16b, v1.16b, v4.16b
 	WORD $0x6e631c29 // bsl v9.16b, v1.16b, v3.16b
-	FMOVQ 208(R0), F1
+	FMOVQ 496(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e4e4 // fcmgt v4.2d, v7.2d, v1.2d
 	WORD $0x6e671c24 // bsl v4.16b, v1.16b, v7.16b
-	FMOVQ 224(R0), F1
+	FMOVQ 512(R0), F1
 	WORD $0x6ee3e425 // fcmgt v5.2d, v1.2d, v3.2d
 	WORD $0x6e631c25 // bsl v5.16b, v1.16b, v3.16b
 	WORD $0x6ee4e423 // fcmgt v3.2d, v1.2d, v4.2d
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
-	FMOVQ 208(R0), F1
+	FMOVQ 496(R0), F1
 	WORD $0x6ee1e404 // fcmgt v4.2d, v0.2d, v1.2d
 	WORD $0x6e601c24 // bsl v4.16b, v1.16b, v0.16b
 	WORD $0x6ee1e520 // fcmgt v0.2d, v9.2d, v1.2d
 	WORD $0x6e691c20 // bsl v0.16b, v1.16b, v9.16b
-	FMOVQ 224(R0), F1
+	FMOVQ 512(R0), F1
 	WORD $0x6ee4e427 // fcmgt v7.2d, v1.2d, v4.2d
 	WORD $0x6e641c27 // bsl v7.16b, v1.16b, v4.16b
 	WORD $0x6ee0e424 // fcmgt v4.2d, v1.2d, v0.2d
 	WORD $0x6e601c24 // bsl v4.16b, v1.16b, v0.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dca9 // fmul v9.2d, v5.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d529 // fadd v9.2d, v9.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d52b // fsub v11.2d, v9.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F12
+	FMOVQ 544(R0), F12
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4eec8421 // add v1.2d, v1.2d, v12.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F12
+	FMOVQ 560(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdc0c // fmul v12.2d, v0.2d, v12.2d
 	WORD $0x4eedd4a5 // fsub v5.2d, v5.2d, v13.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
-	FMOVQ 288(R0), F12
+	FMOVQ 576(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 144(R0), F3
-	FMOVQ 240(R0), F11
+	FMOVQ 432(R0), F3
+	FMOVQ 528(R0), F11
 	WORD $0x6e6bdcec // fmul v12.2d, v7.2d, v11.2d
 	WORD $0x6e6bdc8b // fmul v11.2d, v4.2d, v11.2d
 	WORD $0x4e63d58c // fadd v12.2d, v12.2d, v3.2d
 	WORD $0x4e63d56b // fadd v11.2d, v11.2d, v3.2d
 	WORD $0x4ee3d58d // fsub v13.2d, v12.2d, v3.2d
 	WORD $0x4ee3d563 // fsub v3.2d, v11.2d, v3.2d
-	FMOVQ 256(R0), F14
+	FMOVQ 544(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 272(R0), F14
+	FMOVQ 560(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edc6e // fmul v14.2d, v3.2d, v14.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eeed484 // fsub v4.2d, v4.2d, v14.2d
-	FMOVQ 288(R0), F14
+	FMOVQ 576(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edc63 // fmul v3.2d, v3.2d, v14.2d
 	WORD $0x4eedd4e7 // fsub v7.2d, v7.2d, v13.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 304(R0), F4
-	FMOVQ 304(R0), F13
+	FMOVQ 592(R0), F4
+	FMOVQ 592(R0), F13
 	WORD $0x6e65dc8e // fmul v14.2d, v4.2d, v5.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddaf // fmul v15.2d, v13.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 320(R0), F16
+	FMOVQ 608(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17938,7 +18531,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 336(R0), F16
+	FMOVQ 624(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17947,7 +18540,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 352(R0), F16
+	FMOVQ 640(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17956,7 +18549,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 368(R0), F16
+	FMOVQ 656(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17965,7 +18558,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 384(R0), F16
+	FMOVQ 672(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17974,7 +18567,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 400(R0), F16
+	FMOVQ 688(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17983,7 +18576,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 416(R0), F16
+	FMOVQ 704(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -17992,7 +18585,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 432(R0), F16
+	FMOVQ 720(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -18001,7 +18594,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 448(R0), F16
+	FMOVQ 736(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -18012,7 +18605,7 @@ many:
 	WORD $0x6e63dda3 // fmul v3.2d, v13.2d, v3.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x4ee7d529 // fsub v9.2d, v9.2d, v7.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
@@ -18021,7 +18614,7 @@ many:
 	WORD $0x4e60d500 // fadd v0.2d, v8.2d, v0.2d
 	WORD $0x6e6cdc84 // fmul v4.2d, v4.2d, v12.2d
 	WORD $0x6e6bdc63 // fmul v3.2d, v3.2d, v11.2d
-	FMOVQ 448(R0), F5
+	FMOVQ 736(R0), F5
 	WORD $0x4ee5d586 // fsub v6.2d, v12.2d, v5.2d
 	WORD $0x4ee5d565 // fsub v5.2d, v11.2d, v5.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
@@ -18060,90 +18653,90 @@ one:
 	WORD $0x4e251c06 // and v6.16b, v0.16b, v5.16b
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6e601c25 // bsl v5.16b, v1.16b, v0.16b
-	FMOVQ 208(R0), F0
+	FMOVQ 496(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e4a2 // fcmgt v2.2d, v5.2d, v0.2d
 	WORD $0x6e651c02 // bsl v2.16b, v0.16b, v5.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e621c01 // bsl v1.16b, v0.16b, v2.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F2
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F2
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e62dc22 // fmul v2.2d, v1.2d, v2.2d
 	WORD $0x4e60d4a5 // fadd v5.2d, v5.2d, v0.2d
 	WORD $0x4e60d442 // fadd v2.2d, v2.2d, v0.2d
 	WORD $0x4ee0d4a7 // fsub v7.2d, v5.2d, v0.2d
 	WORD $0x4ee0d440 // fsub v0.2d, v2.2d, v0.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4ee88442 // add v2.2d, v2.2d, v8.2d
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
 	WORD $0x4f745442 // shl v2.2d, v2.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d463 // fsub v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d421 // fsub v1.2d, v1.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 304(R0), F1
+	FMOVQ 592(R0), F1
 	WORD $0x6e63dc27 // fmul v7.2d, v1.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 320(R0), F8
+	FMOVQ 608(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 336(R0), F8
+	FMOVQ 624(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 352(R0), F8
+	FMOVQ 640(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 368(R0), F8
+	FMOVQ 656(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 384(R0), F8
+	FMOVQ 672(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 400(R0), F8
+	FMOVQ 688(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 416(R0), F8
+	FMOVQ 704(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 432(R0), F8
+	FMOVQ 720(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e60dc20 // fmul v0.2d, v1.2d, v0.2d
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x4ee3d442 // fsub v2.2d, v2.2d, v3.2d
 	WORD $0x4e65d421 // fadd v1.2d, v1.2d, v5.2d
@@ -18181,90 +18774,90 @@ underone:
 	WORD $0x4e251c46 // and v6.16b, v2.16b, v5.16b
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
-	FMOVQ 208(R0), F0
+	FMOVQ 496(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e4a2 // fcmgt v2.2d, v5.2d, v0.2d
 	WORD $0x6e651c02 // bsl v2.16b, v0.16b, v5.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e621c01 // bsl v1.16b, v0.16b, v2.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F2
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F2
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e62dc22 // fmul v2.2d, v1.2d, v2.2d
 	WORD $0x4e60d4a5 // fadd v5.2d, v5.2d, v0.2d
 	WORD $0x4e60d442 // fadd v2.2d, v2.2d, v0.2d
 	WORD $0x4ee0d4a7 // fsub v7.2d, v5.2d, v0.2d
 	WORD $0x4ee0d440 // fsub v0.2d, v2.2d, v0.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4ee88442 // add v2.2d, v2.2d, v8.2d
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
 	WORD $0x4f745442 // shl v2.2d, v2.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d463 // fsub v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d421 // fsub v1.2d, v1.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 304(R0), F1
+	FMOVQ 592(R0), F1
 	WORD $0x6e63dc27 // fmul v7.2d, v1.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 320(R0), F8
+	FMOVQ 608(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 336(R0), F8
+	FMOVQ 624(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 352(R0), F8
+	FMOVQ 640(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 368(R0), F8
+	FMOVQ 656(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 384(R0), F8
+	FMOVQ 672(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 400(R0), F8
+	FMOVQ 688(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 416(R0), F8
+	FMOVQ 704(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 432(R0), F8
+	FMOVQ 720(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e60dc20 // fmul v0.2d, v1.2d, v0.2d
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x4ee3d442 // fsub v2.2d, v2.2d, v3.2d
 	WORD $0x4e65d421 // fadd v1.2d, v1.2d, v5.2d
@@ -18298,53 +18891,53 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 464(R0), F5
+	FMOVQ 752(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 720(R0), F7
+	FMOVQ 1008(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e651ce6 // bsl v6.16b, v7.16b, v5.16b
-	FMOVQ 464(R0), F5
+	FMOVQ 752(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 720(R0), F9
+	FMOVQ 1008(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 736(R0), F5
+	FMOVQ 1024(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
-	FMOVQ 448(R0), F11
+	FMOVQ 736(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 752(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 768(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
-	FMOVQ 448(R0), F15
+	FMOVQ 736(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 752(R0), F15
+	FMOVQ 1040(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 768(R0), F17
+	FMOVQ 1056(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 784(R0), F17
-	FMOVQ 784(R0), F18
+	FMOVQ 1072(R0), F17
+	FMOVQ 1072(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 800(R0), F21
+	FMOVQ 1088(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18353,7 +18946,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 816(R0), F21
+	FMOVQ 1104(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18362,7 +18955,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 832(R0), F21
+	FMOVQ 1120(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18371,7 +18964,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 848(R0), F21
+	FMOVQ 1136(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18380,7 +18973,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 864(R0), F21
+	FMOVQ 1152(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18389,7 +18982,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 880(R0), F21
+	FMOVQ 1168(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18398,7 +18991,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 896(R0), F21
+	FMOVQ 1184(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18407,7 +19000,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 912(R0), F21
+	FMOVQ 1200(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18416,7 +19009,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 928(R0), F21
+	FMOVQ 1216(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18425,7 +19018,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 944(R0), F21
+	FMOVQ 1232(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18434,7 +19027,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 960(R0), F21
+	FMOVQ 1248(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18443,7 +19036,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 976(R0), F21
+	FMOVQ 1264(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -18452,7 +19045,7 @@ many:
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 992(R0), F17
+	FMOVQ 1280(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -18463,67 +19056,67 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1008(R0), F15
+	FMOVQ 1296(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1008(R0), F17
+	FMOVQ 1296(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
-	FMOVQ 144(R0), F17
-	FMOVQ 240(R0), F18
+	FMOVQ 432(R0), F17
+	FMOVQ 528(R0), F18
 	WORD $0x6e72ddb3 // fmul v19.2d, v13.2d, v18.2d
 	WORD $0x6e72ddd2 // fmul v18.2d, v14.2d, v18.2d
 	WORD $0x4e71d673 // fadd v19.2d, v19.2d, v17.2d
 	WORD $0x4e71d652 // fadd v18.2d, v18.2d, v17.2d
 	WORD $0x4ef1d674 // fsub v20.2d, v19.2d, v17.2d
 	WORD $0x4ef1d651 // fsub v17.2d, v18.2d, v17.2d
-	FMOVQ 256(R0), F21
+	FMOVQ 544(R0), F21
 	WORD $0x4ef58673 // add v19.2d, v19.2d, v21.2d
 	WORD $0x4ef58652 // add v18.2d, v18.2d, v21.2d
 	WORD $0x4f745673 // shl v19.2d, v19.2d, #52
 	WORD $0x4f745652 // shl v18.2d, v18.2d, #52
-	FMOVQ 272(R0), F21
+	FMOVQ 560(R0), F21
 	WORD $0x6e75de96 // fmul v22.2d, v20.2d, v21.2d
 	WORD $0x6e75de35 // fmul v21.2d, v17.2d, v21.2d
 	WORD $0x4ef6d5ad // fsub v13.2d, v13.2d, v22.2d
 	WORD $0x4ef5d5ce // fsub v14.2d, v14.2d, v21.2d
-	FMOVQ 288(R0), F21
+	FMOVQ 576(R0), F21
 	WORD $0x6e75de94 // fmul v20.2d, v20.2d, v21.2d
 	WORD $0x6e75de31 // fmul v17.2d, v17.2d, v21.2d
 	WORD $0x4ef4d5ad // fsub v13.2d, v13.2d, v20.2d
 	WORD $0x4ef1d5ce // fsub v14.2d, v14.2d, v17.2d
-	FMOVQ 144(R0), F17
-	FMOVQ 240(R0), F20
+	FMOVQ 432(R0), F17
+	FMOVQ 528(R0), F20
 	WORD $0x6e74ddf5 // fmul v21.2d, v15.2d, v20.2d
 	WORD $0x6e74de14 // fmul v20.2d, v16.2d, v20.2d
 	WORD $0x4e71d6b5 // fadd v21.2d, v21.2d, v17.2d
 	WORD $0x4e71d694 // fadd v20.2d, v20.2d, v17.2d
 	WORD $0x4ef1d6b6 // fsub v22.2d, v21.2d, v17.2d
 	WORD $0x4ef1d691 // fsub v17.2d, v20.2d, v17.2d
-	FMOVQ 256(R0), F23
+	FMOVQ 544(R0), F23
 	WORD $0x4ef786b5 // add v21.2d, v21.2d, v23.2d
 	WORD $0x4ef78694 // add v20.2d, v20.2d, v23.2d
 	WORD $0x4f7456b5 // shl v21.2d, v21.2d, #52
 	WORD $0x4f745694 // shl v20.2d, v20.2d, #52
-	FMOVQ 272(R0), F23
+	FMOVQ 560(R0), F23
 	WORD $0x6e77ded8 // fmul v24.2d, v22.2d, v23.2d
 	WORD $0x6e77de37 // fmul v23.2d, v17.2d, v23.2d
 	WORD $0x4ef8d5ef // fsub v15.2d, v15.2d, v24.2d
 	WORD $0x4ef7d610 // fsub v16.2d, v16.2d, v23.2d
-	FMOVQ 288(R0), F23
+	FMOVQ 576(R0), F23
 	WORD $0x6e77ded6 // fmul v22.2d, v22.2d, v23.2d
 	WORD $0x6e77de31 // fmul v17.2d, v17.2d, v23.2d
 	WORD $0x4ef6d5ef // fsub v15.2d, v15.2d, v22.2d
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
-	FMOVQ 304(R0), F17
-	FMOVQ 304(R0), F22
+	FMOVQ 592(R0), F17
+	FMOVQ 592(R0), F22
 	WORD $0x6e6dde37 // fmul v23.2d, v17.2d, v13.2d
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fded8 // fmul v24.2d, v22.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 320(R0), F25
+	FMOVQ 608(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18532,7 +19125,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 336(R0), F25
+	FMOVQ 624(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18541,7 +19134,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 352(R0), F25
+	FMOVQ 640(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18550,7 +19143,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 368(R0), F25
+	FMOVQ 656(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18559,7 +19152,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 384(R0), F25
+	FMOVQ 672(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18568,7 +19161,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 400(R0), F25
+	FMOVQ 688(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18577,7 +19170,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 416(R0), F25
+	FMOVQ 704(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18586,7 +19179,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 432(R0), F25
+	FMOVQ 720(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18595,7 +19188,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 448(R0), F25
+	FMOVQ 736(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -18658,166 +19251,166 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 720(R0), F5
+	FMOVQ 1008(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 736(R0), F3
+	FMOVQ 1024(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 752(R0), F7
+	FMOVQ 1040(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 768(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 784(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 800(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 816(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 832(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 848(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 864(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1216(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1232(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1248(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1264(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1008(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 144(R0), F9
-	FMOVQ 240(R0), F10
+	FMOVQ 432(R0), F9
+	FMOVQ 528(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 256(R0), F13
+	FMOVQ 544(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 272(R0), F13
+	FMOVQ 560(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 288(R0), F13
+	FMOVQ 576(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 320(R0), F13
+	FMOVQ 608(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 336(R0), F13
+	FMOVQ 624(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 352(R0), F13
+	FMOVQ 640(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 368(R0), F13
+	FMOVQ 656(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 384(R0), F13
+	FMOVQ 672(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 400(R0), F13
+	FMOVQ 688(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 416(R0), F13
+	FMOVQ 704(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 432(R0), F13
+	FMOVQ 720(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 448(R0), F13
+	FMOVQ 736(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -18861,166 +19454,166 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 720(R0), F5
+	FMOVQ 1008(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 736(R0), F3
+	FMOVQ 1024(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 752(R0), F7
+	FMOVQ 1040(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 768(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 784(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 800(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 816(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 832(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 848(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 864(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1216(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1232(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1248(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1264(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1008(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 144(R0), F9
-	FMOVQ 240(R0), F10
+	FMOVQ 432(R0), F9
+	FMOVQ 528(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 256(R0), F13
+	FMOVQ 544(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 272(R0), F13
+	FMOVQ 560(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 288(R0), F13
+	FMOVQ 576(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 320(R0), F13
+	FMOVQ 608(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 336(R0), F13
+	FMOVQ 624(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 352(R0), F13
+	FMOVQ 640(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 368(R0), F13
+	FMOVQ 656(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 384(R0), F13
+	FMOVQ 672(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 400(R0), F13
+	FMOVQ 688(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 416(R0), F13
+	FMOVQ 704(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 432(R0), F13
+	FMOVQ 720(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 448(R0), F13
+	FMOVQ 736(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -19067,53 +19660,53 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 464(R0), F5
+	FMOVQ 752(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 720(R0), F7
+	FMOVQ 1008(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e651ce6 // bsl v6.16b, v7.16b, v5.16b
-	FMOVQ 464(R0), F5
+	FMOVQ 752(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 720(R0), F9
+	FMOVQ 1008(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 736(R0), F5
+	FMOVQ 1024(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
-	FMOVQ 448(R0), F11
+	FMOVQ 736(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 752(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 768(R0), F13
+	FMOVQ 1056(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
-	FMOVQ 448(R0), F15
+	FMOVQ 736(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 752(R0), F15
+	FMOVQ 1040(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 768(R0), F17
+	FMOVQ 1056(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 784(R0), F17
-	FMOVQ 784(R0), F18
+	FMOVQ 1072(R0), F17
+	FMOVQ 1072(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 800(R0), F21
+	FMOVQ 1088(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19122,7 +19715,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 816(R0), F21
+	FMOVQ 1104(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19131,7 +19724,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 832(R0), F21
+	FMOVQ 1120(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19140,7 +19733,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 848(R0), F21
+	FMOVQ 1136(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19149,7 +19742,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 864(R0), F21
+	FMOVQ 1152(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19158,7 +19751,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 880(R0), F21
+	FMOVQ 1168(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19167,7 +19760,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 896(R0), F21
+	FMOVQ 1184(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19176,7 +19769,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 912(R0), F21
+	FMOVQ 1200(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19185,7 +19778,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 928(R0), F21
+	FMOVQ 1216(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19194,7 +19787,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 944(R0), F21
+	FMOVQ 1232(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19203,7 +19796,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 960(R0), F21
+	FMOVQ 1248(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19212,7 +19805,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 976(R0), F21
+	FMOVQ 1264(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19221,7 +19814,7 @@ many:
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 992(R0), F17
+	FMOVQ 1280(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -19232,67 +19825,67 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1008(R0), F15
+	FMOVQ 1296(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1008(R0), F17
+	FMOVQ 1296(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
-	FMOVQ 144(R0), F17
-	FMOVQ 240(R0), F18
+	FMOVQ 432(R0), F17
+	FMOVQ 528(R0), F18
 	WORD $0x6e72ddb3 // fmul v19.2d, v13.2d, v18.2d
 	WORD $0x6e72ddd2 // fmul v18.2d, v14.2d, v18.2d
 	WORD $0x4e71d673 // fadd v19.2d, v19.2d, v17.2d
 	WORD $0x4e71d652 // fadd v18.2d, v18.2d, v17.2d
 	WORD $0x4ef1d674 // fsub v20.2d, v19.2d, v17.2d
 	WORD $0x4ef1d651 // fsub v17.2d, v18.2d, v17.2d
-	FMOVQ 256(R0), F21
+	FMOVQ 544(R0), F21
 	WORD $0x4ef58673 // add v19.2d, v19.2d, v21.2d
 	WORD $0x4ef58652 // add v18.2d, v18.2d, v21.2d
 	WORD $0x4f745673 // shl v19.2d, v19.2d, #52
 	WORD $0x4f745652 // shl v18.2d, v18.2d, #52
-	FMOVQ 272(R0), F21
+	FMOVQ 560(R0), F21
 	WORD $0x6e75de96 // fmul v22.2d, v20.2d, v21.2d
 	WORD $0x6e75de35 // fmul v21.2d, v17.2d, v21.2d
 	WORD $0x4ef6d5ad // fsub v13.2d, v13.2d, v22.2d
 	WORD $0x4ef5d5ce // fsub v14.2d, v14.2d, v21.2d
-	FMOVQ 288(R0), F21
+	FMOVQ 576(R0), F21
 	WORD $0x6e75de94 // fmul v20.2d, v20.2d, v21.2d
 	WORD $0x6e75de31 // fmul v17.2d, v17.2d, v21.2d
 	WORD $0x4ef4d5ad // fsub v13.2d, v13.2d, v20.2d
 	WORD $0x4ef1d5ce // fsub v14.2d, v14.2d, v17.2d
-	FMOVQ 144(R0), F17
-	FMOVQ 240(R0), F20
+	FMOVQ 432(R0), F17
+	FMOVQ 528(R0), F20
 	WORD $0x6e74ddf5 // fmul v21.2d, v15.2d, v20.2d
 	WORD $0x6e74de14 // fmul v20.2d, v16.2d, v20.2d
 	WORD $0x4e71d6b5 // fadd v21.2d, v21.2d, v17.2d
 	WORD $0x4e71d694 // fadd v20.2d, v20.2d, v17.2d
 	WORD $0x4ef1d6b6 // fsub v22.2d, v21.2d, v17.2d
 	WORD $0x4ef1d691 // fsub v17.2d, v20.2d, v17.2d
-	FMOVQ 256(R0), F23
+	FMOVQ 544(R0), F23
 	WORD $0x4ef786b5 // add v21.2d, v21.2d, v23.2d
 	WORD $0x4ef78694 // add v20.2d, v20.2d, v23.2d
 	WORD $0x4f7456b5 // shl v21.2d, v21.2d, #52
 	WORD $0x4f745694 // shl v20.2d, v20.2d, #52
-	FMOVQ 272(R0), F23
+	FMOVQ 560(R0), F23
 	WORD $0x6e77ded8 // fmul v24.2d, v22.2d, v23.2d
 	WORD $0x6e77de37 // fmul v23.2d, v17.2d, v23.2d
 	WORD $0x4ef8d5ef // fsub v15.2d, v15.2d, v24.2d
 	WORD $0x4ef7d610 // fsub v16.2d, v16.2d, v23.2d
-	FMOVQ 288(R0), F23
+	FMOVQ 576(R0), F23
 	WORD $0x6e77ded6 // fmul v22.2d, v22.2d, v23.2d
 	WORD $0x6e77de31 // fmul v17.2d, v17.2d, v23.2d
 	WORD $0x4ef6d5ef // fsub v15.2d, v15.2d, v22.2d
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
-	FMOVQ 304(R0), F17
-	FMOVQ 304(R0), F22
+	FMOVQ 592(R0), F17
+	FMOVQ 592(R0), F22
 	WORD $0x6e6dde37 // fmul v23.2d, v17.2d, v13.2d
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fded8 // fmul v24.2d, v22.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 320(R0), F25
+	FMOVQ 608(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19301,7 +19894,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 336(R0), F25
+	FMOVQ 624(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19310,7 +19903,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 352(R0), F25
+	FMOVQ 640(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19319,7 +19912,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 368(R0), F25
+	FMOVQ 656(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19328,7 +19921,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 384(R0), F25
+	FMOVQ 672(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19337,7 +19930,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 400(R0), F25
+	FMOVQ 688(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19346,7 +19939,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 416(R0), F25
+	FMOVQ 704(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19355,7 +19948,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 432(R0), F25
+	FMOVQ 720(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19364,7 +19957,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 448(R0), F25
+	FMOVQ 736(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -19381,28 +19974,28 @@ many:
 	WORD $0x6e74de10 // fmul v16.2d, v16.2d, v20.2d
 	WORD $0x4e75d5ef // fadd v15.2d, v15.2d, v21.2d
 	WORD $0x4e74d610 // fadd v16.2d, v16.2d, v20.2d
-	FMOVQ 1024(R0), F17
+	FMOVQ 1312(R0), F17
 	WORD $0x6e71dd08 // fmul v8.2d, v8.2d, v17.2d
 	WORD $0x6e71dcc6 // fmul v6.2d, v6.2d, v17.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x6e68dda6 // fmul v6.2d, v13.2d, v8.2d
 	WORD $0x6e65ddc5 // fmul v5.2d, v14.2d, v5.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee5d508 // fsub v8.2d, v8.2d, v5.2d
 	WORD $0x6ee1e442 // fcmgt v2.2d, v2.2d, v1.2d
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
 	WORD $0x6ea21d26 // bit v6.16b, v9.16b, v2.16b
 	WORD $0x6ea01d05 // bit v5.16b, v8.16b, v0.16b
-	FMOVQ 1024(R0), F0
+	FMOVQ 1312(R0), F0
 	WORD $0x6e60dd42 // fmul v2.2d, v10.2d, v0.2d
 	WORD $0x6e60dce0 // fmul v0.2d, v7.2d, v0.2d
 	WORD $0x4ee2d562 // fsub v2.2d, v11.2d, v2.2d
 	WORD $0x4ee0d580 // fsub v0.2d, v12.2d, v0.2d
 	WORD $0x6e62dde2 // fmul v2.2d, v15.2d, v2.2d
 	WORD $0x6e60de00 // fmul v0.2d, v16.2d, v0.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x4ee2d4e8 // fsub v8.2d, v7.2d, v2.2d
 	WORD $0x4ee0d4e7 // fsub v7.2d, v7.2d, v0.2d
 	WORD $0x6ee1e484 // fcmgt v4.2d, v4.2d, v1.2d
@@ -19446,166 +20039,166 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 720(R0), F5
+	FMOVQ 1008(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 736(R0), F3
+	FMOVQ 1024(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 752(R0), F7
+	FMOVQ 1040(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 768(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 784(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 800(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 816(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 832(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 848(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 864(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1216(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1232(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1248(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1264(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1008(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 144(R0), F9
-	FMOVQ 240(R0), F10
+	FMOVQ 432(R0), F9
+	FMOVQ 528(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 256(R0), F13
+	FMOVQ 544(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 272(R0), F13
+	FMOVQ 560(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 288(R0), F13
+	FMOVQ 576(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 320(R0), F13
+	FMOVQ 608(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 336(R0), F13
+	FMOVQ 624(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 352(R0), F13
+	FMOVQ 640(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 368(R0), F13
+	FMOVQ 656(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 384(R0), F13
+	FMOVQ 672(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 400(R0), F13
+	FMOVQ 688(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 416(R0), F13
+	FMOVQ 704(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 432(R0), F13
+	FMOVQ 720(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 448(R0), F13
+	FMOVQ 736(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -19614,14 +20207,14 @@ one:
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1024(R0), F9
+	FMOVQ 1312(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dce4 // fmul v4.2d, v7.2d, v5.2d
 	WORD $0x6e63dd03 // fmul v3.2d, v8.2d, v3.2d
-	FMOVQ 448(R0), F5
+	FMOVQ 736(R0), F5
 	WORD $0x4ee4d4a6 // fsub v6.2d, v5.2d, v4.2d
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x6ee1e442 // fcmgt v2.2d, v2.2d, v1.2d
@@ -19659,166 +20252,166 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 720(R0), F5
+	FMOVQ 1008(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 736(R0), F3
+	FMOVQ 1024(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 752(R0), F7
+	FMOVQ 1040(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 768(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 784(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 800(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 816(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 832(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 848(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 864(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1216(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1232(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1248(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1264(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1008(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 144(R0), F9
-	FMOVQ 240(R0), F10
+	FMOVQ 432(R0), F9
+	FMOVQ 528(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 256(R0), F13
+	FMOVQ 544(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 272(R0), F13
+	FMOVQ 560(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 288(R0), F13
+	FMOVQ 576(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 320(R0), F13
+	FMOVQ 608(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 336(R0), F13
+	FMOVQ 624(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 352(R0), F13
+	FMOVQ 640(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 368(R0), F13
+	FMOVQ 656(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 384(R0), F13
+	FMOVQ 672(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 400(R0), F13
+	FMOVQ 688(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 416(R0), F13
+	FMOVQ 704(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 432(R0), F13
+	FMOVQ 720(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 448(R0), F13
+	FMOVQ 736(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -19827,14 +20420,14 @@ underone:
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1024(R0), F9
+	FMOVQ 1312(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dce4 // fmul v4.2d, v7.2d, v5.2d
 	WORD $0x6e63dd03 // fmul v3.2d, v8.2d, v3.2d
-	FMOVQ 448(R0), F5
+	FMOVQ 736(R0), F5
 	WORD $0x4ee4d4a6 // fsub v6.2d, v5.2d, v4.2d
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
@@ -19874,85 +20467,85 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1040(R0), F5
+	FMOVQ 1328(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1056(R0), F5
+	FMOVQ 1344(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1040(R0), F5
+	FMOVQ 1328(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1056(R0), F5
+	FMOVQ 1344(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
-	FMOVQ 464(R0), F5
+	FMOVQ 752(R0), F5
 	WORD $0x6e251d09 // eor v9.16b, v8.16b, v5.16b
 	WORD $0x6e251cc5 // eor v5.16b, v6.16b, v5.16b
-	FMOVQ 464(R0), F11
+	FMOVQ 752(R0), F11
 	WORD $0x6e2b1d4c // eor v12.16b, v10.16b, v11.16b
 	WORD $0x6e2b1ceb // eor v11.16b, v7.16b, v11.16b
-	FMOVQ 144(R0), F13
-	FMOVQ 240(R0), F14
+	FMOVQ 432(R0), F13
+	FMOVQ 528(R0), F14
 	WORD $0x6e6edd2f // fmul v15.2d, v9.2d, v14.2d
 	WORD $0x6e6edcae // fmul v14.2d, v5.2d, v14.2d
 	WORD $0x4e6dd5ef // fadd v15.2d, v15.2d, v13.2d
 	WORD $0x4e6dd5ce // fadd v14.2d, v14.2d, v13.2d
 	WORD $0x4eedd5f0 // fsub v16.2d, v15.2d, v13.2d
 	WORD $0x4eedd5cd // fsub v13.2d, v14.2d, v13.2d
-	FMOVQ 256(R0), F17
+	FMOVQ 544(R0), F17
 	WORD $0x4ef185ef // add v15.2d, v15.2d, v17.2d
 	WORD $0x4ef185ce // add v14.2d, v14.2d, v17.2d
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
-	FMOVQ 272(R0), F17
+	FMOVQ 560(R0), F17
 	WORD $0x6e71de12 // fmul v18.2d, v16.2d, v17.2d
 	WORD $0x6e71ddb1 // fmul v17.2d, v13.2d, v17.2d
 	WORD $0x4ef2d529 // fsub v9.2d, v9.2d, v18.2d
 	WORD $0x4ef1d4a5 // fsub v5.2d, v5.2d, v17.2d
-	FMOVQ 288(R0), F17
+	FMOVQ 576(R0), F17
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	WORD $0x6e71ddad // fmul v13.2d, v13.2d, v17.2d
 	WORD $0x4ef0d529 // fsub v9.2d, v9.2d, v16.2d
 	WORD $0x4eedd4a5 // fsub v5.2d, v5.2d, v13.2d
-	FMOVQ 144(R0), F13
-	FMOVQ 240(R0), F16
+	FMOVQ 432(R0), F13
+	FMOVQ 528(R0), F16
 	WORD $0x6e70dd91 // fmul v17.2d, v12.2d, v16.2d
 	WORD $0x6e70dd70 // fmul v16.2d, v11.2d, v16.2d
 	WORD $0x4e6dd631 // fadd v17.2d, v17.2d, v13.2d
 	WORD $0x4e6dd610 // fadd v16.2d, v16.2d, v13.2d
 	WORD $0x4eedd632 // fsub v18.2d, v17.2d, v13.2d
 	WORD $0x4eedd60d // fsub v13.2d, v16.2d, v13.2d
-	FMOVQ 256(R0), F19
+	FMOVQ 544(R0), F19
 	WORD $0x4ef38631 // add v17.2d, v17.2d, v19.2d
 	WORD $0x4ef38610 // add v16.2d, v16.2d, v19.2d
 	WORD $0x4f745631 // shl v17.2d, v17.2d, #52
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
-	FMOVQ 272(R0), F19
+	FMOVQ 560(R0), F19
 	WORD $0x6e73de54 // fmul v20.2d, v18.2d, v19.2d
 	WORD $0x6e73ddb3 // fmul v19.2d, v13.2d, v19.2d
 	WORD $0x4ef4d58c // fsub v12.2d, v12.2d, v20.2d
 	WORD $0x4ef3d56b // fsub v11.2d, v11.2d, v19.2d
-	FMOVQ 288(R0), F19
+	FMOVQ 576(R0), F19
 	WORD $0x6e73de52 // fmul v18.2d, v18.2d, v19.2d
 	WORD $0x6e73ddad // fmul v13.2d, v13.2d, v19.2d
 	WORD $0x4ef2d58c // fsub v12.2d, v12.2d, v18.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 304(R0), F13
-	FMOVQ 304(R0), F18
+	FMOVQ 592(R0), F13
+	FMOVQ 592(R0), F18
 	WORD $0x6e69ddb3 // fmul v19.2d, v13.2d, v9.2d
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde54 // fmul v20.2d, v18.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 320(R0), F21
+	FMOVQ 608(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19961,7 +20554,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 336(R0), F21
+	FMOVQ 624(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19970,7 +20563,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 352(R0), F21
+	FMOVQ 640(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19979,7 +20572,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 368(R0), F21
+	FMOVQ 656(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19988,7 +20581,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 384(R0), F21
+	FMOVQ 672(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -19997,7 +20590,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 400(R0), F21
+	FMOVQ 688(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20006,7 +20599,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 416(R0), F21
+	FMOVQ 704(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20015,7 +20608,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 432(R0), F21
+	FMOVQ 720(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20024,7 +20617,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 448(R0), F21
+	FMOVQ 736(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20037,7 +20630,7 @@ many:
 	WORD $0x6e6edca5 // fmul v5.2d, v5.2d, v14.2d
 	WORD $0x4e6fd529 // fadd v9.2d, v9.2d, v15.2d
 	WORD $0x4e6ed4a5 // fadd v5.2d, v5.2d, v14.2d
-	FMOVQ 448(R0), F13
+	FMOVQ 736(R0), F13
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x4e6dd4a5 // fadd v5.2d, v5.2d, v13.2d
 	WORD $0x6ee1e44d // fcmgt v13.2d, v2.2d, v1.2d
@@ -20050,7 +20643,7 @@ many:
 	WORD $0x6e70dd66 // fmul v6.2d, v11.2d, v16.2d
 	WORD $0x4e71d4a5 // fadd v5.2d, v5.2d, v17.2d
 	WORD $0x4e70d4c6 // fadd v6.2d, v6.2d, v16.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x6ee1e488 // fcmgt v8.2d, v4.2d, v1.2d
@@ -20085,86 +20678,86 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1040(R0), F3
+	FMOVQ 1328(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1056(R0), F3
+	FMOVQ 1344(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x6e231cc5 // eor v5.16b, v6.16b, v3.16b
 	WORD $0x6e231c83 // eor v3.16b, v4.16b, v3.16b
-	FMOVQ 144(R0), F7
-	FMOVQ 240(R0), F8
+	FMOVQ 432(R0), F7
+	FMOVQ 528(R0), F8
 	WORD $0x6e68dca9 // fmul v9.2d, v5.2d, v8.2d
 	WORD $0x6e68dc68 // fmul v8.2d, v3.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 256(R0), F11
+	FMOVQ 544(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 272(R0), F11
+	FMOVQ 560(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
-	FMOVQ 288(R0), F11
+	FMOVQ 576(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 304(R0), F7
+	FMOVQ 592(R0), F7
 	WORD $0x6e65dcea // fmul v10.2d, v7.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 320(R0), F11
+	FMOVQ 608(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 336(R0), F11
+	FMOVQ 624(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 352(R0), F11
+	FMOVQ 640(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 368(R0), F11
+	FMOVQ 656(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 384(R0), F11
+	FMOVQ 672(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 400(R0), F11
+	FMOVQ 688(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 416(R0), F11
+	FMOVQ 704(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 432(R0), F11
+	FMOVQ 720(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 448(R0), F11
+	FMOVQ 736(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
@@ -20173,7 +20766,7 @@ one:
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e68d463 // fadd v3.2d, v3.2d, v8.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x6ee1e447 // fcmgt v7.2d, v2.2d, v1.2d
@@ -20207,86 +20800,86 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1040(R0), F3
+	FMOVQ 1328(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1056(R0), F3
+	FMOVQ 1344(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x6e231cc5 // eor v5.16b, v6.16b, v3.16b
 	WORD $0x6e231c83 // eor v3.16b, v4.16b, v3.16b
-	FMOVQ 144(R0), F7
-	FMOVQ 240(R0), F8
+	FMOVQ 432(R0), F7
+	FMOVQ 528(R0), F8
 	WORD $0x6e68dca9 // fmul v9.2d, v5.2d, v8.2d
 	WORD $0x6e68dc68 // fmul v8.2d, v3.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 256(R0), F11
+	FMOVQ 544(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 272(R0), F11
+	FMOVQ 560(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
-	FMOVQ 288(R0), F11
+	FMOVQ 576(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 304(R0), F7
+	FMOVQ 592(R0), F7
 	WORD $0x6e65dcea // fmul v10.2d, v7.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 320(R0), F11
+	FMOVQ 608(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 336(R0), F11
+	FMOVQ 624(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 352(R0), F11
+	FMOVQ 640(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 368(R0), F11
+	FMOVQ 656(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 384(R0), F11
+	FMOVQ 672(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 400(R0), F11
+	FMOVQ 688(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 416(R0), F11
+	FMOVQ 704(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 432(R0), F11
+	FMOVQ 720(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 448(R0), F11
+	FMOVQ 736(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
@@ -20295,7 +20888,7 @@ underone:
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e68d463 // fadd v3.2d, v3.2d, v8.2d
-	FMOVQ 448(R0), F7
+	FMOVQ 736(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x6ee1e407 // fcmgt v7.2d, v0.2d, v1.2d
@@ -20331,85 +20924,85 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1040(R0), F4
+	FMOVQ 1328(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1056(R0), F0
+	FMOVQ 1344(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1040(R0), F0
+	FMOVQ 1328(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1056(R0), F0
+	FMOVQ 1344(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 464(R0), F0
+	FMOVQ 752(R0), F0
 	WORD $0x6e201c83 // eor v3.16b, v4.16b, v0.16b
 	WORD $0x6e201ca0 // eor v0.16b, v5.16b, v0.16b
-	FMOVQ 464(R0), F6
+	FMOVQ 752(R0), F6
 	WORD $0x6e261c47 // eor v7.16b, v2.16b, v6.16b
 	WORD $0x6e261c26 // eor v6.16b, v1.16b, v6.16b
-	FMOVQ 144(R0), F8
-	FMOVQ 240(R0), F9
+	FMOVQ 432(R0), F8
+	FMOVQ 528(R0), F9
 	WORD $0x6e69dc6a // fmul v10.2d, v3.2d, v9.2d
 	WORD $0x6e69dc09 // fmul v9.2d, v0.2d, v9.2d
 	WORD $0x4e68d54a // fadd v10.2d, v10.2d, v8.2d
 	WORD $0x4e68d529 // fadd v9.2d, v9.2d, v8.2d
 	WORD $0x4ee8d54b // fsub v11.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
-	FMOVQ 256(R0), F12
+	FMOVQ 544(R0), F12
 	WORD $0x4eec854a // add v10.2d, v10.2d, v12.2d
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
-	FMOVQ 272(R0), F12
+	FMOVQ 560(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd0c // fmul v12.2d, v8.2d, v12.2d
 	WORD $0x4eedd463 // fsub v3.2d, v3.2d, v13.2d
 	WORD $0x4eecd400 // fsub v0.2d, v0.2d, v12.2d
-	FMOVQ 288(R0), F12
+	FMOVQ 576(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd08 // fmul v8.2d, v8.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 144(R0), F8
-	FMOVQ 240(R0), F11
+	FMOVQ 432(R0), F8
+	FMOVQ 528(R0), F11
 	WORD $0x6e6bdcec // fmul v12.2d, v7.2d, v11.2d
 	WORD $0x6e6bdccb // fmul v11.2d, v6.2d, v11.2d
 	WORD $0x4e68d58c // fadd v12.2d, v12.2d, v8.2d
 	WORD $0x4e68d56b // fadd v11.2d, v11.2d, v8.2d
 	WORD $0x4ee8d58d // fsub v13.2d, v12.2d, v8.2d
 	WORD $0x4ee8d568 // fsub v8.2d, v11.2d, v8.2d
-	FMOVQ 256(R0), F14
+	FMOVQ 544(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 272(R0), F14
+	FMOVQ 560(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edd0e // fmul v14.2d, v8.2d, v14.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eeed4c6 // fsub v6.2d, v6.2d, v14.2d
-	FMOVQ 288(R0), F14
+	FMOVQ 576(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edd08 // fmul v8.2d, v8.2d, v14.2d
 	WORD $0x4eedd4e7 // fsub v7.2d, v7.2d, v13.2d
 	WORD $0x4ee8d4c6 // fsub v6.2d, v6.2d, v8.2d
-	FMOVQ 304(R0), F8
-	FMOVQ 304(R0), F13
+	FMOVQ 592(R0), F8
+	FMOVQ 592(R0), F13
 	WORD $0x6e63dd0e // fmul v14.2d, v8.2d, v3.2d
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddaf // fmul v15.2d, v13.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 320(R0), F16
+	FMOVQ 608(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20418,7 +21011,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 336(R0), F16
+	FMOVQ 624(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20427,7 +21020,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 352(R0), F16
+	FMOVQ 640(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20436,7 +21029,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 368(R0), F16
+	FMOVQ 656(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20445,7 +21038,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 384(R0), F16
+	FMOVQ 672(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20454,7 +21047,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 400(R0), F16
+	FMOVQ 688(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20463,7 +21056,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 416(R0), F16
+	FMOVQ 704(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20472,7 +21065,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 432(R0), F16
+	FMOVQ 720(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20481,7 +21074,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 448(R0), F16
+	FMOVQ 736(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20490,7 +21083,7 @@ many:
 	WORD $0x6e60dd00 // fmul v0.2d, v8.2d, v0.2d
 	WORD $0x6e67dde7 // fmul v7.2d, v15.2d, v7.2d
 	WORD $0x6e66dda6 // fmul v6.2d, v13.2d, v6.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x6e6adc63 // fmul v3.2d, v3.2d, v10.2d
 	WORD $0x6e69dc00 // fmul v0.2d, v0.2d, v9.2d
 	WORD $0x4e6ad463 // fadd v3.2d, v3.2d, v10.2d
@@ -20507,7 +21100,7 @@ many:
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
-	FMOVQ 448(R0), F4
+	FMOVQ 736(R0), F4
 	WORD $0x6e6cdce5 // fmul v5.2d, v7.2d, v12.2d
 	WORD $0x6e6bdcc6 // fmul v6.2d, v6.2d, v11.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
@@ -20560,91 +21153,91 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1040(R0), F2
+	FMOVQ 1328(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1056(R0), F0
+	FMOVQ 1344(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 464(R0), F0
+	FMOVQ 752(R0), F0
 	WORD $0x6e201c41 // eor v1.16b, v2.16b, v0.16b
 	WORD $0x6e201c60 // eor v0.16b, v3.16b, v0.16b
-	FMOVQ 144(R0), F4
-	FMOVQ 240(R0), F5
+	FMOVQ 432(R0), F4
+	FMOVQ 528(R0), F5
 	WORD $0x6e65dc26 // fmul v6.2d, v1.2d, v5.2d
 	WORD $0x6e65dc05 // fmul v5.2d, v0.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d421 // fsub v1.2d, v1.2d, v9.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4ee4d400 // fsub v0.2d, v0.2d, v4.2d
-	FMOVQ 304(R0), F4
+	FMOVQ 592(R0), F4
 	WORD $0x6e61dc87 // fmul v7.2d, v4.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 320(R0), F8
+	FMOVQ 608(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 336(R0), F8
+	FMOVQ 624(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 352(R0), F8
+	FMOVQ 640(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 368(R0), F8
+	FMOVQ 656(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 384(R0), F8
+	FMOVQ 672(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 400(R0), F8
+	FMOVQ 688(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 416(R0), F8
+	FMOVQ 704(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 432(R0), F8
+	FMOVQ 720(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce1 // fmul v1.2d, v7.2d, v1.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
-	FMOVQ 448(R0), F4
+	FMOVQ 736(R0), F4
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
@@ -20692,91 +21285,91 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1040(R0), F2
+	FMOVQ 1328(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1056(R0), F1
+	FMOVQ 1344(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 464(R0), F0
+	FMOVQ 752(R0), F0
 	WORD $0x6e201c41 // eor v1.16b, v2.16b, v0.16b
 	WORD $0x6e201c60 // eor v0.16b, v3.16b, v0.16b
-	FMOVQ 144(R0), F4
-	FMOVQ 240(R0), F5
+	FMOVQ 432(R0), F4
+	FMOVQ 528(R0), F5
 	WORD $0x6e65dc26 // fmul v6.2d, v1.2d, v5.2d
 	WORD $0x6e65dc05 // fmul v5.2d, v0.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d421 // fsub v1.2d, v1.2d, v9.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4ee4d400 // fsub v0.2d, v0.2d, v4.2d
-	FMOVQ 304(R0), F4
+	FMOVQ 592(R0), F4
 	WORD $0x6e61dc87 // fmul v7.2d, v4.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 320(R0), F8
+	FMOVQ 608(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 336(R0), F8
+	FMOVQ 624(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 352(R0), F8
+	FMOVQ 640(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 368(R0), F8
+	FMOVQ 656(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 384(R0), F8
+	FMOVQ 672(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 400(R0), F8
+	FMOVQ 688(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 416(R0), F8
+	FMOVQ 704(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 432(R0), F8
+	FMOVQ 720(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 448(R0), F8
+	FMOVQ 736(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce1 // fmul v1.2d, v7.2d, v1.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
-	FMOVQ 448(R0), F4
+	FMOVQ 736(R0), F4
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
@@ -20825,7 +21418,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
 	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -20858,7 +21451,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edc21 // fmul v1.4s, v1.4s, v30.4s
 	WORD $0x6e3fdc42 // fmul v2.4s, v2.4s, v31.4s
-	FMOVQ 1072(R0), F3
+	FMOVQ 1360(R0), F3
 	WORD $0x4ebed464 // fsub v4.4s, v3.4s, v30.4s
 	WORD $0x4ebfd463 // fsub v3.4s, v3.4s, v31.4s
 	WORD $0x6e24dc3e // fmul v30.4s, v1.4s, v4.4s
@@ -20888,7 +21481,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc63 // fmul v3.4s, v3.4s, v3.4s
 	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -20921,7 +21514,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edfc3 // fmul v3.4s, v30.4s, v30.4s
 	WORD $0x6e3fdfe4 // fmul v4.4s, v31.4s, v31.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc3e // fmul v30.4s, v1.4s, v3.4s
@@ -21002,7 +21595,7 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x4e25d466 // fadd v6.4s, v3.4s, v5.4s
 	WORD $0x4e25d485 // fadd v5.4s, v4.4s, v5.4s
 	WORD $0x6e26dc26 // fmul v6.4s, v1.4s, v6.4s
@@ -21038,7 +21631,7 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1072(R0), F3
+	FMOVQ 1360(R0), F3
 	WORD $0x4e23d7c4 // fadd v4.4s, v30.4s, v3.4s
 	WORD $0x4e23d7e3 // fadd v3.4s, v31.4s, v3.4s
 	WORD $0x6e24dc24 // fmul v4.4s, v1.4s, v4.4s
@@ -21065,7 +21658,7 @@ TEXT ·relu6NEON(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1088(R0), F1
+	FMOVQ 1376(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD x_len+32(FP), R2
 
@@ -21138,7 +21731,7 @@ loop:
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1088(R0), F6
+	FMOVQ 1376(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -21174,7 +21767,7 @@ underloop:
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1088(R0), F4
+	FMOVQ 1376(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -21209,34 +21802,34 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1104(R0), F5
+	FMOVQ 1392(R0), F5
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6ee2e425 // fcmgt v5.2d, v1.2d, v2.2d
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1120(R0), F0
+	FMOVQ 1408(R0), F0
 	WORD $0x6ee0e4a6 // fcmgt v6.2d, v5.2d, v0.2d
 	WORD $0x6e651c06 // bsl v6.16b, v0.16b, v5.16b
 	WORD $0x6ee0e445 // fcmgt v5.2d, v2.2d, v0.2d
 	WORD $0x6e621c05 // bsl v5.16b, v0.16b, v2.16b
-	FMOVQ 1120(R0), F0
+	FMOVQ 1408(R0), F0
 	WORD $0x6e60fcc2 // fdiv v2.2d, v6.2d, v0.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 1104(R0), F5
+	FMOVQ 1392(R0), F5
 	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
 	WORD $0x6ee3e424 // fcmgt v4.2d, v1.2d, v3.2d
 	WORD $0x6e631c24 // bsl v4.16b, v1.16b, v3.16b
-	FMOVQ 1120(R0), F1
+	FMOVQ 1408(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
-	FMOVQ 1120(R0), F1
+	FMOVQ 1408(R0), F1
 	WORD $0x6e61fc63 // fdiv v3.2d, v3.2d, v1.2d
 	WORD $0x6e61fca1 // fdiv v1.2d, v5.2d, v1.2d
 	WORD $0x0e616842 // fcvtn v2.2s, v2.2d
@@ -21265,19 +21858,19 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1104(R0), F3
+	FMOVQ 1392(R0), F3
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1120(R0), F0
+	FMOVQ 1408(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1120(R0), F0
+	FMOVQ 1408(R0), F0
 	WORD $0x6e60fc21 // fdiv v1.2d, v1.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e616821 // fcvtn v1.2s, v1.2d
@@ -21305,19 +21898,19 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1104(R0), F3
+	FMOVQ 1392(R0), F3
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e621c20 // bsl v0.16b, v1.16b, v2.16b
-	FMOVQ 1120(R0), F1
+	FMOVQ 1408(R0), F1
 	WORD $0x6ee1e462 // fcmgt v2.2d, v3.2d, v1.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 1120(R0), F0
+	FMOVQ 1408(R0), F0
 	WORD $0x6e60fc41 // fdiv v1.2d, v2.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -21344,11 +21937,11 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1088(R0), F5
+	FMOVQ 1376(R0), F5
 	WORD $0x6e25fc21 // fdiv v1.4s, v1.4s, v5.4s
 	WORD $0x6e25fc42 // fdiv v2.4s, v2.4s, v5.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -21383,11 +21976,11 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1088(R0), F3
+	FMOVQ 1376(R0), F3
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	WORD $0x6e23fc42 // fdiv v2.4s, v2.4s, v3.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1072(R0), F4
+	FMOVQ 1360(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -21421,40 +22014,40 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1136(R0), F4
+	FMOVQ 1424(R0), F4
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee0e481 // fcmgt v1.2d, v4.2d, v0.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1104(R0), F0
+	FMOVQ 1392(R0), F0
 	WORD $0x4e60d4a4 // fadd v4.2d, v5.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1120(R0), F6
+	FMOVQ 1408(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e404 // fcmgt v4.2d, v0.2d, v6.2d
 	WORD $0x6e601cc4 // bsl v4.16b, v6.16b, v0.16b
 	WORD $0x6e67dca0 // fmul v0.2d, v5.2d, v7.2d
 	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
-	FMOVQ 1120(R0), F4
+	FMOVQ 1408(R0), F4
 	WORD $0x6e64fc00 // fdiv v0.2d, v0.2d, v4.2d
 	WORD $0x6e64fc21 // fdiv v1.2d, v1.2d, v4.2d
-	FMOVQ 1136(R0), F4
+	FMOVQ 1424(R0), F4
 	WORD $0x6ee3e485 // fcmgt v5.2d, v4.2d, v3.2d
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1104(R0), F2
+	FMOVQ 1392(R0), F2
 	WORD $0x4e62d4a4 // fadd v4.2d, v5.2d, v2.2d
 	WORD $0x4e62d462 // fadd v2.2d, v3.2d, v2.2d
-	FMOVQ 1120(R0), F6
+	FMOVQ 1408(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e444 // fcmgt v4.2d, v2.2d, v6.2d
 	WORD $0x6e621cc4 // bsl v4.16b, v6.16b, v2.16b
 	WORD $0x6e67dca2 // fmul v2.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
-	FMOVQ 1120(R0), F4
+	FMOVQ 1408(R0), F4
 	WORD $0x6e64fc42 // fdiv v2.2d, v2.2d, v4.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -21482,22 +22075,22 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1136(R0), F2
+	FMOVQ 1424(R0), F2
 	WORD $0x6ee1e443 // fcmgt v3.2d, v2.2d, v1.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee0e441 // fcmgt v1.2d, v2.2d, v0.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1104(R0), F0
+	FMOVQ 1392(R0), F0
 	WORD $0x4e60d462 // fadd v2.2d, v3.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1120(R0), F4
+	FMOVQ 1408(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e402 // fcmgt v2.2d, v0.2d, v4.2d
 	WORD $0x6e601c82 // bsl v2.16b, v4.16b, v0.16b
 	WORD $0x6e65dc60 // fmul v0.2d, v3.2d, v5.2d
 	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
-	FMOVQ 1120(R0), F2
+	FMOVQ 1408(R0), F2
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -21525,22 +22118,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1136(R0), F2
+	FMOVQ 1424(R0), F2
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee1e440 // fcmgt v0.2d, v2.2d, v1.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1104(R0), F1
+	FMOVQ 1392(R0), F1
 	WORD $0x4e61d462 // fadd v2.2d, v3.2d, v1.2d
 	WORD $0x4e61d401 // fadd v1.2d, v0.2d, v1.2d
-	FMOVQ 1120(R0), F4
+	FMOVQ 1408(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e422 // fcmgt v2.2d, v1.2d, v4.2d
 	WORD $0x6e611c82 // bsl v2.16b, v4.16b, v1.16b
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1120(R0), F2
+	FMOVQ 1408(R0), F2
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -21576,20 +22169,20 @@ many:
 	WORD $0x4e6178a5 // fcvtl2 v5.2d, v5.4s
 	WORD $0x4e62d447 // fadd v7.2d, v2.2d, v2.2d
 	WORD $0x4e60d408 // fadd v8.2d, v0.2d, v0.2d
-	FMOVQ 1104(R0), F9
+	FMOVQ 1392(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dcc7 // fmul v7.2d, v6.2d, v7.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
-	FMOVQ 1120(R0), F9
+	FMOVQ 1408(R0), F9
 	WORD $0x6e69fce7 // fdiv v7.2d, v7.2d, v9.2d
 	WORD $0x6e69fd08 // fdiv v8.2d, v8.2d, v9.2d
-	FMOVQ 1104(R0), F9
+	FMOVQ 1392(R0), F9
 	WORD $0x6e69e44a // fcmge v10.2d, v2.2d, v9.2d
 	WORD $0x6e69e409 // fcmge v9.2d, v0.2d, v9.2d
 	WORD $0x6eaa1cc7 // bit v7.16b, v6.16b, v10.16b
 	WORD $0x6ea91ca8 // bit v8.16b, v5.16b, v9.16b
-	FMOVQ 1136(R0), F5
+	FMOVQ 1424(R0), F5
 	WORD $0x6e62e4a2 // fcmge v2.2d, v5.2d, v2.2d
 	WORD $0x6e60e4a0 // fcmge v0.2d, v5.2d, v0.2d
 	WORD $0x6ea21c27 // bit v7.16b, v1.16b, v2.16b
@@ -21599,20 +22192,20 @@ many:
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
 	WORD $0x4e64d485 // fadd v5.2d, v4.2d, v4.2d
 	WORD $0x4e63d466 // fadd v6.2d, v3.2d, v3.2d
-	FMOVQ 1104(R0), F9
+	FMOVQ 1392(R0), F9
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dc45 // fmul v5.2d, v2.2d, v5.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
-	FMOVQ 1120(R0), F9
+	FMOVQ 1408(R0), F9
 	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
 	WORD $0x6e69fcc6 // fdiv v6.2d, v6.2d, v9.2d
-	FMOVQ 1104(R0), F9
+	FMOVQ 1392(R0), F9
 	WORD $0x6e69e48a // fcmge v10.2d, v4.2d, v9.2d
 	WORD $0x6e69e469 // fcmge v9.2d, v3.2d, v9.2d
 	WORD $0x6eaa1c45 // bit v5.16b, v2.16b, v10.16b
 	WORD $0x6ea91c06 // bit v6.16b, v0.16b, v9.16b
-	FMOVQ 1136(R0), F0
+	FMOVQ 1424(R0), F0
 	WORD $0x6e64e402 // fcmge v2.2d, v0.2d, v4.2d
 	WORD $0x6e63e400 // fcmge v0.2d, v0.2d, v3.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -21649,20 +22242,20 @@ one:
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
 	WORD $0x4e62d445 // fadd v5.2d, v2.2d, v2.2d
 	WORD $0x4e60d406 // fadd v6.2d, v0.2d, v0.2d
-	FMOVQ 1104(R0), F7
+	FMOVQ 1392(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc85 // fmul v5.2d, v4.2d, v5.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1120(R0), F7
+	FMOVQ 1408(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1104(R0), F7
+	FMOVQ 1392(R0), F7
 	WORD $0x6e67e448 // fcmge v8.2d, v2.2d, v7.2d
 	WORD $0x6e67e407 // fcmge v7.2d, v0.2d, v7.2d
 	WORD $0x6ea81c85 // bit v5.16b, v4.16b, v8.16b
 	WORD $0x6ea71c66 // bit v6.16b, v3.16b, v7.16b
-	FMOVQ 1136(R0), F3
+	FMOVQ 1424(R0), F3
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -21699,20 +22292,20 @@ underone:
 	WORD $0x4e617bc4 // fcvtl2 v4.2d, v30.4s
 	WORD $0x4e60d405 // fadd v5.2d, v0.2d, v0.2d
 	WORD $0x4e62d446 // fadd v6.2d, v2.2d, v2.2d
-	FMOVQ 1104(R0), F7
+	FMOVQ 1392(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x6e66dc86 // fmul v6.2d, v4.2d, v6.2d
-	FMOVQ 1120(R0), F7
+	FMOVQ 1408(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1104(R0), F7
+	FMOVQ 1392(R0), F7
 	WORD $0x6e67e408 // fcmge v8.2d, v0.2d, v7.2d
 	WORD $0x6e67e447 // fcmge v7.2d, v2.2d, v7.2d
 	WORD $0x6ea81c65 // bit v5.16b, v3.16b, v8.16b
 	WORD $0x6ea71c86 // bit v6.16b, v4.16b, v7.16b
-	FMOVQ 1136(R0), F3
+	FMOVQ 1424(R0), F3
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6ea01c25 // bit v5.16b, v1.16b, v0.16b
@@ -21744,85 +22337,85 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 464(R0), F5
+	FMOVQ 752(R0), F5
 	WORD $0x4ea51c46 // orr v6.16b, v2.16b, v5.16b
 	WORD $0x4ea51c05 // orr v5.16b, v0.16b, v5.16b
-	FMOVQ 464(R0), F7
+	FMOVQ 752(R0), F7
 	WORD $0x4ea71c88 // orr v8.16b, v4.16b, v7.16b
 	WORD $0x4ea71c67 // orr v7.16b, v3.16b, v7.16b
-	FMOVQ 208(R0), F9
+	FMOVQ 496(R0), F9
 	WORD $0x6ee9e4ca // fcmgt v10.2d, v6.2d, v9.2d
 	WORD $0x6e661d2a // bsl v10.16b, v9.16b, v6.16b
 	WORD $0x6ee9e4a6 // fcmgt v6.2d, v5.2d, v9.2d
 	WORD $0x6e651d26 // bsl v6.16b, v9.16b, v5.16b
-	FMOVQ 224(R0), F5
+	FMOVQ 512(R0), F5
 	WORD $0x6eeae4a9 // fcmgt v9.2d, v5.2d, v10.2d
 	WORD $0x6e6a1ca9 // bsl v9.16b, v5.16b, v10.16b
 	WORD $0x6ee6e4aa // fcmgt v10.2d, v5.2d, v6.2d
 	WORD $0x6e661caa // bsl v10.16b, v5.16b, v6.16b
-	FMOVQ 208(R0), F5
+	FMOVQ 496(R0), F5
 	WORD $0x6ee5e506 // fcmgt v6.2d, v8.2d, v5.2d
 	WORD $0x6e681ca6 // bsl v6.16b, v5.16b, v8.16b
 	WORD $0x6ee5e4e8 // fcmgt v8.2d, v7.2d, v5.2d
 	WORD $0x6e671ca8 // bsl v8.16b, v5.16b, v7.16b
-	FMOVQ 224(R0), F5
+	FMOVQ 512(R0), F5
 	WORD $0x6ee6e4a7 // fcmgt v7.2d, v5.2d, v6.2d
 	WORD $0x6e661ca7 // bsl v7.16b, v5.16b, v6.16b
 	WORD $0x6ee8e4a6 // fcmgt v6.2d, v5.2d, v8.2d
 	WORD $0x6e681ca6 // bsl v6.16b, v5.16b, v8.16b
-	FMOVQ 144(R0), F5
-	FMOVQ 240(R0), F8
+	FMOVQ 432(R0), F5
+	FMOVQ 528(R0), F8
 	WORD $0x6e68dd2b // fmul v11.2d, v9.2d, v8.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x4e65d56b // fadd v11.2d, v11.2d, v5.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4ee5d56c // fsub v12.2d, v11.2d, v5.2d
 	WORD $0x4ee5d505 // fsub v5.2d, v8.2d, v5.2d
-	FMOVQ 256(R0), F13
+	FMOVQ 544(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed8508 // add v8.2d, v8.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 272(R0), F13
+	FMOVQ 560(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddcad // fmul v13.2d, v5.2d, v13.2d
 	WORD $0x4eeed529 // fsub v9.2d, v9.2d, v14.2d
 	WORD $0x4eedd54a // fsub v10.2d, v10.2d, v13.2d
-	FMOVQ 288(R0), F13
+	FMOVQ 576(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddca5 // fmul v5.2d, v5.2d, v13.2d
 	WORD $0x4eecd529 // fsub v9.2d, v9.2d, v12.2d
 	WORD $0x4ee5d545 // fsub v5.2d, v10.2d, v5.2d
-	FMOVQ 144(R0), F10
-	FMOVQ 240(R0), F12
+	FMOVQ 432(R0), F10
+	FMOVQ 528(R0), F12
 	WORD $0x6e6cdced // fmul v13.2d, v7.2d, v12.2d
 	WORD $0x6e6cdccc // fmul v12.2d, v6.2d, v12.2d
 	WORD $0x4e6ad5ad // fadd v13.2d, v13.2d, v10.2d
 	WORD $0x4e6ad58c // fadd v12.2d, v12.2d, v10.2d
 	WORD $0x4eead5ae // fsub v14.2d, v13.2d, v10.2d
 	WORD $0x4eead58a // fsub v10.2d, v12.2d, v10.2d
-	FMOVQ 256(R0), F15
+	FMOVQ 544(R0), F15
 	WORD $0x4eef85ad // add v13.2d, v13.2d, v15.2d
 	WORD $0x4eef858c // add v12.2d, v12.2d, v15.2d
 	WORD $0x4f7455ad // shl v13.2d, v13.2d, #52
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
-	FMOVQ 272(R0), F15
+	FMOVQ 560(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fdd4f // fmul v15.2d, v10.2d, v15.2d
 	WORD $0x4ef0d4e7 // fsub v7.2d, v7.2d, v16.2d
 	WORD $0x4eefd4c6 // fsub v6.2d, v6.2d, v15.2d
-	FMOVQ 288(R0), F15
+	FMOVQ 576(R0), F15
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6fdd4a // fmul v10.2d, v10.2d, v15.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eead4c6 // fsub v6.2d, v6.2d, v10.2d
-	FMOVQ 304(R0), F10
-	FMOVQ 304(R0), F14
+	FMOVQ 592(R0), F10
+	FMOVQ 592(R0), F14
 	WORD $0x6e69dd4f // fmul v15.2d, v10.2d, v9.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67ddd0 // fmul v16.2d, v14.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 320(R0), F17
+	FMOVQ 608(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21831,7 +22424,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 336(R0), F17
+	FMOVQ 624(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21840,7 +22433,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 352(R0), F17
+	FMOVQ 640(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21849,7 +22442,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 368(R0), F17
+	FMOVQ 656(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21858,7 +22451,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 384(R0), F17
+	FMOVQ 672(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21867,7 +22460,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 400(R0), F17
+	FMOVQ 688(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21876,7 +22469,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 416(R0), F17
+	FMOVQ 704(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21885,7 +22478,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 432(R0), F17
+	FMOVQ 720(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21894,7 +22487,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 448(R0), F17
+	FMOVQ 736(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21911,27 +22504,27 @@ many:
 	WORD $0x6e6cdcc6 // fmul v6.2d, v6.2d, v12.2d
 	WORD $0x4e6dd4e7 // fadd v7.2d, v7.2d, v13.2d
 	WORD $0x4e6cd4c6 // fadd v6.2d, v6.2d, v12.2d
-	FMOVQ 496(R0), F8
+	FMOVQ 784(R0), F8
 	WORD $0x4e68d52a // fadd v10.2d, v9.2d, v8.2d
 	WORD $0x4e68d4a8 // fadd v8.2d, v5.2d, v8.2d
 	WORD $0x6e6afd29 // fdiv v9.2d, v9.2d, v10.2d
 	WORD $0x6e68fca5 // fdiv v5.2d, v5.2d, v8.2d
 	WORD $0x6e69dd28 // fmul v8.2d, v9.2d, v9.2d
 	WORD $0x6e65dcaa // fmul v10.2d, v5.2d, v5.2d
-	FMOVQ 496(R0), F11
+	FMOVQ 784(R0), F11
 	WORD $0x4e6bd4ec // fadd v12.2d, v7.2d, v11.2d
 	WORD $0x4e6bd4cb // fadd v11.2d, v6.2d, v11.2d
 	WORD $0x6e6cfce7 // fdiv v7.2d, v7.2d, v12.2d
 	WORD $0x6e6bfcc6 // fdiv v6.2d, v6.2d, v11.2d
 	WORD $0x6e67dceb // fmul v11.2d, v7.2d, v7.2d
 	WORD $0x6e66dccc // fmul v12.2d, v6.2d, v6.2d
-	FMOVQ 1152(R0), F13
-	FMOVQ 1152(R0), F14
+	FMOVQ 1440(R0), F13
+	FMOVQ 1440(R0), F14
 	WORD $0x6e68ddaf // fmul v15.2d, v13.2d, v8.2d
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bddd0 // fmul v16.2d, v14.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1168(R0), F17
+	FMOVQ 1456(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21940,7 +22533,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1184(R0), F17
+	FMOVQ 1472(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21949,7 +22542,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1200(R0), F17
+	FMOVQ 1488(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21958,7 +22551,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 576(R0), F17
+	FMOVQ 864(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21967,7 +22560,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 592(R0), F17
+	FMOVQ 880(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21976,7 +22569,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 608(R0), F17
+	FMOVQ 896(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21985,7 +22578,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 624(R0), F17
+	FMOVQ 912(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21994,7 +22587,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 640(R0), F17
+	FMOVQ 928(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -22003,7 +22596,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 656(R0), F17
+	FMOVQ 944(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -22012,7 +22605,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 672(R0), F17
+	FMOVQ 960(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -22021,7 +22614,7 @@ many:
 	WORD $0x6e6addaa // fmul v10.2d, v13.2d, v10.2d
 	WORD $0x6e6bde0b // fmul v11.2d, v16.2d, v11.2d
 	WORD $0x6e6cddcc // fmul v12.2d, v14.2d, v12.2d
-	FMOVQ 496(R0), F13
+	FMOVQ 784(R0), F13
 	WORD $0x4e6dd508 // fadd v8.2d, v8.2d, v13.2d
 	WORD $0x4e6dd54a // fadd v10.2d, v10.2d, v13.2d
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
@@ -22068,86 +22661,86 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x4ea31c44 // orr v4.16b, v2.16b, v3.16b
 	WORD $0x4ea31c03 // orr v3.16b, v0.16b, v3.16b
-	FMOVQ 208(R0), F5
+	FMOVQ 496(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 224(R0), F3
+	FMOVQ 512(R0), F3
 	WORD $0x6ee6e465 // fcmgt v5.2d, v3.2d, v6.2d
 	WORD $0x6e661c65 // bsl v5.16b, v3.16b, v6.16b
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
-	FMOVQ 144(R0), F3
-	FMOVQ 240(R0), F4
+	FMOVQ 432(R0), F3
+	FMOVQ 528(R0), F4
 	WORD $0x6e64dca7 // fmul v7.2d, v5.2d, v4.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x4e63d4e7 // fadd v7.2d, v7.2d, v3.2d
 	WORD $0x4e63d484 // fadd v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d4e8 // fsub v8.2d, v7.2d, v3.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 256(R0), F9
+	FMOVQ 544(R0), F9
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
 	WORD $0x4ee98484 // add v4.2d, v4.2d, v9.2d
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
-	FMOVQ 272(R0), F9
+	FMOVQ 560(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dc69 // fmul v9.2d, v3.2d, v9.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	FMOVQ 288(R0), F9
+	FMOVQ 576(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
 	WORD $0x4ee3d4c3 // fsub v3.2d, v6.2d, v3.2d
-	FMOVQ 304(R0), F6
+	FMOVQ 592(R0), F6
 	WORD $0x6e65dcc8 // fmul v8.2d, v6.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 320(R0), F9
+	FMOVQ 608(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 336(R0), F9
+	FMOVQ 624(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 352(R0), F9
+	FMOVQ 640(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 368(R0), F9
+	FMOVQ 656(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 384(R0), F9
+	FMOVQ 672(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 400(R0), F9
+	FMOVQ 688(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 416(R0), F9
+	FMOVQ 704(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 432(R0), F9
+	FMOVQ 720(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 448(R0), F9
+	FMOVQ 736(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
@@ -22156,67 +22749,67 @@ one:
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 496(R0), F4
+	FMOVQ 784(R0), F4
 	WORD $0x4e64d4a6 // fadd v6.2d, v5.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e66fca5 // fdiv v5.2d, v5.2d, v6.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1152(R0), F7
+	FMOVQ 1440(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1168(R0), F9
+	FMOVQ 1456(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1184(R0), F9
+	FMOVQ 1472(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1200(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 576(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 592(R0), F9
+	FMOVQ 880(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 608(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 624(R0), F9
+	FMOVQ 912(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 640(R0), F9
+	FMOVQ 928(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 656(R0), F9
+	FMOVQ 944(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 672(R0), F9
+	FMOVQ 960(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
 	WORD $0x6e66dce6 // fmul v6.2d, v7.2d, v6.2d
-	FMOVQ 496(R0), F7
+	FMOVQ 784(R0), F7
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e64dca4 // fmul v4.2d, v5.2d, v4.2d
@@ -22252,86 +22845,86 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x4ea31c04 // orr v4.16b, v0.16b, v3.16b
 	WORD $0x4ea31c43 // orr v3.16b, v2.16b, v3.16b
-	FMOVQ 208(R0), F5
+	FMOVQ 496(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 224(R0), F3
+	FMOVQ 512(R0), F3
 	WORD $0x6ee6e465 // fcmgt v5.2d, v3.2d, v6.2d
 	WORD $0x6e661c65 // bsl v5.16b, v3.16b, v6.16b
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
-	FMOVQ 144(R0), F3
-	FMOVQ 240(R0), F4
+	FMOVQ 432(R0), F3
+	FMOVQ 528(R0), F4
 	WORD $0x6e64dca7 // fmul v7.2d, v5.2d, v4.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x4e63d4e7 // fadd v7.2d, v7.2d, v3.2d
 	WORD $0x4e63d484 // fadd v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d4e8 // fsub v8.2d, v7.2d, v3.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 256(R0), F9
+	FMOVQ 544(R0), F9
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
 	WORD $0x4ee98484 // add v4.2d, v4.2d, v9.2d
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
-	FMOVQ 272(R0), F9
+	FMOVQ 560(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dc69 // fmul v9.2d, v3.2d, v9.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	FMOVQ 288(R0), F9
+	FMOVQ 576(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
 	WORD $0x4ee3d4c3 // fsub v3.2d, v6.2d, v3.2d
-	FMOVQ 304(R0), F6
+	FMOVQ 592(R0), F6
 	WORD $0x6e65dcc8 // fmul v8.2d, v6.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 320(R0), F9
+	FMOVQ 608(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 336(R0), F9
+	FMOVQ 624(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 352(R0), F9
+	FMOVQ 640(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 368(R0), F9
+	FMOVQ 656(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 384(R0), F9
+	FMOVQ 672(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 400(R0), F9
+	FMOVQ 688(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 416(R0), F9
+	FMOVQ 704(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 432(R0), F9
+	FMOVQ 720(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 448(R0), F9
+	FMOVQ 736(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
@@ -22340,67 +22933,67 @@ underone:
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 496(R0), F4
+	FMOVQ 784(R0), F4
 	WORD $0x4e64d4a6 // fadd v6.2d, v5.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e66fca5 // fdiv v5.2d, v5.2d, v6.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1152(R0), F7
+	FMOVQ 1440(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1168(R0), F9
+	FMOVQ 1456(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1184(R0), F9
+	FMOVQ 1472(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1200(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 576(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 592(R0), F9
+	FMOVQ 880(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 608(R0), F9
+	FMOVQ 896(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 624(R0), F9
+	FMOVQ 912(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 640(R0), F9
+	FMOVQ 928(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 656(R0), F9
+	FMOVQ 944(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 672(R0), F9
+	FMOVQ 960(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
 	WORD $0x6e66dce6 // fmul v6.2d, v7.2d, v6.2d
-	FMOVQ 496(R0), F7
+	FMOVQ 784(R0), F7
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e64dca4 // fmul v4.2d, v5.2d, v4.2d
@@ -22438,85 +23031,85 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 464(R0), F4
+	FMOVQ 752(R0), F4
 	WORD $0x6e241c21 // eor v1.16b, v1.16b, v4.16b
 	WORD $0x6e241c00 // eor v0.16b, v0.16b, v4.16b
-	FMOVQ 464(R0), F4
+	FMOVQ 752(R0), F4
 	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
 	WORD $0x6e241c42 // eor v2.16b, v2.16b, v4.16b
-	FMOVQ 208(R0), F4
+	FMOVQ 496(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 208(R0), F0
+	FMOVQ 496(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F3
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 256(R0), F8
+	FMOVQ 544(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 272(R0), F8
+	FMOVQ 560(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 288(R0), F8
+	FMOVQ 576(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 144(R0), F5
-	FMOVQ 240(R0), F7
+	FMOVQ 432(R0), F5
+	FMOVQ 528(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 256(R0), F10
+	FMOVQ 544(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 272(R0), F10
+	FMOVQ 560(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 288(R0), F10
+	FMOVQ 576(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 304(R0), F5
-	FMOVQ 304(R0), F9
+	FMOVQ 592(R0), F5
+	FMOVQ 592(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 320(R0), F12
+	FMOVQ 608(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22525,7 +23118,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 336(R0), F12
+	FMOVQ 624(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22534,7 +23127,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 352(R0), F12
+	FMOVQ 640(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22543,7 +23136,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 368(R0), F12
+	FMOVQ 656(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22552,7 +23145,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 384(R0), F12
+	FMOVQ 672(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22561,7 +23154,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 400(R0), F12
+	FMOVQ 688(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22570,7 +23163,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 416(R0), F12
+	FMOVQ 704(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22579,7 +23172,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 432(R0), F12
+	FMOVQ 720(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22588,7 +23181,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 448(R0), F12
+	FMOVQ 736(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -22599,22 +23192,22 @@ many:
 	WORD $0x6e61dd21 // fmul v1.2d, v9.2d, v1.2d
 	WORD $0x6e66dc84 // fmul v4.2d, v4.2d, v6.2d
 	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
-	FMOVQ 448(R0), F5
+	FMOVQ 736(R0), F5
 	WORD $0x4ee5d4c6 // fsub v6.2d, v6.2d, v5.2d
 	WORD $0x4ee5d463 // fsub v3.2d, v3.2d, v5.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x6e68dc42 // fmul v2.2d, v2.2d, v8.2d
 	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x4ee3d505 // fsub v5.2d, v8.2d, v3.2d
 	WORD $0x4ee3d4e3 // fsub v3.2d, v7.2d, v3.2d
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
-	FMOVQ 464(R0), F3
+	FMOVQ 752(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x6e231c21 // eor v1.16b, v1.16b, v3.16b
 	FMOVQ 0(R2), F3
@@ -22653,98 +23246,98 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 464(R0), F2
+	FMOVQ 752(R0), F2
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
-	FMOVQ 208(R0), F2
+	FMOVQ 496(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 224(R0), F0
+	FMOVQ 512(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F6
+	FMOVQ 544(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F6
+	FMOVQ 560(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 288(R0), F6
+	FMOVQ 576(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 304(R0), F3
+	FMOVQ 592(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 320(R0), F6
+	FMOVQ 608(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 336(R0), F6
+	FMOVQ 624(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 352(R0), F6
+	FMOVQ 640(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 368(R0), F6
+	FMOVQ 656(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 384(R0), F6
+	FMOVQ 672(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 400(R0), F6
+	FMOVQ 688(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 416(R0), F6
+	FMOVQ 704(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F6
+	FMOVQ 720(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x4ee3d484 // fsub v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d421 // fsub v1.2d, v1.2d, v3.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 464(R0), F1
+	FMOVQ 752(R0), F1
 	WORD $0x6e211c42 // eor v2.16b, v2.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
 	FMOVQ 0(R2), F1
@@ -22778,98 +23371,98 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 464(R0), F2
+	FMOVQ 752(R0), F2
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
-	FMOVQ 208(R0), F2
+	FMOVQ 496(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 224(R0), F1
+	FMOVQ 512(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 144(R0), F0
-	FMOVQ 240(R0), F1
+	FMOVQ 432(R0), F0
+	FMOVQ 528(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 256(R0), F6
+	FMOVQ 544(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 272(R0), F6
+	FMOVQ 560(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 288(R0), F6
+	FMOVQ 576(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 304(R0), F3
+	FMOVQ 592(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 320(R0), F6
+	FMOVQ 608(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 336(R0), F6
+	FMOVQ 624(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 352(R0), F6
+	FMOVQ 640(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 368(R0), F6
+	FMOVQ 656(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 384(R0), F6
+	FMOVQ 672(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 400(R0), F6
+	FMOVQ 688(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 416(R0), F6
+	FMOVQ 704(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F6
+	FMOVQ 720(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 448(R0), F6
+	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 448(R0), F3
+	FMOVQ 736(R0), F3
 	WORD $0x4ee3d484 // fsub v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d421 // fsub v1.2d, v1.2d, v3.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 464(R0), F1
+	FMOVQ 752(R0), F1
 	WORD $0x6e211c42 // eor v2.16b, v2.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
 	MOVD R2, R25
@@ -23437,10 +24030,10 @@ TEXT ·maxKeyNEON(SB), $0-28
 	MOVD x_base+0(FP), R1
 	MOVD x_len+8(FP), R2
 	FMOVQ 64(R0), F0
-	FMOVQ 112(R0), F1
-	FMOVQ 1216(R0), F2
+	FMOVQ 400(R0), F1
+	FMOVQ 1504(R0), F2
 	VMOV V2.B16, V3.B16
-	FMOVQ 1216(R0), F4
+	FMOVQ 1504(R0), F4
 	VMOV V4.B16, V5.B16
 
 loop:
@@ -23480,10 +24073,10 @@ underloop:
 	WORD $0x4ea46440 // smax v0.4s, v2.4s, v4.4s
 	WORD $0x4ea56461 // smax v1.4s, v3.4s, v5.4s
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
-	FMOVQ 160(R0), F1
+	FMOVQ 448(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -23502,7 +24095,7 @@ block:
 	MOVD R4, R5
 	CMP $128, R4
 	BLT slow
-	FMOVQ 1232(R0), F0
+	FMOVQ 1520(R0), F0
 	FMOVQ 0(R0), F1
 	VMOV V1.B16, V2.B16
 	FMOVQ 0(R0), F3
@@ -23557,21 +24150,21 @@ test:
 	CMP $512, R5
 	BLT test
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1248(R0), F7
+	FMOVQ 1536(R0), F7
 	WORD $0x6ea76c28 // umin v8.4s, v1.4s, v7.4s
 	WORD $0x6ea76c47 // umin v7.4s, v2.4s, v7.4s
 	WORD $0x6ea88c21 // cmeq v1.4s, v1.4s, v8.4s
 	WORD $0x6ea78c42 // cmeq v2.4s, v2.4s, v7.4s
 	WORD $0x4ea11c01 // orr v1.16b, v0.16b, v1.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1264(R0), F2
+	FMOVQ 1552(R0), F2
 	WORD $0x6ea26c67 // umin v7.4s, v3.4s, v2.4s
 	WORD $0x6ea26c82 // umin v2.4s, v4.4s, v2.4s
 	WORD $0x6ea78c63 // cmeq v3.4s, v3.4s, v7.4s
 	WORD $0x6ea28c82 // cmeq v2.4s, v4.4s, v2.4s
 	WORD $0x4ea31c21 // orr v1.16b, v1.16b, v3.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1280(R0), F2
+	FMOVQ 1568(R0), F2
 	WORD $0x6ea26ca3 // umin v3.4s, v5.4s, v2.4s
 	WORD $0x6ea26cc2 // umin v2.4s, v6.4s, v2.4s
 	WORD $0x6ea38ca3 // cmeq v3.4s, v5.4s, v3.4s
@@ -23588,11 +24181,11 @@ test:
 slow:
 	SUB R5, R4, R4
 	FMOVQ 64(R0), F0
-	FMOVQ 1232(R0), F1
-	FMOVQ 1248(R0), F2
-	FMOVQ 1264(R0), F3
-	FMOVQ 1232(R0), F4
-	FMOVQ 1264(R0), F5
+	FMOVQ 1520(R0), F1
+	FMOVQ 1536(R0), F2
+	FMOVQ 1552(R0), F3
+	FMOVQ 1520(R0), F4
+	FMOVQ 1552(R0), F5
 
 vector:
 	CMP $8, R5
@@ -24612,32 +25205,32 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R3), (F2, F3)
-	FMOVQ 1296(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1312(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1216(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1216(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x4e611c47 // bic v7.16b, v2.16b, v1.16b
 	WORD $0x4e611c68 // bic v8.16b, v3.16b, v1.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
 	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
-	FMOVQ 1328(R0), F3
+	FMOVQ 1616(R0), F3
 	WORD $0x6ea3e4e9 // fcmgt v9.4s, v7.4s, v3.4s
 	WORD $0x6e671c69 // bsl v9.16b, v3.16b, v7.16b
 	WORD $0x6ea3e507 // fcmgt v7.4s, v8.4s, v3.4s
 	WORD $0x6e681c67 // bsl v7.16b, v3.16b, v8.16b
 	WORD $0x4e29d523 // fadd v3.4s, v9.4s, v9.4s
 	WORD $0x4e27d4e7 // fadd v7.4s, v7.4s, v7.4s
-	FMOVQ 1344(R0), F8
-	FMOVQ 1344(R0), F9
-	FMOVQ 1360(R0), F10
+	FMOVQ 1632(R0), F8
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -24645,16 +25238,16 @@ loop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1376(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1392(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1408(R0), F8
-	FMOVQ 1344(R0), F10
-	FMOVQ 1344(R0), F12
-	FMOVQ 1360(R0), F13
+	FMOVQ 1696(R0), F8
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcc6e // fmla v14.4s, v3.4s, v13.4s
 	WORD $0x4e2dccec // fmla v12.4s, v7.4s, v13.4s
@@ -24662,14 +25255,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1376(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1392(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1408(R0), F10
-	FMOVQ 1424(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cd0f // fmla v15.4s, v8.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -24677,7 +25270,7 @@ loop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e23cd48 // fmla v8.4s, v10.4s, v3.4s
 	WORD $0x4e27cd4d // fmla v13.4s, v10.4s, v7.4s
-	FMOVQ 1440(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -24685,7 +25278,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e23cd10 // fmla v16.4s, v8.4s, v3.4s
 	WORD $0x4e27cdaa // fmla v10.4s, v13.4s, v7.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V8.B16, V17.B16
@@ -24693,7 +25286,7 @@ loop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e23ce0f // fmla v15.4s, v16.4s, v3.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1472(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -24709,7 +25302,7 @@ loop:
 	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
 	WORD $0x4e23cd03 // fmla v3.4s, v8.4s, v3.4s
 	WORD $0x4e27cd47 // fmla v7.4s, v10.4s, v7.4s
-	FMOVQ 1072(R0), F8
+	FMOVQ 1360(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V8.B16, V6.B16
@@ -24725,17 +25318,17 @@ loop:
 	WORD $0x4e24e488 // fcmeq v8.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca0 // bif v0.16b, v5.16b, v6.16b
 	WORD $0x6ee81ca4 // bif v4.16b, v5.16b, v8.16b
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x4ea5d5c6 // fsub v6.4s, v14.4s, v5.4s
 	WORD $0x4ea5d588 // fsub v8.4s, v12.4s, v5.4s
 	WORD $0x4e2ecc66 // fmla v6.4s, v3.4s, v14.4s
 	WORD $0x4e2ccce8 // fmla v8.4s, v7.4s, v12.4s
-	FMOVQ 1488(R0), F3
+	FMOVQ 1776(R0), F3
 	WORD $0x4e23d4c7 // fadd v7.4s, v6.4s, v3.4s
 	WORD $0x4e23d503 // fadd v3.4s, v8.4s, v3.4s
 	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
 	WORD $0x6e23fd03 // fdiv v3.4s, v8.4s, v3.4s
-	FMOVQ 1472(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x6e29dcca // fmul v10.4s, v6.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea6e4a6 // fcmgt v6.4s, v5.4s, v6.4s
@@ -24757,31 +25350,31 @@ loop:
 	WORD $0x6e21dc81 // fmul v1.4s, v4.4s, v1.4s
 	FLDPQ 0(R2), (F2, F3)
 	FLDPQ 0(R4), (F4, F5)
-	FMOVQ 1296(R0), F6
+	FMOVQ 1584(R0), F6
 	WORD $0x6ea2e4c7 // fcmgt v7.4s, v6.4s, v2.4s
 	WORD $0x6ea3e4c6 // fcmgt v6.4s, v6.4s, v3.4s
-	FMOVQ 1312(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1216(R0), F3
+	FMOVQ 1504(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1296(R0), F3
+	FMOVQ 1584(R0), F3
 	WORD $0x6ea4e469 // fcmgt v9.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 1312(R0), F10
+	FMOVQ 1600(R0), F10
 	WORD $0x6eaae48b // fcmgt v11.4s, v4.4s, v10.4s
 	WORD $0x6e641d4b // bsl v11.16b, v10.16b, v4.16b
 	WORD $0x6eaae4a4 // fcmgt v4.4s, v5.4s, v10.4s
 	WORD $0x6e651d44 // bsl v4.16b, v10.16b, v5.16b
-	FMOVQ 1216(R0), F5
+	FMOVQ 1504(R0), F5
 	WORD $0x6e251d6a // eor v10.16b, v11.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 1344(R0), F5
-	FMOVQ 1344(R0), F11
-	FMOVQ 1360(R0), F12
+	FMOVQ 1632(R0), F5
+	FMOVQ 1632(R0), F11
+	FMOVQ 1648(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccd0d // fmla v13.4s, v8.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -24789,16 +25382,16 @@ loop:
 	WORD $0x4ea5d565 // fsub v5.4s, v11.4s, v5.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1376(R0), F14
+	FMOVQ 1664(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1392(R0), F14
+	FMOVQ 1680(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1408(R0), F5
-	FMOVQ 1344(R0), F12
-	FMOVQ 1344(R0), F14
-	FMOVQ 1360(R0), F15
+	FMOVQ 1696(R0), F5
+	FMOVQ 1632(R0), F12
+	FMOVQ 1632(R0), F14
+	FMOVQ 1648(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd50 // fmla v16.4s, v10.4s, v15.4s
 	WORD $0x4e2fcc8e // fmla v14.4s, v4.4s, v15.4s
@@ -24806,14 +25399,14 @@ loop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1376(R0), F17
+	FMOVQ 1664(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1392(R0), F17
+	FMOVQ 1680(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1408(R0), F12
-	FMOVQ 1424(R0), F15
+	FMOVQ 1696(R0), F12
+	FMOVQ 1712(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e28ccb1 // fmla v17.4s, v5.4s, v8.4s
 	VMOV V15.B16, V18.B16
@@ -24821,7 +25414,7 @@ loop:
 	VMOV V15.B16, V5.B16
 	WORD $0x4e2acd85 // fmla v5.4s, v12.4s, v10.4s
 	WORD $0x4e24cd8f // fmla v15.4s, v12.4s, v4.4s
-	FMOVQ 1440(R0), F12
+	FMOVQ 1728(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e28ce33 // fmla v19.4s, v17.4s, v8.4s
 	VMOV V12.B16, V17.B16
@@ -24829,7 +25422,7 @@ loop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e2accb2 // fmla v18.4s, v5.4s, v10.4s
 	WORD $0x4e24cdec // fmla v12.4s, v15.4s, v4.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1744(R0), F5
 	VMOV V5.B16, V15.B16
 	WORD $0x4e28ce6f // fmla v15.4s, v19.4s, v8.4s
 	VMOV V5.B16, V19.B16
@@ -24837,7 +25430,7 @@ loop:
 	VMOV V5.B16, V17.B16
 	WORD $0x4e2ace51 // fmla v17.4s, v18.4s, v10.4s
 	WORD $0x4e24cd85 // fmla v5.4s, v12.4s, v4.4s
-	FMOVQ 1472(R0), F12
+	FMOVQ 1760(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e28cdf2 // fmla v18.4s, v15.4s, v8.4s
 	VMOV V12.B16, V15.B16
@@ -24853,7 +25446,7 @@ loop:
 	WORD $0x6e24dd8c // fmul v12.4s, v12.4s, v4.4s
 	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
 	WORD $0x4e24cd84 // fmla v4.4s, v12.4s, v4.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	VMOV V5.B16, V12.B16
 	WORD $0x4e2dcd0c // fmla v12.4s, v8.4s, v13.4s
 	VMOV V5.B16, V8.B16
@@ -24869,7 +25462,7 @@ loop:
 	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
 	WORD $0x6ee71cc2 // bif v2.16b, v6.16b, v7.16b
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e30cd47 // fmla v7.4s, v10.4s, v16.4s
 	VMOV V6.B16, V8.B16
@@ -24898,21 +25491,21 @@ loop:
 	WORD $0x6ee51c40 // bif v0.16b, v2.16b, v5.16b
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 0(R6)
-	FMOVQ 1216(R0), F2
+	FMOVQ 1504(R0), F2
 	WORD $0x4e621c05 // bic v5.16b, v0.16b, v2.16b
 	WORD $0x4e621c26 // bic v6.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 1328(R0), F2
+	FMOVQ 1616(R0), F2
 	WORD $0x6ea2e4a7 // fcmgt v7.4s, v5.4s, v2.4s
 	WORD $0x6e651c47 // bsl v7.16b, v2.16b, v5.16b
 	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
 	WORD $0x6e661c45 // bsl v5.16b, v2.16b, v6.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1344(R0), F6
-	FMOVQ 1344(R0), F7
-	FMOVQ 1360(R0), F8
+	FMOVQ 1632(R0), F6
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -24920,26 +25513,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1376(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1392(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1408(R0), F6
-	FMOVQ 1424(R0), F8
+	FMOVQ 1696(R0), F6
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccca // fmla v10.4s, v6.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1440(R0), F6
+	FMOVQ 1728(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1472(R0), F6
+	FMOVQ 1760(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -24947,17 +25540,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1488(R0), F2
+	FMOVQ 1776(R0), F2
 	WORD $0x4e22d505 // fadd v5.4s, v8.4s, v2.4s
 	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e22fd42 // fdiv v2.4s, v10.4s, v2.4s
-	FMOVQ 1472(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -25009,32 +25602,32 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1296(R0), F2
+	FMOVQ 1584(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1312(R0), F4
+	FMOVQ 1600(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1216(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1216(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x4e611fc5 // bic v5.16b, v30.16b, v1.16b
 	WORD $0x4e611fe6 // bic v6.16b, v31.16b, v1.16b
 	WORD $0x4e3e1c27 // and v7.16b, v1.16b, v30.16b
 	WORD $0x4e3f1c21 // and v1.16b, v1.16b, v31.16b
-	FMOVQ 1328(R0), F8
+	FMOVQ 1616(R0), F8
 	WORD $0x6ea8e4a9 // fcmgt v9.4s, v5.4s, v8.4s
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
 	WORD $0x6ea8e4c5 // fcmgt v5.4s, v6.4s, v8.4s
 	WORD $0x6e661d05 // bsl v5.16b, v8.16b, v6.16b
 	WORD $0x4e29d526 // fadd v6.4s, v9.4s, v9.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1344(R0), F8
-	FMOVQ 1344(R0), F9
-	FMOVQ 1360(R0), F10
+	FMOVQ 1632(R0), F8
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -25042,16 +25635,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1376(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1392(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1408(R0), F8
-	FMOVQ 1344(R0), F10
-	FMOVQ 1344(R0), F12
-	FMOVQ 1360(R0), F13
+	FMOVQ 1696(R0), F8
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccce // fmla v14.4s, v6.4s, v13.4s
 	WORD $0x4e2dccac // fmla v12.4s, v5.4s, v13.4s
@@ -25059,14 +25652,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1376(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1392(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1408(R0), F10
-	FMOVQ 1424(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -25074,7 +25667,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
 	WORD $0x4e25cd4d // fmla v13.4s, v10.4s, v5.4s
-	FMOVQ 1440(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -25082,7 +25675,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cd10 // fmla v16.4s, v8.4s, v6.4s
 	WORD $0x4e25cdaa // fmla v10.4s, v13.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -25090,7 +25683,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e26ce0f // fmla v15.4s, v16.4s, v6.4s
 	WORD $0x4e25cd48 // fmla v8.4s, v10.4s, v5.4s
-	FMOVQ 1472(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -25106,7 +25699,7 @@ underloop:
 	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
 	WORD $0x4e26cd06 // fmla v6.4s, v8.4s, v6.4s
 	WORD $0x4e25cd45 // fmla v5.4s, v10.4s, v5.4s
-	FMOVQ 1072(R0), F8
+	FMOVQ 1360(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -25122,17 +25715,17 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1072(R0), F3
+	FMOVQ 1360(R0), F3
 	WORD $0x4ea3d5c4 // fsub v4.4s, v14.4s, v3.4s
 	WORD $0x4ea3d588 // fsub v8.4s, v12.4s, v3.4s
 	WORD $0x4e2eccc4 // fmla v4.4s, v6.4s, v14.4s
 	WORD $0x4e2ccca8 // fmla v8.4s, v5.4s, v12.4s
-	FMOVQ 1488(R0), F5
+	FMOVQ 1776(R0), F5
 	WORD $0x4e25d486 // fadd v6.4s, v4.4s, v5.4s
 	WORD $0x4e25d505 // fadd v5.4s, v8.4s, v5.4s
 	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
-	FMOVQ 1472(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x6e29dc8a // fmul v10.4s, v4.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea4e464 // fcmgt v4.4s, v3.4s, v4.4s
@@ -25164,31 +25757,31 @@ underloop:
 	VMOV V31.B16, V3.B16
 	MOVD R4, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1296(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6ea3e484 // fcmgt v4.4s, v4.4s, v3.4s
-	FMOVQ 1312(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e447 // fcmgt v7.4s, v2.4s, v6.4s
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
 	WORD $0x6ea6e462 // fcmgt v2.4s, v3.4s, v6.4s
 	WORD $0x6e631cc2 // bsl v2.16b, v6.16b, v3.16b
-	FMOVQ 1216(R0), F3
+	FMOVQ 1504(R0), F3
 	WORD $0x6e231ce6 // eor v6.16b, v7.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1296(R0), F3
+	FMOVQ 1584(R0), F3
 	WORD $0x6ebee467 // fcmgt v7.4s, v3.4s, v30.4s
 	WORD $0x6ebfe463 // fcmgt v3.4s, v3.4s, v31.4s
-	FMOVQ 1312(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6ea8e7c9 // fcmgt v9.4s, v30.4s, v8.4s
 	WORD $0x6e7e1d09 // bsl v9.16b, v8.16b, v30.16b
 	WORD $0x6ea8e7ea // fcmgt v10.4s, v31.4s, v8.4s
 	WORD $0x6e7f1d0a // bsl v10.16b, v8.16b, v31.16b
-	FMOVQ 1216(R0), F8
+	FMOVQ 1504(R0), F8
 	WORD $0x6e281d29 // eor v9.16b, v9.16b, v8.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
-	FMOVQ 1344(R0), F10
-	FMOVQ 1344(R0), F11
-	FMOVQ 1360(R0), F12
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F11
+	FMOVQ 1648(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccccd // fmla v13.4s, v6.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -25196,16 +25789,16 @@ underloop:
 	WORD $0x4eaad56a // fsub v10.4s, v11.4s, v10.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1376(R0), F14
+	FMOVQ 1664(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1392(R0), F14
+	FMOVQ 1680(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1408(R0), F10
-	FMOVQ 1344(R0), F12
-	FMOVQ 1344(R0), F14
-	FMOVQ 1360(R0), F15
+	FMOVQ 1696(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1632(R0), F14
+	FMOVQ 1648(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd30 // fmla v16.4s, v9.4s, v15.4s
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
@@ -25213,14 +25806,14 @@ underloop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1376(R0), F17
+	FMOVQ 1664(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1392(R0), F17
+	FMOVQ 1680(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1408(R0), F12
-	FMOVQ 1424(R0), F15
+	FMOVQ 1696(R0), F12
+	FMOVQ 1712(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e26cd51 // fmla v17.4s, v10.4s, v6.4s
 	VMOV V15.B16, V18.B16
@@ -25228,7 +25821,7 @@ underloop:
 	VMOV V15.B16, V10.B16
 	WORD $0x4e29cd8a // fmla v10.4s, v12.4s, v9.4s
 	WORD $0x4e28cd8f // fmla v15.4s, v12.4s, v8.4s
-	FMOVQ 1440(R0), F12
+	FMOVQ 1728(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e26ce33 // fmla v19.4s, v17.4s, v6.4s
 	VMOV V12.B16, V17.B16
@@ -25236,7 +25829,7 @@ underloop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e29cd52 // fmla v18.4s, v10.4s, v9.4s
 	WORD $0x4e28cdec // fmla v12.4s, v15.4s, v8.4s
-	FMOVQ 1456(R0), F10
+	FMOVQ 1744(R0), F10
 	VMOV V10.B16, V15.B16
 	WORD $0x4e26ce6f // fmla v15.4s, v19.4s, v6.4s
 	VMOV V10.B16, V19.B16
@@ -25244,7 +25837,7 @@ underloop:
 	VMOV V10.B16, V17.B16
 	WORD $0x4e29ce51 // fmla v17.4s, v18.4s, v9.4s
 	WORD $0x4e28cd8a // fmla v10.4s, v12.4s, v8.4s
-	FMOVQ 1472(R0), F12
+	FMOVQ 1760(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e26cdf2 // fmla v18.4s, v15.4s, v6.4s
 	VMOV V12.B16, V15.B16
@@ -25260,7 +25853,7 @@ underloop:
 	WORD $0x6e28dd8c // fmul v12.4s, v12.4s, v8.4s
 	WORD $0x4e29cd49 // fmla v9.4s, v10.4s, v9.4s
 	WORD $0x4e28cd88 // fmla v8.4s, v12.4s, v8.4s
-	FMOVQ 1072(R0), F10
+	FMOVQ 1360(R0), F10
 	VMOV V10.B16, V12.B16
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
 	VMOV V10.B16, V6.B16
@@ -25276,7 +25869,7 @@ underloop:
 	WORD $0x4e24e48a // fcmeq v10.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca2 // bif v2.16b, v5.16b, v6.16b
 	WORD $0x6eea1ca4 // bif v4.16b, v5.16b, v10.16b
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	VMOV V5.B16, V6.B16
 	WORD $0x4e30cd26 // fmla v6.4s, v9.4s, v16.4s
 	VMOV V5.B16, V9.B16
@@ -25313,21 +25906,21 @@ underloop:
 	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
 	MOVD R6, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1216(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x4e601fc1 // bic v1.16b, v30.16b, v0.16b
 	WORD $0x4e601fe2 // bic v2.16b, v31.16b, v0.16b
 	WORD $0x4e3e1c04 // and v4.16b, v0.16b, v30.16b
 	WORD $0x4e3f1c00 // and v0.16b, v0.16b, v31.16b
-	FMOVQ 1328(R0), F5
+	FMOVQ 1616(R0), F5
 	WORD $0x6ea5e427 // fcmgt v7.4s, v1.4s, v5.4s
 	WORD $0x6e611ca7 // bsl v7.16b, v5.16b, v1.16b
 	WORD $0x6ea5e441 // fcmgt v1.4s, v2.4s, v5.4s
 	WORD $0x6e621ca1 // bsl v1.16b, v5.16b, v2.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e21d421 // fadd v1.4s, v1.4s, v1.4s
-	FMOVQ 1344(R0), F5
-	FMOVQ 1344(R0), F7
-	FMOVQ 1360(R0), F8
+	FMOVQ 1632(R0), F5
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cc27 // fmla v7.4s, v1.4s, v8.4s
@@ -25335,26 +25928,26 @@ underloop:
 	WORD $0x4ea5d4e5 // fsub v5.4s, v7.4s, v5.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1376(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1392(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1408(R0), F5
-	FMOVQ 1424(R0), F8
+	FMOVQ 1696(R0), F5
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccaa // fmla v10.4s, v5.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1440(R0), F5
+	FMOVQ 1728(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1472(R0), F5
+	FMOVQ 1760(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
@@ -25362,17 +25955,17 @@ underloop:
 	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e21cca1 // fmla v1.4s, v5.4s, v1.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x4ea5d528 // fsub v8.4s, v9.4s, v5.4s
 	WORD $0x4ea5d4ea // fsub v10.4s, v7.4s, v5.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27cc2a // fmla v10.4s, v1.4s, v7.4s
-	FMOVQ 1488(R0), F1
+	FMOVQ 1776(R0), F1
 	WORD $0x4e21d502 // fadd v2.4s, v8.4s, v1.4s
 	WORD $0x4e21d541 // fadd v1.4s, v10.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e21fd41 // fdiv v1.4s, v10.4s, v1.4s
-	FMOVQ 1472(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4a8 // fcmgt v8.4s, v5.4s, v8.4s
@@ -25413,8 +26006,8 @@ TEXT ·lstmBackwardNEON(SB), $0-192
 	MOVD squashed_base+120(FP), R6
 	MOVD dh_base+144(FP), R25
 	MOVD dc_base+168(FP), R7
-	FMOVQ 1072(R0), F0
-	FMOVQ 1504(R0), F1
+	FMOVQ 1360(R0), F0
+	FMOVQ 1792(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD c_len+104(FP), R8
 
@@ -25440,7 +26033,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
 	WORD $0x6e26dd06 // fmul v6.4s, v8.4s, v6.4s
-	FMOVQ 112(R0), F7
+	FMOVQ 400(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -25467,7 +26060,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
 	WORD $0x6e26dd46 // fmul v6.4s, v10.4s, v6.4s
-	FMOVQ 112(R0), F9
+	FMOVQ 400(R0), F9
 	WORD $0x4e291caa // and v10.16b, v5.16b, v9.16b
 	WORD $0x4e291cc9 // and v9.16b, v6.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -25485,7 +26078,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd65 // fmul v5.4s, v11.4s, v5.4s
 	WORD $0x6e26dd86 // fmul v6.4s, v12.4s, v6.4s
-	FMOVQ 112(R0), F7
+	FMOVQ 400(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -25507,7 +26100,7 @@ loop:
 	WORD $0x4ea6d40a // fsub v10.4s, v0.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 112(R0), F9
+	FMOVQ 400(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -25521,7 +26114,7 @@ loop:
 	FSTPQ (F7, F8), 0(R2)
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 112(R0), F5
+	FMOVQ 400(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -25579,7 +26172,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
 	WORD $0x6e26dd06 // fmul v6.4s, v8.4s, v6.4s
-	FMOVQ 112(R0), F7
+	FMOVQ 400(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -25614,7 +26207,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
 	WORD $0x6e26dd46 // fmul v6.4s, v10.4s, v6.4s
-	FMOVQ 112(R0), F9
+	FMOVQ 400(R0), F9
 	WORD $0x4e291caa // and v10.16b, v5.16b, v9.16b
 	WORD $0x4e291cc9 // and v9.16b, v6.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -25633,7 +26226,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd65 // fmul v5.4s, v11.4s, v5.4s
 	WORD $0x6e26dd86 // fmul v6.4s, v12.4s, v6.4s
-	FMOVQ 112(R0), F7
+	FMOVQ 400(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -25660,7 +26253,7 @@ underloop:
 	WORD $0x4ea6d400 // fsub v0.4s, v0.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e20dd00 // fmul v0.4s, v8.4s, v0.4s
-	FMOVQ 112(R0), F8
+	FMOVQ 400(R0), F8
 	WORD $0x4e281ce9 // and v9.16b, v7.16b, v8.16b
 	WORD $0x4e281c08 // and v8.16b, v0.16b, v8.16b
 	WORD $0x6ea9e429 // fcmgt v9.4s, v1.4s, v9.4s
@@ -25675,7 +26268,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e25dc60 // fmul v0.4s, v3.4s, v5.4s
 	WORD $0x6e26dc83 // fmul v3.4s, v4.4s, v6.4s
-	FMOVQ 112(R0), F4
+	FMOVQ 400(R0), F4
 	WORD $0x4e241c05 // and v5.16b, v0.16b, v4.16b
 	WORD $0x4e241c64 // and v4.16b, v3.16b, v4.16b
 	WORD $0x6ea5e425 // fcmgt v5.4s, v1.4s, v5.4s
@@ -25707,31 +26300,31 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R2), (F2, F3)
-	FMOVQ 1296(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1312(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1216(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1296(R0), F1
+	FMOVQ 1584(R0), F1
 	WORD $0x6ea2e427 // fcmgt v7.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 1312(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1216(R0), F3
+	FMOVQ 1504(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1344(R0), F3
-	FMOVQ 1344(R0), F9
-	FMOVQ 1360(R0), F10
+	FMOVQ 1632(R0), F3
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -25739,16 +26332,16 @@ loop:
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1376(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1392(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1408(R0), F3
-	FMOVQ 1344(R0), F10
-	FMOVQ 1344(R0), F12
-	FMOVQ 1360(R0), F13
+	FMOVQ 1696(R0), F3
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcd0e // fmla v14.4s, v8.4s, v13.4s
 	WORD $0x4e2dcc4c // fmla v12.4s, v2.4s, v13.4s
@@ -25756,14 +26349,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1376(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1392(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1408(R0), F10
-	FMOVQ 1424(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cc6f // fmla v15.4s, v3.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -25771,7 +26364,7 @@ loop:
 	VMOV V13.B16, V3.B16
 	WORD $0x4e28cd43 // fmla v3.4s, v10.4s, v8.4s
 	WORD $0x4e22cd4d // fmla v13.4s, v10.4s, v2.4s
-	FMOVQ 1440(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -25779,7 +26372,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e28cc70 // fmla v16.4s, v3.4s, v8.4s
 	WORD $0x4e22cdaa // fmla v10.4s, v13.4s, v2.4s
-	FMOVQ 1456(R0), F3
+	FMOVQ 1744(R0), F3
 	VMOV V3.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V3.B16, V17.B16
@@ -25787,7 +26380,7 @@ loop:
 	VMOV V3.B16, V15.B16
 	WORD $0x4e28ce0f // fmla v15.4s, v16.4s, v8.4s
 	WORD $0x4e22cd43 // fmla v3.4s, v10.4s, v2.4s
-	FMOVQ 1472(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -25803,7 +26396,7 @@ loop:
 	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
 	WORD $0x4e28cc68 // fmla v8.4s, v3.4s, v8.4s
 	WORD $0x4e22cd42 // fmla v2.4s, v10.4s, v2.4s
-	FMOVQ 1072(R0), F3
+	FMOVQ 1360(R0), F3
 	VMOV V3.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V3.B16, V6.B16
@@ -25819,7 +26412,7 @@ loop:
 	WORD $0x4e23e466 // fcmeq v6.4s, v3.4s, v3.4s
 	WORD $0x6ee51c80 // bif v0.16b, v4.16b, v5.16b
 	WORD $0x6ee61c83 // bif v3.16b, v4.16b, v6.16b
-	FMOVQ 1072(R0), F4
+	FMOVQ 1360(R0), F4
 	VMOV V4.B16, V5.B16
 	WORD $0x4e2ecd05 // fmla v5.4s, v8.4s, v14.4s
 	VMOV V4.B16, V6.B16
@@ -25843,21 +26436,21 @@ loop:
 	FLDPQ 0(R3), (F4, F5)
 	WORD $0x4e24d442 // fadd v2.4s, v2.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
-	FMOVQ 1216(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x4e641c45 // bic v5.16b, v2.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1328(R0), F4
+	FMOVQ 1616(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1344(R0), F6
-	FMOVQ 1344(R0), F7
-	FMOVQ 1360(R0), F8
+	FMOVQ 1632(R0), F6
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -25865,26 +26458,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1376(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1392(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1408(R0), F6
-	FMOVQ 1424(R0), F8
+	FMOVQ 1696(R0), F6
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1440(R0), F6
+	FMOVQ 1728(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1472(R0), F6
+	FMOVQ 1760(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -25892,17 +26485,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1488(R0), F4
+	FMOVQ 1776(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1472(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -25919,7 +26512,7 @@ loop:
 	WORD $0x6ee51c82 // bif v2.16b, v4.16b, v5.16b
 	WORD $0x6ee61c81 // bif v1.16b, v4.16b, v6.16b
 	FSTPQ (F2, F1), 0(R3)
-	FMOVQ 1072(R0), F4
+	FMOVQ 1360(R0), F4
 	WORD $0x4ea0d485 // fsub v5.4s, v4.4s, v0.4s
 	WORD $0x4ea3d484 // fsub v4.4s, v4.4s, v3.4s
 	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
@@ -25960,31 +26553,31 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1296(R0), F2
+	FMOVQ 1584(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1312(R0), F4
+	FMOVQ 1600(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1216(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1296(R0), F1
+	FMOVQ 1584(R0), F1
 	WORD $0x6ebee425 // fcmgt v5.4s, v1.4s, v30.4s
 	WORD $0x6ebfe421 // fcmgt v1.4s, v1.4s, v31.4s
-	FMOVQ 1312(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e7c7 // fcmgt v7.4s, v30.4s, v6.4s
 	WORD $0x6e7e1cc7 // bsl v7.16b, v6.16b, v30.16b
 	WORD $0x6ea6e7e8 // fcmgt v8.4s, v31.4s, v6.4s
 	WORD $0x6e7f1cc8 // bsl v8.16b, v6.16b, v31.16b
-	FMOVQ 1216(R0), F6
+	FMOVQ 1504(R0), F6
 	WORD $0x6e261ce7 // eor v7.16b, v7.16b, v6.16b
 	WORD $0x6e261d06 // eor v6.16b, v8.16b, v6.16b
-	FMOVQ 1344(R0), F8
-	FMOVQ 1344(R0), F9
-	FMOVQ 1360(R0), F10
+	FMOVQ 1632(R0), F8
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -25992,16 +26585,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1376(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1392(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1408(R0), F8
-	FMOVQ 1344(R0), F10
-	FMOVQ 1344(R0), F12
-	FMOVQ 1360(R0), F13
+	FMOVQ 1696(R0), F8
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccee // fmla v14.4s, v7.4s, v13.4s
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
@@ -26009,14 +26602,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1376(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1392(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1408(R0), F10
-	FMOVQ 1424(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -26024,7 +26617,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x4e26cd4d // fmla v13.4s, v10.4s, v6.4s
-	FMOVQ 1440(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -26032,7 +26625,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e27cd10 // fmla v16.4s, v8.4s, v7.4s
 	WORD $0x4e26cdaa // fmla v10.4s, v13.4s, v6.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -26040,7 +26633,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e27ce0f // fmla v15.4s, v16.4s, v7.4s
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
-	FMOVQ 1472(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -26056,7 +26649,7 @@ underloop:
 	WORD $0x6e26dd4a // fmul v10.4s, v10.4s, v6.4s
 	WORD $0x4e27cd07 // fmla v7.4s, v8.4s, v7.4s
 	WORD $0x4e26cd46 // fmla v6.4s, v10.4s, v6.4s
-	FMOVQ 1072(R0), F8
+	FMOVQ 1360(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -26072,7 +26665,7 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1072(R0), F3
+	FMOVQ 1360(R0), F3
 	VMOV V3.B16, V4.B16
 	WORD $0x4e2ecce4 // fmla v4.4s, v7.4s, v14.4s
 	VMOV V3.B16, V7.B16
@@ -26104,21 +26697,21 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed463 // fadd v3.4s, v3.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
-	FMOVQ 1216(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x4e641c65 // bic v5.16b, v3.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e231c83 // and v3.16b, v4.16b, v3.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1328(R0), F4
+	FMOVQ 1616(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1344(R0), F6
-	FMOVQ 1344(R0), F7
-	FMOVQ 1360(R0), F8
+	FMOVQ 1632(R0), F6
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -26126,26 +26719,26 @@ underloop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1376(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1392(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1408(R0), F6
-	FMOVQ 1424(R0), F8
+	FMOVQ 1696(R0), F6
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1440(R0), F6
+	FMOVQ 1728(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1472(R0), F6
+	FMOVQ 1760(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -26153,17 +26746,17 @@ underloop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1488(R0), F4
+	FMOVQ 1776(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1472(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -26181,7 +26774,7 @@ underloop:
 	WORD $0x6ee41c3f // bif v31.16b, v1.16b, v4.16b
 	MOVD R3, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1072(R0), F1
+	FMOVQ 1360(R0), F1
 	WORD $0x4ea0d423 // fsub v3.4s, v1.4s, v0.4s
 	WORD $0x4ea2d421 // fsub v1.4s, v1.4s, v2.4s
 	WORD $0x6e3edc63 // fmul v3.4s, v3.4s, v30.4s
@@ -26211,8 +26804,8 @@ TEXT ·gruBackwardNEON(SB), $0-144
 	MOVD b_base+72(FP), R4
 	MOVD h_base+96(FP), R5
 	MOVD dh_base+120(FP), R6
-	FMOVQ 1072(R0), F0
-	FMOVQ 1504(R0), F1
+	FMOVQ 1360(R0), F0
+	FMOVQ 1792(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD h_len+104(FP), R7
 
@@ -26241,7 +26834,7 @@ loop:
 	WORD $0x6e26dd08 // fmul v8.4s, v8.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 112(R0), F9
+	FMOVQ 400(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -26255,7 +26848,7 @@ loop:
 	FSTPQ (F7, F8), 0(R1)
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 112(R0), F5
+	FMOVQ 400(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -26277,7 +26870,7 @@ loop:
 	WORD $0x4ea4d408 // fsub v8.4s, v0.4s, v4.4s
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
-	FMOVQ 112(R0), F7
+	FMOVQ 400(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -26291,7 +26884,7 @@ loop:
 	FSTPQ (F5, F6), 0(R2)
 	WORD $0x6e2bdc63 // fmul v3.4s, v3.4s, v11.4s
 	WORD $0x6e2cdc84 // fmul v4.4s, v4.4s, v12.4s
-	FMOVQ 112(R0), F5
+	FMOVQ 400(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -26303,7 +26896,7 @@ loop:
 	WORD $0x6ee51c43 // bif v3.16b, v2.16b, v5.16b
 	WORD $0x6ee61c44 // bif v4.16b, v2.16b, v6.16b
 	FSTPQ (F3, F4), 0(R4)
-	FMOVQ 112(R0), F3
+	FMOVQ 400(R0), F3
 	WORD $0x4e231d64 // and v4.16b, v11.16b, v3.16b
 	WORD $0x4e231d83 // and v3.16b, v12.16b, v3.16b
 	WORD $0x6ea4e424 // fcmgt v4.4s, v1.4s, v4.4s
@@ -26366,7 +26959,7 @@ underloop:
 	WORD $0x6e26dd08 // fmul v8.4s, v8.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 112(R0), F9
+	FMOVQ 400(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -26381,7 +26974,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 112(R0), F5
+	FMOVQ 400(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -26408,7 +27001,7 @@ underloop:
 	WORD $0x4ea4d400 // fsub v0.4s, v0.4s, v4.4s
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
-	FMOVQ 112(R0), F6
+	FMOVQ 400(R0), F6
 	WORD $0x4e261ca7 // and v7.16b, v5.16b, v6.16b
 	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
 	WORD $0x6ea7e427 // fcmgt v7.4s, v1.4s, v7.4s
@@ -26423,7 +27016,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e2bdc60 // fmul v0.4s, v3.4s, v11.4s
 	WORD $0x6e2cdc83 // fmul v3.4s, v4.4s, v12.4s
-	FMOVQ 112(R0), F4
+	FMOVQ 400(R0), F4
 	WORD $0x4e241c05 // and v5.16b, v0.16b, v4.16b
 	WORD $0x4e241c64 // and v4.16b, v3.16b, v4.16b
 	WORD $0x6ea5e425 // fcmgt v5.4s, v1.4s, v5.4s
@@ -26436,7 +27029,7 @@ underloop:
 	WORD $0x6ee31c5f // bif v31.16b, v2.16b, v3.16b
 	MOVD R4, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 112(R0), F0
+	FMOVQ 400(R0), F0
 	WORD $0x4e201d63 // and v3.16b, v11.16b, v0.16b
 	WORD $0x4e201d80 // and v0.16b, v12.16b, v0.16b
 	WORD $0x6ea3e423 // fcmgt v3.4s, v1.4s, v3.4s
@@ -26490,7 +27083,7 @@ begin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD R7, R11
@@ -26570,7 +27163,7 @@ tailbegin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD w_kh+80(FP), R10
@@ -26651,7 +27244,7 @@ loop:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -26720,7 +27313,7 @@ tail:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1072(R0), F6
+	FMOVQ 1360(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -33702,7 +34295,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, sum+32(FP)
@@ -33713,7 +34306,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, square+40(FP)
@@ -34246,7 +34839,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, sum+136(FP)
@@ -34257,7 +34850,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, dot+144(FP)
@@ -34708,56 +35301,56 @@ loop:
 	CMP $8, R2
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 112(R0), F2
+	FMOVQ 400(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1520(R0), F4
+	FMOVQ 1808(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1536(R0), F2
+	FMOVQ 1824(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1072(R0), F7
+	FMOVQ 1360(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1552(R0), F7
-	FMOVQ 1568(R0), F8
+	FMOVQ 1840(R0), F7
+	FMOVQ 1856(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1584(R0), F8
-	FMOVQ 1600(R0), F10
+	FMOVQ 1872(R0), F8
+	FMOVQ 1888(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1616(R0), F8
+	FMOVQ 1904(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1632(R0), F10
+	FMOVQ 1920(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1648(R0), F8
+	FMOVQ 1936(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1664(R0), F10
+	FMOVQ 1952(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1680(R0), F8
+	FMOVQ 1968(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1696(R0), F10
+	FMOVQ 1984(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 2000(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -34765,12 +35358,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 1728(R0), F9
+	FMOVQ 2016(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 1744(R0), F9
-	FMOVQ 1760(R0), F10
-	FMOVQ 1776(R0), F11
+	FMOVQ 2032(R0), F9
+	FMOVQ 2048(R0), F10
+	FMOVQ 2064(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -34781,27 +35374,27 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 1792(R0), F10
+	FMOVQ 2080(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 1808(R0), F11
+	FMOVQ 2096(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1824(R0), F10
+	FMOVQ 2112(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 1840(R0), F11
+	FMOVQ 2128(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1072(R0), F10
+	FMOVQ 1360(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 2144(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
@@ -34838,56 +35431,56 @@ underloop:
 	FMOVS F0, R2
 	NEGW R2, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 112(R0), F0
+	FMOVQ 400(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1520(R0), F2
+	FMOVQ 1808(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1536(R0), F0
+	FMOVQ 1824(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1552(R0), F5
-	FMOVQ 1568(R0), F6
+	FMOVQ 1840(R0), F5
+	FMOVQ 1856(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1584(R0), F6
-	FMOVQ 1600(R0), F8
+	FMOVQ 1872(R0), F6
+	FMOVQ 1888(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1616(R0), F6
+	FMOVQ 1904(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1632(R0), F8
+	FMOVQ 1920(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1648(R0), F6
+	FMOVQ 1936(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1664(R0), F8
+	FMOVQ 1952(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1680(R0), F6
+	FMOVQ 1968(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1696(R0), F8
+	FMOVQ 1984(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1712(R0), F6
+	FMOVQ 2000(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -34895,12 +35488,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 1728(R0), F7
+	FMOVQ 2016(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 1744(R0), F7
-	FMOVQ 1760(R0), F8
-	FMOVQ 1776(R0), F9
+	FMOVQ 2032(R0), F7
+	FMOVQ 2048(R0), F8
+	FMOVQ 2064(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -34911,27 +35504,27 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 1792(R0), F8
+	FMOVQ 2080(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 1808(R0), F9
+	FMOVQ 2096(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1824(R0), F8
+	FMOVQ 2112(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 1840(R0), F9
+	FMOVQ 2128(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1072(R0), F8
+	FMOVQ 1360(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 1856(R0), F5
+	FMOVQ 2144(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
@@ -34968,56 +35561,56 @@ loop:
 	CMP $8, R3
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 112(R0), F2
+	FMOVQ 400(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1520(R0), F4
+	FMOVQ 1808(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1536(R0), F2
+	FMOVQ 1824(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1072(R0), F7
+	FMOVQ 1360(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1552(R0), F7
-	FMOVQ 1568(R0), F8
+	FMOVQ 1840(R0), F7
+	FMOVQ 1856(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1584(R0), F8
-	FMOVQ 1600(R0), F10
+	FMOVQ 1872(R0), F8
+	FMOVQ 1888(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1616(R0), F8
+	FMOVQ 1904(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1632(R0), F10
+	FMOVQ 1920(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1648(R0), F8
+	FMOVQ 1936(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1664(R0), F10
+	FMOVQ 1952(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1680(R0), F8
+	FMOVQ 1968(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1696(R0), F10
+	FMOVQ 1984(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1712(R0), F8
+	FMOVQ 2000(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -35025,12 +35618,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 1728(R0), F9
+	FMOVQ 2016(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 1744(R0), F9
-	FMOVQ 1760(R0), F10
-	FMOVQ 1776(R0), F11
+	FMOVQ 2032(R0), F9
+	FMOVQ 2048(R0), F10
+	FMOVQ 2064(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -35041,39 +35634,39 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 1792(R0), F10
+	FMOVQ 2080(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 1808(R0), F11
+	FMOVQ 2096(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1824(R0), F10
+	FMOVQ 2112(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 1840(R0), F11
+	FMOVQ 2128(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1072(R0), F10
+	FMOVQ 1360(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 2144(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x6e28dda8 // fmul v8.4s, v13.4s, v8.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
-	FMOVQ 1872(R0), F9
+	FMOVQ 2160(R0), F9
 	WORD $0x4ea9cca4 // fmls v4.4s, v5.4s, v9.4s
 	WORD $0x4ea9cc62 // fmls v2.4s, v3.4s, v9.4s
 	WORD $0x6e24dd03 // fmul v3.4s, v8.4s, v4.4s
 	WORD $0x6e22dce2 // fmul v2.4s, v7.4s, v2.4s
-	FMOVQ 1072(R0), F4
+	FMOVQ 1360(R0), F4
 	WORD $0x4ea3d485 // fsub v5.4s, v4.4s, v3.4s
 	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
 	WORD $0x6ea6e400 // fcmgt v0.4s, v0.4s, v6.4s
@@ -35106,56 +35699,56 @@ underloop:
 	FMOVS F0, R3
 	NEGW R3, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 112(R0), F0
+	FMOVQ 400(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1520(R0), F2
+	FMOVQ 1808(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1536(R0), F0
+	FMOVQ 1824(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1072(R0), F5
+	FMOVQ 1360(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1552(R0), F5
-	FMOVQ 1568(R0), F6
+	FMOVQ 1840(R0), F5
+	FMOVQ 1856(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1584(R0), F6
-	FMOVQ 1600(R0), F8
+	FMOVQ 1872(R0), F6
+	FMOVQ 1888(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1616(R0), F6
+	FMOVQ 1904(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1632(R0), F8
+	FMOVQ 1920(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1648(R0), F6
+	FMOVQ 1936(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1664(R0), F8
+	FMOVQ 1952(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1680(R0), F6
+	FMOVQ 1968(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1696(R0), F8
+	FMOVQ 1984(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1712(R0), F6
+	FMOVQ 2000(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -35163,12 +35756,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 1728(R0), F7
+	FMOVQ 2016(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 1744(R0), F7
-	FMOVQ 1760(R0), F8
-	FMOVQ 1776(R0), F9
+	FMOVQ 2032(R0), F7
+	FMOVQ 2048(R0), F8
+	FMOVQ 2064(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -35179,39 +35772,39 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 1792(R0), F8
+	FMOVQ 2080(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 1808(R0), F9
+	FMOVQ 2096(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1824(R0), F8
+	FMOVQ 2112(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 1840(R0), F9
+	FMOVQ 2128(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1072(R0), F8
+	FMOVQ 1360(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 1856(R0), F5
+	FMOVQ 2144(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
 	WORD $0x6e26dd66 // fmul v6.4s, v11.4s, v6.4s
 	WORD $0x6e25dd05 // fmul v5.4s, v8.4s, v5.4s
-	FMOVQ 1872(R0), F7
+	FMOVQ 2160(R0), F7
 	WORD $0x4ea7cc62 // fmls v2.4s, v3.4s, v7.4s
 	WORD $0x4ea7cc20 // fmls v0.4s, v1.4s, v7.4s
 	WORD $0x6e22dcc1 // fmul v1.4s, v6.4s, v2.4s
 	WORD $0x6e20dca0 // fmul v0.4s, v5.4s, v0.4s
-	FMOVQ 1072(R0), F2
+	FMOVQ 1360(R0), F2
 	WORD $0x4ea1d443 // fsub v3.4s, v2.4s, v1.4s
 	WORD $0x4ea0d442 // fsub v2.4s, v2.4s, v0.4s
 	WORD $0x6ea4e7c5 // fcmgt v5.4s, v30.4s, v4.4s
@@ -35241,10 +35834,10 @@ TEXT ·softmaxRowsNEON(SB), $0-92
 	LSL $2, R3, R3
 	FMOVS scale+88(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 1744(R0), F1
-	FMOVQ 1760(R0), F2
+	FMOVQ 2032(R0), F1
+	FMOVQ 2048(R0), F2
 	MOVD stats_base+24(FP), R4
-	FMOVQ 1888(R0), F3
+	FMOVQ 2176(R0), F3
 
 row:
 	VMOV V3.B16, V4.B16
@@ -35321,11 +35914,11 @@ topend:
 	WORD $0x6e671ca4 // bsl v4.16b, v5.16b, v7.16b
 	WORD $0x6ea4e505 // fcmgt v5.4s, v8.4s, v4.4s
 	WORD $0x6e641d05 // bsl v5.16b, v8.16b, v4.16b
-	FMOVQ 96(R0), F4
+	FMOVQ 384(R0), F4
 	WORD $0x4e0400a4 // tbl v4.16b, {v5.16b}, v4.16b
 	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
-	FMOVQ 160(R0), F4
+	FMOVQ 448(R0), F4
 	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e641cc5 // bsl v5.16b, v6.16b, v4.16b
@@ -35353,14 +35946,14 @@ power:
 	WORD $0x4ea4d58c // fsub v12.4s, v12.4s, v4.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 1776(R0), F13
+	FMOVQ 2064(R0), F13
 	WORD $0x6ea8e42e // fcmgt v14.4s, v1.4s, v8.4s
 	WORD $0x6e681c2e // bsl v14.16b, v1.16b, v8.16b
 	WORD $0x6eaae428 // fcmgt v8.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c28 // bsl v8.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d50f // fadd v15.4s, v8.4s, v2.4s
-	FMOVQ 1776(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -35375,7 +35968,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 1792(R0), F19
+	FMOVQ 2080(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -35383,7 +35976,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 1808(R0), F16
+	FMOVQ 2096(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -35391,7 +35984,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 1824(R0), F13
+	FMOVQ 2112(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -35399,7 +35992,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 1840(R0), F16
+	FMOVQ 2128(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -35407,7 +36000,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1072(R0), F13
+	FMOVQ 1360(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -35415,14 +36008,14 @@ power:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e31cec8 // fmla v8.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 1856(R0), F11
+	FMOVQ 2144(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 1856(R0), F14
+	FMOVQ 2144(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -35463,14 +36056,14 @@ powerrest:
 	WORD $0x4ea4d604 // fsub v4.4s, v16.4s, v4.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	FMOVQ 1776(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 1776(R0), F19
+	FMOVQ 2064(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea4e42f // fcmgt v15.4s, v1.4s, v4.4s
@@ -35485,7 +36078,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 1792(R0), F22
+	FMOVQ 2080(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -35493,7 +36086,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 1808(R0), F19
+	FMOVQ 2096(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -35501,7 +36094,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 1824(R0), F16
+	FMOVQ 2112(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -35509,7 +36102,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 1840(R0), F19
+	FMOVQ 2128(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -35517,7 +36110,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1072(R0), F16
+	FMOVQ 1360(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -35525,14 +36118,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 1856(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 1856(R0), F17
+	FMOVQ 2144(R0), F17
 	WORD $0x4eb18484 // add v4.4s, v4.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375484 // shl v4.4s, v4.4s, #23
@@ -35568,13 +36161,13 @@ clearend:
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 96(R0), F5
+	FMOVQ 384(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 160(R0), F5
+	FMOVQ 448(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 1904(R0), F5
+	FMOVQ 2192(R0), F5
 	WORD $0x6e24fca7 // fdiv v7.4s, v5.4s, v4.4s
 	VMOV V7.S[0], V5.S[0]
 	WORD $0x4e26e486 // fcmeq v6.4s, v4.4s, v6.4s
@@ -35603,8 +36196,8 @@ TEXT ·softmaxRowsGradNEON(SB), $0-120
 	LSL $2, R4, R4
 	FMOVS scale+112(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 1744(R0), F1
-	FMOVQ 1760(R0), F2
+	FMOVQ 2032(R0), F1
+	FMOVQ 2048(R0), F2
 	MOVD stats_base+48(FP), R5
 
 row:
@@ -35633,14 +36226,14 @@ power:
 	WORD $0x4ea3d58c // fsub v12.4s, v12.4s, v3.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 1776(R0), F13
+	FMOVQ 2064(R0), F13
 	WORD $0x6ea9e42e // fcmgt v14.4s, v1.4s, v9.4s
 	WORD $0x6e691c2e // bsl v14.16b, v1.16b, v9.16b
 	WORD $0x6eaae429 // fcmgt v9.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c29 // bsl v9.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d52f // fadd v15.4s, v9.4s, v2.4s
-	FMOVQ 1776(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -35655,7 +36248,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 1792(R0), F19
+	FMOVQ 2080(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -35663,7 +36256,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 1808(R0), F16
+	FMOVQ 2096(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -35671,7 +36264,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 1824(R0), F13
+	FMOVQ 2112(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -35679,7 +36272,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 1840(R0), F16
+	FMOVQ 2128(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -35687,7 +36280,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1072(R0), F13
+	FMOVQ 1360(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -35695,14 +36288,14 @@ power:
 	VMOV V13.B16, V9.B16
 	WORD $0x4e31cec9 // fmla v9.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 1856(R0), F11
+	FMOVQ 2144(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 1856(R0), F14
+	FMOVQ 2144(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -35758,14 +36351,14 @@ powerrest:
 	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
-	FMOVQ 1776(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 1776(R0), F19
+	FMOVQ 2064(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea3e42f // fcmgt v15.4s, v1.4s, v3.4s
@@ -35780,7 +36373,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 1792(R0), F22
+	FMOVQ 2080(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -35788,7 +36381,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 1808(R0), F19
+	FMOVQ 2096(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -35796,7 +36389,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 1824(R0), F16
+	FMOVQ 2112(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -35804,7 +36397,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 1840(R0), F19
+	FMOVQ 2128(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -35812,7 +36405,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1072(R0), F16
+	FMOVQ 1360(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -35820,14 +36413,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 1856(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 1856(R0), F17
+	FMOVQ 2144(R0), F17
 	WORD $0x4eb18463 // add v3.4s, v3.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375463 // shl v3.4s, v3.4s, #23
@@ -35863,10 +36456,10 @@ powerend:
 	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
-	FMOVQ 96(R0), F4
+	FMOVQ 384(R0), F4
 	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
-	FMOVQ 160(R0), F4
+	FMOVQ 448(R0), F4
 	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
 	WORD $0x4e25d464 // fadd v4.4s, v3.4s, v5.4s
@@ -35987,8 +36580,8 @@ TEXT ·dropNEON(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
-	FMOVQ 1920(R0), F0
-	FMOVQ 1936(R0), F1
+	FMOVQ 2208(R0), F0
+	FMOVQ 2224(R0), F1
 	FMOVD first+56(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -36005,12 +36598,12 @@ loop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08485 // add v5.2d, v4.2d, v0.2d
 	WORD $0x4ee18486 // add v6.2d, v4.2d, v1.2d
-	FMOVQ 1952(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x4e8618a5 // uzp1 v5.4s, v5.4s, v6.4s
 	WORD $0x4e8718e6 // uzp1 v6.4s, v7.4s, v7.4s
 	WORD $0x2ea6c0a7 // umull v7.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e841888 // uzp1 v8.4s, v4.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c109 // umull v9.2d, v8.2s, v6.2s
@@ -36027,16 +36620,16 @@ loop:
 	WORD $0x6e231d8c // eor v12.16b, v12.16b, v3.16b
 	WORD $0x6e2b1c8b // eor v11.16b, v4.16b, v11.16b
 	WORD $0x6e2c1c84 // eor v4.16b, v4.16b, v12.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e8a1908 // uzp1 v8.4s, v8.4s, v10.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac10c // umull v12.2d, v8.2s, v10.2s
 	WORD $0x6eaac108 // umull2 v8.2d, v8.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac08b // umull v11.2d, v4.2s, v10.2s
@@ -36053,16 +36646,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2a1ce7 // eor v7.16b, v7.16b, v10.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8a1949 // uzp1 v9.4s, v10.4s, v10.4s
 	WORD $0x2ea9c0ca // umull v10.2d, v6.2s, v9.2s
 	WORD $0x6ea9c0c6 // umull2 v6.2d, v6.4s, v9.4s
-	FMOVQ 1968(R0), F9
+	FMOVQ 2256(R0), F9
 	WORD $0x4e8518e5 // uzp1 v5.4s, v7.4s, v5.4s
 	WORD $0x4e891927 // uzp1 v7.4s, v9.4s, v9.4s
 	WORD $0x2ea7c0a9 // umull v9.2d, v5.2s, v7.2s
@@ -36079,16 +36672,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1d08 // eor v8.16b, v8.16b, v13.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e8418e4 // uzp1 v4.4s, v7.4s, v4.4s
 	WORD $0x4e8c1987 // uzp1 v7.4s, v12.4s, v12.4s
 	WORD $0x2ea7c08c // umull v12.2d, v4.2s, v7.2s
 	WORD $0x6ea7c084 // umull2 v4.2d, v4.4s, v7.4s
-	FMOVQ 1968(R0), F7
+	FMOVQ 2256(R0), F7
 	WORD $0x4e881968 // uzp1 v8.4s, v11.4s, v8.4s
 	WORD $0x4e8718e7 // uzp1 v7.4s, v7.4s, v7.4s
 	WORD $0x2ea7c10b // umull v11.2d, v8.2s, v7.2s
@@ -36105,16 +36698,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -36131,16 +36724,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -36157,16 +36750,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e861906 // uzp1 v6.4s, v8.4s, v6.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0a9 // umull v9.2d, v5.2s, v8.2s
@@ -36183,16 +36776,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1ce7 // eor v7.16b, v7.16b, v13.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e841904 // uzp1 v4.4s, v8.4s, v4.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c08c // umull v12.2d, v4.2s, v8.2s
 	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e871967 // uzp1 v7.4s, v11.4s, v7.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0eb // umull v11.2d, v7.2s, v8.2s
@@ -36209,16 +36802,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -36235,16 +36828,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -36263,15 +36856,15 @@ loop:
 	WORD $0x6e231ca3 // eor v3.16b, v5.16b, v3.16b
 	WORD $0x4f605565 // shl v5.2d, v11.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2016(R0), F9
+	FMOVQ 2304(R0), F9
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
-	FMOVQ 2016(R0), F5
+	FMOVQ 2304(R0), F5
 	WORD $0x6e641c45 // bsl v5.16b, v2.16b, v4.16b
 	WORD $0x4f605582 // shl v2.2d, v12.2d, #32
 	WORD $0x4f6054e4 // shl v4.2d, v7.2d, #32
-	FMOVQ 2016(R0), F7
+	FMOVQ 2304(R0), F7
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
-	FMOVQ 2016(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6e641c62 // bsl v2.16b, v3.16b, v4.16b
 	WORD $0x4ec73923 // zip1 v3.2d, v9.2d, v7.2d
 	WORD $0x4ec238a4 // zip1 v4.2d, v5.2d, v2.2d
@@ -36315,7 +36908,7 @@ loop:
 	WORD $0x6ee51c83 // bif v3.16b, v4.16b, v5.16b
 	WORD $0x6ee61c82 // bif v2.16b, v4.16b, v6.16b
 	FSTPQ (F3, F2), 32(R1)
-	FMOVQ 2032(R0), F2
+	FMOVQ 2320(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $64, R1, R1
@@ -36351,12 +36944,12 @@ underloop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
 	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
-	FMOVQ 1952(R0), F5
+	FMOVQ 2240(R0), F5
 	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
 	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
 	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
 	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
-	FMOVQ 1968(R0), F1
+	FMOVQ 2256(R0), F1
 	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
 	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
 	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
@@ -36373,16 +36966,16 @@ underloop:
 	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
 	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
 	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
@@ -36399,16 +36992,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 1984(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2000(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 1952(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
 	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
 	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
-	FMOVQ 1968(R0), F7
+	FMOVQ 2256(R0), F7
 	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
 	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
 	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
@@ -36425,16 +37018,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
 	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
 	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
 	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
-	FMOVQ 1968(R0), F5
+	FMOVQ 2256(R0), F5
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
 	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
@@ -36451,16 +37044,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 1984(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2000(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 1952(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -36477,16 +37070,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -36503,16 +37096,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 1984(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2000(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 1952(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
 	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
@@ -36529,16 +37122,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
 	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
@@ -36555,16 +37148,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 1984(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2000(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 1952(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -36581,16 +37174,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 1984(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2000(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -36609,15 +37202,15 @@ underloop:
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2016(R0), F7
+	FMOVQ 2304(R0), F7
 	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
-	FMOVQ 2016(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
 	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
 	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
-	FMOVQ 2016(R0), F5
+	FMOVQ 2304(R0), F5
 	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
-	FMOVQ 2016(R0), F1
+	FMOVQ 2304(R0), F1
 	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
 	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
 	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
@@ -37451,7 +38044,7 @@ TEXT ·pack64NEON(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2048(R0), F0
+	FMOVQ 2336(R0), F0
 	FMOVQ 0(R0), F1
 	FLDPQ 0(R2), (F2, F3)
 	WORD $0x4e201c44 // and v4.16b, v2.16b, v0.16b
@@ -37625,19 +38218,19 @@ block:
 	WORD $0x6ea06ce0 // umin v0.4s, v7.4s, v0.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	FMOVQ 96(R0), F3
+	FMOVQ 384(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
 	CMP $0, R4
 	BEQ zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16c00 // umin v0.4s, v0.4s, v1.4s
 	FMOVD F0, R5
 	WORD $0x6ea56480 // umax v0.4s, v4.4s, v5.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVD F0, R6
@@ -37686,7 +38279,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2048(R0), F5
+	FMOVQ 2336(R0), F5
 	FLDPQ 0(R2), (F7, F8)
 	WORD $0x4e251ce9 // and v9.16b, v7.16b, v5.16b
 	WORD $0x4e251d0a // and v10.16b, v8.16b, v5.16b
@@ -38069,41 +38662,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d21 // orr v1.16b, v9.16b, v1.16b
 	WORD $0x4ea01d40 // orr v0.16b, v10.16b, v0.16b
-	FMOVQ 2064(R0), F2
-	FMOVQ 2064(R0), F3
+	FMOVQ 2352(R0), F2
+	FMOVQ 2352(R0), F3
 	WORD $0x4e0200e2 // tbl v2.16b, {v7.16b}, v2.16b
 	WORD $0x4e030103 // tbl v3.16b, {v8.16b}, v3.16b
-	FMOVQ 2080(R0), F4
-	FMOVQ 2096(R0), F5
-	FMOVQ 2112(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2128(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2144(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2160(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2112(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2128(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2160(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2176(R0), F3
-	FMOVQ 2176(R0), F4
+	FMOVQ 2464(R0), F3
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2192(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -38116,7 +38709,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2208(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -38129,7 +38722,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2224(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -38138,41 +38731,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2064(R0), F4
-	FMOVQ 2064(R0), F5
+	FMOVQ 2352(R0), F4
+	FMOVQ 2352(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2080(R0), F4
-	FMOVQ 2096(R0), F5
-	FMOVQ 2112(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2128(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2144(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2160(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2112(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2128(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2160(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2176(R0), F0
-	FMOVQ 2176(R0), F4
+	FMOVQ 2464(R0), F0
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2192(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -38185,7 +38778,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2208(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -38198,7 +38791,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2224(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -38208,7 +38801,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2240, R0, R8
+	ADD $2528, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -38442,7 +39035,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2192(R0), F13
+	FMOVQ 2480(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -38455,7 +39048,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2208(R0), F13
+	FMOVQ 2496(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -38468,7 +39061,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2224(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -38484,7 +39077,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2192(R0), F10
+	FMOVQ 2480(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -38497,7 +39090,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2208(R0), F10
+	FMOVQ 2496(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -38510,7 +39103,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2224(R0), F10
+	FMOVQ 2512(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -38521,11 +39114,11 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2384, R0, R8
+	ADD $2672, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 464(R0), F7
+	FMOVQ 752(R0), F7
 	FMOVQ 0(R2), F8
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F9
@@ -39169,7 +39762,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2192(R0), F13
+	FMOVQ 2480(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -39182,7 +39775,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2208(R0), F13
+	FMOVQ 2496(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -39195,7 +39788,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2224(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -39211,7 +39804,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2192(R0), F10
+	FMOVQ 2480(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -39224,7 +39817,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2208(R0), F10
+	FMOVQ 2496(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -39237,7 +39830,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2224(R0), F10
+	FMOVQ 2512(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -39248,12 +39841,12 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2384, R0, R8
+	ADD $2672, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 464(R0), F7
-	FMOVQ 80(R0), F8
+	FMOVQ 752(R0), F7
+	FMOVQ 368(R0), F8
 	FMOVQ 0(R2), F9
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F10
@@ -39913,7 +40506,7 @@ TEXT ·pack32NEON(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2048(R0), F0
+	FMOVQ 2336(R0), F0
 	FMOVQ 0(R0), F1
 	FMOVQ 0(R2), F2
 	WORD $0x2f20a443 // uxtl v3.2d, v2.2s
@@ -40151,19 +40744,19 @@ block:
 	WORD $0x6ea06ce0 // umin v0.4s, v7.4s, v0.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4ea21c62 // orr v2.16b, v3.16b, v2.16b
-	FMOVQ 96(R0), F3
+	FMOVQ 384(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
 	CMP $0, R4
 	BEQ zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16c00 // umin v0.4s, v0.4s, v1.4s
 	FMOVD F0, R5
 	WORD $0x6ea56480 // umax v0.4s, v4.4s, v5.4s
-	FMOVQ 96(R0), F1
+	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVD F0, R6
@@ -40212,7 +40805,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2048(R0), F5
+	FMOVQ 2336(R0), F5
 	FMOVQ 0(R2), F7
 	WORD $0x2f20a4e8 // uxtl v8.2d, v7.2s
 	WORD $0x6f20a4e7 // uxtl2 v7.2d, v7.4s
@@ -40659,41 +41252,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d41 // orr v1.16b, v10.16b, v1.16b
 	WORD $0x4ea01d20 // orr v0.16b, v9.16b, v0.16b
-	FMOVQ 2064(R0), F2
-	FMOVQ 2064(R0), F3
+	FMOVQ 2352(R0), F2
+	FMOVQ 2352(R0), F3
 	WORD $0x4e020102 // tbl v2.16b, {v8.16b}, v2.16b
 	WORD $0x4e0300e3 // tbl v3.16b, {v7.16b}, v3.16b
-	FMOVQ 2080(R0), F4
-	FMOVQ 2096(R0), F5
-	FMOVQ 2112(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2128(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2144(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2160(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2112(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2128(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2160(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2176(R0), F3
-	FMOVQ 2176(R0), F4
+	FMOVQ 2464(R0), F3
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2192(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -40706,7 +41299,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2208(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -40719,7 +41312,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2224(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -40728,41 +41321,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2064(R0), F4
-	FMOVQ 2064(R0), F5
+	FMOVQ 2352(R0), F4
+	FMOVQ 2352(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2080(R0), F4
-	FMOVQ 2096(R0), F5
-	FMOVQ 2112(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2128(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2144(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2160(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2112(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2128(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2160(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2176(R0), F0
-	FMOVQ 2176(R0), F4
+	FMOVQ 2464(R0), F0
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2192(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -40775,7 +41368,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2208(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -40788,7 +41381,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2224(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -40798,7 +41391,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2240, R0, R8
+	ADD $2528, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -41036,7 +41629,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2192(R0), F13
+	FMOVQ 2480(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -41049,7 +41642,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2208(R0), F13
+	FMOVQ 2496(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -41062,7 +41655,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2224(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -41078,7 +41671,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2192(R0), F10
+	FMOVQ 2480(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -41091,7 +41684,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2208(R0), F10
+	FMOVQ 2496(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -41104,7 +41697,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2224(R0), F10
+	FMOVQ 2512(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -41115,11 +41708,11 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2384, R0, R8
+	ADD $2672, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 464(R0), F7
+	FMOVQ 752(R0), F7
 	FMOVQ 0(R2), F8
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F9
@@ -41153,9 +41746,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 0(R1)
@@ -41190,9 +41783,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 16(R1)
@@ -41227,9 +41820,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 32(R1)
@@ -41264,9 +41857,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 48(R1)
@@ -41301,9 +41894,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 64(R1)
@@ -41338,9 +41931,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 80(R1)
@@ -41375,9 +41968,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 96(R1)
@@ -41412,9 +42005,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 112(R1)
@@ -41449,9 +42042,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 128(R1)
@@ -41486,9 +42079,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 144(R1)
@@ -41523,9 +42116,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 160(R1)
@@ -41560,9 +42153,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 176(R1)
@@ -41597,9 +42190,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 192(R1)
@@ -41634,9 +42227,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 208(R1)
@@ -41671,9 +42264,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2528(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2160(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 224(R1)
@@ -41708,9 +42301,9 @@ block:
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
 	WORD $0x6e211c41 // eor v1.16b, v2.16b, v1.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
-	FMOVQ 2528(R0), F2
+	FMOVQ 2816(R0), F2
 	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2160(R0), F3
+	FMOVQ 2448(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x4e021001 // tbx v1.16b, {v0.16b}, v2.16b
 	FMOVQ F1, 240(R1)
@@ -41838,8 +42431,8 @@ loop:
 TEXT ·quantizeNEON(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
-	FMOVQ 1920(R0), F0
-	FMOVQ 1936(R0), F1
+	FMOVQ 2208(R0), F0
+	FMOVQ 2224(R0), F1
 	FMOVD first+32(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -41849,8 +42442,8 @@ TEXT ·quantizeNEON(SB), $0-40
 loop:
 	CMP $64, R2
 	BLT underloop
-	FMOVQ 112(R0), F2
-	FMOVQ 1504(R0), F3
+	FMOVQ 400(R0), F2
+	FMOVQ 1792(R0), F3
 	FLDPQ 0(R1), (F4, F5)
 	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
 	WORD $0x4e251c45 // and v5.16b, v2.16b, v5.16b
@@ -41893,10 +42486,10 @@ loop:
 	WORD $0x6ea26462 // umax v2.4s, v3.4s, v2.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
 	WORD $0x6ea26482 // umax v2.4s, v4.4s, v2.4s
-	FMOVQ 96(R0), F4
+	FMOVQ 384(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
-	FMOVQ 160(R0), F4
+	FMOVQ 448(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
 	FMOVS F2, R3
@@ -41921,12 +42514,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 1952(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e83186a // uzp1 v10.4s, v3.4s, v3.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
@@ -41943,16 +42536,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2e1c6e // eor v14.16b, v3.16b, v14.16b
 	WORD $0x6e2f1c6f // eor v15.16b, v3.16b, v15.16b
-	FMOVQ 1984(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2000(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 1952(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8d198c // uzp1 v12.4s, v12.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc190 // umull v16.2d, v12.2s, v13.2s
 	WORD $0x6eadc18c // umull2 v12.2d, v12.4s, v13.4s
-	FMOVQ 1968(R0), F13
+	FMOVQ 2256(R0), F13
 	WORD $0x4e8f19ce // uzp1 v14.4s, v14.4s, v15.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc1cf // umull v15.2d, v14.2s, v13.2s
@@ -41969,16 +42562,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2e1d29 // eor v9.16b, v9.16b, v14.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ce // umull v14.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 1968(R0), F11
+	FMOVQ 2256(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -41995,16 +42588,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d8c // eor v12.16b, v12.16b, v17.16b
-	FMOVQ 1984(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2000(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 1952(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8d1929 // uzp1 v9.4s, v9.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc130 // umull v16.2d, v9.2s, v13.2s
 	WORD $0x6eadc129 // umull2 v9.2d, v9.4s, v13.4s
-	FMOVQ 1968(R0), F13
+	FMOVQ 2256(R0), F13
 	WORD $0x4e8c19ec // uzp1 v12.4s, v15.4s, v12.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc18f // umull v15.2d, v12.2s, v13.2s
@@ -42021,16 +42614,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ae // umull v14.2d, v5.2s, v11.2s
 	WORD $0x6eabc0a5 // umull2 v5.2d, v5.4s, v11.4s
-	FMOVQ 1968(R0), F11
+	FMOVQ 2256(R0), F11
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8b196b // uzp1 v11.4s, v11.4s, v11.4s
 	WORD $0x2eabc0cd // umull v13.2d, v6.2s, v11.2s
@@ -42047,16 +42640,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 1984(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2000(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 1952(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8c196b // uzp1 v11.4s, v11.4s, v12.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 1968(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -42073,16 +42666,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e861986 // uzp1 v6.4s, v12.4s, v6.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ce // umull v14.2d, v6.2s, v12.2s
 	WORD $0x6eacc0c6 // umull2 v6.2d, v6.4s, v12.4s
-	FMOVQ 1968(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8519a5 // uzp1 v5.4s, v13.4s, v5.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0ad // umull v13.2d, v5.2s, v12.2s
@@ -42099,16 +42692,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d6b // eor v11.16b, v11.16b, v17.16b
-	FMOVQ 1984(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2000(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 1952(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e891989 // uzp1 v9.4s, v12.4s, v9.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc130 // umull v16.2d, v9.2s, v12.2s
 	WORD $0x6eacc129 // umull2 v9.2d, v9.4s, v12.4s
-	FMOVQ 1968(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8b19eb // uzp1 v11.4s, v15.4s, v11.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc16f // umull v15.2d, v11.2s, v12.2s
@@ -42125,16 +42718,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e851985 // uzp1 v5.4s, v12.4s, v5.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ae // umull v14.2d, v5.2s, v12.2s
 	WORD $0x6eacc0a5 // umull2 v5.2d, v5.4s, v12.4s
-	FMOVQ 1968(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0cd // umull v13.2d, v6.2s, v12.2s
@@ -42151,16 +42744,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 1984(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2000(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 1952(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8b198b // uzp1 v11.4s, v12.4s, v11.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 1968(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -42179,31 +42772,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055e8 // shl v8.2d, v15.2d, #32
 	WORD $0x4f605529 // shl v9.2d, v9.2d, #32
-	FMOVQ 2016(R0), F13
+	FMOVQ 2304(R0), F13
 	WORD $0x6e681d8d // bsl v13.16b, v12.16b, v8.16b
-	FMOVQ 2016(R0), F8
+	FMOVQ 2304(R0), F8
 	WORD $0x6e691cc8 // bsl v8.16b, v6.16b, v9.16b
 	WORD $0x4f605606 // shl v6.2d, v16.2d, #32
 	WORD $0x4f605569 // shl v9.2d, v11.2d, #32
-	FMOVQ 2016(R0), F11
+	FMOVQ 2304(R0), F11
 	WORD $0x6e661ceb // bsl v11.16b, v7.16b, v6.16b
-	FMOVQ 2016(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6e691ca6 // bsl v6.16b, v5.16b, v9.16b
 	WORD $0x4ecb39a5 // zip1 v5.2d, v13.2d, v11.2d
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 2544(R0), F8
+	FMOVQ 2832(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1472(R0), F12
+	FMOVQ 1760(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 2560(R0), F12
+	FMOVQ 2848(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -42218,10 +42811,10 @@ loop:
 	FSTPQ (F11, F8), 0(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
-	FMOVQ 1472(R0), F8
+	FMOVQ 1760(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 2560(R0), F8
+	FMOVQ 2848(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -42234,17 +42827,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 2544(R0), F5
+	FMOVQ 2832(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1472(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 2560(R0), F9
+	FMOVQ 2848(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -42259,10 +42852,10 @@ loop:
 	FSTPQ (F7, F5), 32(R1)
 	WORD $0x4e21d905 // scvtf v5.4s, v8.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1472(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 2560(R0), F7
+	FMOVQ 2848(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -42275,7 +42868,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 160(R1)
-	FMOVQ 2032(R0), F5
+	FMOVQ 2320(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d
 	WORD $0x4ee58425 // add v5.2d, v1.2d, v5.2d
 	FMOVS k0+24(FP), F7
@@ -42284,12 +42877,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 1952(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
 	WORD $0x6ea6c146 // umull2 v6.2d, v10.4s, v6.4s
@@ -42305,16 +42898,16 @@ loop:
 	WORD $0x6e281dce // eor v14.16b, v14.16b, v8.16b
 	WORD $0x6e2d1c6d // eor v13.16b, v3.16b, v13.16b
 	WORD $0x6e2e1c63 // eor v3.16b, v3.16b, v14.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e8c194a // uzp1 v10.4s, v10.4s, v12.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc14e // umull v14.2d, v10.2s, v12.2s
 	WORD $0x6eacc14a // umull2 v10.2d, v10.4s, v12.4s
-	FMOVQ 1968(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc06d // umull v13.2d, v3.2s, v12.2s
@@ -42331,16 +42924,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2c1d29 // eor v9.16b, v9.16b, v12.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8c198b // uzp1 v11.4s, v12.4s, v12.4s
 	WORD $0x2eabc0cc // umull v12.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 1968(R0), F11
+	FMOVQ 2256(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -42357,16 +42950,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d4a // eor v10.16b, v10.16b, v15.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e831923 // uzp1 v3.4s, v9.4s, v3.4s
 	WORD $0x4e8e19c9 // uzp1 v9.4s, v14.4s, v14.4s
 	WORD $0x2ea9c06e // umull v14.2d, v3.2s, v9.2s
 	WORD $0x6ea9c063 // umull2 v3.2d, v3.4s, v9.4s
-	FMOVQ 1968(R0), F9
+	FMOVQ 2256(R0), F9
 	WORD $0x4e8a19aa // uzp1 v10.4s, v13.4s, v10.4s
 	WORD $0x4e891929 // uzp1 v9.4s, v9.4s, v9.4s
 	WORD $0x2ea9c14d // umull v13.2d, v10.2s, v9.2s
@@ -42383,16 +42976,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -42409,16 +43002,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -42435,16 +43028,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e861946 // uzp1 v6.4s, v10.4s, v6.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0cc // umull v12.2d, v6.2s, v10.2s
 	WORD $0x6eaac0c6 // umull2 v6.2d, v6.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0ab // umull v11.2d, v5.2s, v10.2s
@@ -42461,16 +43054,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d29 // eor v9.16b, v9.16b, v15.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e831943 // uzp1 v3.4s, v10.4s, v3.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac06e // umull v14.2d, v3.2s, v10.2s
 	WORD $0x6eaac063 // umull2 v3.2d, v3.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e8919a9 // uzp1 v9.4s, v13.4s, v9.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac12d // umull v13.2d, v9.2s, v10.2s
@@ -42487,16 +43080,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 1984(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2000(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 1952(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -42513,16 +43106,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 1984(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2000(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 1952(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 1968(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -42541,31 +43134,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055a8 // shl v8.2d, v13.2d, #32
 	WORD $0x4f605463 // shl v3.2d, v3.2d, #32
-	FMOVQ 2016(R0), F11
+	FMOVQ 2304(R0), F11
 	WORD $0x6e681d4b // bsl v11.16b, v10.16b, v8.16b
-	FMOVQ 2016(R0), F8
+	FMOVQ 2304(R0), F8
 	WORD $0x6e631cc8 // bsl v8.16b, v6.16b, v3.16b
 	WORD $0x4f6055c3 // shl v3.2d, v14.2d, #32
 	WORD $0x4f605526 // shl v6.2d, v9.2d, #32
-	FMOVQ 2016(R0), F9
+	FMOVQ 2304(R0), F9
 	WORD $0x6e631ce9 // bsl v9.16b, v7.16b, v3.16b
-	FMOVQ 2016(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6e661ca3 // bsl v3.16b, v5.16b, v6.16b
 	WORD $0x4ec93965 // zip1 v5.2d, v11.2d, v9.2d
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 2544(R0), F8
+	FMOVQ 2832(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1472(R0), F10
+	FMOVQ 1760(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 2560(R0), F10
+	FMOVQ 2848(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -42580,10 +43173,10 @@ loop:
 	FSTPQ (F9, F8), 64(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1472(R0), F8
+	FMOVQ 1760(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 2560(R0), F8
+	FMOVQ 2848(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -42596,17 +43189,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 2544(R0), F5
+	FMOVQ 2832(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x6f300463 // ushr v3.4s, v3.4s, #16
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1472(R0), F8
+	FMOVQ 1760(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 2560(R0), F8
+	FMOVQ 2848(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -42621,10 +43214,10 @@ loop:
 	FSTPQ (F6, F5), 96(R1)
 	WORD $0x4e21d8e5 // scvtf v5.4s, v7.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 1472(R0), F6
+	FMOVQ 1760(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 2560(R0), F6
+	FMOVQ 2848(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -42639,7 +43232,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 2576(R0), F2
+	FMOVQ 2864(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -42769,318 +43362,354 @@ DATA constants<>+48(SB)/8, $0x0000000000000000
 DATA constants<>+56(SB)/8, $0x0000000000000000
 DATA constants<>+64(SB)/8, $0x7fc000007fc00000
 DATA constants<>+72(SB)/8, $0x7fc000007fc00000
-DATA constants<>+80(SB)/8, $0x7ff8000000000000
-DATA constants<>+88(SB)/8, $0x7ff8000000000000
-DATA constants<>+96(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+104(SB)/8, $0x0706050403020100
-DATA constants<>+112(SB)/8, $0x7fffffff7fffffff
-DATA constants<>+120(SB)/8, $0x7fffffff7fffffff
-DATA constants<>+128(SB)/8, $0x44d8000000000000
-DATA constants<>+136(SB)/8, $0x44d8000000000000
-DATA constants<>+144(SB)/8, $0x4338000000000000
-DATA constants<>+152(SB)/8, $0x4338000000000000
-DATA constants<>+160(SB)/8, $0x0302010007060504
-DATA constants<>+168(SB)/8, $0x0b0a09080f0e0d0c
-DATA constants<>+176(SB)/8, $0x437f0000437f0000
-DATA constants<>+184(SB)/8, $0x437f0000437f0000
-DATA constants<>+192(SB)/8, $0x3b8080813b808081
-DATA constants<>+200(SB)/8, $0x3b8080813b808081
-DATA constants<>+208(SB)/8, $0x405a400000000000
-DATA constants<>+216(SB)/8, $0x405a400000000000
-DATA constants<>+224(SB)/8, $0xc05a400000000000
-DATA constants<>+232(SB)/8, $0xc05a400000000000
-DATA constants<>+240(SB)/8, $0x3ff71547652b82fe
-DATA constants<>+248(SB)/8, $0x3ff71547652b82fe
-DATA constants<>+256(SB)/8, $0x00000000000003ff
-DATA constants<>+264(SB)/8, $0x00000000000003ff
-DATA constants<>+272(SB)/8, $0x3fe62e42fefa3800
-DATA constants<>+280(SB)/8, $0x3fe62e42fefa3800
-DATA constants<>+288(SB)/8, $0x3d2ef35793c76730
-DATA constants<>+296(SB)/8, $0x3d2ef35793c76730
-DATA constants<>+304(SB)/8, $0x3e927e4fb7789f5c
-DATA constants<>+312(SB)/8, $0x3e927e4fb7789f5c
-DATA constants<>+320(SB)/8, $0x3ec71de3a556c734
-DATA constants<>+328(SB)/8, $0x3ec71de3a556c734
-DATA constants<>+336(SB)/8, $0x3efa01a01a01a01a
-DATA constants<>+344(SB)/8, $0x3efa01a01a01a01a
-DATA constants<>+352(SB)/8, $0x3f2a01a01a01a01a
-DATA constants<>+360(SB)/8, $0x3f2a01a01a01a01a
-DATA constants<>+368(SB)/8, $0x3f56c16c16c16c17
-DATA constants<>+376(SB)/8, $0x3f56c16c16c16c17
-DATA constants<>+384(SB)/8, $0x3f81111111111111
-DATA constants<>+392(SB)/8, $0x3f81111111111111
-DATA constants<>+400(SB)/8, $0x3fa5555555555555
-DATA constants<>+408(SB)/8, $0x3fa5555555555555
-DATA constants<>+416(SB)/8, $0x3fc5555555555555
-DATA constants<>+424(SB)/8, $0x3fc5555555555555
-DATA constants<>+432(SB)/8, $0x3fe0000000000000
-DATA constants<>+440(SB)/8, $0x3fe0000000000000
-DATA constants<>+448(SB)/8, $0x3ff0000000000000
-DATA constants<>+456(SB)/8, $0x3ff0000000000000
-DATA constants<>+464(SB)/8, $0x8000000000000000
-DATA constants<>+472(SB)/8, $0x8000000000000000
-DATA constants<>+480(SB)/8, $0x4030000000000000
-DATA constants<>+488(SB)/8, $0x4030000000000000
-DATA constants<>+496(SB)/8, $0x4000000000000000
-DATA constants<>+504(SB)/8, $0x4000000000000000
-DATA constants<>+512(SB)/8, $0x3fe6a09e667f3bcd
-DATA constants<>+520(SB)/8, $0x3fe6a09e667f3bcd
-DATA constants<>+528(SB)/8, $0x4330000000000000
-DATA constants<>+536(SB)/8, $0x4330000000000000
-DATA constants<>+544(SB)/8, $0x4330000000000400
-DATA constants<>+552(SB)/8, $0x4330000000000400
-DATA constants<>+560(SB)/8, $0x000fffffffffffff
-DATA constants<>+568(SB)/8, $0x000fffffffffffff
-DATA constants<>+576(SB)/8, $0x3fc1111111111111
-DATA constants<>+584(SB)/8, $0x3fc1111111111111
-DATA constants<>+592(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+600(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+608(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+616(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+624(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+632(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+640(SB)/8, $0x3fd2492492492492
-DATA constants<>+648(SB)/8, $0x3fd2492492492492
-DATA constants<>+656(SB)/8, $0x3fd999999999999a
-DATA constants<>+664(SB)/8, $0x3fd999999999999a
-DATA constants<>+672(SB)/8, $0x3fe5555555555555
-DATA constants<>+680(SB)/8, $0x3fe5555555555555
-DATA constants<>+688(SB)/8, $0xfff0000000000000
-DATA constants<>+696(SB)/8, $0xfff0000000000000
-DATA constants<>+704(SB)/8, $0x7ff0000000000000
-DATA constants<>+712(SB)/8, $0x7ff0000000000000
-DATA constants<>+720(SB)/8, $0x402d000000000000
-DATA constants<>+728(SB)/8, $0x402d000000000000
-DATA constants<>+736(SB)/8, $0x4014000000000000
-DATA constants<>+744(SB)/8, $0x4014000000000000
-DATA constants<>+752(SB)/8, $0x402ae58469ee5847
-DATA constants<>+760(SB)/8, $0x402ae58469ee5847
-DATA constants<>+768(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+776(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+784(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+792(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+800(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+808(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+816(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+824(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+832(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+840(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+848(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+856(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+864(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+872(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+880(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+888(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+896(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+904(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+912(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+920(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+928(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+936(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+944(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+952(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+960(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+968(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+976(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+984(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+992(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1000(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1008(SB)/8, $0xbfe0000000000000
-DATA constants<>+1016(SB)/8, $0xbfe0000000000000
-DATA constants<>+1024(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1032(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1040(SB)/8, $0x405c000000000000
-DATA constants<>+1048(SB)/8, $0x405c000000000000
-DATA constants<>+1056(SB)/8, $0xc05c000000000000
-DATA constants<>+1064(SB)/8, $0xc05c000000000000
-DATA constants<>+1072(SB)/8, $0x3f8000003f800000
-DATA constants<>+1080(SB)/8, $0x3f8000003f800000
-DATA constants<>+1088(SB)/8, $0x40c0000040c00000
-DATA constants<>+1096(SB)/8, $0x40c0000040c00000
-DATA constants<>+1104(SB)/8, $0x4008000000000000
-DATA constants<>+1112(SB)/8, $0x4008000000000000
-DATA constants<>+1120(SB)/8, $0x4018000000000000
-DATA constants<>+1128(SB)/8, $0x4018000000000000
-DATA constants<>+1136(SB)/8, $0xc008000000000000
-DATA constants<>+1144(SB)/8, $0xc008000000000000
-DATA constants<>+1152(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1160(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1168(SB)/8, $0x3fb8618618618618
-DATA constants<>+1176(SB)/8, $0x3fb8618618618618
-DATA constants<>+1184(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1192(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1200(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1208(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1216(SB)/8, $0x8000000080000000
-DATA constants<>+1224(SB)/8, $0x8000000080000000
-DATA constants<>+1232(SB)/8, $0x0000000100000001
-DATA constants<>+1240(SB)/8, $0x0000000100000001
-DATA constants<>+1248(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1256(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1264(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1272(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1280(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1288(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1296(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1304(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1312(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1320(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1328(SB)/8, $0x4120000041200000
-DATA constants<>+1336(SB)/8, $0x4120000041200000
-DATA constants<>+1344(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1352(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1360(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1368(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1376(SB)/8, $0x3f3172183f317218
-DATA constants<>+1384(SB)/8, $0x3f3172183f317218
-DATA constants<>+1392(SB)/8, $0xb102e308b102e308
-DATA constants<>+1400(SB)/8, $0xb102e308b102e308
-DATA constants<>+1408(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1416(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1424(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1432(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1440(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1448(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1456(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1464(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1472(SB)/8, $0x3f0000003f000000
-DATA constants<>+1480(SB)/8, $0x3f0000003f000000
-DATA constants<>+1488(SB)/8, $0x4000000040000000
-DATA constants<>+1496(SB)/8, $0x4000000040000000
-DATA constants<>+1504(SB)/8, $0x0d8000000d800000
-DATA constants<>+1512(SB)/8, $0x0d8000000d800000
-DATA constants<>+1520(SB)/8, $0x4168000041680000
-DATA constants<>+1528(SB)/8, $0x4168000041680000
-DATA constants<>+1536(SB)/8, $0x40a0000040a00000
-DATA constants<>+1544(SB)/8, $0x40a0000040a00000
-DATA constants<>+1552(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1560(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1568(SB)/8, $0x41572c2341572c23
-DATA constants<>+1576(SB)/8, $0x41572c2341572c23
-DATA constants<>+1584(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1592(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1600(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1608(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1616(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+1624(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+1632(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+1640(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+1648(SB)/8, $0x3dac97513dac9751
-DATA constants<>+1656(SB)/8, $0x3dac97513dac9751
-DATA constants<>+1664(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+1672(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+1680(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+1688(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+1696(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+1704(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+1712(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+1720(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+1728(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+1736(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+1744(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+1752(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+1760(SB)/8, $0x4b4000004b400000
-DATA constants<>+1768(SB)/8, $0x4b4000004b400000
-DATA constants<>+1776(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+1784(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+1792(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+1800(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+1808(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+1816(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+1824(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+1832(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+1840(SB)/8, $0x3f3172153f317215
-DATA constants<>+1848(SB)/8, $0x3f3172153f317215
-DATA constants<>+1856(SB)/8, $0x0000007f0000007f
-DATA constants<>+1864(SB)/8, $0x0000007f0000007f
-DATA constants<>+1872(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+1880(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+1888(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+1896(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+1904(SB)/8, $0x000000003f800000
-DATA constants<>+1912(SB)/8, $0x0000000000000000
-DATA constants<>+1920(SB)/8, $0x0000000000000000
-DATA constants<>+1928(SB)/8, $0x0000000000000002
-DATA constants<>+1936(SB)/8, $0x0000000000000001
-DATA constants<>+1944(SB)/8, $0x0000000000000003
-DATA constants<>+1952(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+1960(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+1968(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+1976(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+1984(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+1992(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2000(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2008(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2016(SB)/8, $0x00000000ffffffff
-DATA constants<>+2024(SB)/8, $0x00000000ffffffff
-DATA constants<>+2032(SB)/8, $0x0000000000000004
-DATA constants<>+2040(SB)/8, $0x0000000000000004
-DATA constants<>+2048(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2056(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2064(SB)/8, $0x0d0509010c040800
-DATA constants<>+2072(SB)/8, $0x0f070b030e060a02
-DATA constants<>+2080(SB)/8, $0x0000000400000000
-DATA constants<>+2088(SB)/8, $0x0000000500000001
-DATA constants<>+2096(SB)/8, $0x0000000600000002
-DATA constants<>+2104(SB)/8, $0x0000000700000003
-DATA constants<>+2112(SB)/8, $0x0000000700000007
-DATA constants<>+2120(SB)/8, $0x0000000700000007
-DATA constants<>+2128(SB)/8, $0x0404040404040404
-DATA constants<>+2136(SB)/8, $0x0404040404040404
-DATA constants<>+2144(SB)/8, $0x0302010003020100
-DATA constants<>+2152(SB)/8, $0x0302010003020100
-DATA constants<>+2160(SB)/8, $0x1010101010101010
-DATA constants<>+2168(SB)/8, $0x1010101010101010
-DATA constants<>+2176(SB)/8, $0x0706030205040100
-DATA constants<>+2184(SB)/8, $0x0f0e0b0a0d0c0908
-DATA constants<>+2192(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2200(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2208(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2216(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2224(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2232(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2240(SB)/8, $0x8080808080808080
-DATA constants<>+2248(SB)/8, $0x8080808080808080
-DATA constants<>+2256(SB)/8, $0x8080808080800800
-DATA constants<>+2264(SB)/8, $0x8080808080808080
-DATA constants<>+2272(SB)/8, $0x8080808009080100
-DATA constants<>+2280(SB)/8, $0x8080808080808080
-DATA constants<>+2288(SB)/8, $0x80800a0908020100
-DATA constants<>+2296(SB)/8, $0x8080808080808080
-DATA constants<>+2304(SB)/8, $0x0b0a090803020100
-DATA constants<>+2312(SB)/8, $0x8080808080808080
-DATA constants<>+2320(SB)/8, $0x0a09080403020100
-DATA constants<>+2328(SB)/8, $0x8080808080800c0b
-DATA constants<>+2336(SB)/8, $0x0908050403020100
-DATA constants<>+2344(SB)/8, $0x808080800d0c0b0a
-DATA constants<>+2352(SB)/8, $0x0806050403020100
-DATA constants<>+2360(SB)/8, $0x80800e0d0c0b0a09
-DATA constants<>+2368(SB)/8, $0x0706050403020100
-DATA constants<>+2376(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2384(SB)/8, $0x8080808080808080
-DATA constants<>+2392(SB)/8, $0x8080808080808080
-DATA constants<>+2400(SB)/8, $0x8080808080808000
-DATA constants<>+2408(SB)/8, $0x8080808080808001
-DATA constants<>+2416(SB)/8, $0x8080808080800100
-DATA constants<>+2424(SB)/8, $0x8080808080800302
-DATA constants<>+2432(SB)/8, $0x8080808080020100
-DATA constants<>+2440(SB)/8, $0x8080808080050403
-DATA constants<>+2448(SB)/8, $0x8080808003020100
-DATA constants<>+2456(SB)/8, $0x8080808007060504
-DATA constants<>+2464(SB)/8, $0x8080800403020100
-DATA constants<>+2472(SB)/8, $0x8080800908070605
-DATA constants<>+2480(SB)/8, $0x8080050403020100
-DATA constants<>+2488(SB)/8, $0x80800b0a09080706
-DATA constants<>+2496(SB)/8, $0x8006050403020100
-DATA constants<>+2504(SB)/8, $0x800d0c0b0a090807
-DATA constants<>+2512(SB)/8, $0x0706050403020100
-DATA constants<>+2520(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2528(SB)/8, $0x0f0e0d0c07060504
-DATA constants<>+2536(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+2544(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2552(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2560(SB)/8, $0x3780000037800000
-DATA constants<>+2568(SB)/8, $0x3780000037800000
-DATA constants<>+2576(SB)/8, $0x0000000000000008
-DATA constants<>+2584(SB)/8, $0x0000000000000008
-GLOBL constants<>(SB), RODATA|NOPTR, $2592
+DATA constants<>+80(SB)/8, $0x3f6100003f610000
+DATA constants<>+88(SB)/8, $0x3f6100003f610000
+DATA constants<>+96(SB)/8, $0x4029000040290000
+DATA constants<>+104(SB)/8, $0x4029000040290000
+DATA constants<>+112(SB)/8, $0x3ec800003ec80000
+DATA constants<>+120(SB)/8, $0x3ec800003ec80000
+DATA constants<>+128(SB)/8, $0x4010000040100000
+DATA constants<>+136(SB)/8, $0x4010000040100000
+DATA constants<>+144(SB)/8, $0x3f2000003f200000
+DATA constants<>+152(SB)/8, $0x3f2000003f200000
+DATA constants<>+160(SB)/8, $0x3fc000003fc00000
+DATA constants<>+168(SB)/8, $0x3fc000003fc00000
+DATA constants<>+176(SB)/8, $0xc0290000c0290000
+DATA constants<>+184(SB)/8, $0xc0290000c0290000
+DATA constants<>+192(SB)/8, $0xbfb40000bfb40000
+DATA constants<>+200(SB)/8, $0xbfb40000bfb40000
+DATA constants<>+208(SB)/8, $0xbf160000bf160000
+DATA constants<>+216(SB)/8, $0xbf160000bf160000
+DATA constants<>+224(SB)/8, $0x3e7a00003e7a0000
+DATA constants<>+232(SB)/8, $0x3e7a00003e7a0000
+DATA constants<>+240(SB)/8, $0x4058000040580000
+DATA constants<>+248(SB)/8, $0x4058000040580000
+DATA constants<>+256(SB)/8, $0x3f91a2b43f91a2b4
+DATA constants<>+264(SB)/8, $0x3f91a2b43f91a2b4
+DATA constants<>+272(SB)/8, $0xbf303b34bf303b34
+DATA constants<>+280(SB)/8, $0xbf303b34bf303b34
+DATA constants<>+288(SB)/8, $0x3df4c4013df4c401
+DATA constants<>+296(SB)/8, $0x3df4c4013df4c401
+DATA constants<>+304(SB)/8, $0xbedc4a01bedc4a01
+DATA constants<>+312(SB)/8, $0xbedc4a01bedc4a01
+DATA constants<>+320(SB)/8, $0x3e3793013e379301
+DATA constants<>+328(SB)/8, $0x3e3793013e379301
+DATA constants<>+336(SB)/8, $0xbe89ae41be89ae41
+DATA constants<>+344(SB)/8, $0xbe89ae41be89ae41
+DATA constants<>+352(SB)/8, $0x3e89ae413e89ae41
+DATA constants<>+360(SB)/8, $0x3e89ae413e89ae41
+DATA constants<>+368(SB)/8, $0x7ff8000000000000
+DATA constants<>+376(SB)/8, $0x7ff8000000000000
+DATA constants<>+384(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+392(SB)/8, $0x0706050403020100
+DATA constants<>+400(SB)/8, $0x7fffffff7fffffff
+DATA constants<>+408(SB)/8, $0x7fffffff7fffffff
+DATA constants<>+416(SB)/8, $0x44d8000000000000
+DATA constants<>+424(SB)/8, $0x44d8000000000000
+DATA constants<>+432(SB)/8, $0x4338000000000000
+DATA constants<>+440(SB)/8, $0x4338000000000000
+DATA constants<>+448(SB)/8, $0x0302010007060504
+DATA constants<>+456(SB)/8, $0x0b0a09080f0e0d0c
+DATA constants<>+464(SB)/8, $0x437f0000437f0000
+DATA constants<>+472(SB)/8, $0x437f0000437f0000
+DATA constants<>+480(SB)/8, $0x3b8080813b808081
+DATA constants<>+488(SB)/8, $0x3b8080813b808081
+DATA constants<>+496(SB)/8, $0x405a400000000000
+DATA constants<>+504(SB)/8, $0x405a400000000000
+DATA constants<>+512(SB)/8, $0xc05a400000000000
+DATA constants<>+520(SB)/8, $0xc05a400000000000
+DATA constants<>+528(SB)/8, $0x3ff71547652b82fe
+DATA constants<>+536(SB)/8, $0x3ff71547652b82fe
+DATA constants<>+544(SB)/8, $0x00000000000003ff
+DATA constants<>+552(SB)/8, $0x00000000000003ff
+DATA constants<>+560(SB)/8, $0x3fe62e42fefa3800
+DATA constants<>+568(SB)/8, $0x3fe62e42fefa3800
+DATA constants<>+576(SB)/8, $0x3d2ef35793c76730
+DATA constants<>+584(SB)/8, $0x3d2ef35793c76730
+DATA constants<>+592(SB)/8, $0x3e927e4fb7789f5c
+DATA constants<>+600(SB)/8, $0x3e927e4fb7789f5c
+DATA constants<>+608(SB)/8, $0x3ec71de3a556c734
+DATA constants<>+616(SB)/8, $0x3ec71de3a556c734
+DATA constants<>+624(SB)/8, $0x3efa01a01a01a01a
+DATA constants<>+632(SB)/8, $0x3efa01a01a01a01a
+DATA constants<>+640(SB)/8, $0x3f2a01a01a01a01a
+DATA constants<>+648(SB)/8, $0x3f2a01a01a01a01a
+DATA constants<>+656(SB)/8, $0x3f56c16c16c16c17
+DATA constants<>+664(SB)/8, $0x3f56c16c16c16c17
+DATA constants<>+672(SB)/8, $0x3f81111111111111
+DATA constants<>+680(SB)/8, $0x3f81111111111111
+DATA constants<>+688(SB)/8, $0x3fa5555555555555
+DATA constants<>+696(SB)/8, $0x3fa5555555555555
+DATA constants<>+704(SB)/8, $0x3fc5555555555555
+DATA constants<>+712(SB)/8, $0x3fc5555555555555
+DATA constants<>+720(SB)/8, $0x3fe0000000000000
+DATA constants<>+728(SB)/8, $0x3fe0000000000000
+DATA constants<>+736(SB)/8, $0x3ff0000000000000
+DATA constants<>+744(SB)/8, $0x3ff0000000000000
+DATA constants<>+752(SB)/8, $0x8000000000000000
+DATA constants<>+760(SB)/8, $0x8000000000000000
+DATA constants<>+768(SB)/8, $0x4030000000000000
+DATA constants<>+776(SB)/8, $0x4030000000000000
+DATA constants<>+784(SB)/8, $0x4000000000000000
+DATA constants<>+792(SB)/8, $0x4000000000000000
+DATA constants<>+800(SB)/8, $0x3fe6a09e667f3bcd
+DATA constants<>+808(SB)/8, $0x3fe6a09e667f3bcd
+DATA constants<>+816(SB)/8, $0x4330000000000000
+DATA constants<>+824(SB)/8, $0x4330000000000000
+DATA constants<>+832(SB)/8, $0x4330000000000400
+DATA constants<>+840(SB)/8, $0x4330000000000400
+DATA constants<>+848(SB)/8, $0x000fffffffffffff
+DATA constants<>+856(SB)/8, $0x000fffffffffffff
+DATA constants<>+864(SB)/8, $0x3fc1111111111111
+DATA constants<>+872(SB)/8, $0x3fc1111111111111
+DATA constants<>+880(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+888(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+896(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+904(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+912(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+920(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+928(SB)/8, $0x3fd2492492492492
+DATA constants<>+936(SB)/8, $0x3fd2492492492492
+DATA constants<>+944(SB)/8, $0x3fd999999999999a
+DATA constants<>+952(SB)/8, $0x3fd999999999999a
+DATA constants<>+960(SB)/8, $0x3fe5555555555555
+DATA constants<>+968(SB)/8, $0x3fe5555555555555
+DATA constants<>+976(SB)/8, $0xfff0000000000000
+DATA constants<>+984(SB)/8, $0xfff0000000000000
+DATA constants<>+992(SB)/8, $0x7ff0000000000000
+DATA constants<>+1000(SB)/8, $0x7ff0000000000000
+DATA constants<>+1008(SB)/8, $0x402d000000000000
+DATA constants<>+1016(SB)/8, $0x402d000000000000
+DATA constants<>+1024(SB)/8, $0x4014000000000000
+DATA constants<>+1032(SB)/8, $0x4014000000000000
+DATA constants<>+1040(SB)/8, $0x402ae58469ee5847
+DATA constants<>+1048(SB)/8, $0x402ae58469ee5847
+DATA constants<>+1056(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+1064(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+1072(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+1080(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+1088(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+1096(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+1104(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+1112(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+1120(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+1128(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+1136(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+1144(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+1152(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+1160(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+1168(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+1176(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+1184(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+1192(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+1200(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1208(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1216(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1224(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1232(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1240(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1248(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1256(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1264(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1272(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1280(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1288(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1296(SB)/8, $0xbfe0000000000000
+DATA constants<>+1304(SB)/8, $0xbfe0000000000000
+DATA constants<>+1312(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1320(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1328(SB)/8, $0x405c000000000000
+DATA constants<>+1336(SB)/8, $0x405c000000000000
+DATA constants<>+1344(SB)/8, $0xc05c000000000000
+DATA constants<>+1352(SB)/8, $0xc05c000000000000
+DATA constants<>+1360(SB)/8, $0x3f8000003f800000
+DATA constants<>+1368(SB)/8, $0x3f8000003f800000
+DATA constants<>+1376(SB)/8, $0x40c0000040c00000
+DATA constants<>+1384(SB)/8, $0x40c0000040c00000
+DATA constants<>+1392(SB)/8, $0x4008000000000000
+DATA constants<>+1400(SB)/8, $0x4008000000000000
+DATA constants<>+1408(SB)/8, $0x4018000000000000
+DATA constants<>+1416(SB)/8, $0x4018000000000000
+DATA constants<>+1424(SB)/8, $0xc008000000000000
+DATA constants<>+1432(SB)/8, $0xc008000000000000
+DATA constants<>+1440(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1448(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1456(SB)/8, $0x3fb8618618618618
+DATA constants<>+1464(SB)/8, $0x3fb8618618618618
+DATA constants<>+1472(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1480(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1488(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1496(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1504(SB)/8, $0x8000000080000000
+DATA constants<>+1512(SB)/8, $0x8000000080000000
+DATA constants<>+1520(SB)/8, $0x0000000100000001
+DATA constants<>+1528(SB)/8, $0x0000000100000001
+DATA constants<>+1536(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1544(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1552(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+1560(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+1568(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+1576(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+1584(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+1592(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+1600(SB)/8, $0x42ae000042ae0000
+DATA constants<>+1608(SB)/8, $0x42ae000042ae0000
+DATA constants<>+1616(SB)/8, $0x4120000041200000
+DATA constants<>+1624(SB)/8, $0x4120000041200000
+DATA constants<>+1632(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+1640(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+1648(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+1656(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+1664(SB)/8, $0x3f3172183f317218
+DATA constants<>+1672(SB)/8, $0x3f3172183f317218
+DATA constants<>+1680(SB)/8, $0xb102e308b102e308
+DATA constants<>+1688(SB)/8, $0xb102e308b102e308
+DATA constants<>+1696(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+1704(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+1712(SB)/8, $0x3c091a383c091a38
+DATA constants<>+1720(SB)/8, $0x3c091a383c091a38
+DATA constants<>+1728(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+1736(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+1744(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+1752(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+1760(SB)/8, $0x3f0000003f000000
+DATA constants<>+1768(SB)/8, $0x3f0000003f000000
+DATA constants<>+1776(SB)/8, $0x4000000040000000
+DATA constants<>+1784(SB)/8, $0x4000000040000000
+DATA constants<>+1792(SB)/8, $0x0d8000000d800000
+DATA constants<>+1800(SB)/8, $0x0d8000000d800000
+DATA constants<>+1808(SB)/8, $0x4168000041680000
+DATA constants<>+1816(SB)/8, $0x4168000041680000
+DATA constants<>+1824(SB)/8, $0x40a0000040a00000
+DATA constants<>+1832(SB)/8, $0x40a0000040a00000
+DATA constants<>+1840(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+1848(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+1856(SB)/8, $0x41572c2341572c23
+DATA constants<>+1864(SB)/8, $0x41572c2341572c23
+DATA constants<>+1872(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+1880(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+1888(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+1896(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+1904(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+1912(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+1920(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+1928(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+1936(SB)/8, $0x3dac97513dac9751
+DATA constants<>+1944(SB)/8, $0x3dac97513dac9751
+DATA constants<>+1952(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+1960(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+1968(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+1976(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+1984(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+1992(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2000(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2008(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2016(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2024(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2032(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2040(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2048(SB)/8, $0x4b4000004b400000
+DATA constants<>+2056(SB)/8, $0x4b4000004b400000
+DATA constants<>+2064(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2072(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2080(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2088(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2096(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2104(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2112(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2120(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2128(SB)/8, $0x3f3172153f317215
+DATA constants<>+2136(SB)/8, $0x3f3172153f317215
+DATA constants<>+2144(SB)/8, $0x0000007f0000007f
+DATA constants<>+2152(SB)/8, $0x0000007f0000007f
+DATA constants<>+2160(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2168(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2176(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2184(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2192(SB)/8, $0x000000003f800000
+DATA constants<>+2200(SB)/8, $0x0000000000000000
+DATA constants<>+2208(SB)/8, $0x0000000000000000
+DATA constants<>+2216(SB)/8, $0x0000000000000002
+DATA constants<>+2224(SB)/8, $0x0000000000000001
+DATA constants<>+2232(SB)/8, $0x0000000000000003
+DATA constants<>+2240(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2248(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2256(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2264(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2272(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2280(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2288(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2296(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2304(SB)/8, $0x00000000ffffffff
+DATA constants<>+2312(SB)/8, $0x00000000ffffffff
+DATA constants<>+2320(SB)/8, $0x0000000000000004
+DATA constants<>+2328(SB)/8, $0x0000000000000004
+DATA constants<>+2336(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2344(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2352(SB)/8, $0x0d0509010c040800
+DATA constants<>+2360(SB)/8, $0x0f070b030e060a02
+DATA constants<>+2368(SB)/8, $0x0000000400000000
+DATA constants<>+2376(SB)/8, $0x0000000500000001
+DATA constants<>+2384(SB)/8, $0x0000000600000002
+DATA constants<>+2392(SB)/8, $0x0000000700000003
+DATA constants<>+2400(SB)/8, $0x0000000700000007
+DATA constants<>+2408(SB)/8, $0x0000000700000007
+DATA constants<>+2416(SB)/8, $0x0404040404040404
+DATA constants<>+2424(SB)/8, $0x0404040404040404
+DATA constants<>+2432(SB)/8, $0x0302010003020100
+DATA constants<>+2440(SB)/8, $0x0302010003020100
+DATA constants<>+2448(SB)/8, $0x1010101010101010
+DATA constants<>+2456(SB)/8, $0x1010101010101010
+DATA constants<>+2464(SB)/8, $0x0706030205040100
+DATA constants<>+2472(SB)/8, $0x0f0e0b0a0d0c0908
+DATA constants<>+2480(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2488(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2496(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2504(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2512(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2520(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2528(SB)/8, $0x8080808080808080
+DATA constants<>+2536(SB)/8, $0x8080808080808080
+DATA constants<>+2544(SB)/8, $0x8080808080800800
+DATA constants<>+2552(SB)/8, $0x8080808080808080
+DATA constants<>+2560(SB)/8, $0x8080808009080100
+DATA constants<>+2568(SB)/8, $0x8080808080808080
+DATA constants<>+2576(SB)/8, $0x80800a0908020100
+DATA constants<>+2584(SB)/8, $0x8080808080808080
+DATA constants<>+2592(SB)/8, $0x0b0a090803020100
+DATA constants<>+2600(SB)/8, $0x8080808080808080
+DATA constants<>+2608(SB)/8, $0x0a09080403020100
+DATA constants<>+2616(SB)/8, $0x8080808080800c0b
+DATA constants<>+2624(SB)/8, $0x0908050403020100
+DATA constants<>+2632(SB)/8, $0x808080800d0c0b0a
+DATA constants<>+2640(SB)/8, $0x0806050403020100
+DATA constants<>+2648(SB)/8, $0x80800e0d0c0b0a09
+DATA constants<>+2656(SB)/8, $0x0706050403020100
+DATA constants<>+2664(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+2672(SB)/8, $0x8080808080808080
+DATA constants<>+2680(SB)/8, $0x8080808080808080
+DATA constants<>+2688(SB)/8, $0x8080808080808000
+DATA constants<>+2696(SB)/8, $0x8080808080808001
+DATA constants<>+2704(SB)/8, $0x8080808080800100
+DATA constants<>+2712(SB)/8, $0x8080808080800302
+DATA constants<>+2720(SB)/8, $0x8080808080020100
+DATA constants<>+2728(SB)/8, $0x8080808080050403
+DATA constants<>+2736(SB)/8, $0x8080808003020100
+DATA constants<>+2744(SB)/8, $0x8080808007060504
+DATA constants<>+2752(SB)/8, $0x8080800403020100
+DATA constants<>+2760(SB)/8, $0x8080800908070605
+DATA constants<>+2768(SB)/8, $0x8080050403020100
+DATA constants<>+2776(SB)/8, $0x80800b0a09080706
+DATA constants<>+2784(SB)/8, $0x8006050403020100
+DATA constants<>+2792(SB)/8, $0x800d0c0b0a090807
+DATA constants<>+2800(SB)/8, $0x0706050403020100
+DATA constants<>+2808(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+2816(SB)/8, $0x0f0e0d0c07060504
+DATA constants<>+2824(SB)/8, $0x1f1e1d1c17161514
+DATA constants<>+2832(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+2840(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+2848(SB)/8, $0x3780000037800000
+DATA constants<>+2856(SB)/8, $0x3780000037800000
+DATA constants<>+2864(SB)/8, $0x0000000000000008
+DATA constants<>+2872(SB)/8, $0x0000000000000008
+GLOBL constants<>(SB), RODATA|NOPTR, $2880

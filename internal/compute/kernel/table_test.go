@@ -37,6 +37,13 @@ func entries() (all []entry) {
 // ownTests names the tests of functions that can't be called with vectors of one length and
 // any numbers: see entry.arguments. Those tests compare with loops in every variant.
 var ownTests = map[string]func(t *testing.T){
+	"winogradInput":      TestWinogradHasTheSameBitsInEveryVariantAndBatch,
+	"winogradInputGrad":  TestWinogradHasTheSameBitsInEveryVariantAndBatch,
+	"winogradOutput":     TestWinogradHasTheSameBitsInEveryVariantAndBatch,
+	"winogradOutputGrad": TestWinogradHasTheSameBitsInEveryVariantAndBatch,
+	"winogradTaps":       TestWinogradHasTheSameBitsInEveryVariantAndBatch,
+	"winogradTapsGrad":   TestWinogradHasTheSameBitsInEveryVariantAndBatch,
+
 	"adam":            TestAdamIsItsLoop,
 	"addRows":         TestARowIsAddedToAllRows,
 	"copyTiles":       TestProductsOfEveryShapeMatchTheirTwin,

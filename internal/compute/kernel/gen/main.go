@@ -45,6 +45,7 @@ func main() {
 // functions writes those that both instruction sets have.
 func functions(s isa) {
 	product(s)
+	winograd(s)
 	copyTiles(s)
 	prefetch(s)
 	add(s)

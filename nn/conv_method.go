@@ -1,0 +1,104 @@
+package nn
+
+import (
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+)
+
+// A convolution uses the direct form, or Winograd's, which multiplies with transformed weights. This file has all that differs between them.
+
+// usesWinograd reports whether a layer of a shape uses Winograd's form.
+func (b *builder) usesWinograd(g kernel.Conv) bool {
+	return numerics.Of(b.numerics) > numerics.Second && g.SuitsWinograd()
+}
+
+// together returns how many samples to pass to one call.
+func (c *conv) together() int {
+	if c.winograd {
+		return kernel.Winograd{Conv: c.shape}.Together()
+	}
+	return c.shape.Together()
+}
+
+// cost is that of a sample: forwards, or for one of its gradients.
+func (c *conv) cost() kernel.Cost {
+	if c.winograd {
+		return kernel.Winograd{Conv: c.shape}.Cost()
+	}
+	return kernel.ProductCost(c.shape.OH, c.shape.OW, c.kernel.Len)
+}
+
+// weightsRoom returns the scratch memory for the forms of the weights that a pass needs.
+func (c *conv) weightsRoom() int {
+	switch {
+	case c.winograd:
+		return 2 * kernel.Winograd{Conv: c.shape}.FilterLen() // and for their gradient
+	case c.inner:
+		return c.kernel.Len
+	}
+	return 0
+}
+
+// prepareForward sets c.weights for convolve.
+func (c *conv) prepareForward(w *Workspace, room []float32) {
+	if c.weights = c.kernel.of(w.params); c.winograd {
+		g := kernel.Winograd{Conv: c.shape}
+		c.weights = room[:g.FilterLen()]
+		g.Filter(&w.scratch, c.weights, c.kernel.of(w.params))
+	}
+}
+
+func (c *conv) convolve(p part, g kernel.Convs, x, y []float32) {
+	if bias := c.bias.orNil(p.w.params); c.winograd {
+		kernel.Winograd(g).Forward(p.s, x, c.weights, bias, c.relu, y)
+	} else {
+		g.Forward(p.s, x, c.weights, bias, c.relu, y)
+	}
+}
+
+// prepareBackward sets c.weights for inputGrad, and c.weightsGrad for learn.
+func (c *conv) prepareBackward(w *Workspace, room []float32) {
+	g := kernel.Winograd{Conv: c.shape}
+	if c.winograd {
+		c.weights, c.weightsGrad = room[:g.FilterLen()], room[g.FilterLen():][:g.FilterLen()]
+	}
+	switch {
+	case !c.inner:
+	case c.winograd:
+		g.TransposedFilter(&w.scratch, c.weights, c.kernel.of(w.params))
+	default:
+		c.weights = room[:c.kernel.Len]
+		c.shape.Flip(&w.scratch, c.weights, c.kernel.of(w.params))
+	}
+}
+
+func (c *conv) inputGrad(p part, g kernel.Convs, dy, dx []float32) {
+	if c.winograd {
+		kernel.Winograd(g).InputGrad(p.s, dy, c.weights, dx)
+	} else {
+		g.InputGrad(p.s, dy, c.weights, dx)
+	}
+}
+
+// learn computes the gradient of the parameters, or adds to it if more, from x and from d, the gradient of the output.
+func (c *conv) learn(w *Workspace, g kernel.Convs, x, d []float32, more bool) {
+	if c.winograd {
+		kernel.Winograd(g).WeightGrad(&w.scratch, x, d, c.weightsGrad, more)
+	} else {
+		g.WeightGrad(&w.scratch, x, d, c.kernel.of(w.grads), more)
+	}
+	if c.bias.Len > 0 {
+		w.scratch.SumRows(c.bias.of(w.grads), d, more)
+	}
+}
+
+// learned completes the gradient of the parameters after the last call of learn.
+func (c *conv) learned(w *Workspace) {
+	if c.frozen {
+		return
+	}
+	if c.winograd {
+		kernel.Winograd{Conv: c.shape}.FilterGrad(&w.scratch, c.kernel.of(w.grads), c.weightsGrad)
+	}
+	w.final(c.kernel)
+}
