@@ -134,16 +134,20 @@ func (l *sparseCrossEntropy) gradient(_ int, p, y, d []float32) {
 			clear(step)
 			continue
 		}
-		class, from := classOf(y[t:]), row(p, t, units)
-		if l.smoothing == 0 {
-			kernel.Scale(step, from, share)
-			step[class] = float32((from[class] - 1) * share)
-			continue
-		}
-		copy(step, from)
-		l.toGradient(class, step)
-		kernel.Scale(step, step, share)
+		l.stepGradient(classOf(y[t:]), share, row(p, t, units), step)
 	}
+}
+
+// stepGradient writes the gradient of a step that has a share in its sample's loss.
+func (l *sparseCrossEntropy) stepGradient(class int, share float32, p, d []float32) {
+	if l.smoothing == 0 {
+		kernel.Scale(d, p, share)
+		d[class] = float32((p[class] - 1) * share)
+		return
+	}
+	copy(d, p)
+	l.toGradient(class, d)
+	kernel.Scale(d, d, share)
 }
 
 // toGradient turns the probabilities of a step into the gradient of its loss.

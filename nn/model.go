@@ -111,9 +111,10 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 
 // measure sets how much memory gradients need, when all layers and outputs are there.
 func (b *builder) measure() {
-	b.readsAll(b.m.stages[len(b.m.stages)-1].mask) // outputs are returned with their padding
-	for _, h := range b.m.heads {
-		b.readsAll(b.m.stages[h.stage].mask)
+	for i, s := range b.m.stages {
+		if s.mask >= 0 && (i == len(b.m.stages)-1 || slices.ContainsFunc(b.m.heads, func(h *head) bool { return h.stage == i })) {
+			b.m.masks[s.mask].returned = true
+		}
 	}
 	if !slices.ContainsFunc(b.m.heads, func(h *head) bool { return h.inLogits }) || len(b.m.heads) > 1 {
 		b.m.widest = b.m.output

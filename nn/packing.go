@@ -29,8 +29,9 @@ func (a interval) cover(b interval) interval {
 
 // maskPlan describes the mask of an embedding.
 type maskPlan struct {
-	steps int
-	read  interval // timesteps that are needed even if they are masked
+	steps    int
+	read     interval // timesteps that are needed even if they are masked
+	returned bool     // an output of the model has the mask, and needs all timesteps
 }
 
 // newMask adds a mask over the given number of timesteps to the model, and returns its slot.
@@ -68,7 +69,11 @@ type packing struct {
 // firstUnit divides the first stored timestep, so that dropout begins at a block of four random numbers.
 const firstUnit = 4
 
-func (m maskPlan) bind(mem *arena, maxBatch int) packing {
+// bind returns the packing of a workspace, which may return outputs.
+func (m maskPlan) bind(mem *arena, maxBatch int, returns bool) packing {
+	if m.returned && returns {
+		m.read = interval{0, m.steps}
+	}
 	return packing{m, mem.take(maxBatch * m.steps), mem.ints(maxBatch), mem.ints(maxBatch + 1)}
 }
 

@@ -37,17 +37,18 @@ type Workspace struct {
 	maxBatch      int
 	stages        []*stageOp
 	heads         []*headOp
-	joined        []float32  // the outputs of several heads
-	counted       []float32  // labels without those of padding; nil if no head has a mask
-	others        []float32  // gradients of operations with shared weights
-	reusing       bool       // such an operation is running
-	outputBuffers outputPool // output buffers, in an inference workspace
-	tallies       []*tally   // of the count-based metrics; nil for means
-	grad          []float32  // two gradients at a time, one at each end: see otherGrad
-	upper         bool       // whether the last one is at the upper end
-	last          int        // its length
-	losses        []float64  // [maxBatch]
-	values        []float64  // [metrics, maxBatch], of means
+	blocked       *blockedLoss // replaces the last operations and the head; nil if there is none
+	joined        []float32    // the outputs of several heads
+	counted       []float32    // labels without those of padding; nil if no head has a mask
+	others        []float32    // gradients of operations with shared weights
+	reusing       bool         // such an operation is running
+	outputBuffers outputPool   // output buffers, in an inference workspace
+	tallies       []*tally     // of the count-based metrics; nil for means
+	grad          []float32    // two gradients at a time, one at each end: see otherGrad
+	upper         bool         // whether the last one is at the upper end
+	last          int          // its length
+	losses        []float64    // [maxBatch]
+	values        []float64    // [metrics, maxBatch], of means
 	bytes         int
 	scratch       kernel.Scratch
 	work          []float32 // scratch memory of an op during a call
@@ -131,18 +132,25 @@ func (a *arena) output(n int) []float32 {
 }
 
 // NewWorkspace allocates a workspace for batches of up to maxBatch samples.
-func (m *Model) NewWorkspace(maxBatch int) *Workspace { return m.newWorkspace(maxBatch, false) }
+func (m *Model) NewWorkspace(maxBatch int) *Workspace { return m.newWorkspace(maxBatch, false, nil) }
+
+// NewLossWorkspace returns a workspace for batches with labels whose outputs are not needed. The result of its Forward is undefined, and in
+// training its losses and metrics are valid only after Backward. For a model with a label for each timestep, it computes nothing for
+// padding, and holds the logits of only a few timesteps at a time.
+func (m *Model) NewLossWorkspace(maxBatch int) *Workspace {
+	return m.newWorkspace(maxBatch, false, blockedLossOf(m))
+}
 
 // NewPredictionWorkspace returns a workspace for inference. It does not support Backward, and needs much less memory.
 func (m *Model) NewPredictionWorkspace(maxBatch int) *Workspace {
-	return m.newWorkspace(maxBatch, true)
+	return m.newWorkspace(maxBatch, true, nil)
 }
 
-func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
+func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) *Workspace {
 	if maxBatch < 1 {
 		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
-	w := &Workspace{m: m, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
+	w := &Workspace{m: m, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
 	mem := arena{pooled: predicts}
 	w.bind(&mem)
 	if predicts {
@@ -151,6 +159,9 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 	mem = arena{buf: pages.Float32s(mem.used), pooled: predicts}
 	w.bind(&mem)
 	for _, h := range m.heads {
+		if blocked != nil {
+			break
+		}
 		w.heads = append(w.heads, &headOp{head: h, of: h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)})
 	}
 	w.values = make([]float64, maxBatch*len(m.metrics))
@@ -169,11 +180,16 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool) *Workspace {
 func (w *Workspace) bind(mem *arena) {
 	w.masks = nil
 	for _, m := range w.m.masks {
-		w.masks = append(w.masks, m.bind(mem, w.maxBatch))
+		w.masks = append(w.masks, m.bind(mem, w.maxBatch, w.blocked == nil))
 	}
 	w.stages = make([]*stageOp, len(w.m.stages))
 	for i, s := range w.m.stages {
-		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeMerge, len(s.chain.plans))
+		end := len(s.chain.plans)
+		if w.blocked != nil && i == w.blocked.stage {
+			end -= blockedOps
+			w.blocked.bind(mem, w.maxBatch)
+		}
+		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeMerge, end)
 		for _, from := range s.from {
 			w.stages[i].sources = append(w.stages[i].sources, w.stages[from])
 		}
@@ -214,11 +230,11 @@ func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (ou
 	if len(w.heads) > 0 && !w.aborted {
 		w.out = w.outputs()
 	}
-	w.params, w.ids = nil, nil
 	if w.y != nil && !w.aborted {
 		w.skipPadding()
 		w.score()
 	}
+	w.params, w.ids = nil, nil
 	return w.out
 }
 
@@ -251,7 +267,7 @@ func (w *Workspace) skipPadding() {
 		return
 	}
 	w.y = w.counted[:copy(w.counted, w.y)]
-	for _, h := range w.heads {
+	for _, h := range w.m.heads {
 		if h.mask < 0 {
 			continue
 		}
@@ -268,6 +284,13 @@ func (w *Workspace) skipPadding() {
 
 // score computes losses and metrics of every sample.
 func (w *Workspace) score() {
+	if w.blocked != nil {
+		if !w.train { // otherwise Backward needs the logits, too
+			w.blocked.run(w, w.out, false)
+		}
+		w.scored = !w.aborted
+		return
+	}
 	pass(w, w.n, w, w.out, nil, func(w *Workspace, p part) {
 		for i := p.lo; i < p.hi; i++ {
 			w.scoreSample(i)
@@ -424,6 +447,9 @@ func (w *Workspace) propagate() {
 		s := w.stages[i]
 		last := len(s.chain.ops) - 1
 		var d []float32
+		if w.blocked != nil && i == w.blocked.stage {
+			d = w.blocked.run(w, s.y, true)
+		}
 		for _, h := range w.heads {
 			if h.stage != i {
 				continue

@@ -27,7 +27,7 @@ func (t *Task) Memory() Memory {
 	}
 	m.Copy = m.State
 	result, gradient, second := t.virtualLengths()
-	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.Trained.NewWorkspace(t.Plan.Micro).Bytes())
+	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.Trained.NewLossWorkspace(t.Plan.Micro).Bytes())
 	return m
 }
 
