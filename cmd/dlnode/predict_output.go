@@ -63,13 +63,13 @@ func (r real) MarshalJSON() ([]byte, error) {
 	if f := float64(r); math.IsNaN(f) || math.IsInf(f, 0) {
 		return strconv.AppendQuote(nil, r.String()), nil
 	}
-	return json.Marshal(float32(r))
+	return r.appendTo(make([]byte, 0, 16)), nil
 }
 
 // String formats a number in its shortest form.
 func (r real) String() string { return strconv.FormatFloat(float64(r), 'g', -1, 32) }
 
-// appendTo appends a number in its shortest form. As in JSON, only very large and very small numbers have an exponent.
+// appendTo appends a number in its shortest form. Only very large and very small numbers have an exponent.
 func (r real) appendTo(b []byte) []byte {
 	if abs := math.Abs(float64(r)); abs >= 1e-6 && abs < 1e21 {
 		return strconv.AppendFloat(b, float64(r), 'f', -1, 32)
