@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
@@ -147,6 +147,7 @@ func (f *Folder) writeFiles(ctx context.Context, w *setWriter, files *archive.Fi
 		}
 	}
 	bad, done := &diag.Failures{Skip: f.OnBroken == "skip", Total: len(train) + len(test)}, 0
+	warned := map[string][]archive.Member{} // the files that have each warning
 	for k, leaves := range [][]folder.Sample{train, test} {
 		if k > 0 && leaves == nil {
 			continue
@@ -168,6 +169,9 @@ func (f *Folder) writeFiles(ctx context.Context, w *setWriter, files *archive.Fi
 		}, func(i int, d decoded) error {
 			done++
 			w.progress(done, bad.Total)
+			if d.warning != "" {
+				warned[d.warning] = append(warned[d.warning], leaves[i].Member)
+			}
 			id, class := leaves[i].ID, float32(leaves[i].Class)
 			switch {
 			case d.err != nil:
@@ -184,6 +188,9 @@ func (f *Folder) writeFiles(ctx context.Context, w *setWriter, files *archive.Fi
 			return err
 		}
 	}
+	for _, text := range slices.Sorted(maps.Keys(warned)) {
+		w.Warn("%s (%s; such files: %d)", text, files.Title(warned[text][0]), len(warned[text]))
+	}
 	w.skip(bad)
 	return bad.Err(w.least())
 }
@@ -194,14 +201,18 @@ type decoded struct {
 	deep   []float32 // a 16-bit grayscale image
 	words  []int32
 	err    error
+
+	warning string // how a text is unlike the training data, if it is
 }
 
 // decodeFile preprocesses an image or text file.
 func (p *Preprocess) decodeFile(ctx context.Context, budget *imagefile.Budget, file []byte) (d decoded) {
 	s := p.Image
 	if s == nil {
-		text, err := p.decode(file)
-		return decoded{words: textRow(p.Text, text), err: err}
+		x := make([]float32, p.Text.MaxLen)
+		d.err = (&Preprocessing{Preprocess: p}).EncodeTextFile(file, x, func(w Warning) { d.warning = w.String() })
+		d.words = tokenIDs(x)
+		return d
 	}
 	err := budget.Decode(ctx, file, func() error {
 		if s.Levels != 0 {
@@ -213,11 +224,4 @@ func (p *Preprocess) decodeFile(ctx context.Context, budget *imagefile.Budget, f
 	})
 	d.err = err
 	return d
-}
-
-// textRow converts a text to a padded sequence of token IDs.
-func textRow(t *text.Tokenizer, s string) []int32 {
-	row := make([]int32, t.MaxLen)
-	t.Encode(s, row)
-	return row
 }

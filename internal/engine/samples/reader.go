@@ -110,7 +110,7 @@ func (r *Reader) Read(ctx context.Context, path string) error {
 // isPattern distinguishes a glob pattern from a missing file, and from a text that was passed in place of a file.
 func isPattern(path string) bool { return strings.Contains(filepath.Base(path), "*") }
 
-// tableFiles reads the tables in a zip file, or those that match a pattern.
+// tableFiles reads the tables in a directory or a zip file, or those that match a pattern.
 func (r *Reader) tableFiles(ctx context.Context, path string) error {
 	files, err := tabular.FindFiles(path)
 	if err != nil {
@@ -133,7 +133,7 @@ func (r *Reader) skipf(path, format string, args ...any) error {
 }
 
 // directory reads the files below dir that are of the kind of the training data, in lexical order. Hidden files and the metadata
-// files of operating systems are ignored.
+// files of operating systems are ignored. If a text model finds no text file, it reads the tables.
 func (r *Reader) directory(ctx context.Context, dir string) error {
 	found := 0
 	kind := cmp.Or(r.Kind, trainedOn(r.Preprocessing))
@@ -164,10 +164,13 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 		}
 		return r.file(ctx, path)
 	})
-	if err == nil && found == 0 {
-		return r.skipf(dir, "no files that end in %s", strings.Join(wanted, ", "))
+	if err != nil || found > 0 {
+		return err
 	}
-	return err
+	if _, err := tabular.FindFiles(dir); err == nil && r.Kind == "" && kind == textKind {
+		return r.tableFiles(ctx, dir)
+	}
+	return r.skipf(dir, "no files that end in %s", strings.Join(wanted, ", "))
 }
 
 // isImage reports whether a file is an image that the model can read. Images in unsupported formats are reported as skipped.
