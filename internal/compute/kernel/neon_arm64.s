@@ -8,8 +8,7 @@ TEXT ·productNEON(SB), $16-8
 	MOVD 168(R1), R2
 	MOVD 184(R1), R3
 	MOVD 232(R1), R4
-	CMP $0, R4
-	BNE packing
+	CBNZ R4, packing
 	CMP $8, R3
 	BGT two
 	CMP $8, R2
@@ -85,8 +84,7 @@ one1:
 
 one1tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ one1zero
+	CBZ R7, one1zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -132,15 +130,7 @@ one1run:
 	BEQ one1row2
 	CMP $12, R11
 	BEQ one1row3
-
-one1row0:
-	PRFM 0(R9), PLDL1KEEP
-	ADD R10, R9, R9
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F2
-	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
-	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
-	ADD R5, R25, R25
+	JMP one1row0
 
 one1row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -163,12 +153,35 @@ one1row3:
 	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
 	ADD R5, R25, R25
 	ADD $16, R7, R7
+	JMP one1row0end
+
+one1row0:
+	FMOVQ 0(R7), F2
+	PRFM 0(R9), PLDL1KEEP
+	ADD R10, R9, R9
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
+	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
+	ADD R5, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa213c0 // fmla v0.4s, v30.4s, v2.s[1]
+	WORD $0x4fa213e1 // fmla v1.4s, v31.4s, v2.s[1]
+	ADD R5, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f821bc0 // fmla v0.4s, v30.4s, v2.s[2]
+	WORD $0x4f821be1 // fmla v1.4s, v31.4s, v2.s[2]
+	ADD R5, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa21bc0 // fmla v0.4s, v30.4s, v2.s[3]
+	WORD $0x4fa21be1 // fmla v1.4s, v31.4s, v2.s[3]
+	ADD R5, R25, R25
+	ADD $16, R7, R7
+
+one1row0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ one1row4
+	CBZ R11, one1row4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ one1row4
+	CBZ R11, one1row4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -193,14 +206,7 @@ one1columns:
 	BEQ one1column2
 	CMP $12, R10
 	BEQ one1column3
-
-one1column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F2
-	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
-	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
-	ADD R5, R25, R25
-	ADD R9, R7, R7
+	JMP one1column0
 
 one1column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -225,12 +231,39 @@ one1column3:
 	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
 	ADD R5, R25, R25
 	ADD R9, R7, R7
+	JMP one1column0end
+
+one1column0:
+	FMOVS 0(R7), F2
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
+	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+	FMOVS 0(R7), F2
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
+	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+	FMOVS 0(R7), F2
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
+	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+	FMOVS 0(R7), F2
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8213c0 // fmla v0.4s, v30.4s, v2.s[0]
+	WORD $0x4f8213e1 // fmla v1.4s, v31.4s, v2.s[0]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+
+one1column0end:
 	MOVD 256(R1), R10
-	CMP $0, R10
-	BEQ one1column4
+	CBZ R10, one1column4
 	MOVD 0(R10), R10
-	CMP $0, R10
-	BEQ one1column4
+	CBZ R10, one1column4
 	PRFM 0(R10), PLDL2KEEP
 	MOVD 256(R1), R10
 	ADD $8, R10, R10
@@ -248,16 +281,14 @@ one1ran:
 	MOVD R8, 136(R1)
 	BNE one1run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one1unbiased
+	CBZ R25, one1unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
 
 one1unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ one1linear
+	CBZ R7, one1linear
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
 	WORD $0x4e231c00 // and v0.16b, v0.16b, v3.16b
@@ -274,8 +305,7 @@ one1linear:
 	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
 	WORD $0x6ea3a463 // umaxp v3.4s, v3.4s, v3.4s
 	FMOVD F3, R7
-	CMP $0, R7
-	BEQ one1number
+	CBZ R7, one1number
 	FMOVQ 64(R0), F3
 	WORD $0x6ee21c60 // bif v0.16b, v3.16b, v2.16b
 	WORD $0x6ee41c61 // bif v1.16b, v3.16b, v4.16b
@@ -315,8 +345,7 @@ one2:
 
 one2tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ one2zero
+	CBZ R7, one2zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -370,18 +399,7 @@ one2run:
 	BEQ one2row2
 	CMP $12, R11
 	BEQ one2row3
-
-one2row0:
-	PRFM 0(R9), PLDL1KEEP
-	ADD R10, R9, R9
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F4
-	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
-	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
-	FMOVS (R7)(R4), F4
-	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
-	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
-	ADD R5, R25, R25
+	JMP one2row0
 
 one2row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -416,12 +434,45 @@ one2row3:
 	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
 	ADD R5, R25, R25
 	ADD $16, R7, R7
+	JMP one2row0end
+
+one2row0:
+	FMOVQ 0(R7), F4
+	ADD R4<<0, R7, R11
+	FMOVQ 0(R11), F5
+	PRFM 0(R9), PLDL1KEEP
+	ADD R10, R9, R9
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
+	WORD $0x4f8513c2 // fmla v2.4s, v30.4s, v5.s[0]
+	WORD $0x4f8513e3 // fmla v3.4s, v31.4s, v5.s[0]
+	ADD R5, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa413c0 // fmla v0.4s, v30.4s, v4.s[1]
+	WORD $0x4fa413e1 // fmla v1.4s, v31.4s, v4.s[1]
+	WORD $0x4fa513c2 // fmla v2.4s, v30.4s, v5.s[1]
+	WORD $0x4fa513e3 // fmla v3.4s, v31.4s, v5.s[1]
+	ADD R5, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f841bc0 // fmla v0.4s, v30.4s, v4.s[2]
+	WORD $0x4f841be1 // fmla v1.4s, v31.4s, v4.s[2]
+	WORD $0x4f851bc2 // fmla v2.4s, v30.4s, v5.s[2]
+	WORD $0x4f851be3 // fmla v3.4s, v31.4s, v5.s[2]
+	ADD R5, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa41bc0 // fmla v0.4s, v30.4s, v4.s[3]
+	WORD $0x4fa41be1 // fmla v1.4s, v31.4s, v4.s[3]
+	WORD $0x4fa51bc2 // fmla v2.4s, v30.4s, v5.s[3]
+	WORD $0x4fa51be3 // fmla v3.4s, v31.4s, v5.s[3]
+	ADD R5, R25, R25
+	ADD $16, R7, R7
+
+one2row0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ one2row4
+	CBZ R11, one2row4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ one2row4
+	CBZ R11, one2row4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -446,17 +497,7 @@ one2columns:
 	BEQ one2column2
 	CMP $12, R10
 	BEQ one2column3
-
-one2column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F4
-	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
-	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
-	FMOVS 4(R7), F4
-	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
-	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
-	ADD R5, R25, R25
-	ADD R9, R7, R7
+	JMP one2column0
 
 one2column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -490,12 +531,47 @@ one2column3:
 	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
 	ADD R5, R25, R25
 	ADD R9, R7, R7
+	JMP one2column0end
+
+one2column0:
+	FMOVD 0(R7), F4
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
+	WORD $0x4fa413c2 // fmla v2.4s, v30.4s, v4.s[1]
+	WORD $0x4fa413e3 // fmla v3.4s, v31.4s, v4.s[1]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+	FMOVD 0(R7), F4
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
+	WORD $0x4fa413c2 // fmla v2.4s, v30.4s, v4.s[1]
+	WORD $0x4fa413e3 // fmla v3.4s, v31.4s, v4.s[1]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+	FMOVD 0(R7), F4
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
+	WORD $0x4fa413c2 // fmla v2.4s, v30.4s, v4.s[1]
+	WORD $0x4fa413e3 // fmla v3.4s, v31.4s, v4.s[1]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+	FMOVD 0(R7), F4
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c0 // fmla v0.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e1 // fmla v1.4s, v31.4s, v4.s[0]
+	WORD $0x4fa413c2 // fmla v2.4s, v30.4s, v4.s[1]
+	WORD $0x4fa413e3 // fmla v3.4s, v31.4s, v4.s[1]
+	ADD R5, R25, R25
+	ADD R9, R7, R7
+
+one2column0end:
 	MOVD 256(R1), R10
-	CMP $0, R10
-	BEQ one2column4
+	CBZ R10, one2column4
 	MOVD 0(R10), R10
-	CMP $0, R10
-	BEQ one2column4
+	CBZ R10, one2column4
 	PRFM 0(R10), PLDL2KEEP
 	MOVD 256(R1), R10
 	ADD $8, R10, R10
@@ -513,8 +589,7 @@ one2ran:
 	MOVD R8, 136(R1)
 	BNE one2run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one2unbiased
+	CBZ R25, one2unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -523,8 +598,7 @@ one2ran:
 
 one2unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ one2linear
+	CBZ R7, one2linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -547,8 +621,7 @@ one2linear:
 	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
 	WORD $0x6ea4a484 // umaxp v4.4s, v4.4s, v4.4s
 	FMOVD F4, R7
-	CMP $0, R7
-	BEQ one2number
+	CBZ R7, one2number
 	FMOVQ 64(R0), F4
 	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
 	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
@@ -599,8 +672,7 @@ one3:
 
 one3tile:
 	MOVD 192(R1), R8
-	CMP $0, R8
-	BEQ one3zero
+	CBZ R8, one3zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -662,21 +734,7 @@ one3run:
 	BEQ one3row2
 	CMP $12, R12
 	BEQ one3row3
-
-one3row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R8), F6
-	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
-	FMOVS (R8)(R4), F6
-	WORD $0x4f8613c2 // fmla v2.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e3 // fmla v3.4s, v31.4s, v6.s[0]
-	FMOVS (R8)(R5), F6
-	WORD $0x4f8613c4 // fmla v4.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e5 // fmla v5.4s, v31.4s, v6.s[0]
-	ADD R6, R25, R25
+	JMP one3row0
 
 one3row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -720,12 +778,55 @@ one3row3:
 	WORD $0x4f8613e5 // fmla v5.4s, v31.4s, v6.s[0]
 	ADD R6, R25, R25
 	ADD $16, R8, R8
+	JMP one3row0end
+
+one3row0:
+	FMOVQ 0(R8), F6
+	ADD R4<<0, R8, R12
+	FMOVQ 0(R12), F7
+	ADD R4<<1, R8, R12
+	FMOVQ 0(R12), F8
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
+	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
+	WORD $0x4f8713c2 // fmla v2.4s, v30.4s, v7.s[0]
+	WORD $0x4f8713e3 // fmla v3.4s, v31.4s, v7.s[0]
+	WORD $0x4f8813c4 // fmla v4.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e5 // fmla v5.4s, v31.4s, v8.s[0]
+	ADD R6, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa613c0 // fmla v0.4s, v30.4s, v6.s[1]
+	WORD $0x4fa613e1 // fmla v1.4s, v31.4s, v6.s[1]
+	WORD $0x4fa713c2 // fmla v2.4s, v30.4s, v7.s[1]
+	WORD $0x4fa713e3 // fmla v3.4s, v31.4s, v7.s[1]
+	WORD $0x4fa813c4 // fmla v4.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e5 // fmla v5.4s, v31.4s, v8.s[1]
+	ADD R6, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f861bc0 // fmla v0.4s, v30.4s, v6.s[2]
+	WORD $0x4f861be1 // fmla v1.4s, v31.4s, v6.s[2]
+	WORD $0x4f871bc2 // fmla v2.4s, v30.4s, v7.s[2]
+	WORD $0x4f871be3 // fmla v3.4s, v31.4s, v7.s[2]
+	WORD $0x4f881bc4 // fmla v4.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be5 // fmla v5.4s, v31.4s, v8.s[2]
+	ADD R6, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa61bc0 // fmla v0.4s, v30.4s, v6.s[3]
+	WORD $0x4fa61be1 // fmla v1.4s, v31.4s, v6.s[3]
+	WORD $0x4fa71bc2 // fmla v2.4s, v30.4s, v7.s[3]
+	WORD $0x4fa71be3 // fmla v3.4s, v31.4s, v7.s[3]
+	WORD $0x4fa81bc4 // fmla v4.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be5 // fmla v5.4s, v31.4s, v8.s[3]
+	ADD R6, R25, R25
+	ADD $16, R8, R8
+
+one3row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ one3row4
+	CBZ R12, one3row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ one3row4
+	CBZ R12, one3row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -750,20 +851,7 @@ one3columns:
 	BEQ one3column2
 	CMP $12, R11
 	BEQ one3column3
-
-one3column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R8), F6
-	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
-	FMOVS 4(R8), F6
-	WORD $0x4f8613c2 // fmla v2.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e3 // fmla v3.4s, v31.4s, v6.s[0]
-	FMOVS 8(R8), F6
-	WORD $0x4f8613c4 // fmla v4.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e5 // fmla v5.4s, v31.4s, v6.s[0]
-	ADD R6, R25, R25
-	ADD R10, R8, R8
+	JMP one3column0
 
 one3column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -806,12 +894,59 @@ one3column3:
 	WORD $0x4f8613e5 // fmla v5.4s, v31.4s, v6.s[0]
 	ADD R6, R25, R25
 	ADD R10, R8, R8
+	JMP one3column0end
+
+one3column0:
+	FMOVD 0(R8), F6
+	FMOVS 8(R8), F7
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
+	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
+	WORD $0x4fa613c2 // fmla v2.4s, v30.4s, v6.s[1]
+	WORD $0x4fa613e3 // fmla v3.4s, v31.4s, v6.s[1]
+	WORD $0x4f8713c4 // fmla v4.4s, v30.4s, v7.s[0]
+	WORD $0x4f8713e5 // fmla v5.4s, v31.4s, v7.s[0]
+	ADD R6, R25, R25
+	ADD R10, R8, R8
+	FMOVD 0(R8), F6
+	FMOVS 8(R8), F7
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
+	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
+	WORD $0x4fa613c2 // fmla v2.4s, v30.4s, v6.s[1]
+	WORD $0x4fa613e3 // fmla v3.4s, v31.4s, v6.s[1]
+	WORD $0x4f8713c4 // fmla v4.4s, v30.4s, v7.s[0]
+	WORD $0x4f8713e5 // fmla v5.4s, v31.4s, v7.s[0]
+	ADD R6, R25, R25
+	ADD R10, R8, R8
+	FMOVD 0(R8), F6
+	FMOVS 8(R8), F7
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
+	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
+	WORD $0x4fa613c2 // fmla v2.4s, v30.4s, v6.s[1]
+	WORD $0x4fa613e3 // fmla v3.4s, v31.4s, v6.s[1]
+	WORD $0x4f8713c4 // fmla v4.4s, v30.4s, v7.s[0]
+	WORD $0x4f8713e5 // fmla v5.4s, v31.4s, v7.s[0]
+	ADD R6, R25, R25
+	ADD R10, R8, R8
+	FMOVD 0(R8), F6
+	FMOVS 8(R8), F7
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8613c0 // fmla v0.4s, v30.4s, v6.s[0]
+	WORD $0x4f8613e1 // fmla v1.4s, v31.4s, v6.s[0]
+	WORD $0x4fa613c2 // fmla v2.4s, v30.4s, v6.s[1]
+	WORD $0x4fa613e3 // fmla v3.4s, v31.4s, v6.s[1]
+	WORD $0x4f8713c4 // fmla v4.4s, v30.4s, v7.s[0]
+	WORD $0x4f8713e5 // fmla v5.4s, v31.4s, v7.s[0]
+	ADD R6, R25, R25
+	ADD R10, R8, R8
+
+one3column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ one3column4
+	CBZ R11, one3column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ one3column4
+	CBZ R11, one3column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -829,8 +964,7 @@ one3ran:
 	MOVD R9, 136(R1)
 	BNE one3run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one3unbiased
+	CBZ R25, one3unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -841,8 +975,7 @@ one3ran:
 
 one3unbiased:
 	MOVD 200(R1), R8
-	CMP $0, R8
-	BEQ one3linear
+	CBZ R8, one3linear
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x4e271c00 // and v0.16b, v0.16b, v7.16b
@@ -871,8 +1004,7 @@ one3linear:
 	WORD $0x4ea71cc6 // orr v6.16b, v6.16b, v7.16b
 	WORD $0x6ea6a4c6 // umaxp v6.4s, v6.4s, v6.4s
 	FMOVD F6, R8
-	CMP $0, R8
-	BEQ one3number
+	CBZ R8, one3number
 	FMOVQ 64(R0), F6
 	WORD $0x4e20e407 // fcmeq v7.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -930,8 +1062,7 @@ one4:
 
 one4tile:
 	MOVD 192(R1), R9
-	CMP $0, R9
-	BEQ one4zero
+	CBZ R9, one4zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -1001,24 +1132,7 @@ one4run:
 	BEQ one4row2
 	CMP $12, R13
 	BEQ one4row3
-
-one4row0:
-	PRFM 0(R11), PLDL1KEEP
-	ADD R12, R11, R11
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R9), F8
-	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
-	FMOVS (R9)(R4), F8
-	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
-	FMOVS (R9)(R5), F8
-	WORD $0x4f8813c4 // fmla v4.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e5 // fmla v5.4s, v31.4s, v8.s[0]
-	FMOVS (R9)(R8), F8
-	WORD $0x4f8813c6 // fmla v6.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e7 // fmla v7.4s, v31.4s, v8.s[0]
-	ADD R6, R25, R25
+	JMP one4row0
 
 one4row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1071,12 +1185,65 @@ one4row3:
 	WORD $0x4f8813e7 // fmla v7.4s, v31.4s, v8.s[0]
 	ADD R6, R25, R25
 	ADD $16, R9, R9
+	JMP one4row0end
+
+one4row0:
+	FMOVQ 0(R9), F8
+	ADD R4<<0, R9, R13
+	FMOVQ 0(R13), F9
+	ADD R4<<1, R9, R13
+	FMOVQ 0(R13), F10
+	ADD R8<<0, R9, R13
+	FMOVQ 0(R13), F11
+	PRFM 0(R11), PLDL1KEEP
+	ADD R12, R11, R11
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
+	WORD $0x4f8913c2 // fmla v2.4s, v30.4s, v9.s[0]
+	WORD $0x4f8913e3 // fmla v3.4s, v31.4s, v9.s[0]
+	WORD $0x4f8a13c4 // fmla v4.4s, v30.4s, v10.s[0]
+	WORD $0x4f8a13e5 // fmla v5.4s, v31.4s, v10.s[0]
+	WORD $0x4f8b13c6 // fmla v6.4s, v30.4s, v11.s[0]
+	WORD $0x4f8b13e7 // fmla v7.4s, v31.4s, v11.s[0]
+	ADD R6, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa813c0 // fmla v0.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e1 // fmla v1.4s, v31.4s, v8.s[1]
+	WORD $0x4fa913c2 // fmla v2.4s, v30.4s, v9.s[1]
+	WORD $0x4fa913e3 // fmla v3.4s, v31.4s, v9.s[1]
+	WORD $0x4faa13c4 // fmla v4.4s, v30.4s, v10.s[1]
+	WORD $0x4faa13e5 // fmla v5.4s, v31.4s, v10.s[1]
+	WORD $0x4fab13c6 // fmla v6.4s, v30.4s, v11.s[1]
+	WORD $0x4fab13e7 // fmla v7.4s, v31.4s, v11.s[1]
+	ADD R6, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f881bc0 // fmla v0.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be1 // fmla v1.4s, v31.4s, v8.s[2]
+	WORD $0x4f891bc2 // fmla v2.4s, v30.4s, v9.s[2]
+	WORD $0x4f891be3 // fmla v3.4s, v31.4s, v9.s[2]
+	WORD $0x4f8a1bc4 // fmla v4.4s, v30.4s, v10.s[2]
+	WORD $0x4f8a1be5 // fmla v5.4s, v31.4s, v10.s[2]
+	WORD $0x4f8b1bc6 // fmla v6.4s, v30.4s, v11.s[2]
+	WORD $0x4f8b1be7 // fmla v7.4s, v31.4s, v11.s[2]
+	ADD R6, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa81bc0 // fmla v0.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be1 // fmla v1.4s, v31.4s, v8.s[3]
+	WORD $0x4fa91bc2 // fmla v2.4s, v30.4s, v9.s[3]
+	WORD $0x4fa91be3 // fmla v3.4s, v31.4s, v9.s[3]
+	WORD $0x4faa1bc4 // fmla v4.4s, v30.4s, v10.s[3]
+	WORD $0x4faa1be5 // fmla v5.4s, v31.4s, v10.s[3]
+	WORD $0x4fab1bc6 // fmla v6.4s, v30.4s, v11.s[3]
+	WORD $0x4fab1be7 // fmla v7.4s, v31.4s, v11.s[3]
+	ADD R6, R25, R25
+	ADD $16, R9, R9
+
+one4row0end:
 	MOVD 256(R1), R13
-	CMP $0, R13
-	BEQ one4row4
+	CBZ R13, one4row4
 	MOVD 0(R13), R13
-	CMP $0, R13
-	BEQ one4row4
+	CBZ R13, one4row4
 	PRFM 0(R13), PLDL2KEEP
 	MOVD 256(R1), R13
 	ADD $8, R13, R13
@@ -1101,23 +1268,7 @@ one4columns:
 	BEQ one4column2
 	CMP $12, R12
 	BEQ one4column3
-
-one4column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R9), F8
-	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
-	FMOVS 4(R9), F8
-	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
-	FMOVS 8(R9), F8
-	WORD $0x4f8813c4 // fmla v4.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e5 // fmla v5.4s, v31.4s, v8.s[0]
-	FMOVS 12(R9), F8
-	WORD $0x4f8813c6 // fmla v6.4s, v30.4s, v8.s[0]
-	WORD $0x4f8813e7 // fmla v7.4s, v31.4s, v8.s[0]
-	ADD R6, R25, R25
-	ADD R11, R9, R9
+	JMP one4column0
 
 one4column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1169,12 +1320,63 @@ one4column3:
 	WORD $0x4f8813e7 // fmla v7.4s, v31.4s, v8.s[0]
 	ADD R6, R25, R25
 	ADD R11, R9, R9
+	JMP one4column0end
+
+one4column0:
+	FMOVQ 0(R9), F8
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c2 // fmla v2.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e3 // fmla v3.4s, v31.4s, v8.s[1]
+	WORD $0x4f881bc4 // fmla v4.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be5 // fmla v5.4s, v31.4s, v8.s[2]
+	WORD $0x4fa81bc6 // fmla v6.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be7 // fmla v7.4s, v31.4s, v8.s[3]
+	ADD R6, R25, R25
+	ADD R11, R9, R9
+	FMOVQ 0(R9), F8
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c2 // fmla v2.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e3 // fmla v3.4s, v31.4s, v8.s[1]
+	WORD $0x4f881bc4 // fmla v4.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be5 // fmla v5.4s, v31.4s, v8.s[2]
+	WORD $0x4fa81bc6 // fmla v6.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be7 // fmla v7.4s, v31.4s, v8.s[3]
+	ADD R6, R25, R25
+	ADD R11, R9, R9
+	FMOVQ 0(R9), F8
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c2 // fmla v2.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e3 // fmla v3.4s, v31.4s, v8.s[1]
+	WORD $0x4f881bc4 // fmla v4.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be5 // fmla v5.4s, v31.4s, v8.s[2]
+	WORD $0x4fa81bc6 // fmla v6.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be7 // fmla v7.4s, v31.4s, v8.s[3]
+	ADD R6, R25, R25
+	ADD R11, R9, R9
+	FMOVQ 0(R9), F8
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c0 // fmla v0.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e1 // fmla v1.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c2 // fmla v2.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e3 // fmla v3.4s, v31.4s, v8.s[1]
+	WORD $0x4f881bc4 // fmla v4.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be5 // fmla v5.4s, v31.4s, v8.s[2]
+	WORD $0x4fa81bc6 // fmla v6.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be7 // fmla v7.4s, v31.4s, v8.s[3]
+	ADD R6, R25, R25
+	ADD R11, R9, R9
+
+one4column0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ one4column4
+	CBZ R12, one4column4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ one4column4
+	CBZ R12, one4column4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -1192,8 +1394,7 @@ one4ran:
 	MOVD R10, 136(R1)
 	BNE one4run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one4unbiased
+	CBZ R25, one4unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -1206,8 +1407,7 @@ one4ran:
 
 one4unbiased:
 	MOVD 200(R1), R9
-	CMP $0, R9
-	BEQ one4linear
+	CBZ R9, one4linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -1242,8 +1442,7 @@ one4linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R9
-	CMP $0, R9
-	BEQ one4number
+	CBZ R9, one4number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -1312,8 +1511,7 @@ one5:
 
 one5tile:
 	MOVD 192(R1), R10
-	CMP $0, R10
-	BEQ one5zero
+	CBZ R10, one5zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -1391,27 +1589,7 @@ one5run:
 	BEQ one5row2
 	CMP $12, R14
 	BEQ one5row3
-
-one5row0:
-	PRFM 0(R12), PLDL1KEEP
-	ADD R13, R12, R12
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R10), F10
-	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
-	FMOVS (R10)(R4), F10
-	WORD $0x4f8a13c2 // fmla v2.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e3 // fmla v3.4s, v31.4s, v10.s[0]
-	FMOVS (R10)(R5), F10
-	WORD $0x4f8a13c4 // fmla v4.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e5 // fmla v5.4s, v31.4s, v10.s[0]
-	FMOVS (R10)(R9), F10
-	WORD $0x4f8a13c6 // fmla v6.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e7 // fmla v7.4s, v31.4s, v10.s[0]
-	FMOVS (R10)(R6), F10
-	WORD $0x4f8a13c8 // fmla v8.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e9 // fmla v9.4s, v31.4s, v10.s[0]
-	ADD R7, R25, R25
+	JMP one5row0
 
 one5row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1475,12 +1653,77 @@ one5row3:
 	WORD $0x4f8a13e9 // fmla v9.4s, v31.4s, v10.s[0]
 	ADD R7, R25, R25
 	ADD $16, R10, R10
+	JMP one5row0end
+
+one5row0:
+	FMOVQ 0(R10), F10
+	ADD R4<<0, R10, R14
+	FMOVQ 0(R14), F11
+	ADD R4<<1, R10, R14
+	FMOVQ 0(R14), F12
+	ADD R9<<0, R10, R14
+	FMOVQ 0(R14), F13
+	ADD R4<<2, R10, R14
+	FMOVQ 0(R14), F14
+	PRFM 0(R12), PLDL1KEEP
+	ADD R13, R12, R12
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
+	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
+	WORD $0x4f8b13c2 // fmla v2.4s, v30.4s, v11.s[0]
+	WORD $0x4f8b13e3 // fmla v3.4s, v31.4s, v11.s[0]
+	WORD $0x4f8c13c4 // fmla v4.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e5 // fmla v5.4s, v31.4s, v12.s[0]
+	WORD $0x4f8d13c6 // fmla v6.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e7 // fmla v7.4s, v31.4s, v13.s[0]
+	WORD $0x4f8e13c8 // fmla v8.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e9 // fmla v9.4s, v31.4s, v14.s[0]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4faa13c0 // fmla v0.4s, v30.4s, v10.s[1]
+	WORD $0x4faa13e1 // fmla v1.4s, v31.4s, v10.s[1]
+	WORD $0x4fab13c2 // fmla v2.4s, v30.4s, v11.s[1]
+	WORD $0x4fab13e3 // fmla v3.4s, v31.4s, v11.s[1]
+	WORD $0x4fac13c4 // fmla v4.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e5 // fmla v5.4s, v31.4s, v12.s[1]
+	WORD $0x4fad13c6 // fmla v6.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13e7 // fmla v7.4s, v31.4s, v13.s[1]
+	WORD $0x4fae13c8 // fmla v8.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e9 // fmla v9.4s, v31.4s, v14.s[1]
+	ADD R7, R25, R25
+	PRFM 0(R12), PLDL1KEEP
+	ADD R13, R12, R12
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8a1bc0 // fmla v0.4s, v30.4s, v10.s[2]
+	WORD $0x4f8a1be1 // fmla v1.4s, v31.4s, v10.s[2]
+	WORD $0x4f8b1bc2 // fmla v2.4s, v30.4s, v11.s[2]
+	WORD $0x4f8b1be3 // fmla v3.4s, v31.4s, v11.s[2]
+	WORD $0x4f8c1bc4 // fmla v4.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be5 // fmla v5.4s, v31.4s, v12.s[2]
+	WORD $0x4f8d1bc6 // fmla v6.4s, v30.4s, v13.s[2]
+	WORD $0x4f8d1be7 // fmla v7.4s, v31.4s, v13.s[2]
+	WORD $0x4f8e1bc8 // fmla v8.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be9 // fmla v9.4s, v31.4s, v14.s[2]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4faa1bc0 // fmla v0.4s, v30.4s, v10.s[3]
+	WORD $0x4faa1be1 // fmla v1.4s, v31.4s, v10.s[3]
+	WORD $0x4fab1bc2 // fmla v2.4s, v30.4s, v11.s[3]
+	WORD $0x4fab1be3 // fmla v3.4s, v31.4s, v11.s[3]
+	WORD $0x4fac1bc4 // fmla v4.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be5 // fmla v5.4s, v31.4s, v12.s[3]
+	WORD $0x4fad1bc6 // fmla v6.4s, v30.4s, v13.s[3]
+	WORD $0x4fad1be7 // fmla v7.4s, v31.4s, v13.s[3]
+	WORD $0x4fae1bc8 // fmla v8.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be9 // fmla v9.4s, v31.4s, v14.s[3]
+	ADD R7, R25, R25
+	ADD $16, R10, R10
+
+one5row0end:
 	MOVD 256(R1), R14
-	CMP $0, R14
-	BEQ one5row4
+	CBZ R14, one5row4
 	MOVD 0(R14), R14
-	CMP $0, R14
-	BEQ one5row4
+	CBZ R14, one5row4
 	PRFM 0(R14), PLDL2KEEP
 	MOVD 256(R1), R14
 	ADD $8, R14, R14
@@ -1505,26 +1748,7 @@ one5columns:
 	BEQ one5column2
 	CMP $12, R13
 	BEQ one5column3
-
-one5column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R10), F10
-	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
-	FMOVS 4(R10), F10
-	WORD $0x4f8a13c2 // fmla v2.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e3 // fmla v3.4s, v31.4s, v10.s[0]
-	FMOVS 8(R10), F10
-	WORD $0x4f8a13c4 // fmla v4.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e5 // fmla v5.4s, v31.4s, v10.s[0]
-	FMOVS 12(R10), F10
-	WORD $0x4f8a13c6 // fmla v6.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e7 // fmla v7.4s, v31.4s, v10.s[0]
-	FMOVS 16(R10), F10
-	WORD $0x4f8a13c8 // fmla v8.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e9 // fmla v9.4s, v31.4s, v10.s[0]
-	ADD R7, R25, R25
-	ADD R12, R10, R10
+	JMP one5column0
 
 one5column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1585,12 +1809,75 @@ one5column3:
 	WORD $0x4f8a13e9 // fmla v9.4s, v31.4s, v10.s[0]
 	ADD R7, R25, R25
 	ADD R12, R10, R10
+	JMP one5column0end
+
+one5column0:
+	FMOVQ 0(R10), F10
+	FMOVS 16(R10), F11
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
+	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
+	WORD $0x4faa13c2 // fmla v2.4s, v30.4s, v10.s[1]
+	WORD $0x4faa13e3 // fmla v3.4s, v31.4s, v10.s[1]
+	WORD $0x4f8a1bc4 // fmla v4.4s, v30.4s, v10.s[2]
+	WORD $0x4f8a1be5 // fmla v5.4s, v31.4s, v10.s[2]
+	WORD $0x4faa1bc6 // fmla v6.4s, v30.4s, v10.s[3]
+	WORD $0x4faa1be7 // fmla v7.4s, v31.4s, v10.s[3]
+	WORD $0x4f8b13c8 // fmla v8.4s, v30.4s, v11.s[0]
+	WORD $0x4f8b13e9 // fmla v9.4s, v31.4s, v11.s[0]
+	ADD R7, R25, R25
+	ADD R12, R10, R10
+	FMOVQ 0(R10), F10
+	FMOVS 16(R10), F11
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
+	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
+	WORD $0x4faa13c2 // fmla v2.4s, v30.4s, v10.s[1]
+	WORD $0x4faa13e3 // fmla v3.4s, v31.4s, v10.s[1]
+	WORD $0x4f8a1bc4 // fmla v4.4s, v30.4s, v10.s[2]
+	WORD $0x4f8a1be5 // fmla v5.4s, v31.4s, v10.s[2]
+	WORD $0x4faa1bc6 // fmla v6.4s, v30.4s, v10.s[3]
+	WORD $0x4faa1be7 // fmla v7.4s, v31.4s, v10.s[3]
+	WORD $0x4f8b13c8 // fmla v8.4s, v30.4s, v11.s[0]
+	WORD $0x4f8b13e9 // fmla v9.4s, v31.4s, v11.s[0]
+	ADD R7, R25, R25
+	ADD R12, R10, R10
+	FMOVQ 0(R10), F10
+	FMOVS 16(R10), F11
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
+	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
+	WORD $0x4faa13c2 // fmla v2.4s, v30.4s, v10.s[1]
+	WORD $0x4faa13e3 // fmla v3.4s, v31.4s, v10.s[1]
+	WORD $0x4f8a1bc4 // fmla v4.4s, v30.4s, v10.s[2]
+	WORD $0x4f8a1be5 // fmla v5.4s, v31.4s, v10.s[2]
+	WORD $0x4faa1bc6 // fmla v6.4s, v30.4s, v10.s[3]
+	WORD $0x4faa1be7 // fmla v7.4s, v31.4s, v10.s[3]
+	WORD $0x4f8b13c8 // fmla v8.4s, v30.4s, v11.s[0]
+	WORD $0x4f8b13e9 // fmla v9.4s, v31.4s, v11.s[0]
+	ADD R7, R25, R25
+	ADD R12, R10, R10
+	FMOVQ 0(R10), F10
+	FMOVS 16(R10), F11
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8a13c0 // fmla v0.4s, v30.4s, v10.s[0]
+	WORD $0x4f8a13e1 // fmla v1.4s, v31.4s, v10.s[0]
+	WORD $0x4faa13c2 // fmla v2.4s, v30.4s, v10.s[1]
+	WORD $0x4faa13e3 // fmla v3.4s, v31.4s, v10.s[1]
+	WORD $0x4f8a1bc4 // fmla v4.4s, v30.4s, v10.s[2]
+	WORD $0x4f8a1be5 // fmla v5.4s, v31.4s, v10.s[2]
+	WORD $0x4faa1bc6 // fmla v6.4s, v30.4s, v10.s[3]
+	WORD $0x4faa1be7 // fmla v7.4s, v31.4s, v10.s[3]
+	WORD $0x4f8b13c8 // fmla v8.4s, v30.4s, v11.s[0]
+	WORD $0x4f8b13e9 // fmla v9.4s, v31.4s, v11.s[0]
+	ADD R7, R25, R25
+	ADD R12, R10, R10
+
+one5column0end:
 	MOVD 256(R1), R13
-	CMP $0, R13
-	BEQ one5column4
+	CBZ R13, one5column4
 	MOVD 0(R13), R13
-	CMP $0, R13
-	BEQ one5column4
+	CBZ R13, one5column4
 	PRFM 0(R13), PLDL2KEEP
 	MOVD 256(R1), R13
 	ADD $8, R13, R13
@@ -1608,8 +1895,7 @@ one5ran:
 	MOVD R11, 136(R1)
 	BNE one5run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one5unbiased
+	CBZ R25, one5unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -1624,8 +1910,7 @@ one5ran:
 
 one5unbiased:
 	MOVD 200(R1), R10
-	CMP $0, R10
-	BEQ one5linear
+	CBZ R10, one5linear
 	WORD $0x6f00e40a // movi v10.2d, #0x0
 	WORD $0x6eaae40b // fcmgt v11.4s, v0.4s, v10.4s
 	WORD $0x4e2b1c00 // and v0.16b, v0.16b, v11.16b
@@ -1668,8 +1953,7 @@ one5linear:
 	WORD $0x4eab1d4a // orr v10.16b, v10.16b, v11.16b
 	WORD $0x6eaaa54a // umaxp v10.4s, v10.4s, v10.4s
 	FMOVD F10, R10
-	CMP $0, R10
-	BEQ one5number
+	CBZ R10, one5number
 	FMOVQ 64(R0), F10
 	WORD $0x4e20e40b // fcmeq v11.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -1745,8 +2029,7 @@ one6:
 
 one6tile:
 	MOVD 192(R1), R11
-	CMP $0, R11
-	BEQ one6zero
+	CBZ R11, one6zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -1832,30 +2115,7 @@ one6run:
 	BEQ one6row2
 	CMP $12, R15
 	BEQ one6row3
-
-one6row0:
-	PRFM 0(R13), PLDL1KEEP
-	ADD R14, R13, R13
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R11), F12
-	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
-	FMOVS (R11)(R4), F12
-	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
-	FMOVS (R11)(R5), F12
-	WORD $0x4f8c13c4 // fmla v4.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e5 // fmla v5.4s, v31.4s, v12.s[0]
-	FMOVS (R11)(R9), F12
-	WORD $0x4f8c13c6 // fmla v6.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e7 // fmla v7.4s, v31.4s, v12.s[0]
-	FMOVS (R11)(R6), F12
-	WORD $0x4f8c13c8 // fmla v8.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e9 // fmla v9.4s, v31.4s, v12.s[0]
-	FMOVS (R11)(R10), F12
-	WORD $0x4f8c13ca // fmla v10.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13eb // fmla v11.4s, v31.4s, v12.s[0]
-	ADD R7, R25, R25
+	JMP one6row0
 
 one6row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1928,12 +2188,87 @@ one6row3:
 	WORD $0x4f8c13eb // fmla v11.4s, v31.4s, v12.s[0]
 	ADD R7, R25, R25
 	ADD $16, R11, R11
+	JMP one6row0end
+
+one6row0:
+	FMOVQ 0(R11), F12
+	ADD R4<<0, R11, R15
+	FMOVQ 0(R15), F13
+	ADD R4<<1, R11, R15
+	FMOVQ 0(R15), F14
+	ADD R9<<0, R11, R15
+	FMOVQ 0(R15), F15
+	ADD R4<<2, R11, R15
+	FMOVQ 0(R15), F16
+	ADD R10<<0, R11, R15
+	FMOVQ 0(R15), F17
+	PRFM 0(R13), PLDL1KEEP
+	ADD R14, R13, R13
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
+	WORD $0x4f8d13c2 // fmla v2.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e3 // fmla v3.4s, v31.4s, v13.s[0]
+	WORD $0x4f8e13c4 // fmla v4.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e5 // fmla v5.4s, v31.4s, v14.s[0]
+	WORD $0x4f8f13c6 // fmla v6.4s, v30.4s, v15.s[0]
+	WORD $0x4f8f13e7 // fmla v7.4s, v31.4s, v15.s[0]
+	WORD $0x4f9013c8 // fmla v8.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e9 // fmla v9.4s, v31.4s, v16.s[0]
+	WORD $0x4f9113ca // fmla v10.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113eb // fmla v11.4s, v31.4s, v17.s[0]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fac13c0 // fmla v0.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e1 // fmla v1.4s, v31.4s, v12.s[1]
+	WORD $0x4fad13c2 // fmla v2.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13e3 // fmla v3.4s, v31.4s, v13.s[1]
+	WORD $0x4fae13c4 // fmla v4.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e5 // fmla v5.4s, v31.4s, v14.s[1]
+	WORD $0x4faf13c6 // fmla v6.4s, v30.4s, v15.s[1]
+	WORD $0x4faf13e7 // fmla v7.4s, v31.4s, v15.s[1]
+	WORD $0x4fb013c8 // fmla v8.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e9 // fmla v9.4s, v31.4s, v16.s[1]
+	WORD $0x4fb113ca // fmla v10.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113eb // fmla v11.4s, v31.4s, v17.s[1]
+	ADD R7, R25, R25
+	PRFM 0(R13), PLDL1KEEP
+	ADD R14, R13, R13
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c1bc0 // fmla v0.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be1 // fmla v1.4s, v31.4s, v12.s[2]
+	WORD $0x4f8d1bc2 // fmla v2.4s, v30.4s, v13.s[2]
+	WORD $0x4f8d1be3 // fmla v3.4s, v31.4s, v13.s[2]
+	WORD $0x4f8e1bc4 // fmla v4.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be5 // fmla v5.4s, v31.4s, v14.s[2]
+	WORD $0x4f8f1bc6 // fmla v6.4s, v30.4s, v15.s[2]
+	WORD $0x4f8f1be7 // fmla v7.4s, v31.4s, v15.s[2]
+	WORD $0x4f901bc8 // fmla v8.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be9 // fmla v9.4s, v31.4s, v16.s[2]
+	WORD $0x4f911bca // fmla v10.4s, v30.4s, v17.s[2]
+	WORD $0x4f911beb // fmla v11.4s, v31.4s, v17.s[2]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fac1bc0 // fmla v0.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be1 // fmla v1.4s, v31.4s, v12.s[3]
+	WORD $0x4fad1bc2 // fmla v2.4s, v30.4s, v13.s[3]
+	WORD $0x4fad1be3 // fmla v3.4s, v31.4s, v13.s[3]
+	WORD $0x4fae1bc4 // fmla v4.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be5 // fmla v5.4s, v31.4s, v14.s[3]
+	WORD $0x4faf1bc6 // fmla v6.4s, v30.4s, v15.s[3]
+	WORD $0x4faf1be7 // fmla v7.4s, v31.4s, v15.s[3]
+	WORD $0x4fb01bc8 // fmla v8.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be9 // fmla v9.4s, v31.4s, v16.s[3]
+	WORD $0x4fb11bca // fmla v10.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11beb // fmla v11.4s, v31.4s, v17.s[3]
+	ADD R7, R25, R25
+	ADD $16, R11, R11
+
+one6row0end:
 	MOVD 256(R1), R15
-	CMP $0, R15
-	BEQ one6row4
+	CBZ R15, one6row4
 	MOVD 0(R15), R15
-	CMP $0, R15
-	BEQ one6row4
+	CBZ R15, one6row4
 	PRFM 0(R15), PLDL2KEEP
 	MOVD 256(R1), R15
 	ADD $8, R15, R15
@@ -1958,29 +2293,7 @@ one6columns:
 	BEQ one6column2
 	CMP $12, R14
 	BEQ one6column3
-
-one6column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R11), F12
-	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
-	FMOVS 4(R11), F12
-	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
-	FMOVS 8(R11), F12
-	WORD $0x4f8c13c4 // fmla v4.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e5 // fmla v5.4s, v31.4s, v12.s[0]
-	FMOVS 12(R11), F12
-	WORD $0x4f8c13c6 // fmla v6.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e7 // fmla v7.4s, v31.4s, v12.s[0]
-	FMOVS 16(R11), F12
-	WORD $0x4f8c13c8 // fmla v8.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13e9 // fmla v9.4s, v31.4s, v12.s[0]
-	FMOVS 20(R11), F12
-	WORD $0x4f8c13ca // fmla v10.4s, v30.4s, v12.s[0]
-	WORD $0x4f8c13eb // fmla v11.4s, v31.4s, v12.s[0]
-	ADD R7, R25, R25
-	ADD R13, R11, R11
+	JMP one6column0
 
 one6column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -2050,12 +2363,83 @@ one6column3:
 	WORD $0x4f8c13eb // fmla v11.4s, v31.4s, v12.s[0]
 	ADD R7, R25, R25
 	ADD R13, R11, R11
+	JMP one6column0end
+
+one6column0:
+	FMOVQ 0(R11), F12
+	FMOVD 16(R11), F13
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c2 // fmla v2.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e3 // fmla v3.4s, v31.4s, v12.s[1]
+	WORD $0x4f8c1bc4 // fmla v4.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be5 // fmla v5.4s, v31.4s, v12.s[2]
+	WORD $0x4fac1bc6 // fmla v6.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be7 // fmla v7.4s, v31.4s, v12.s[3]
+	WORD $0x4f8d13c8 // fmla v8.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e9 // fmla v9.4s, v31.4s, v13.s[0]
+	WORD $0x4fad13ca // fmla v10.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13eb // fmla v11.4s, v31.4s, v13.s[1]
+	ADD R7, R25, R25
+	ADD R13, R11, R11
+	FMOVQ 0(R11), F12
+	FMOVD 16(R11), F13
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c2 // fmla v2.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e3 // fmla v3.4s, v31.4s, v12.s[1]
+	WORD $0x4f8c1bc4 // fmla v4.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be5 // fmla v5.4s, v31.4s, v12.s[2]
+	WORD $0x4fac1bc6 // fmla v6.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be7 // fmla v7.4s, v31.4s, v12.s[3]
+	WORD $0x4f8d13c8 // fmla v8.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e9 // fmla v9.4s, v31.4s, v13.s[0]
+	WORD $0x4fad13ca // fmla v10.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13eb // fmla v11.4s, v31.4s, v13.s[1]
+	ADD R7, R25, R25
+	ADD R13, R11, R11
+	FMOVQ 0(R11), F12
+	FMOVD 16(R11), F13
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c2 // fmla v2.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e3 // fmla v3.4s, v31.4s, v12.s[1]
+	WORD $0x4f8c1bc4 // fmla v4.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be5 // fmla v5.4s, v31.4s, v12.s[2]
+	WORD $0x4fac1bc6 // fmla v6.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be7 // fmla v7.4s, v31.4s, v12.s[3]
+	WORD $0x4f8d13c8 // fmla v8.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e9 // fmla v9.4s, v31.4s, v13.s[0]
+	WORD $0x4fad13ca // fmla v10.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13eb // fmla v11.4s, v31.4s, v13.s[1]
+	ADD R7, R25, R25
+	ADD R13, R11, R11
+	FMOVQ 0(R11), F12
+	FMOVD 16(R11), F13
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c0 // fmla v0.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e1 // fmla v1.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c2 // fmla v2.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e3 // fmla v3.4s, v31.4s, v12.s[1]
+	WORD $0x4f8c1bc4 // fmla v4.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be5 // fmla v5.4s, v31.4s, v12.s[2]
+	WORD $0x4fac1bc6 // fmla v6.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be7 // fmla v7.4s, v31.4s, v12.s[3]
+	WORD $0x4f8d13c8 // fmla v8.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e9 // fmla v9.4s, v31.4s, v13.s[0]
+	WORD $0x4fad13ca // fmla v10.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13eb // fmla v11.4s, v31.4s, v13.s[1]
+	ADD R7, R25, R25
+	ADD R13, R11, R11
+
+one6column0end:
 	MOVD 256(R1), R14
-	CMP $0, R14
-	BEQ one6column4
+	CBZ R14, one6column4
 	MOVD 0(R14), R14
-	CMP $0, R14
-	BEQ one6column4
+	CBZ R14, one6column4
 	PRFM 0(R14), PLDL2KEEP
 	MOVD 256(R1), R14
 	ADD $8, R14, R14
@@ -2073,8 +2457,7 @@ one6ran:
 	MOVD R12, 136(R1)
 	BNE one6run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one6unbiased
+	CBZ R25, one6unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -2091,8 +2474,7 @@ one6ran:
 
 one6unbiased:
 	MOVD 200(R1), R11
-	CMP $0, R11
-	BEQ one6linear
+	CBZ R11, one6linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -2141,8 +2523,7 @@ one6linear:
 	WORD $0x4ead1d8c // orr v12.16b, v12.16b, v13.16b
 	WORD $0x6eaca58c // umaxp v12.4s, v12.4s, v12.4s
 	FMOVD F12, R11
-	CMP $0, R11
-	BEQ one6number
+	CBZ R11, one6number
 	FMOVQ 64(R0), F12
 	WORD $0x4e20e40d // fcmeq v13.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -2229,8 +2610,7 @@ one7:
 
 one7tile:
 	MOVD 192(R1), R12
-	CMP $0, R12
-	BEQ one7zero
+	CBZ R12, one7zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -2324,33 +2704,7 @@ one7run:
 	BEQ one7row2
 	CMP $12, R19
 	BEQ one7row3
-
-one7row0:
-	PRFM 0(R14), PLDL1KEEP
-	ADD R15, R14, R14
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R12), F14
-	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
-	FMOVS (R12)(R4), F14
-	WORD $0x4f8e13c2 // fmla v2.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e3 // fmla v3.4s, v31.4s, v14.s[0]
-	FMOVS (R12)(R5), F14
-	WORD $0x4f8e13c4 // fmla v4.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e5 // fmla v5.4s, v31.4s, v14.s[0]
-	FMOVS (R12)(R9), F14
-	WORD $0x4f8e13c6 // fmla v6.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e7 // fmla v7.4s, v31.4s, v14.s[0]
-	FMOVS (R12)(R6), F14
-	WORD $0x4f8e13c8 // fmla v8.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e9 // fmla v9.4s, v31.4s, v14.s[0]
-	FMOVS (R12)(R11), F14
-	WORD $0x4f8e13ca // fmla v10.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
-	FMOVS (R12)(R10), F14
-	WORD $0x4f8e13cc // fmla v12.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13ed // fmla v13.4s, v31.4s, v14.s[0]
-	ADD R7, R25, R25
+	JMP one7row0
 
 one7row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -2432,12 +2786,97 @@ one7row3:
 	WORD $0x4f8e13ed // fmla v13.4s, v31.4s, v14.s[0]
 	ADD R7, R25, R25
 	ADD $16, R12, R12
+	JMP one7row0end
+
+one7row0:
+	FMOVQ 0(R12), F14
+	ADD R4<<0, R12, R19
+	FMOVQ 0(R19), F15
+	ADD R4<<1, R12, R19
+	FMOVQ 0(R19), F16
+	ADD R9<<0, R12, R19
+	FMOVQ 0(R19), F17
+	ADD R4<<2, R12, R19
+	FMOVQ 0(R19), F18
+	ADD R11<<0, R12, R19
+	FMOVQ 0(R19), F19
+	ADD R9<<1, R12, R19
+	FMOVQ 0(R19), F20
+	PRFM 0(R14), PLDL1KEEP
+	ADD R15, R14, R14
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
+	WORD $0x4f8f13c2 // fmla v2.4s, v30.4s, v15.s[0]
+	WORD $0x4f8f13e3 // fmla v3.4s, v31.4s, v15.s[0]
+	WORD $0x4f9013c4 // fmla v4.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e5 // fmla v5.4s, v31.4s, v16.s[0]
+	WORD $0x4f9113c6 // fmla v6.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e7 // fmla v7.4s, v31.4s, v17.s[0]
+	WORD $0x4f9213c8 // fmla v8.4s, v30.4s, v18.s[0]
+	WORD $0x4f9213e9 // fmla v9.4s, v31.4s, v18.s[0]
+	WORD $0x4f9313ca // fmla v10.4s, v30.4s, v19.s[0]
+	WORD $0x4f9313eb // fmla v11.4s, v31.4s, v19.s[0]
+	WORD $0x4f9413cc // fmla v12.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413ed // fmla v13.4s, v31.4s, v20.s[0]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fae13c0 // fmla v0.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e1 // fmla v1.4s, v31.4s, v14.s[1]
+	WORD $0x4faf13c2 // fmla v2.4s, v30.4s, v15.s[1]
+	WORD $0x4faf13e3 // fmla v3.4s, v31.4s, v15.s[1]
+	WORD $0x4fb013c4 // fmla v4.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e5 // fmla v5.4s, v31.4s, v16.s[1]
+	WORD $0x4fb113c6 // fmla v6.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113e7 // fmla v7.4s, v31.4s, v17.s[1]
+	WORD $0x4fb213c8 // fmla v8.4s, v30.4s, v18.s[1]
+	WORD $0x4fb213e9 // fmla v9.4s, v31.4s, v18.s[1]
+	WORD $0x4fb313ca // fmla v10.4s, v30.4s, v19.s[1]
+	WORD $0x4fb313eb // fmla v11.4s, v31.4s, v19.s[1]
+	WORD $0x4fb413cc // fmla v12.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413ed // fmla v13.4s, v31.4s, v20.s[1]
+	ADD R7, R25, R25
+	PRFM 0(R14), PLDL1KEEP
+	ADD R15, R14, R14
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8e1bc0 // fmla v0.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be1 // fmla v1.4s, v31.4s, v14.s[2]
+	WORD $0x4f8f1bc2 // fmla v2.4s, v30.4s, v15.s[2]
+	WORD $0x4f8f1be3 // fmla v3.4s, v31.4s, v15.s[2]
+	WORD $0x4f901bc4 // fmla v4.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be5 // fmla v5.4s, v31.4s, v16.s[2]
+	WORD $0x4f911bc6 // fmla v6.4s, v30.4s, v17.s[2]
+	WORD $0x4f911be7 // fmla v7.4s, v31.4s, v17.s[2]
+	WORD $0x4f921bc8 // fmla v8.4s, v30.4s, v18.s[2]
+	WORD $0x4f921be9 // fmla v9.4s, v31.4s, v18.s[2]
+	WORD $0x4f931bca // fmla v10.4s, v30.4s, v19.s[2]
+	WORD $0x4f931beb // fmla v11.4s, v31.4s, v19.s[2]
+	WORD $0x4f941bcc // fmla v12.4s, v30.4s, v20.s[2]
+	WORD $0x4f941bed // fmla v13.4s, v31.4s, v20.s[2]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fae1bc0 // fmla v0.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be1 // fmla v1.4s, v31.4s, v14.s[3]
+	WORD $0x4faf1bc2 // fmla v2.4s, v30.4s, v15.s[3]
+	WORD $0x4faf1be3 // fmla v3.4s, v31.4s, v15.s[3]
+	WORD $0x4fb01bc4 // fmla v4.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be5 // fmla v5.4s, v31.4s, v16.s[3]
+	WORD $0x4fb11bc6 // fmla v6.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11be7 // fmla v7.4s, v31.4s, v17.s[3]
+	WORD $0x4fb21bc8 // fmla v8.4s, v30.4s, v18.s[3]
+	WORD $0x4fb21be9 // fmla v9.4s, v31.4s, v18.s[3]
+	WORD $0x4fb31bca // fmla v10.4s, v30.4s, v19.s[3]
+	WORD $0x4fb31beb // fmla v11.4s, v31.4s, v19.s[3]
+	WORD $0x4fb41bcc // fmla v12.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41bed // fmla v13.4s, v31.4s, v20.s[3]
+	ADD R7, R25, R25
+	ADD $16, R12, R12
+
+one7row0end:
 	MOVD 256(R1), R19
-	CMP $0, R19
-	BEQ one7row4
+	CBZ R19, one7row4
 	MOVD 0(R19), R19
-	CMP $0, R19
-	BEQ one7row4
+	CBZ R19, one7row4
 	PRFM 0(R19), PLDL2KEEP
 	MOVD 256(R1), R19
 	ADD $8, R19, R19
@@ -2462,32 +2901,7 @@ one7columns:
 	BEQ one7column2
 	CMP $12, R15
 	BEQ one7column3
-
-one7column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R12), F14
-	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
-	FMOVS 4(R12), F14
-	WORD $0x4f8e13c2 // fmla v2.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e3 // fmla v3.4s, v31.4s, v14.s[0]
-	FMOVS 8(R12), F14
-	WORD $0x4f8e13c4 // fmla v4.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e5 // fmla v5.4s, v31.4s, v14.s[0]
-	FMOVS 12(R12), F14
-	WORD $0x4f8e13c6 // fmla v6.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e7 // fmla v7.4s, v31.4s, v14.s[0]
-	FMOVS 16(R12), F14
-	WORD $0x4f8e13c8 // fmla v8.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e9 // fmla v9.4s, v31.4s, v14.s[0]
-	FMOVS 20(R12), F14
-	WORD $0x4f8e13ca // fmla v10.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
-	FMOVS 24(R12), F14
-	WORD $0x4f8e13cc // fmla v12.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13ed // fmla v13.4s, v31.4s, v14.s[0]
-	ADD R7, R25, R25
-	ADD R14, R12, R12
+	JMP one7column0
 
 one7column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -2566,12 +2980,95 @@ one7column3:
 	WORD $0x4f8e13ed // fmla v13.4s, v31.4s, v14.s[0]
 	ADD R7, R25, R25
 	ADD R14, R12, R12
+	JMP one7column0end
+
+one7column0:
+	FMOVQ 0(R12), F14
+	FMOVD 16(R12), F15
+	FMOVS 24(R12), F16
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
+	WORD $0x4fae13c2 // fmla v2.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e3 // fmla v3.4s, v31.4s, v14.s[1]
+	WORD $0x4f8e1bc4 // fmla v4.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be5 // fmla v5.4s, v31.4s, v14.s[2]
+	WORD $0x4fae1bc6 // fmla v6.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be7 // fmla v7.4s, v31.4s, v14.s[3]
+	WORD $0x4f8f13c8 // fmla v8.4s, v30.4s, v15.s[0]
+	WORD $0x4f8f13e9 // fmla v9.4s, v31.4s, v15.s[0]
+	WORD $0x4faf13ca // fmla v10.4s, v30.4s, v15.s[1]
+	WORD $0x4faf13eb // fmla v11.4s, v31.4s, v15.s[1]
+	WORD $0x4f9013cc // fmla v12.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013ed // fmla v13.4s, v31.4s, v16.s[0]
+	ADD R7, R25, R25
+	ADD R14, R12, R12
+	FMOVQ 0(R12), F14
+	FMOVD 16(R12), F15
+	FMOVS 24(R12), F16
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
+	WORD $0x4fae13c2 // fmla v2.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e3 // fmla v3.4s, v31.4s, v14.s[1]
+	WORD $0x4f8e1bc4 // fmla v4.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be5 // fmla v5.4s, v31.4s, v14.s[2]
+	WORD $0x4fae1bc6 // fmla v6.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be7 // fmla v7.4s, v31.4s, v14.s[3]
+	WORD $0x4f8f13c8 // fmla v8.4s, v30.4s, v15.s[0]
+	WORD $0x4f8f13e9 // fmla v9.4s, v31.4s, v15.s[0]
+	WORD $0x4faf13ca // fmla v10.4s, v30.4s, v15.s[1]
+	WORD $0x4faf13eb // fmla v11.4s, v31.4s, v15.s[1]
+	WORD $0x4f9013cc // fmla v12.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013ed // fmla v13.4s, v31.4s, v16.s[0]
+	ADD R7, R25, R25
+	ADD R14, R12, R12
+	FMOVQ 0(R12), F14
+	FMOVD 16(R12), F15
+	FMOVS 24(R12), F16
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
+	WORD $0x4fae13c2 // fmla v2.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e3 // fmla v3.4s, v31.4s, v14.s[1]
+	WORD $0x4f8e1bc4 // fmla v4.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be5 // fmla v5.4s, v31.4s, v14.s[2]
+	WORD $0x4fae1bc6 // fmla v6.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be7 // fmla v7.4s, v31.4s, v14.s[3]
+	WORD $0x4f8f13c8 // fmla v8.4s, v30.4s, v15.s[0]
+	WORD $0x4f8f13e9 // fmla v9.4s, v31.4s, v15.s[0]
+	WORD $0x4faf13ca // fmla v10.4s, v30.4s, v15.s[1]
+	WORD $0x4faf13eb // fmla v11.4s, v31.4s, v15.s[1]
+	WORD $0x4f9013cc // fmla v12.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013ed // fmla v13.4s, v31.4s, v16.s[0]
+	ADD R7, R25, R25
+	ADD R14, R12, R12
+	FMOVQ 0(R12), F14
+	FMOVD 16(R12), F15
+	FMOVS 24(R12), F16
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8e13c0 // fmla v0.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13e1 // fmla v1.4s, v31.4s, v14.s[0]
+	WORD $0x4fae13c2 // fmla v2.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13e3 // fmla v3.4s, v31.4s, v14.s[1]
+	WORD $0x4f8e1bc4 // fmla v4.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1be5 // fmla v5.4s, v31.4s, v14.s[2]
+	WORD $0x4fae1bc6 // fmla v6.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1be7 // fmla v7.4s, v31.4s, v14.s[3]
+	WORD $0x4f8f13c8 // fmla v8.4s, v30.4s, v15.s[0]
+	WORD $0x4f8f13e9 // fmla v9.4s, v31.4s, v15.s[0]
+	WORD $0x4faf13ca // fmla v10.4s, v30.4s, v15.s[1]
+	WORD $0x4faf13eb // fmla v11.4s, v31.4s, v15.s[1]
+	WORD $0x4f9013cc // fmla v12.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013ed // fmla v13.4s, v31.4s, v16.s[0]
+	ADD R7, R25, R25
+	ADD R14, R12, R12
+
+one7column0end:
 	MOVD 256(R1), R15
-	CMP $0, R15
-	BEQ one7column4
+	CBZ R15, one7column4
 	MOVD 0(R15), R15
-	CMP $0, R15
-	BEQ one7column4
+	CBZ R15, one7column4
 	PRFM 0(R15), PLDL2KEEP
 	MOVD 256(R1), R15
 	ADD $8, R15, R15
@@ -2589,8 +3086,7 @@ one7ran:
 	MOVD R13, 136(R1)
 	BNE one7run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one7unbiased
+	CBZ R25, one7unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -2609,8 +3105,7 @@ one7ran:
 
 one7unbiased:
 	MOVD 200(R1), R12
-	CMP $0, R12
-	BEQ one7linear
+	CBZ R12, one7linear
 	WORD $0x6f00e40e // movi v14.2d, #0x0
 	WORD $0x6eaee40f // fcmgt v15.4s, v0.4s, v14.4s
 	WORD $0x4e2f1c00 // and v0.16b, v0.16b, v15.16b
@@ -2667,8 +3162,7 @@ one7linear:
 	WORD $0x4eaf1dce // orr v14.16b, v14.16b, v15.16b
 	WORD $0x6eaea5ce // umaxp v14.4s, v14.4s, v14.4s
 	FMOVD F14, R12
-	CMP $0, R12
-	BEQ one7number
+	CBZ R12, one7number
 	FMOVQ 64(R0), F14
 	WORD $0x4e20e40f // fcmeq v15.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -2761,8 +3255,7 @@ one8:
 
 one8tile:
 	MOVD 192(R1), R12
-	CMP $0, R12
-	BEQ one8zero
+	CBZ R12, one8zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -2867,36 +3360,7 @@ one8run:
 	BEQ one8row2
 	CMP $12, R20
 	BEQ one8row3
-
-one8row0:
-	PRFM 0(R15), PLDL1KEEP
-	ADD R19, R15, R15
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R12), F16
-	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
-	FMOVS (R12)(R4), F16
-	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
-	FMOVS (R12)(R5), F16
-	WORD $0x4f9013c4 // fmla v4.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e5 // fmla v5.4s, v31.4s, v16.s[0]
-	FMOVS (R12)(R9), F16
-	WORD $0x4f9013c6 // fmla v6.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e7 // fmla v7.4s, v31.4s, v16.s[0]
-	FMOVS (R12)(R6), F16
-	WORD $0x4f9013c8 // fmla v8.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e9 // fmla v9.4s, v31.4s, v16.s[0]
-	FMOVS (R12)(R11), F16
-	WORD $0x4f9013ca // fmla v10.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013eb // fmla v11.4s, v31.4s, v16.s[0]
-	FMOVS (R12)(R10), F16
-	WORD $0x4f9013cc // fmla v12.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013ed // fmla v13.4s, v31.4s, v16.s[0]
-	FMOVS 0(R13), F16
-	WORD $0x4f9013ce // fmla v14.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013ef // fmla v15.4s, v31.4s, v16.s[0]
-	ADD R7, R25, R25
+	JMP one8row0
 
 one8row1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -2988,12 +3452,107 @@ one8row3:
 	ADD R7, R25, R25
 	ADD $16, R12, R12
 	ADD $16, R13, R13
+	JMP one8row0end
+
+one8row0:
+	FMOVQ 0(R12), F16
+	ADD R4<<0, R12, R20
+	FMOVQ 0(R20), F17
+	ADD R4<<1, R12, R20
+	FMOVQ 0(R20), F18
+	ADD R9<<0, R12, R20
+	FMOVQ 0(R20), F19
+	ADD R4<<2, R12, R20
+	FMOVQ 0(R20), F20
+	ADD R11<<0, R12, R20
+	FMOVQ 0(R20), F21
+	ADD R9<<1, R12, R20
+	FMOVQ 0(R20), F22
+	FMOVQ 0(R13), F23
+	PRFM 0(R15), PLDL1KEEP
+	ADD R19, R15, R15
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
+	WORD $0x4f9113c2 // fmla v2.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e3 // fmla v3.4s, v31.4s, v17.s[0]
+	WORD $0x4f9213c4 // fmla v4.4s, v30.4s, v18.s[0]
+	WORD $0x4f9213e5 // fmla v5.4s, v31.4s, v18.s[0]
+	WORD $0x4f9313c6 // fmla v6.4s, v30.4s, v19.s[0]
+	WORD $0x4f9313e7 // fmla v7.4s, v31.4s, v19.s[0]
+	WORD $0x4f9413c8 // fmla v8.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413e9 // fmla v9.4s, v31.4s, v20.s[0]
+	WORD $0x4f9513ca // fmla v10.4s, v30.4s, v21.s[0]
+	WORD $0x4f9513eb // fmla v11.4s, v31.4s, v21.s[0]
+	WORD $0x4f9613cc // fmla v12.4s, v30.4s, v22.s[0]
+	WORD $0x4f9613ed // fmla v13.4s, v31.4s, v22.s[0]
+	WORD $0x4f9713ce // fmla v14.4s, v30.4s, v23.s[0]
+	WORD $0x4f9713ef // fmla v15.4s, v31.4s, v23.s[0]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb013c0 // fmla v0.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e1 // fmla v1.4s, v31.4s, v16.s[1]
+	WORD $0x4fb113c2 // fmla v2.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113e3 // fmla v3.4s, v31.4s, v17.s[1]
+	WORD $0x4fb213c4 // fmla v4.4s, v30.4s, v18.s[1]
+	WORD $0x4fb213e5 // fmla v5.4s, v31.4s, v18.s[1]
+	WORD $0x4fb313c6 // fmla v6.4s, v30.4s, v19.s[1]
+	WORD $0x4fb313e7 // fmla v7.4s, v31.4s, v19.s[1]
+	WORD $0x4fb413c8 // fmla v8.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413e9 // fmla v9.4s, v31.4s, v20.s[1]
+	WORD $0x4fb513ca // fmla v10.4s, v30.4s, v21.s[1]
+	WORD $0x4fb513eb // fmla v11.4s, v31.4s, v21.s[1]
+	WORD $0x4fb613cc // fmla v12.4s, v30.4s, v22.s[1]
+	WORD $0x4fb613ed // fmla v13.4s, v31.4s, v22.s[1]
+	WORD $0x4fb713ce // fmla v14.4s, v30.4s, v23.s[1]
+	WORD $0x4fb713ef // fmla v15.4s, v31.4s, v23.s[1]
+	ADD R7, R25, R25
+	PRFM 0(R15), PLDL1KEEP
+	ADD R19, R15, R15
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f901bc0 // fmla v0.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be1 // fmla v1.4s, v31.4s, v16.s[2]
+	WORD $0x4f911bc2 // fmla v2.4s, v30.4s, v17.s[2]
+	WORD $0x4f911be3 // fmla v3.4s, v31.4s, v17.s[2]
+	WORD $0x4f921bc4 // fmla v4.4s, v30.4s, v18.s[2]
+	WORD $0x4f921be5 // fmla v5.4s, v31.4s, v18.s[2]
+	WORD $0x4f931bc6 // fmla v6.4s, v30.4s, v19.s[2]
+	WORD $0x4f931be7 // fmla v7.4s, v31.4s, v19.s[2]
+	WORD $0x4f941bc8 // fmla v8.4s, v30.4s, v20.s[2]
+	WORD $0x4f941be9 // fmla v9.4s, v31.4s, v20.s[2]
+	WORD $0x4f951bca // fmla v10.4s, v30.4s, v21.s[2]
+	WORD $0x4f951beb // fmla v11.4s, v31.4s, v21.s[2]
+	WORD $0x4f961bcc // fmla v12.4s, v30.4s, v22.s[2]
+	WORD $0x4f961bed // fmla v13.4s, v31.4s, v22.s[2]
+	WORD $0x4f971bce // fmla v14.4s, v30.4s, v23.s[2]
+	WORD $0x4f971bef // fmla v15.4s, v31.4s, v23.s[2]
+	ADD R7, R25, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb01bc0 // fmla v0.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be1 // fmla v1.4s, v31.4s, v16.s[3]
+	WORD $0x4fb11bc2 // fmla v2.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11be3 // fmla v3.4s, v31.4s, v17.s[3]
+	WORD $0x4fb21bc4 // fmla v4.4s, v30.4s, v18.s[3]
+	WORD $0x4fb21be5 // fmla v5.4s, v31.4s, v18.s[3]
+	WORD $0x4fb31bc6 // fmla v6.4s, v30.4s, v19.s[3]
+	WORD $0x4fb31be7 // fmla v7.4s, v31.4s, v19.s[3]
+	WORD $0x4fb41bc8 // fmla v8.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41be9 // fmla v9.4s, v31.4s, v20.s[3]
+	WORD $0x4fb51bca // fmla v10.4s, v30.4s, v21.s[3]
+	WORD $0x4fb51beb // fmla v11.4s, v31.4s, v21.s[3]
+	WORD $0x4fb61bcc // fmla v12.4s, v30.4s, v22.s[3]
+	WORD $0x4fb61bed // fmla v13.4s, v31.4s, v22.s[3]
+	WORD $0x4fb71bce // fmla v14.4s, v30.4s, v23.s[3]
+	WORD $0x4fb71bef // fmla v15.4s, v31.4s, v23.s[3]
+	ADD R7, R25, R25
+	ADD $16, R12, R12
+	ADD $16, R13, R13
+
+one8row0end:
 	MOVD 256(R1), R20
-	CMP $0, R20
-	BEQ one8row4
+	CBZ R20, one8row4
 	MOVD 0(R20), R20
-	CMP $0, R20
-	BEQ one8row4
+	CBZ R20, one8row4
 	PRFM 0(R20), PLDL2KEEP
 	MOVD 256(R1), R20
 	ADD $8, R20, R20
@@ -3018,35 +3577,7 @@ one8columns:
 	BEQ one8column2
 	CMP $12, R19
 	BEQ one8column3
-
-one8column0:
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R12), F16
-	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
-	FMOVS 4(R12), F16
-	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
-	FMOVS 8(R12), F16
-	WORD $0x4f9013c4 // fmla v4.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e5 // fmla v5.4s, v31.4s, v16.s[0]
-	FMOVS 12(R12), F16
-	WORD $0x4f9013c6 // fmla v6.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e7 // fmla v7.4s, v31.4s, v16.s[0]
-	FMOVS 16(R12), F16
-	WORD $0x4f9013c8 // fmla v8.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013e9 // fmla v9.4s, v31.4s, v16.s[0]
-	FMOVS 20(R12), F16
-	WORD $0x4f9013ca // fmla v10.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013eb // fmla v11.4s, v31.4s, v16.s[0]
-	FMOVS 24(R12), F16
-	WORD $0x4f9013cc // fmla v12.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013ed // fmla v13.4s, v31.4s, v16.s[0]
-	FMOVS 28(R12), F16
-	WORD $0x4f9013ce // fmla v14.4s, v30.4s, v16.s[0]
-	WORD $0x4f9013ef // fmla v15.4s, v31.4s, v16.s[0]
-	ADD R7, R25, R25
-	ADD R15, R12, R12
+	JMP one8column0
 
 one8column1:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -3134,12 +3665,99 @@ one8column3:
 	WORD $0x4f9013ef // fmla v15.4s, v31.4s, v16.s[0]
 	ADD R7, R25, R25
 	ADD R15, R12, R12
+	JMP one8column0end
+
+one8column0:
+	FMOVQ 0(R12), F16
+	FMOVQ 16(R12), F17
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c2 // fmla v2.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e3 // fmla v3.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bc4 // fmla v4.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be5 // fmla v5.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bc6 // fmla v6.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be7 // fmla v7.4s, v31.4s, v16.s[3]
+	WORD $0x4f9113c8 // fmla v8.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e9 // fmla v9.4s, v31.4s, v17.s[0]
+	WORD $0x4fb113ca // fmla v10.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113eb // fmla v11.4s, v31.4s, v17.s[1]
+	WORD $0x4f911bcc // fmla v12.4s, v30.4s, v17.s[2]
+	WORD $0x4f911bed // fmla v13.4s, v31.4s, v17.s[2]
+	WORD $0x4fb11bce // fmla v14.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11bef // fmla v15.4s, v31.4s, v17.s[3]
+	ADD R7, R25, R25
+	ADD R15, R12, R12
+	FMOVQ 0(R12), F16
+	FMOVQ 16(R12), F17
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c2 // fmla v2.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e3 // fmla v3.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bc4 // fmla v4.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be5 // fmla v5.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bc6 // fmla v6.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be7 // fmla v7.4s, v31.4s, v16.s[3]
+	WORD $0x4f9113c8 // fmla v8.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e9 // fmla v9.4s, v31.4s, v17.s[0]
+	WORD $0x4fb113ca // fmla v10.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113eb // fmla v11.4s, v31.4s, v17.s[1]
+	WORD $0x4f911bcc // fmla v12.4s, v30.4s, v17.s[2]
+	WORD $0x4f911bed // fmla v13.4s, v31.4s, v17.s[2]
+	WORD $0x4fb11bce // fmla v14.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11bef // fmla v15.4s, v31.4s, v17.s[3]
+	ADD R7, R25, R25
+	ADD R15, R12, R12
+	FMOVQ 0(R12), F16
+	FMOVQ 16(R12), F17
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c2 // fmla v2.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e3 // fmla v3.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bc4 // fmla v4.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be5 // fmla v5.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bc6 // fmla v6.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be7 // fmla v7.4s, v31.4s, v16.s[3]
+	WORD $0x4f9113c8 // fmla v8.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e9 // fmla v9.4s, v31.4s, v17.s[0]
+	WORD $0x4fb113ca // fmla v10.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113eb // fmla v11.4s, v31.4s, v17.s[1]
+	WORD $0x4f911bcc // fmla v12.4s, v30.4s, v17.s[2]
+	WORD $0x4f911bed // fmla v13.4s, v31.4s, v17.s[2]
+	WORD $0x4fb11bce // fmla v14.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11bef // fmla v15.4s, v31.4s, v17.s[3]
+	ADD R7, R25, R25
+	ADD R15, R12, R12
+	FMOVQ 0(R12), F16
+	FMOVQ 16(R12), F17
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c0 // fmla v0.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e1 // fmla v1.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c2 // fmla v2.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e3 // fmla v3.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bc4 // fmla v4.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be5 // fmla v5.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bc6 // fmla v6.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be7 // fmla v7.4s, v31.4s, v16.s[3]
+	WORD $0x4f9113c8 // fmla v8.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e9 // fmla v9.4s, v31.4s, v17.s[0]
+	WORD $0x4fb113ca // fmla v10.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113eb // fmla v11.4s, v31.4s, v17.s[1]
+	WORD $0x4f911bcc // fmla v12.4s, v30.4s, v17.s[2]
+	WORD $0x4f911bed // fmla v13.4s, v31.4s, v17.s[2]
+	WORD $0x4fb11bce // fmla v14.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11bef // fmla v15.4s, v31.4s, v17.s[3]
+	ADD R7, R25, R25
+	ADD R15, R12, R12
+
+one8column0end:
 	MOVD 256(R1), R19
-	CMP $0, R19
-	BEQ one8column4
+	CBZ R19, one8column4
 	MOVD 0(R19), R19
-	CMP $0, R19
-	BEQ one8column4
+	CBZ R19, one8column4
 	PRFM 0(R19), PLDL2KEEP
 	MOVD 256(R1), R19
 	ADD $8, R19, R19
@@ -3158,8 +3776,7 @@ one8ran:
 	MOVD R14, 136(R1)
 	BNE one8run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ one8unbiased
+	CBZ R25, one8unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -3180,8 +3797,7 @@ one8ran:
 
 one8unbiased:
 	MOVD 200(R1), R12
-	CMP $0, R12
-	BEQ one8linear
+	CBZ R12, one8linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -3244,8 +3860,7 @@ one8linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R12
-	CMP $0, R12
-	BEQ one8number
+	CBZ R12, one8number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -3343,8 +3958,7 @@ both1:
 
 both1tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ both1zero
+	CBZ R7, both1zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -3393,19 +4007,7 @@ both1run:
 	BEQ both1row2
 	CMP $12, R12
 	BEQ both1row3
-
-both1row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	FLDPQ 0(R8), (F4, F5)
-	ADD $32, R8, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F6
-	WORD $0x4f861080 // fmla v0.4s, v4.4s, v6.s[0]
-	WORD $0x4f8610a1 // fmla v1.4s, v5.4s, v6.s[0]
-	WORD $0x4f8613c2 // fmla v2.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e3 // fmla v3.4s, v31.4s, v6.s[0]
-	ADD R5, R8, R8
+	JMP both1row0
 
 both1row1:
 	FLDPQ 0(R8), (F4, F5)
@@ -3440,12 +4042,51 @@ both1row3:
 	WORD $0x4f8613e3 // fmla v3.4s, v31.4s, v6.s[0]
 	ADD R5, R8, R8
 	ADD $16, R7, R7
+	JMP both1row0end
+
+both1row0:
+	FMOVQ 0(R7), F4
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4fa410a0 // fmla v0.4s, v5.4s, v4.s[1]
+	WORD $0x4fa410c1 // fmla v1.4s, v6.4s, v4.s[1]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa413c2 // fmla v2.4s, v30.4s, v4.s[1]
+	WORD $0x4fa413e3 // fmla v3.4s, v31.4s, v4.s[1]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8418a0 // fmla v0.4s, v5.4s, v4.s[2]
+	WORD $0x4f8418c1 // fmla v1.4s, v6.4s, v4.s[2]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f841bc2 // fmla v2.4s, v30.4s, v4.s[2]
+	WORD $0x4f841be3 // fmla v3.4s, v31.4s, v4.s[2]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4fa418a0 // fmla v0.4s, v5.4s, v4.s[3]
+	WORD $0x4fa418c1 // fmla v1.4s, v6.4s, v4.s[3]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa41bc2 // fmla v2.4s, v30.4s, v4.s[3]
+	WORD $0x4fa41be3 // fmla v3.4s, v31.4s, v4.s[3]
+	ADD R5, R8, R8
+	ADD $16, R7, R7
+
+both1row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ both1row4
+	CBZ R12, both1row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ both1row4
+	CBZ R12, both1row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -3470,18 +4111,7 @@ both1columns:
 	BEQ both1column2
 	CMP $12, R11
 	BEQ both1column3
-
-both1column0:
-	FLDPQ 0(R8), (F4, F5)
-	ADD $32, R8, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F6
-	WORD $0x4f861080 // fmla v0.4s, v4.4s, v6.s[0]
-	WORD $0x4f8610a1 // fmla v1.4s, v5.4s, v6.s[0]
-	WORD $0x4f8613c2 // fmla v2.4s, v30.4s, v6.s[0]
-	WORD $0x4f8613e3 // fmla v3.4s, v31.4s, v6.s[0]
-	ADD R5, R8, R8
-	ADD R10, R7, R7
+	JMP both1column0
 
 both1column1:
 	FLDPQ 0(R8), (F4, F5)
@@ -3518,12 +4148,55 @@ both1column3:
 	WORD $0x4f8613e3 // fmla v3.4s, v31.4s, v6.s[0]
 	ADD R5, R8, R8
 	ADD R10, R7, R7
+	JMP both1column0end
+
+both1column0:
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8413c2 // fmla v2.4s, v30.4s, v4.s[0]
+	WORD $0x4f8413e3 // fmla v3.4s, v31.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+
+both1column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ both1column4
+	CBZ R11, both1column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ both1column4
+	CBZ R11, both1column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -3541,8 +4214,7 @@ both1ran:
 	MOVD R9, 136(R1)
 	BNE both1run
 	MOVD 208(R1), R7
-	CMP $0, R7
-	BEQ both1unbiased
+	CBZ R7, both1unbiased
 	FLDPQ 0(R7), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
@@ -3553,8 +4225,7 @@ both1ran:
 
 both1unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ both1linear
+	CBZ R7, both1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -3577,8 +4248,7 @@ both1linear:
 	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
 	WORD $0x6ea4a484 // umaxp v4.4s, v4.4s, v4.4s
 	FMOVD F4, R7
-	CMP $0, R7
-	BEQ both1number
+	CBZ R7, both1number
 	FMOVQ 64(R0), F4
 	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
 	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
@@ -3625,8 +4295,7 @@ both2:
 
 both2tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ both2zero
+	CBZ R7, both2zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -3687,24 +4356,7 @@ both2run:
 	BEQ both2row2
 	CMP $12, R12
 	BEQ both2row3
-
-both2row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	FLDPQ 0(R8), (F8, F9)
-	ADD $32, R8, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F10
-	WORD $0x4f8a1100 // fmla v0.4s, v8.4s, v10.s[0]
-	WORD $0x4f8a1121 // fmla v1.4s, v9.4s, v10.s[0]
-	WORD $0x4f8a13c2 // fmla v2.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e3 // fmla v3.4s, v31.4s, v10.s[0]
-	FMOVS (R7)(R4), F10
-	WORD $0x4f8a1104 // fmla v4.4s, v8.4s, v10.s[0]
-	WORD $0x4f8a1125 // fmla v5.4s, v9.4s, v10.s[0]
-	WORD $0x4f8a13c6 // fmla v6.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e7 // fmla v7.4s, v31.4s, v10.s[0]
-	ADD R5, R8, R8
+	JMP both2row0
 
 both2row1:
 	FLDPQ 0(R8), (F8, F9)
@@ -3757,12 +4409,69 @@ both2row3:
 	WORD $0x4f8a13e7 // fmla v7.4s, v31.4s, v10.s[0]
 	ADD R5, R8, R8
 	ADD $16, R7, R7
+	JMP both2row0end
+
+both2row0:
+	FMOVQ 0(R7), F8
+	ADD R4<<0, R7, R12
+	FMOVQ 0(R12), F9
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4f881140 // fmla v0.4s, v10.4s, v8.s[0]
+	WORD $0x4f881161 // fmla v1.4s, v11.4s, v8.s[0]
+	WORD $0x4f891144 // fmla v4.4s, v10.4s, v9.s[0]
+	WORD $0x4f891165 // fmla v5.4s, v11.4s, v9.s[0]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
+	WORD $0x4f8913c6 // fmla v6.4s, v30.4s, v9.s[0]
+	WORD $0x4f8913e7 // fmla v7.4s, v31.4s, v9.s[0]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4fa81140 // fmla v0.4s, v10.4s, v8.s[1]
+	WORD $0x4fa81161 // fmla v1.4s, v11.4s, v8.s[1]
+	WORD $0x4fa91144 // fmla v4.4s, v10.4s, v9.s[1]
+	WORD $0x4fa91165 // fmla v5.4s, v11.4s, v9.s[1]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa813c2 // fmla v2.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e3 // fmla v3.4s, v31.4s, v8.s[1]
+	WORD $0x4fa913c6 // fmla v6.4s, v30.4s, v9.s[1]
+	WORD $0x4fa913e7 // fmla v7.4s, v31.4s, v9.s[1]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4f881940 // fmla v0.4s, v10.4s, v8.s[2]
+	WORD $0x4f881961 // fmla v1.4s, v11.4s, v8.s[2]
+	WORD $0x4f891944 // fmla v4.4s, v10.4s, v9.s[2]
+	WORD $0x4f891965 // fmla v5.4s, v11.4s, v9.s[2]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f881bc2 // fmla v2.4s, v30.4s, v8.s[2]
+	WORD $0x4f881be3 // fmla v3.4s, v31.4s, v8.s[2]
+	WORD $0x4f891bc6 // fmla v6.4s, v30.4s, v9.s[2]
+	WORD $0x4f891be7 // fmla v7.4s, v31.4s, v9.s[2]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4fa81940 // fmla v0.4s, v10.4s, v8.s[3]
+	WORD $0x4fa81961 // fmla v1.4s, v11.4s, v8.s[3]
+	WORD $0x4fa91944 // fmla v4.4s, v10.4s, v9.s[3]
+	WORD $0x4fa91965 // fmla v5.4s, v11.4s, v9.s[3]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fa81bc2 // fmla v2.4s, v30.4s, v8.s[3]
+	WORD $0x4fa81be3 // fmla v3.4s, v31.4s, v8.s[3]
+	WORD $0x4fa91bc6 // fmla v6.4s, v30.4s, v9.s[3]
+	WORD $0x4fa91be7 // fmla v7.4s, v31.4s, v9.s[3]
+	ADD R5, R8, R8
+	ADD $16, R7, R7
+
+both2row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ both2row4
+	CBZ R12, both2row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ both2row4
+	CBZ R12, both2row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -3787,23 +4496,7 @@ both2columns:
 	BEQ both2column2
 	CMP $12, R11
 	BEQ both2column3
-
-both2column0:
-	FLDPQ 0(R8), (F8, F9)
-	ADD $32, R8, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R7), F10
-	WORD $0x4f8a1100 // fmla v0.4s, v8.4s, v10.s[0]
-	WORD $0x4f8a1121 // fmla v1.4s, v9.4s, v10.s[0]
-	WORD $0x4f8a13c2 // fmla v2.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e3 // fmla v3.4s, v31.4s, v10.s[0]
-	FMOVS 4(R7), F10
-	WORD $0x4f8a1104 // fmla v4.4s, v8.4s, v10.s[0]
-	WORD $0x4f8a1125 // fmla v5.4s, v9.4s, v10.s[0]
-	WORD $0x4f8a13c6 // fmla v6.4s, v30.4s, v10.s[0]
-	WORD $0x4f8a13e7 // fmla v7.4s, v31.4s, v10.s[0]
-	ADD R5, R8, R8
-	ADD R10, R7, R7
+	JMP both2column0
 
 both2column1:
 	FLDPQ 0(R8), (F8, F9)
@@ -3855,12 +4548,71 @@ both2column3:
 	WORD $0x4f8a13e7 // fmla v7.4s, v31.4s, v10.s[0]
 	ADD R5, R8, R8
 	ADD R10, R7, R7
+	JMP both2column0end
+
+both2column0:
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c6 // fmla v6.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e7 // fmla v7.4s, v31.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c6 // fmla v6.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e7 // fmla v7.4s, v31.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c6 // fmla v6.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e7 // fmla v7.4s, v31.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	ADD $32, R8, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8813c2 // fmla v2.4s, v30.4s, v8.s[0]
+	WORD $0x4f8813e3 // fmla v3.4s, v31.4s, v8.s[0]
+	WORD $0x4fa813c6 // fmla v6.4s, v30.4s, v8.s[1]
+	WORD $0x4fa813e7 // fmla v7.4s, v31.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+
+both2column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ both2column4
+	CBZ R11, both2column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ both2column4
+	CBZ R11, both2column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -3878,8 +4630,7 @@ both2ran:
 	MOVD R9, 136(R1)
 	BNE both2run
 	MOVD 208(R1), R7
-	CMP $0, R7
-	BEQ both2unbiased
+	CBZ R7, both2unbiased
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
@@ -3894,8 +4645,7 @@ both2ran:
 
 both2unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ both2linear
+	CBZ R7, both2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -3930,8 +4680,7 @@ both2linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R7
-	CMP $0, R7
-	BEQ both2number
+	CBZ R7, both2number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -3993,8 +4742,7 @@ both3:
 
 both3tile:
 	MOVD 192(R1), R8
-	CMP $0, R8
-	BEQ both3zero
+	CBZ R8, both3zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -4067,29 +4815,7 @@ both3run:
 	BEQ both3row2
 	CMP $12, R13
 	BEQ both3row3
-
-both3row0:
-	PRFM 0(R11), PLDL1KEEP
-	ADD R12, R11, R11
-	FLDPQ 0(R9), (F12, F13)
-	ADD $32, R9, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R8), F14
-	WORD $0x4f8e1180 // fmla v0.4s, v12.4s, v14.s[0]
-	WORD $0x4f8e11a1 // fmla v1.4s, v13.4s, v14.s[0]
-	WORD $0x4f8e13c2 // fmla v2.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e3 // fmla v3.4s, v31.4s, v14.s[0]
-	FMOVS (R8)(R4), F14
-	WORD $0x4f8e1184 // fmla v4.4s, v12.4s, v14.s[0]
-	WORD $0x4f8e11a5 // fmla v5.4s, v13.4s, v14.s[0]
-	WORD $0x4f8e13c6 // fmla v6.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e7 // fmla v7.4s, v31.4s, v14.s[0]
-	FMOVS (R8)(R5), F14
-	WORD $0x4f8e1188 // fmla v8.4s, v12.4s, v14.s[0]
-	WORD $0x4f8e11a9 // fmla v9.4s, v13.4s, v14.s[0]
-	WORD $0x4f8e13ca // fmla v10.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
-	ADD R6, R9, R9
+	JMP both3row0
 
 both3row1:
 	FLDPQ 0(R9), (F12, F13)
@@ -4157,12 +4883,87 @@ both3row3:
 	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
 	ADD R6, R9, R9
 	ADD $16, R8, R8
+	JMP both3row0end
+
+both3row0:
+	FMOVQ 0(R8), F12
+	ADD R4<<0, R8, R13
+	FMOVQ 0(R13), F13
+	ADD R4<<1, R8, R13
+	FMOVQ 0(R13), F14
+	PRFM 0(R11), PLDL1KEEP
+	ADD R12, R11, R11
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4f8c11e0 // fmla v0.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1201 // fmla v1.4s, v16.4s, v12.s[0]
+	WORD $0x4f8d11e4 // fmla v4.4s, v15.4s, v13.s[0]
+	WORD $0x4f8d1205 // fmla v5.4s, v16.4s, v13.s[0]
+	WORD $0x4f8e11e8 // fmla v8.4s, v15.4s, v14.s[0]
+	WORD $0x4f8e1209 // fmla v9.4s, v16.4s, v14.s[0]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
+	WORD $0x4f8d13c6 // fmla v6.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13e7 // fmla v7.4s, v31.4s, v13.s[0]
+	WORD $0x4f8e13ca // fmla v10.4s, v30.4s, v14.s[0]
+	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
+	ADD R6, R9, R9
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4fac11e0 // fmla v0.4s, v15.4s, v12.s[1]
+	WORD $0x4fac1201 // fmla v1.4s, v16.4s, v12.s[1]
+	WORD $0x4fad11e4 // fmla v4.4s, v15.4s, v13.s[1]
+	WORD $0x4fad1205 // fmla v5.4s, v16.4s, v13.s[1]
+	WORD $0x4fae11e8 // fmla v8.4s, v15.4s, v14.s[1]
+	WORD $0x4fae1209 // fmla v9.4s, v16.4s, v14.s[1]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fac13c2 // fmla v2.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e3 // fmla v3.4s, v31.4s, v12.s[1]
+	WORD $0x4fad13c6 // fmla v6.4s, v30.4s, v13.s[1]
+	WORD $0x4fad13e7 // fmla v7.4s, v31.4s, v13.s[1]
+	WORD $0x4fae13ca // fmla v10.4s, v30.4s, v14.s[1]
+	WORD $0x4fae13eb // fmla v11.4s, v31.4s, v14.s[1]
+	ADD R6, R9, R9
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4f8c19e0 // fmla v0.4s, v15.4s, v12.s[2]
+	WORD $0x4f8c1a01 // fmla v1.4s, v16.4s, v12.s[2]
+	WORD $0x4f8d19e4 // fmla v4.4s, v15.4s, v13.s[2]
+	WORD $0x4f8d1a05 // fmla v5.4s, v16.4s, v13.s[2]
+	WORD $0x4f8e19e8 // fmla v8.4s, v15.4s, v14.s[2]
+	WORD $0x4f8e1a09 // fmla v9.4s, v16.4s, v14.s[2]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c1bc2 // fmla v2.4s, v30.4s, v12.s[2]
+	WORD $0x4f8c1be3 // fmla v3.4s, v31.4s, v12.s[2]
+	WORD $0x4f8d1bc6 // fmla v6.4s, v30.4s, v13.s[2]
+	WORD $0x4f8d1be7 // fmla v7.4s, v31.4s, v13.s[2]
+	WORD $0x4f8e1bca // fmla v10.4s, v30.4s, v14.s[2]
+	WORD $0x4f8e1beb // fmla v11.4s, v31.4s, v14.s[2]
+	ADD R6, R9, R9
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4fac19e0 // fmla v0.4s, v15.4s, v12.s[3]
+	WORD $0x4fac1a01 // fmla v1.4s, v16.4s, v12.s[3]
+	WORD $0x4fad19e4 // fmla v4.4s, v15.4s, v13.s[3]
+	WORD $0x4fad1a05 // fmla v5.4s, v16.4s, v13.s[3]
+	WORD $0x4fae19e8 // fmla v8.4s, v15.4s, v14.s[3]
+	WORD $0x4fae1a09 // fmla v9.4s, v16.4s, v14.s[3]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fac1bc2 // fmla v2.4s, v30.4s, v12.s[3]
+	WORD $0x4fac1be3 // fmla v3.4s, v31.4s, v12.s[3]
+	WORD $0x4fad1bc6 // fmla v6.4s, v30.4s, v13.s[3]
+	WORD $0x4fad1be7 // fmla v7.4s, v31.4s, v13.s[3]
+	WORD $0x4fae1bca // fmla v10.4s, v30.4s, v14.s[3]
+	WORD $0x4fae1beb // fmla v11.4s, v31.4s, v14.s[3]
+	ADD R6, R9, R9
+	ADD $16, R8, R8
+
+both3row0end:
 	MOVD 256(R1), R13
-	CMP $0, R13
-	BEQ both3row4
+	CBZ R13, both3row4
 	MOVD 0(R13), R13
-	CMP $0, R13
-	BEQ both3row4
+	CBZ R13, both3row4
 	PRFM 0(R13), PLDL2KEEP
 	MOVD 256(R1), R13
 	ADD $8, R13, R13
@@ -4187,28 +4988,7 @@ both3columns:
 	BEQ both3column2
 	CMP $12, R12
 	BEQ both3column3
-
-both3column0:
-	FLDPQ 0(R9), (F12, F13)
-	ADD $32, R9, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R8), F14
-	WORD $0x4f8e1180 // fmla v0.4s, v12.4s, v14.s[0]
-	WORD $0x4f8e11a1 // fmla v1.4s, v13.4s, v14.s[0]
-	WORD $0x4f8e13c2 // fmla v2.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e3 // fmla v3.4s, v31.4s, v14.s[0]
-	FMOVS 4(R8), F14
-	WORD $0x4f8e1184 // fmla v4.4s, v12.4s, v14.s[0]
-	WORD $0x4f8e11a5 // fmla v5.4s, v13.4s, v14.s[0]
-	WORD $0x4f8e13c6 // fmla v6.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13e7 // fmla v7.4s, v31.4s, v14.s[0]
-	FMOVS 8(R8), F14
-	WORD $0x4f8e1188 // fmla v8.4s, v12.4s, v14.s[0]
-	WORD $0x4f8e11a9 // fmla v9.4s, v13.4s, v14.s[0]
-	WORD $0x4f8e13ca // fmla v10.4s, v30.4s, v14.s[0]
-	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
-	ADD R6, R9, R9
-	ADD R11, R8, R8
+	JMP both3column0
 
 both3column1:
 	FLDPQ 0(R9), (F12, F13)
@@ -4275,12 +5055,91 @@ both3column3:
 	WORD $0x4f8e13eb // fmla v11.4s, v31.4s, v14.s[0]
 	ADD R6, R9, R9
 	ADD R11, R8, R8
+	JMP both3column0end
+
+both3column0:
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c6 // fmla v6.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e7 // fmla v7.4s, v31.4s, v12.s[1]
+	WORD $0x4f8d13ca // fmla v10.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13eb // fmla v11.4s, v31.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c6 // fmla v6.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e7 // fmla v7.4s, v31.4s, v12.s[1]
+	WORD $0x4f8d13ca // fmla v10.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13eb // fmla v11.4s, v31.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c6 // fmla v6.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e7 // fmla v7.4s, v31.4s, v12.s[1]
+	WORD $0x4f8d13ca // fmla v10.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13eb // fmla v11.4s, v31.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	ADD $32, R9, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f8c13c2 // fmla v2.4s, v30.4s, v12.s[0]
+	WORD $0x4f8c13e3 // fmla v3.4s, v31.4s, v12.s[0]
+	WORD $0x4fac13c6 // fmla v6.4s, v30.4s, v12.s[1]
+	WORD $0x4fac13e7 // fmla v7.4s, v31.4s, v12.s[1]
+	WORD $0x4f8d13ca // fmla v10.4s, v30.4s, v13.s[0]
+	WORD $0x4f8d13eb // fmla v11.4s, v31.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+
+both3column0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ both3column4
+	CBZ R12, both3column4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ both3column4
+	CBZ R12, both3column4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -4298,8 +5157,7 @@ both3ran:
 	MOVD R10, 136(R1)
 	BNE both3run
 	MOVD 208(R1), R8
-	CMP $0, R8
-	BEQ both3unbiased
+	CBZ R8, both3unbiased
 	FLDPQ 0(R8), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
 	WORD $0x4e2dd421 // fadd v1.4s, v1.4s, v13.4s
@@ -4318,8 +5176,7 @@ both3ran:
 
 both3unbiased:
 	MOVD 200(R1), R8
-	CMP $0, R8
-	BEQ both3linear
+	CBZ R8, both3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -4368,8 +5225,7 @@ both3linear:
 	WORD $0x4ead1d8c // orr v12.16b, v12.16b, v13.16b
 	WORD $0x6eaca58c // umaxp v12.4s, v12.4s, v12.4s
 	FMOVD F12, R8
-	CMP $0, R8
-	BEQ both3number
+	CBZ R8, both3number
 	FMOVQ 64(R0), F12
 	WORD $0x4e20e40d // fcmeq v13.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -4446,8 +5302,7 @@ both4:
 
 both4tile:
 	MOVD 192(R1), R9
-	CMP $0, R9
-	BEQ both4zero
+	CBZ R9, both4zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -4532,34 +5387,7 @@ both4run:
 	BEQ both4row2
 	CMP $12, R14
 	BEQ both4row3
-
-both4row0:
-	PRFM 0(R12), PLDL1KEEP
-	ADD R13, R12, R12
-	FLDPQ 0(R10), (F16, F17)
-	ADD $32, R10, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R9), F18
-	WORD $0x4f921200 // fmla v0.4s, v16.4s, v18.s[0]
-	WORD $0x4f921221 // fmla v1.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213c2 // fmla v2.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213e3 // fmla v3.4s, v31.4s, v18.s[0]
-	FMOVS (R9)(R4), F18
-	WORD $0x4f921204 // fmla v4.4s, v16.4s, v18.s[0]
-	WORD $0x4f921225 // fmla v5.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213c6 // fmla v6.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213e7 // fmla v7.4s, v31.4s, v18.s[0]
-	FMOVS (R9)(R5), F18
-	WORD $0x4f921208 // fmla v8.4s, v16.4s, v18.s[0]
-	WORD $0x4f921229 // fmla v9.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213ca // fmla v10.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213eb // fmla v11.4s, v31.4s, v18.s[0]
-	FMOVS (R9)(R8), F18
-	WORD $0x4f92120c // fmla v12.4s, v16.4s, v18.s[0]
-	WORD $0x4f92122d // fmla v13.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213ce // fmla v14.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213ef // fmla v15.4s, v31.4s, v18.s[0]
-	ADD R6, R10, R10
+	JMP both4row0
 
 both4row1:
 	FLDPQ 0(R10), (F16, F17)
@@ -4642,12 +5470,105 @@ both4row3:
 	WORD $0x4f9213ef // fmla v15.4s, v31.4s, v18.s[0]
 	ADD R6, R10, R10
 	ADD $16, R9, R9
+	JMP both4row0end
+
+both4row0:
+	FMOVQ 0(R9), F16
+	ADD R4<<0, R9, R14
+	FMOVQ 0(R14), F17
+	ADD R4<<1, R9, R14
+	FMOVQ 0(R14), F18
+	ADD R8<<0, R9, R14
+	FMOVQ 0(R14), F19
+	PRFM 0(R12), PLDL1KEEP
+	ADD R13, R12, R12
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4f901280 // fmla v0.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a1 // fmla v1.4s, v21.4s, v16.s[0]
+	WORD $0x4f911284 // fmla v4.4s, v20.4s, v17.s[0]
+	WORD $0x4f9112a5 // fmla v5.4s, v21.4s, v17.s[0]
+	WORD $0x4f921288 // fmla v8.4s, v20.4s, v18.s[0]
+	WORD $0x4f9212a9 // fmla v9.4s, v21.4s, v18.s[0]
+	WORD $0x4f93128c // fmla v12.4s, v20.4s, v19.s[0]
+	WORD $0x4f9312ad // fmla v13.4s, v21.4s, v19.s[0]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
+	WORD $0x4f9113c6 // fmla v6.4s, v30.4s, v17.s[0]
+	WORD $0x4f9113e7 // fmla v7.4s, v31.4s, v17.s[0]
+	WORD $0x4f9213ca // fmla v10.4s, v30.4s, v18.s[0]
+	WORD $0x4f9213eb // fmla v11.4s, v31.4s, v18.s[0]
+	WORD $0x4f9313ce // fmla v14.4s, v30.4s, v19.s[0]
+	WORD $0x4f9313ef // fmla v15.4s, v31.4s, v19.s[0]
+	ADD R6, R10, R10
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4fb01280 // fmla v0.4s, v20.4s, v16.s[1]
+	WORD $0x4fb012a1 // fmla v1.4s, v21.4s, v16.s[1]
+	WORD $0x4fb11284 // fmla v4.4s, v20.4s, v17.s[1]
+	WORD $0x4fb112a5 // fmla v5.4s, v21.4s, v17.s[1]
+	WORD $0x4fb21288 // fmla v8.4s, v20.4s, v18.s[1]
+	WORD $0x4fb212a9 // fmla v9.4s, v21.4s, v18.s[1]
+	WORD $0x4fb3128c // fmla v12.4s, v20.4s, v19.s[1]
+	WORD $0x4fb312ad // fmla v13.4s, v21.4s, v19.s[1]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb013c2 // fmla v2.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e3 // fmla v3.4s, v31.4s, v16.s[1]
+	WORD $0x4fb113c6 // fmla v6.4s, v30.4s, v17.s[1]
+	WORD $0x4fb113e7 // fmla v7.4s, v31.4s, v17.s[1]
+	WORD $0x4fb213ca // fmla v10.4s, v30.4s, v18.s[1]
+	WORD $0x4fb213eb // fmla v11.4s, v31.4s, v18.s[1]
+	WORD $0x4fb313ce // fmla v14.4s, v30.4s, v19.s[1]
+	WORD $0x4fb313ef // fmla v15.4s, v31.4s, v19.s[1]
+	ADD R6, R10, R10
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4f901a80 // fmla v0.4s, v20.4s, v16.s[2]
+	WORD $0x4f901aa1 // fmla v1.4s, v21.4s, v16.s[2]
+	WORD $0x4f911a84 // fmla v4.4s, v20.4s, v17.s[2]
+	WORD $0x4f911aa5 // fmla v5.4s, v21.4s, v17.s[2]
+	WORD $0x4f921a88 // fmla v8.4s, v20.4s, v18.s[2]
+	WORD $0x4f921aa9 // fmla v9.4s, v21.4s, v18.s[2]
+	WORD $0x4f931a8c // fmla v12.4s, v20.4s, v19.s[2]
+	WORD $0x4f931aad // fmla v13.4s, v21.4s, v19.s[2]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f901bc2 // fmla v2.4s, v30.4s, v16.s[2]
+	WORD $0x4f901be3 // fmla v3.4s, v31.4s, v16.s[2]
+	WORD $0x4f911bc6 // fmla v6.4s, v30.4s, v17.s[2]
+	WORD $0x4f911be7 // fmla v7.4s, v31.4s, v17.s[2]
+	WORD $0x4f921bca // fmla v10.4s, v30.4s, v18.s[2]
+	WORD $0x4f921beb // fmla v11.4s, v31.4s, v18.s[2]
+	WORD $0x4f931bce // fmla v14.4s, v30.4s, v19.s[2]
+	WORD $0x4f931bef // fmla v15.4s, v31.4s, v19.s[2]
+	ADD R6, R10, R10
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4fb01a80 // fmla v0.4s, v20.4s, v16.s[3]
+	WORD $0x4fb01aa1 // fmla v1.4s, v21.4s, v16.s[3]
+	WORD $0x4fb11a84 // fmla v4.4s, v20.4s, v17.s[3]
+	WORD $0x4fb11aa5 // fmla v5.4s, v21.4s, v17.s[3]
+	WORD $0x4fb21a88 // fmla v8.4s, v20.4s, v18.s[3]
+	WORD $0x4fb21aa9 // fmla v9.4s, v21.4s, v18.s[3]
+	WORD $0x4fb31a8c // fmla v12.4s, v20.4s, v19.s[3]
+	WORD $0x4fb31aad // fmla v13.4s, v21.4s, v19.s[3]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb01bc2 // fmla v2.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01be3 // fmla v3.4s, v31.4s, v16.s[3]
+	WORD $0x4fb11bc6 // fmla v6.4s, v30.4s, v17.s[3]
+	WORD $0x4fb11be7 // fmla v7.4s, v31.4s, v17.s[3]
+	WORD $0x4fb21bca // fmla v10.4s, v30.4s, v18.s[3]
+	WORD $0x4fb21beb // fmla v11.4s, v31.4s, v18.s[3]
+	WORD $0x4fb31bce // fmla v14.4s, v30.4s, v19.s[3]
+	WORD $0x4fb31bef // fmla v15.4s, v31.4s, v19.s[3]
+	ADD R6, R10, R10
+	ADD $16, R9, R9
+
+both4row0end:
 	MOVD 256(R1), R14
-	CMP $0, R14
-	BEQ both4row4
+	CBZ R14, both4row4
 	MOVD 0(R14), R14
-	CMP $0, R14
-	BEQ both4row4
+	CBZ R14, both4row4
 	PRFM 0(R14), PLDL2KEEP
 	MOVD 256(R1), R14
 	ADD $8, R14, R14
@@ -4672,33 +5593,7 @@ both4columns:
 	BEQ both4column2
 	CMP $12, R13
 	BEQ both4column3
-
-both4column0:
-	FLDPQ 0(R10), (F16, F17)
-	ADD $32, R10, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R9), F18
-	WORD $0x4f921200 // fmla v0.4s, v16.4s, v18.s[0]
-	WORD $0x4f921221 // fmla v1.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213c2 // fmla v2.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213e3 // fmla v3.4s, v31.4s, v18.s[0]
-	FMOVS 4(R9), F18
-	WORD $0x4f921204 // fmla v4.4s, v16.4s, v18.s[0]
-	WORD $0x4f921225 // fmla v5.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213c6 // fmla v6.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213e7 // fmla v7.4s, v31.4s, v18.s[0]
-	FMOVS 8(R9), F18
-	WORD $0x4f921208 // fmla v8.4s, v16.4s, v18.s[0]
-	WORD $0x4f921229 // fmla v9.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213ca // fmla v10.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213eb // fmla v11.4s, v31.4s, v18.s[0]
-	FMOVS 12(R9), F18
-	WORD $0x4f92120c // fmla v12.4s, v16.4s, v18.s[0]
-	WORD $0x4f92122d // fmla v13.4s, v17.4s, v18.s[0]
-	WORD $0x4f9213ce // fmla v14.4s, v30.4s, v18.s[0]
-	WORD $0x4f9213ef // fmla v15.4s, v31.4s, v18.s[0]
-	ADD R6, R10, R10
-	ADD R12, R9, R9
+	JMP both4column0
 
 both4column1:
 	FLDPQ 0(R10), (F16, F17)
@@ -4780,12 +5675,103 @@ both4column3:
 	WORD $0x4f9213ef // fmla v15.4s, v31.4s, v18.s[0]
 	ADD R6, R10, R10
 	ADD R12, R9, R9
+	JMP both4column0end
+
+both4column0:
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c6 // fmla v6.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e7 // fmla v7.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bca // fmla v10.4s, v30.4s, v16.s[2]
+	WORD $0x4f901beb // fmla v11.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bce // fmla v14.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01bef // fmla v15.4s, v31.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c6 // fmla v6.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e7 // fmla v7.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bca // fmla v10.4s, v30.4s, v16.s[2]
+	WORD $0x4f901beb // fmla v11.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bce // fmla v14.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01bef // fmla v15.4s, v31.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c6 // fmla v6.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e7 // fmla v7.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bca // fmla v10.4s, v30.4s, v16.s[2]
+	WORD $0x4f901beb // fmla v11.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bce // fmla v14.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01bef // fmla v15.4s, v31.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	ADD $32, R10, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9013c2 // fmla v2.4s, v30.4s, v16.s[0]
+	WORD $0x4f9013e3 // fmla v3.4s, v31.4s, v16.s[0]
+	WORD $0x4fb013c6 // fmla v6.4s, v30.4s, v16.s[1]
+	WORD $0x4fb013e7 // fmla v7.4s, v31.4s, v16.s[1]
+	WORD $0x4f901bca // fmla v10.4s, v30.4s, v16.s[2]
+	WORD $0x4f901beb // fmla v11.4s, v31.4s, v16.s[2]
+	WORD $0x4fb01bce // fmla v14.4s, v30.4s, v16.s[3]
+	WORD $0x4fb01bef // fmla v15.4s, v31.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+
+both4column0end:
 	MOVD 256(R1), R13
-	CMP $0, R13
-	BEQ both4column4
+	CBZ R13, both4column4
 	MOVD 0(R13), R13
-	CMP $0, R13
-	BEQ both4column4
+	CBZ R13, both4column4
 	PRFM 0(R13), PLDL2KEEP
 	MOVD 256(R1), R13
 	ADD $8, R13, R13
@@ -4803,8 +5789,7 @@ both4ran:
 	MOVD R11, 136(R1)
 	BNE both4run
 	MOVD 208(R1), R9
-	CMP $0, R9
-	BEQ both4unbiased
+	CBZ R9, both4unbiased
 	FLDPQ 0(R9), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
 	WORD $0x4e31d421 // fadd v1.4s, v1.4s, v17.4s
@@ -4827,8 +5812,7 @@ both4ran:
 
 both4unbiased:
 	MOVD 200(R1), R9
-	CMP $0, R9
-	BEQ both4linear
+	CBZ R9, both4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -4891,8 +5875,7 @@ both4linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R9
-	CMP $0, R9
-	BEQ both4number
+	CBZ R9, both4number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -4984,8 +5967,7 @@ both5:
 
 both5tile:
 	MOVD 192(R1), R10
-	CMP $0, R10
-	BEQ both5zero
+	CBZ R10, both5zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -5082,39 +6064,7 @@ both5run:
 	BEQ both5row2
 	CMP $12, R15
 	BEQ both5row3
-
-both5row0:
-	PRFM 0(R13), PLDL1KEEP
-	ADD R14, R13, R13
-	FLDPQ 0(R11), (F20, F21)
-	ADD $32, R11, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R10), F22
-	WORD $0x4f961280 // fmla v0.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612a1 // fmla v1.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613c2 // fmla v2.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613e3 // fmla v3.4s, v31.4s, v22.s[0]
-	FMOVS (R10)(R4), F22
-	WORD $0x4f961284 // fmla v4.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612a5 // fmla v5.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613c6 // fmla v6.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613e7 // fmla v7.4s, v31.4s, v22.s[0]
-	FMOVS (R10)(R5), F22
-	WORD $0x4f961288 // fmla v8.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612a9 // fmla v9.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613ca // fmla v10.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613eb // fmla v11.4s, v31.4s, v22.s[0]
-	FMOVS (R10)(R9), F22
-	WORD $0x4f96128c // fmla v12.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612ad // fmla v13.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613ce // fmla v14.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613ef // fmla v15.4s, v31.4s, v22.s[0]
-	FMOVS (R10)(R6), F22
-	WORD $0x4f961290 // fmla v16.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612b1 // fmla v17.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613d2 // fmla v18.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613f3 // fmla v19.4s, v31.4s, v22.s[0]
-	ADD R7, R11, R11
+	JMP both5row0
 
 both5row1:
 	FLDPQ 0(R11), (F20, F21)
@@ -5214,12 +6164,125 @@ both5row3:
 	WORD $0x4f9613f3 // fmla v19.4s, v31.4s, v22.s[0]
 	ADD R7, R11, R11
 	ADD $16, R10, R10
+	JMP both5row0end
+
+both5row0:
+	FMOVQ 0(R10), F20
+	ADD R4<<0, R10, R15
+	FMOVQ 0(R15), F21
+	ADD R4<<1, R10, R15
+	FMOVQ 0(R15), F22
+	ADD R9<<0, R10, R15
+	FMOVQ 0(R15), F23
+	ADD R4<<2, R10, R15
+	FMOVQ 0(R15), F24
+	PRFM 0(R13), PLDL1KEEP
+	ADD R14, R13, R13
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4f941320 // fmla v0.4s, v25.4s, v20.s[0]
+	WORD $0x4f941341 // fmla v1.4s, v26.4s, v20.s[0]
+	WORD $0x4f951324 // fmla v4.4s, v25.4s, v21.s[0]
+	WORD $0x4f951345 // fmla v5.4s, v26.4s, v21.s[0]
+	WORD $0x4f961328 // fmla v8.4s, v25.4s, v22.s[0]
+	WORD $0x4f961349 // fmla v9.4s, v26.4s, v22.s[0]
+	WORD $0x4f97132c // fmla v12.4s, v25.4s, v23.s[0]
+	WORD $0x4f97134d // fmla v13.4s, v26.4s, v23.s[0]
+	WORD $0x4f981330 // fmla v16.4s, v25.4s, v24.s[0]
+	WORD $0x4f981351 // fmla v17.4s, v26.4s, v24.s[0]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9413c2 // fmla v2.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413e3 // fmla v3.4s, v31.4s, v20.s[0]
+	WORD $0x4f9513c6 // fmla v6.4s, v30.4s, v21.s[0]
+	WORD $0x4f9513e7 // fmla v7.4s, v31.4s, v21.s[0]
+	WORD $0x4f9613ca // fmla v10.4s, v30.4s, v22.s[0]
+	WORD $0x4f9613eb // fmla v11.4s, v31.4s, v22.s[0]
+	WORD $0x4f9713ce // fmla v14.4s, v30.4s, v23.s[0]
+	WORD $0x4f9713ef // fmla v15.4s, v31.4s, v23.s[0]
+	WORD $0x4f9813d2 // fmla v18.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813f3 // fmla v19.4s, v31.4s, v24.s[0]
+	ADD R7, R11, R11
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4fb41320 // fmla v0.4s, v25.4s, v20.s[1]
+	WORD $0x4fb41341 // fmla v1.4s, v26.4s, v20.s[1]
+	WORD $0x4fb51324 // fmla v4.4s, v25.4s, v21.s[1]
+	WORD $0x4fb51345 // fmla v5.4s, v26.4s, v21.s[1]
+	WORD $0x4fb61328 // fmla v8.4s, v25.4s, v22.s[1]
+	WORD $0x4fb61349 // fmla v9.4s, v26.4s, v22.s[1]
+	WORD $0x4fb7132c // fmla v12.4s, v25.4s, v23.s[1]
+	WORD $0x4fb7134d // fmla v13.4s, v26.4s, v23.s[1]
+	WORD $0x4fb81330 // fmla v16.4s, v25.4s, v24.s[1]
+	WORD $0x4fb81351 // fmla v17.4s, v26.4s, v24.s[1]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb413c2 // fmla v2.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413e3 // fmla v3.4s, v31.4s, v20.s[1]
+	WORD $0x4fb513c6 // fmla v6.4s, v30.4s, v21.s[1]
+	WORD $0x4fb513e7 // fmla v7.4s, v31.4s, v21.s[1]
+	WORD $0x4fb613ca // fmla v10.4s, v30.4s, v22.s[1]
+	WORD $0x4fb613eb // fmla v11.4s, v31.4s, v22.s[1]
+	WORD $0x4fb713ce // fmla v14.4s, v30.4s, v23.s[1]
+	WORD $0x4fb713ef // fmla v15.4s, v31.4s, v23.s[1]
+	WORD $0x4fb813d2 // fmla v18.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813f3 // fmla v19.4s, v31.4s, v24.s[1]
+	ADD R7, R11, R11
+	PRFM 0(R13), PLDL1KEEP
+	ADD R14, R13, R13
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4f941b20 // fmla v0.4s, v25.4s, v20.s[2]
+	WORD $0x4f941b41 // fmla v1.4s, v26.4s, v20.s[2]
+	WORD $0x4f951b24 // fmla v4.4s, v25.4s, v21.s[2]
+	WORD $0x4f951b45 // fmla v5.4s, v26.4s, v21.s[2]
+	WORD $0x4f961b28 // fmla v8.4s, v25.4s, v22.s[2]
+	WORD $0x4f961b49 // fmla v9.4s, v26.4s, v22.s[2]
+	WORD $0x4f971b2c // fmla v12.4s, v25.4s, v23.s[2]
+	WORD $0x4f971b4d // fmla v13.4s, v26.4s, v23.s[2]
+	WORD $0x4f981b30 // fmla v16.4s, v25.4s, v24.s[2]
+	WORD $0x4f981b51 // fmla v17.4s, v26.4s, v24.s[2]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f941bc2 // fmla v2.4s, v30.4s, v20.s[2]
+	WORD $0x4f941be3 // fmla v3.4s, v31.4s, v20.s[2]
+	WORD $0x4f951bc6 // fmla v6.4s, v30.4s, v21.s[2]
+	WORD $0x4f951be7 // fmla v7.4s, v31.4s, v21.s[2]
+	WORD $0x4f961bca // fmla v10.4s, v30.4s, v22.s[2]
+	WORD $0x4f961beb // fmla v11.4s, v31.4s, v22.s[2]
+	WORD $0x4f971bce // fmla v14.4s, v30.4s, v23.s[2]
+	WORD $0x4f971bef // fmla v15.4s, v31.4s, v23.s[2]
+	WORD $0x4f981bd2 // fmla v18.4s, v30.4s, v24.s[2]
+	WORD $0x4f981bf3 // fmla v19.4s, v31.4s, v24.s[2]
+	ADD R7, R11, R11
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4fb41b20 // fmla v0.4s, v25.4s, v20.s[3]
+	WORD $0x4fb41b41 // fmla v1.4s, v26.4s, v20.s[3]
+	WORD $0x4fb51b24 // fmla v4.4s, v25.4s, v21.s[3]
+	WORD $0x4fb51b45 // fmla v5.4s, v26.4s, v21.s[3]
+	WORD $0x4fb61b28 // fmla v8.4s, v25.4s, v22.s[3]
+	WORD $0x4fb61b49 // fmla v9.4s, v26.4s, v22.s[3]
+	WORD $0x4fb71b2c // fmla v12.4s, v25.4s, v23.s[3]
+	WORD $0x4fb71b4d // fmla v13.4s, v26.4s, v23.s[3]
+	WORD $0x4fb81b30 // fmla v16.4s, v25.4s, v24.s[3]
+	WORD $0x4fb81b51 // fmla v17.4s, v26.4s, v24.s[3]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb41bc2 // fmla v2.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41be3 // fmla v3.4s, v31.4s, v20.s[3]
+	WORD $0x4fb51bc6 // fmla v6.4s, v30.4s, v21.s[3]
+	WORD $0x4fb51be7 // fmla v7.4s, v31.4s, v21.s[3]
+	WORD $0x4fb61bca // fmla v10.4s, v30.4s, v22.s[3]
+	WORD $0x4fb61beb // fmla v11.4s, v31.4s, v22.s[3]
+	WORD $0x4fb71bce // fmla v14.4s, v30.4s, v23.s[3]
+	WORD $0x4fb71bef // fmla v15.4s, v31.4s, v23.s[3]
+	WORD $0x4fb81bd2 // fmla v18.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81bf3 // fmla v19.4s, v31.4s, v24.s[3]
+	ADD R7, R11, R11
+	ADD $16, R10, R10
+
+both5row0end:
 	MOVD 256(R1), R15
-	CMP $0, R15
-	BEQ both5row4
+	CBZ R15, both5row4
 	MOVD 0(R15), R15
-	CMP $0, R15
-	BEQ both5row4
+	CBZ R15, both5row4
 	PRFM 0(R15), PLDL2KEEP
 	MOVD 256(R1), R15
 	ADD $8, R15, R15
@@ -5244,38 +6307,7 @@ both5columns:
 	BEQ both5column2
 	CMP $12, R14
 	BEQ both5column3
-
-both5column0:
-	FLDPQ 0(R11), (F20, F21)
-	ADD $32, R11, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R10), F22
-	WORD $0x4f961280 // fmla v0.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612a1 // fmla v1.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613c2 // fmla v2.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613e3 // fmla v3.4s, v31.4s, v22.s[0]
-	FMOVS 4(R10), F22
-	WORD $0x4f961284 // fmla v4.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612a5 // fmla v5.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613c6 // fmla v6.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613e7 // fmla v7.4s, v31.4s, v22.s[0]
-	FMOVS 8(R10), F22
-	WORD $0x4f961288 // fmla v8.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612a9 // fmla v9.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613ca // fmla v10.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613eb // fmla v11.4s, v31.4s, v22.s[0]
-	FMOVS 12(R10), F22
-	WORD $0x4f96128c // fmla v12.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612ad // fmla v13.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613ce // fmla v14.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613ef // fmla v15.4s, v31.4s, v22.s[0]
-	FMOVS 16(R10), F22
-	WORD $0x4f961290 // fmla v16.4s, v20.4s, v22.s[0]
-	WORD $0x4f9612b1 // fmla v17.4s, v21.4s, v22.s[0]
-	WORD $0x4f9613d2 // fmla v18.4s, v30.4s, v22.s[0]
-	WORD $0x4f9613f3 // fmla v19.4s, v31.4s, v22.s[0]
-	ADD R7, R11, R11
-	ADD R13, R10, R10
+	JMP both5column0
 
 both5column1:
 	FLDPQ 0(R11), (F20, F21)
@@ -5372,12 +6404,123 @@ both5column3:
 	WORD $0x4f9613f3 // fmla v19.4s, v31.4s, v22.s[0]
 	ADD R7, R11, R11
 	ADD R13, R10, R10
+	JMP both5column0end
+
+both5column0:
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9413c2 // fmla v2.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413e3 // fmla v3.4s, v31.4s, v20.s[0]
+	WORD $0x4fb413c6 // fmla v6.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413e7 // fmla v7.4s, v31.4s, v20.s[1]
+	WORD $0x4f941bca // fmla v10.4s, v30.4s, v20.s[2]
+	WORD $0x4f941beb // fmla v11.4s, v31.4s, v20.s[2]
+	WORD $0x4fb41bce // fmla v14.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41bef // fmla v15.4s, v31.4s, v20.s[3]
+	WORD $0x4f9513d2 // fmla v18.4s, v30.4s, v21.s[0]
+	WORD $0x4f9513f3 // fmla v19.4s, v31.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9413c2 // fmla v2.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413e3 // fmla v3.4s, v31.4s, v20.s[0]
+	WORD $0x4fb413c6 // fmla v6.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413e7 // fmla v7.4s, v31.4s, v20.s[1]
+	WORD $0x4f941bca // fmla v10.4s, v30.4s, v20.s[2]
+	WORD $0x4f941beb // fmla v11.4s, v31.4s, v20.s[2]
+	WORD $0x4fb41bce // fmla v14.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41bef // fmla v15.4s, v31.4s, v20.s[3]
+	WORD $0x4f9513d2 // fmla v18.4s, v30.4s, v21.s[0]
+	WORD $0x4f9513f3 // fmla v19.4s, v31.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9413c2 // fmla v2.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413e3 // fmla v3.4s, v31.4s, v20.s[0]
+	WORD $0x4fb413c6 // fmla v6.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413e7 // fmla v7.4s, v31.4s, v20.s[1]
+	WORD $0x4f941bca // fmla v10.4s, v30.4s, v20.s[2]
+	WORD $0x4f941beb // fmla v11.4s, v31.4s, v20.s[2]
+	WORD $0x4fb41bce // fmla v14.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41bef // fmla v15.4s, v31.4s, v20.s[3]
+	WORD $0x4f9513d2 // fmla v18.4s, v30.4s, v21.s[0]
+	WORD $0x4f9513f3 // fmla v19.4s, v31.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	ADD $32, R11, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9413c2 // fmla v2.4s, v30.4s, v20.s[0]
+	WORD $0x4f9413e3 // fmla v3.4s, v31.4s, v20.s[0]
+	WORD $0x4fb413c6 // fmla v6.4s, v30.4s, v20.s[1]
+	WORD $0x4fb413e7 // fmla v7.4s, v31.4s, v20.s[1]
+	WORD $0x4f941bca // fmla v10.4s, v30.4s, v20.s[2]
+	WORD $0x4f941beb // fmla v11.4s, v31.4s, v20.s[2]
+	WORD $0x4fb41bce // fmla v14.4s, v30.4s, v20.s[3]
+	WORD $0x4fb41bef // fmla v15.4s, v31.4s, v20.s[3]
+	WORD $0x4f9513d2 // fmla v18.4s, v30.4s, v21.s[0]
+	WORD $0x4f9513f3 // fmla v19.4s, v31.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+
+both5column0end:
 	MOVD 256(R1), R14
-	CMP $0, R14
-	BEQ both5column4
+	CBZ R14, both5column4
 	MOVD 0(R14), R14
-	CMP $0, R14
-	BEQ both5column4
+	CBZ R14, both5column4
 	PRFM 0(R14), PLDL2KEEP
 	MOVD 256(R1), R14
 	ADD $8, R14, R14
@@ -5395,8 +6538,7 @@ both5ran:
 	MOVD R12, 136(R1)
 	BNE both5run
 	MOVD 208(R1), R10
-	CMP $0, R10
-	BEQ both5unbiased
+	CBZ R10, both5unbiased
 	FLDPQ 0(R10), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
 	WORD $0x4e35d421 // fadd v1.4s, v1.4s, v21.4s
@@ -5423,8 +6565,7 @@ both5ran:
 
 both5unbiased:
 	MOVD 200(R1), R10
-	CMP $0, R10
-	BEQ both5linear
+	CBZ R10, both5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
 	WORD $0x4e351c00 // and v0.16b, v0.16b, v21.16b
@@ -5501,8 +6642,7 @@ both5linear:
 	WORD $0x4eb51e94 // orr v20.16b, v20.16b, v21.16b
 	WORD $0x6eb4a694 // umaxp v20.4s, v20.4s, v20.4s
 	FMOVD F20, R10
-	CMP $0, R10
-	BEQ both5number
+	CBZ R10, both5number
 	FMOVQ 64(R0), F20
 	WORD $0x4e20e415 // fcmeq v21.4s, v0.4s, v0.4s
 	WORD $0x4e21e436 // fcmeq v22.4s, v1.4s, v1.4s
@@ -5609,8 +6749,7 @@ both6:
 
 both6tile:
 	MOVD 192(R1), R11
-	CMP $0, R11
-	BEQ both6zero
+	CBZ R11, both6zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -5719,44 +6858,7 @@ both6run:
 	BEQ both6row2
 	CMP $12, R19
 	BEQ both6row3
-
-both6row0:
-	PRFM 0(R14), PLDL1KEEP
-	ADD R15, R14, R14
-	FLDPQ 0(R12), (F24, F25)
-	ADD $32, R12, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R11), F26
-	WORD $0x4f9a1300 // fmla v0.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1321 // fmla v1.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13c2 // fmla v2.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13e3 // fmla v3.4s, v31.4s, v26.s[0]
-	FMOVS (R11)(R4), F26
-	WORD $0x4f9a1304 // fmla v4.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1325 // fmla v5.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13c6 // fmla v6.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13e7 // fmla v7.4s, v31.4s, v26.s[0]
-	FMOVS (R11)(R5), F26
-	WORD $0x4f9a1308 // fmla v8.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1329 // fmla v9.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13ca // fmla v10.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13eb // fmla v11.4s, v31.4s, v26.s[0]
-	FMOVS (R11)(R9), F26
-	WORD $0x4f9a130c // fmla v12.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a132d // fmla v13.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13ce // fmla v14.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13ef // fmla v15.4s, v31.4s, v26.s[0]
-	FMOVS (R11)(R6), F26
-	WORD $0x4f9a1310 // fmla v16.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1331 // fmla v17.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13d2 // fmla v18.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13f3 // fmla v19.4s, v31.4s, v26.s[0]
-	FMOVS (R11)(R10), F26
-	WORD $0x4f9a1314 // fmla v20.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1335 // fmla v21.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13d6 // fmla v22.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13f7 // fmla v23.4s, v31.4s, v26.s[0]
-	ADD R7, R12, R12
+	JMP both6row0
 
 both6row1:
 	FLDPQ 0(R12), (F24, F25)
@@ -5871,12 +6973,143 @@ both6row3:
 	WORD $0x4f9a13f7 // fmla v23.4s, v31.4s, v26.s[0]
 	ADD R7, R12, R12
 	ADD $16, R11, R11
+	JMP both6row0end
+
+both6row0:
+	FMOVQ 0(R11), F24
+	ADD R4<<0, R11, R19
+	FMOVQ 0(R19), F25
+	ADD R4<<1, R11, R19
+	FMOVQ 0(R19), F26
+	ADD R9<<0, R11, R19
+	FMOVQ 0(R19), F27
+	ADD R4<<2, R11, R19
+	FMOVQ 0(R19), F28
+	ADD R10<<0, R11, R19
+	FMOVQ 0(R19), F29
+	PRFM 0(R14), PLDL1KEEP
+	ADD R15, R14, R14
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4f9813c0 // fmla v0.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e1 // fmla v1.4s, v31.4s, v24.s[0]
+	WORD $0x4f9913c4 // fmla v4.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913e5 // fmla v5.4s, v31.4s, v25.s[0]
+	WORD $0x4f9a13c8 // fmla v8.4s, v30.4s, v26.s[0]
+	WORD $0x4f9a13e9 // fmla v9.4s, v31.4s, v26.s[0]
+	WORD $0x4f9b13cc // fmla v12.4s, v30.4s, v27.s[0]
+	WORD $0x4f9b13ed // fmla v13.4s, v31.4s, v27.s[0]
+	WORD $0x4f9c13d0 // fmla v16.4s, v30.4s, v28.s[0]
+	WORD $0x4f9c13f1 // fmla v17.4s, v31.4s, v28.s[0]
+	WORD $0x4f9d13d4 // fmla v20.4s, v30.4s, v29.s[0]
+	WORD $0x4f9d13f5 // fmla v21.4s, v31.4s, v29.s[0]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9813c2 // fmla v2.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e3 // fmla v3.4s, v31.4s, v24.s[0]
+	WORD $0x4f9913c6 // fmla v6.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913e7 // fmla v7.4s, v31.4s, v25.s[0]
+	WORD $0x4f9a13ca // fmla v10.4s, v30.4s, v26.s[0]
+	WORD $0x4f9a13eb // fmla v11.4s, v31.4s, v26.s[0]
+	WORD $0x4f9b13ce // fmla v14.4s, v30.4s, v27.s[0]
+	WORD $0x4f9b13ef // fmla v15.4s, v31.4s, v27.s[0]
+	WORD $0x4f9c13d2 // fmla v18.4s, v30.4s, v28.s[0]
+	WORD $0x4f9c13f3 // fmla v19.4s, v31.4s, v28.s[0]
+	WORD $0x4f9d13d6 // fmla v22.4s, v30.4s, v29.s[0]
+	WORD $0x4f9d13f7 // fmla v23.4s, v31.4s, v29.s[0]
+	ADD R7, R12, R12
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4fb813c0 // fmla v0.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e1 // fmla v1.4s, v31.4s, v24.s[1]
+	WORD $0x4fb913c4 // fmla v4.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913e5 // fmla v5.4s, v31.4s, v25.s[1]
+	WORD $0x4fba13c8 // fmla v8.4s, v30.4s, v26.s[1]
+	WORD $0x4fba13e9 // fmla v9.4s, v31.4s, v26.s[1]
+	WORD $0x4fbb13cc // fmla v12.4s, v30.4s, v27.s[1]
+	WORD $0x4fbb13ed // fmla v13.4s, v31.4s, v27.s[1]
+	WORD $0x4fbc13d0 // fmla v16.4s, v30.4s, v28.s[1]
+	WORD $0x4fbc13f1 // fmla v17.4s, v31.4s, v28.s[1]
+	WORD $0x4fbd13d4 // fmla v20.4s, v30.4s, v29.s[1]
+	WORD $0x4fbd13f5 // fmla v21.4s, v31.4s, v29.s[1]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb813c2 // fmla v2.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e3 // fmla v3.4s, v31.4s, v24.s[1]
+	WORD $0x4fb913c6 // fmla v6.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913e7 // fmla v7.4s, v31.4s, v25.s[1]
+	WORD $0x4fba13ca // fmla v10.4s, v30.4s, v26.s[1]
+	WORD $0x4fba13eb // fmla v11.4s, v31.4s, v26.s[1]
+	WORD $0x4fbb13ce // fmla v14.4s, v30.4s, v27.s[1]
+	WORD $0x4fbb13ef // fmla v15.4s, v31.4s, v27.s[1]
+	WORD $0x4fbc13d2 // fmla v18.4s, v30.4s, v28.s[1]
+	WORD $0x4fbc13f3 // fmla v19.4s, v31.4s, v28.s[1]
+	WORD $0x4fbd13d6 // fmla v22.4s, v30.4s, v29.s[1]
+	WORD $0x4fbd13f7 // fmla v23.4s, v31.4s, v29.s[1]
+	ADD R7, R12, R12
+	PRFM 0(R14), PLDL1KEEP
+	ADD R15, R14, R14
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4f981bc0 // fmla v0.4s, v30.4s, v24.s[2]
+	WORD $0x4f981be1 // fmla v1.4s, v31.4s, v24.s[2]
+	WORD $0x4f991bc4 // fmla v4.4s, v30.4s, v25.s[2]
+	WORD $0x4f991be5 // fmla v5.4s, v31.4s, v25.s[2]
+	WORD $0x4f9a1bc8 // fmla v8.4s, v30.4s, v26.s[2]
+	WORD $0x4f9a1be9 // fmla v9.4s, v31.4s, v26.s[2]
+	WORD $0x4f9b1bcc // fmla v12.4s, v30.4s, v27.s[2]
+	WORD $0x4f9b1bed // fmla v13.4s, v31.4s, v27.s[2]
+	WORD $0x4f9c1bd0 // fmla v16.4s, v30.4s, v28.s[2]
+	WORD $0x4f9c1bf1 // fmla v17.4s, v31.4s, v28.s[2]
+	WORD $0x4f9d1bd4 // fmla v20.4s, v30.4s, v29.s[2]
+	WORD $0x4f9d1bf5 // fmla v21.4s, v31.4s, v29.s[2]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f981bc2 // fmla v2.4s, v30.4s, v24.s[2]
+	WORD $0x4f981be3 // fmla v3.4s, v31.4s, v24.s[2]
+	WORD $0x4f991bc6 // fmla v6.4s, v30.4s, v25.s[2]
+	WORD $0x4f991be7 // fmla v7.4s, v31.4s, v25.s[2]
+	WORD $0x4f9a1bca // fmla v10.4s, v30.4s, v26.s[2]
+	WORD $0x4f9a1beb // fmla v11.4s, v31.4s, v26.s[2]
+	WORD $0x4f9b1bce // fmla v14.4s, v30.4s, v27.s[2]
+	WORD $0x4f9b1bef // fmla v15.4s, v31.4s, v27.s[2]
+	WORD $0x4f9c1bd2 // fmla v18.4s, v30.4s, v28.s[2]
+	WORD $0x4f9c1bf3 // fmla v19.4s, v31.4s, v28.s[2]
+	WORD $0x4f9d1bd6 // fmla v22.4s, v30.4s, v29.s[2]
+	WORD $0x4f9d1bf7 // fmla v23.4s, v31.4s, v29.s[2]
+	ADD R7, R12, R12
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4fb81bc0 // fmla v0.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81be1 // fmla v1.4s, v31.4s, v24.s[3]
+	WORD $0x4fb91bc4 // fmla v4.4s, v30.4s, v25.s[3]
+	WORD $0x4fb91be5 // fmla v5.4s, v31.4s, v25.s[3]
+	WORD $0x4fba1bc8 // fmla v8.4s, v30.4s, v26.s[3]
+	WORD $0x4fba1be9 // fmla v9.4s, v31.4s, v26.s[3]
+	WORD $0x4fbb1bcc // fmla v12.4s, v30.4s, v27.s[3]
+	WORD $0x4fbb1bed // fmla v13.4s, v31.4s, v27.s[3]
+	WORD $0x4fbc1bd0 // fmla v16.4s, v30.4s, v28.s[3]
+	WORD $0x4fbc1bf1 // fmla v17.4s, v31.4s, v28.s[3]
+	WORD $0x4fbd1bd4 // fmla v20.4s, v30.4s, v29.s[3]
+	WORD $0x4fbd1bf5 // fmla v21.4s, v31.4s, v29.s[3]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4fb81bc2 // fmla v2.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81be3 // fmla v3.4s, v31.4s, v24.s[3]
+	WORD $0x4fb91bc6 // fmla v6.4s, v30.4s, v25.s[3]
+	WORD $0x4fb91be7 // fmla v7.4s, v31.4s, v25.s[3]
+	WORD $0x4fba1bca // fmla v10.4s, v30.4s, v26.s[3]
+	WORD $0x4fba1beb // fmla v11.4s, v31.4s, v26.s[3]
+	WORD $0x4fbb1bce // fmla v14.4s, v30.4s, v27.s[3]
+	WORD $0x4fbb1bef // fmla v15.4s, v31.4s, v27.s[3]
+	WORD $0x4fbc1bd2 // fmla v18.4s, v30.4s, v28.s[3]
+	WORD $0x4fbc1bf3 // fmla v19.4s, v31.4s, v28.s[3]
+	WORD $0x4fbd1bd6 // fmla v22.4s, v30.4s, v29.s[3]
+	WORD $0x4fbd1bf7 // fmla v23.4s, v31.4s, v29.s[3]
+	ADD R7, R12, R12
+	ADD $16, R11, R11
+
+both6row0end:
 	MOVD 256(R1), R19
-	CMP $0, R19
-	BEQ both6row4
+	CBZ R19, both6row4
 	MOVD 0(R19), R19
-	CMP $0, R19
-	BEQ both6row4
+	CBZ R19, both6row4
 	PRFM 0(R19), PLDL2KEEP
 	MOVD 256(R1), R19
 	ADD $8, R19, R19
@@ -5901,43 +7134,7 @@ both6columns:
 	BEQ both6column2
 	CMP $12, R15
 	BEQ both6column3
-
-both6column0:
-	FLDPQ 0(R12), (F24, F25)
-	ADD $32, R12, R25
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVS 0(R11), F26
-	WORD $0x4f9a1300 // fmla v0.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1321 // fmla v1.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13c2 // fmla v2.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13e3 // fmla v3.4s, v31.4s, v26.s[0]
-	FMOVS 4(R11), F26
-	WORD $0x4f9a1304 // fmla v4.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1325 // fmla v5.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13c6 // fmla v6.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13e7 // fmla v7.4s, v31.4s, v26.s[0]
-	FMOVS 8(R11), F26
-	WORD $0x4f9a1308 // fmla v8.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1329 // fmla v9.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13ca // fmla v10.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13eb // fmla v11.4s, v31.4s, v26.s[0]
-	FMOVS 12(R11), F26
-	WORD $0x4f9a130c // fmla v12.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a132d // fmla v13.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13ce // fmla v14.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13ef // fmla v15.4s, v31.4s, v26.s[0]
-	FMOVS 16(R11), F26
-	WORD $0x4f9a1310 // fmla v16.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1331 // fmla v17.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13d2 // fmla v18.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13f3 // fmla v19.4s, v31.4s, v26.s[0]
-	FMOVS 20(R11), F26
-	WORD $0x4f9a1314 // fmla v20.4s, v24.4s, v26.s[0]
-	WORD $0x4f9a1335 // fmla v21.4s, v25.4s, v26.s[0]
-	WORD $0x4f9a13d6 // fmla v22.4s, v30.4s, v26.s[0]
-	WORD $0x4f9a13f7 // fmla v23.4s, v31.4s, v26.s[0]
-	ADD R7, R12, R12
-	ADD R14, R11, R11
+	JMP both6column0
 
 both6column1:
 	FLDPQ 0(R12), (F24, F25)
@@ -6049,12 +7246,139 @@ both6column3:
 	WORD $0x4f9a13f7 // fmla v23.4s, v31.4s, v26.s[0]
 	ADD R7, R12, R12
 	ADD R14, R11, R11
+	JMP both6column0end
+
+both6column0:
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9813c2 // fmla v2.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e3 // fmla v3.4s, v31.4s, v24.s[0]
+	WORD $0x4fb813c6 // fmla v6.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e7 // fmla v7.4s, v31.4s, v24.s[1]
+	WORD $0x4f981bca // fmla v10.4s, v30.4s, v24.s[2]
+	WORD $0x4f981beb // fmla v11.4s, v31.4s, v24.s[2]
+	WORD $0x4fb81bce // fmla v14.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81bef // fmla v15.4s, v31.4s, v24.s[3]
+	WORD $0x4f9913d2 // fmla v18.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913f3 // fmla v19.4s, v31.4s, v25.s[0]
+	WORD $0x4fb913d6 // fmla v22.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913f7 // fmla v23.4s, v31.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9813c2 // fmla v2.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e3 // fmla v3.4s, v31.4s, v24.s[0]
+	WORD $0x4fb813c6 // fmla v6.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e7 // fmla v7.4s, v31.4s, v24.s[1]
+	WORD $0x4f981bca // fmla v10.4s, v30.4s, v24.s[2]
+	WORD $0x4f981beb // fmla v11.4s, v31.4s, v24.s[2]
+	WORD $0x4fb81bce // fmla v14.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81bef // fmla v15.4s, v31.4s, v24.s[3]
+	WORD $0x4f9913d2 // fmla v18.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913f3 // fmla v19.4s, v31.4s, v25.s[0]
+	WORD $0x4fb913d6 // fmla v22.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913f7 // fmla v23.4s, v31.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9813c2 // fmla v2.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e3 // fmla v3.4s, v31.4s, v24.s[0]
+	WORD $0x4fb813c6 // fmla v6.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e7 // fmla v7.4s, v31.4s, v24.s[1]
+	WORD $0x4f981bca // fmla v10.4s, v30.4s, v24.s[2]
+	WORD $0x4f981beb // fmla v11.4s, v31.4s, v24.s[2]
+	WORD $0x4fb81bce // fmla v14.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81bef // fmla v15.4s, v31.4s, v24.s[3]
+	WORD $0x4f9913d2 // fmla v18.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913f3 // fmla v19.4s, v31.4s, v25.s[0]
+	WORD $0x4fb913d6 // fmla v22.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913f7 // fmla v23.4s, v31.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	ADD $32, R12, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4f9813c2 // fmla v2.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e3 // fmla v3.4s, v31.4s, v24.s[0]
+	WORD $0x4fb813c6 // fmla v6.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e7 // fmla v7.4s, v31.4s, v24.s[1]
+	WORD $0x4f981bca // fmla v10.4s, v30.4s, v24.s[2]
+	WORD $0x4f981beb // fmla v11.4s, v31.4s, v24.s[2]
+	WORD $0x4fb81bce // fmla v14.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81bef // fmla v15.4s, v31.4s, v24.s[3]
+	WORD $0x4f9913d2 // fmla v18.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913f3 // fmla v19.4s, v31.4s, v25.s[0]
+	WORD $0x4fb913d6 // fmla v22.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913f7 // fmla v23.4s, v31.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+
+both6column0end:
 	MOVD 256(R1), R15
-	CMP $0, R15
-	BEQ both6column4
+	CBZ R15, both6column4
 	MOVD 0(R15), R15
-	CMP $0, R15
-	BEQ both6column4
+	CBZ R15, both6column4
 	PRFM 0(R15), PLDL2KEEP
 	MOVD 256(R1), R15
 	ADD $8, R15, R15
@@ -6072,8 +7396,7 @@ both6ran:
 	MOVD R13, 136(R1)
 	BNE both6run
 	MOVD 208(R1), R11
-	CMP $0, R11
-	BEQ both6unbiased
+	CBZ R11, both6unbiased
 	FLDPQ 0(R11), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
 	WORD $0x4e39d421 // fadd v1.4s, v1.4s, v25.4s
@@ -6104,8 +7427,7 @@ both6ran:
 
 both6unbiased:
 	MOVD 200(R1), R11
-	CMP $0, R11
-	BEQ both6linear
+	CBZ R11, both6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
 	WORD $0x4e391c00 // and v0.16b, v0.16b, v25.16b
@@ -6196,8 +7518,7 @@ both6linear:
 	WORD $0x4eb91f18 // orr v24.16b, v24.16b, v25.16b
 	WORD $0x6eb8a718 // umaxp v24.4s, v24.4s, v24.4s
 	FMOVD F24, R11
-	CMP $0, R11
-	BEQ both6number
+	CBZ R11, both6number
 	FMOVQ 64(R0), F24
 	WORD $0x4e20e419 // fcmeq v25.4s, v0.4s, v0.4s
 	WORD $0x4e21e43a // fcmeq v26.4s, v1.4s, v1.4s
@@ -6307,8 +7628,7 @@ four1:
 
 four1tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ four1zero
+	CBZ R7, four1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	FLDPQ 64(R3), (F4, F5)
@@ -6361,24 +7681,7 @@ four1run:
 	BEQ four1row2
 	CMP $12, R12
 	BEQ four1row3
-
-four1row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	FLDPQ 0(R8), (F8, F9)
-	FLDPQ 32(R8), (F10, F11)
-	FLDPQ 64(R8), (F12, F13)
-	FLDPQ 96(R8), (F14, F15)
-	FMOVS 0(R7), F16
-	WORD $0x4f901100 // fmla v0.4s, v8.4s, v16.s[0]
-	WORD $0x4f901121 // fmla v1.4s, v9.4s, v16.s[0]
-	WORD $0x4f901142 // fmla v2.4s, v10.4s, v16.s[0]
-	WORD $0x4f901163 // fmla v3.4s, v11.4s, v16.s[0]
-	WORD $0x4f901184 // fmla v4.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a5 // fmla v5.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011c6 // fmla v6.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011e7 // fmla v7.4s, v15.4s, v16.s[0]
-	ADD R5, R8, R8
+	JMP four1row0
 
 four1row1:
 	FLDPQ 0(R8), (F8, F9)
@@ -6428,12 +7731,71 @@ four1row3:
 	WORD $0x4f9011e7 // fmla v7.4s, v15.4s, v16.s[0]
 	ADD R5, R8, R8
 	ADD $16, R7, R7
+	JMP four1row0end
+
+four1row0:
+	FMOVQ 0(R7), F8
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4f881124 // fmla v4.4s, v9.4s, v8.s[0]
+	WORD $0x4f881145 // fmla v5.4s, v10.4s, v8.s[0]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4f881126 // fmla v6.4s, v9.4s, v8.s[0]
+	WORD $0x4f881147 // fmla v7.4s, v10.4s, v8.s[0]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4fa81120 // fmla v0.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81141 // fmla v1.4s, v10.4s, v8.s[1]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4fa81122 // fmla v2.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81143 // fmla v3.4s, v10.4s, v8.s[1]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4fa81126 // fmla v6.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81147 // fmla v7.4s, v10.4s, v8.s[1]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881920 // fmla v0.4s, v9.4s, v8.s[2]
+	WORD $0x4f881941 // fmla v1.4s, v10.4s, v8.s[2]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881922 // fmla v2.4s, v9.4s, v8.s[2]
+	WORD $0x4f881943 // fmla v3.4s, v10.4s, v8.s[2]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4f881924 // fmla v4.4s, v9.4s, v8.s[2]
+	WORD $0x4f881945 // fmla v5.4s, v10.4s, v8.s[2]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4f881926 // fmla v6.4s, v9.4s, v8.s[2]
+	WORD $0x4f881947 // fmla v7.4s, v10.4s, v8.s[2]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4fa81920 // fmla v0.4s, v9.4s, v8.s[3]
+	WORD $0x4fa81941 // fmla v1.4s, v10.4s, v8.s[3]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4fa81922 // fmla v2.4s, v9.4s, v8.s[3]
+	WORD $0x4fa81943 // fmla v3.4s, v10.4s, v8.s[3]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4fa81924 // fmla v4.4s, v9.4s, v8.s[3]
+	WORD $0x4fa81945 // fmla v5.4s, v10.4s, v8.s[3]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4fa81926 // fmla v6.4s, v9.4s, v8.s[3]
+	WORD $0x4fa81947 // fmla v7.4s, v10.4s, v8.s[3]
+	ADD R5, R8, R8
+	ADD $16, R7, R7
+
+four1row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ four1row4
+	CBZ R12, four1row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ four1row4
+	CBZ R12, four1row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -6458,23 +7820,7 @@ four1columns:
 	BEQ four1column2
 	CMP $12, R11
 	BEQ four1column3
-
-four1column0:
-	FLDPQ 0(R8), (F8, F9)
-	FLDPQ 32(R8), (F10, F11)
-	FLDPQ 64(R8), (F12, F13)
-	FLDPQ 96(R8), (F14, F15)
-	FMOVS 0(R7), F16
-	WORD $0x4f901100 // fmla v0.4s, v8.4s, v16.s[0]
-	WORD $0x4f901121 // fmla v1.4s, v9.4s, v16.s[0]
-	WORD $0x4f901142 // fmla v2.4s, v10.4s, v16.s[0]
-	WORD $0x4f901163 // fmla v3.4s, v11.4s, v16.s[0]
-	WORD $0x4f901184 // fmla v4.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a5 // fmla v5.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011c6 // fmla v6.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011e7 // fmla v7.4s, v15.4s, v16.s[0]
-	ADD R5, R8, R8
-	ADD R10, R7, R7
+	JMP four1column0
 
 four1column1:
 	FLDPQ 0(R8), (F8, F9)
@@ -6526,12 +7872,75 @@ four1column3:
 	WORD $0x4f9011e7 // fmla v7.4s, v15.4s, v16.s[0]
 	ADD R5, R8, R8
 	ADD R10, R7, R7
+	JMP four1column0end
+
+four1column0:
+	FMOVS 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4f881124 // fmla v4.4s, v9.4s, v8.s[0]
+	WORD $0x4f881145 // fmla v5.4s, v10.4s, v8.s[0]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4f881126 // fmla v6.4s, v9.4s, v8.s[0]
+	WORD $0x4f881147 // fmla v7.4s, v10.4s, v8.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4f881124 // fmla v4.4s, v9.4s, v8.s[0]
+	WORD $0x4f881145 // fmla v5.4s, v10.4s, v8.s[0]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4f881126 // fmla v6.4s, v9.4s, v8.s[0]
+	WORD $0x4f881147 // fmla v7.4s, v10.4s, v8.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4f881124 // fmla v4.4s, v9.4s, v8.s[0]
+	WORD $0x4f881145 // fmla v5.4s, v10.4s, v8.s[0]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4f881126 // fmla v6.4s, v9.4s, v8.s[0]
+	WORD $0x4f881147 // fmla v7.4s, v10.4s, v8.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	FLDPQ 64(R8), (F9, F10)
+	WORD $0x4f881124 // fmla v4.4s, v9.4s, v8.s[0]
+	WORD $0x4f881145 // fmla v5.4s, v10.4s, v8.s[0]
+	FLDPQ 96(R8), (F9, F10)
+	WORD $0x4f881126 // fmla v6.4s, v9.4s, v8.s[0]
+	WORD $0x4f881147 // fmla v7.4s, v10.4s, v8.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+
+four1column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ four1column4
+	CBZ R11, four1column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ four1column4
+	CBZ R11, four1column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -6549,8 +7958,7 @@ four1ran:
 	MOVD R9, 136(R1)
 	BNE four1run
 	MOVD 208(R1), R7
-	CMP $0, R7
-	BEQ four1unbiased
+	CBZ R7, four1unbiased
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
@@ -6566,8 +7974,7 @@ four1ran:
 
 four1unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ four1linear
+	CBZ R7, four1linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -6602,8 +8009,7 @@ four1linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R7
-	CMP $0, R7
-	BEQ four1number
+	CBZ R7, four1number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -6650,8 +8056,7 @@ four2:
 
 four2tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ four2zero
+	CBZ R7, four2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	FLDPQ 64(R3), (F4, F5)
@@ -6720,33 +8125,7 @@ four2run:
 	BEQ four2row2
 	CMP $12, R12
 	BEQ four2row3
-
-four2row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	FLDPQ 0(R8), (F16, F17)
-	FLDPQ 32(R8), (F18, F19)
-	FLDPQ 64(R8), (F20, F21)
-	FLDPQ 96(R8), (F22, F23)
-	FMOVS 0(R7), F24
-	WORD $0x4f981200 // fmla v0.4s, v16.4s, v24.s[0]
-	WORD $0x4f981221 // fmla v1.4s, v17.4s, v24.s[0]
-	WORD $0x4f981242 // fmla v2.4s, v18.4s, v24.s[0]
-	WORD $0x4f981263 // fmla v3.4s, v19.4s, v24.s[0]
-	WORD $0x4f981284 // fmla v4.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a5 // fmla v5.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812c6 // fmla v6.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812e7 // fmla v7.4s, v23.4s, v24.s[0]
-	FMOVS (R7)(R4), F24
-	WORD $0x4f981208 // fmla v8.4s, v16.4s, v24.s[0]
-	WORD $0x4f981229 // fmla v9.4s, v17.4s, v24.s[0]
-	WORD $0x4f98124a // fmla v10.4s, v18.4s, v24.s[0]
-	WORD $0x4f98126b // fmla v11.4s, v19.4s, v24.s[0]
-	WORD $0x4f98128c // fmla v12.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812ad // fmla v13.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812ce // fmla v14.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812ef // fmla v15.4s, v23.4s, v24.s[0]
-	ADD R5, R8, R8
+	JMP four2row0
 
 four2row1:
 	FLDPQ 0(R8), (F16, F17)
@@ -6826,12 +8205,105 @@ four2row3:
 	WORD $0x4f9812ef // fmla v15.4s, v23.4s, v24.s[0]
 	ADD R5, R8, R8
 	ADD $16, R7, R7
+	JMP four2row0end
+
+four2row0:
+	FMOVQ 0(R7), F16
+	ADD R4<<0, R7, R12
+	FMOVQ 0(R12), F17
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	FLDPQ 0(R8), (F18, F19)
+	WORD $0x4f901240 // fmla v0.4s, v18.4s, v16.s[0]
+	WORD $0x4f901261 // fmla v1.4s, v19.4s, v16.s[0]
+	WORD $0x4f911248 // fmla v8.4s, v18.4s, v17.s[0]
+	WORD $0x4f911269 // fmla v9.4s, v19.4s, v17.s[0]
+	FLDPQ 32(R8), (F18, F19)
+	WORD $0x4f901242 // fmla v2.4s, v18.4s, v16.s[0]
+	WORD $0x4f901263 // fmla v3.4s, v19.4s, v16.s[0]
+	WORD $0x4f91124a // fmla v10.4s, v18.4s, v17.s[0]
+	WORD $0x4f91126b // fmla v11.4s, v19.4s, v17.s[0]
+	FLDPQ 64(R8), (F18, F19)
+	WORD $0x4f901244 // fmla v4.4s, v18.4s, v16.s[0]
+	WORD $0x4f901265 // fmla v5.4s, v19.4s, v16.s[0]
+	WORD $0x4f91124c // fmla v12.4s, v18.4s, v17.s[0]
+	WORD $0x4f91126d // fmla v13.4s, v19.4s, v17.s[0]
+	FLDPQ 96(R8), (F18, F19)
+	WORD $0x4f901246 // fmla v6.4s, v18.4s, v16.s[0]
+	WORD $0x4f901267 // fmla v7.4s, v19.4s, v16.s[0]
+	WORD $0x4f91124e // fmla v14.4s, v18.4s, v17.s[0]
+	WORD $0x4f91126f // fmla v15.4s, v19.4s, v17.s[0]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F18, F19)
+	WORD $0x4fb01240 // fmla v0.4s, v18.4s, v16.s[1]
+	WORD $0x4fb01261 // fmla v1.4s, v19.4s, v16.s[1]
+	WORD $0x4fb11248 // fmla v8.4s, v18.4s, v17.s[1]
+	WORD $0x4fb11269 // fmla v9.4s, v19.4s, v17.s[1]
+	FLDPQ 32(R8), (F18, F19)
+	WORD $0x4fb01242 // fmla v2.4s, v18.4s, v16.s[1]
+	WORD $0x4fb01263 // fmla v3.4s, v19.4s, v16.s[1]
+	WORD $0x4fb1124a // fmla v10.4s, v18.4s, v17.s[1]
+	WORD $0x4fb1126b // fmla v11.4s, v19.4s, v17.s[1]
+	FLDPQ 64(R8), (F18, F19)
+	WORD $0x4fb01244 // fmla v4.4s, v18.4s, v16.s[1]
+	WORD $0x4fb01265 // fmla v5.4s, v19.4s, v16.s[1]
+	WORD $0x4fb1124c // fmla v12.4s, v18.4s, v17.s[1]
+	WORD $0x4fb1126d // fmla v13.4s, v19.4s, v17.s[1]
+	FLDPQ 96(R8), (F18, F19)
+	WORD $0x4fb01246 // fmla v6.4s, v18.4s, v16.s[1]
+	WORD $0x4fb01267 // fmla v7.4s, v19.4s, v16.s[1]
+	WORD $0x4fb1124e // fmla v14.4s, v18.4s, v17.s[1]
+	WORD $0x4fb1126f // fmla v15.4s, v19.4s, v17.s[1]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F18, F19)
+	WORD $0x4f901a40 // fmla v0.4s, v18.4s, v16.s[2]
+	WORD $0x4f901a61 // fmla v1.4s, v19.4s, v16.s[2]
+	WORD $0x4f911a48 // fmla v8.4s, v18.4s, v17.s[2]
+	WORD $0x4f911a69 // fmla v9.4s, v19.4s, v17.s[2]
+	FLDPQ 32(R8), (F18, F19)
+	WORD $0x4f901a42 // fmla v2.4s, v18.4s, v16.s[2]
+	WORD $0x4f901a63 // fmla v3.4s, v19.4s, v16.s[2]
+	WORD $0x4f911a4a // fmla v10.4s, v18.4s, v17.s[2]
+	WORD $0x4f911a6b // fmla v11.4s, v19.4s, v17.s[2]
+	FLDPQ 64(R8), (F18, F19)
+	WORD $0x4f901a44 // fmla v4.4s, v18.4s, v16.s[2]
+	WORD $0x4f901a65 // fmla v5.4s, v19.4s, v16.s[2]
+	WORD $0x4f911a4c // fmla v12.4s, v18.4s, v17.s[2]
+	WORD $0x4f911a6d // fmla v13.4s, v19.4s, v17.s[2]
+	FLDPQ 96(R8), (F18, F19)
+	WORD $0x4f901a46 // fmla v6.4s, v18.4s, v16.s[2]
+	WORD $0x4f901a67 // fmla v7.4s, v19.4s, v16.s[2]
+	WORD $0x4f911a4e // fmla v14.4s, v18.4s, v17.s[2]
+	WORD $0x4f911a6f // fmla v15.4s, v19.4s, v17.s[2]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F18, F19)
+	WORD $0x4fb01a40 // fmla v0.4s, v18.4s, v16.s[3]
+	WORD $0x4fb01a61 // fmla v1.4s, v19.4s, v16.s[3]
+	WORD $0x4fb11a48 // fmla v8.4s, v18.4s, v17.s[3]
+	WORD $0x4fb11a69 // fmla v9.4s, v19.4s, v17.s[3]
+	FLDPQ 32(R8), (F18, F19)
+	WORD $0x4fb01a42 // fmla v2.4s, v18.4s, v16.s[3]
+	WORD $0x4fb01a63 // fmla v3.4s, v19.4s, v16.s[3]
+	WORD $0x4fb11a4a // fmla v10.4s, v18.4s, v17.s[3]
+	WORD $0x4fb11a6b // fmla v11.4s, v19.4s, v17.s[3]
+	FLDPQ 64(R8), (F18, F19)
+	WORD $0x4fb01a44 // fmla v4.4s, v18.4s, v16.s[3]
+	WORD $0x4fb01a65 // fmla v5.4s, v19.4s, v16.s[3]
+	WORD $0x4fb11a4c // fmla v12.4s, v18.4s, v17.s[3]
+	WORD $0x4fb11a6d // fmla v13.4s, v19.4s, v17.s[3]
+	FLDPQ 96(R8), (F18, F19)
+	WORD $0x4fb01a46 // fmla v6.4s, v18.4s, v16.s[3]
+	WORD $0x4fb01a67 // fmla v7.4s, v19.4s, v16.s[3]
+	WORD $0x4fb11a4e // fmla v14.4s, v18.4s, v17.s[3]
+	WORD $0x4fb11a6f // fmla v15.4s, v19.4s, v17.s[3]
+	ADD R5, R8, R8
+	ADD $16, R7, R7
+
+four2row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ four2row4
+	CBZ R12, four2row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ four2row4
+	CBZ R12, four2row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -6856,32 +8328,7 @@ four2columns:
 	BEQ four2column2
 	CMP $12, R11
 	BEQ four2column3
-
-four2column0:
-	FLDPQ 0(R8), (F16, F17)
-	FLDPQ 32(R8), (F18, F19)
-	FLDPQ 64(R8), (F20, F21)
-	FLDPQ 96(R8), (F22, F23)
-	FMOVS 0(R7), F24
-	WORD $0x4f981200 // fmla v0.4s, v16.4s, v24.s[0]
-	WORD $0x4f981221 // fmla v1.4s, v17.4s, v24.s[0]
-	WORD $0x4f981242 // fmla v2.4s, v18.4s, v24.s[0]
-	WORD $0x4f981263 // fmla v3.4s, v19.4s, v24.s[0]
-	WORD $0x4f981284 // fmla v4.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a5 // fmla v5.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812c6 // fmla v6.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812e7 // fmla v7.4s, v23.4s, v24.s[0]
-	FMOVS 4(R7), F24
-	WORD $0x4f981208 // fmla v8.4s, v16.4s, v24.s[0]
-	WORD $0x4f981229 // fmla v9.4s, v17.4s, v24.s[0]
-	WORD $0x4f98124a // fmla v10.4s, v18.4s, v24.s[0]
-	WORD $0x4f98126b // fmla v11.4s, v19.4s, v24.s[0]
-	WORD $0x4f98128c // fmla v12.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812ad // fmla v13.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812ce // fmla v14.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812ef // fmla v15.4s, v23.4s, v24.s[0]
-	ADD R5, R8, R8
-	ADD R10, R7, R7
+	JMP four2column0
 
 four2column1:
 	FLDPQ 0(R8), (F16, F17)
@@ -6960,12 +8407,107 @@ four2column3:
 	WORD $0x4f9812ef // fmla v15.4s, v23.4s, v24.s[0]
 	ADD R5, R8, R8
 	ADD R10, R7, R7
+	JMP four2column0end
+
+four2column0:
+	FMOVD 0(R7), F16
+	FLDPQ 0(R8), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01228 // fmla v8.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01249 // fmla v9.4s, v18.4s, v16.s[1]
+	FLDPQ 32(R8), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122a // fmla v10.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124b // fmla v11.4s, v18.4s, v16.s[1]
+	FLDPQ 64(R8), (F17, F18)
+	WORD $0x4f901224 // fmla v4.4s, v17.4s, v16.s[0]
+	WORD $0x4f901245 // fmla v5.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122c // fmla v12.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124d // fmla v13.4s, v18.4s, v16.s[1]
+	FLDPQ 96(R8), (F17, F18)
+	WORD $0x4f901226 // fmla v6.4s, v17.4s, v16.s[0]
+	WORD $0x4f901247 // fmla v7.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122e // fmla v14.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124f // fmla v15.4s, v18.4s, v16.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F16
+	FLDPQ 0(R8), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01228 // fmla v8.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01249 // fmla v9.4s, v18.4s, v16.s[1]
+	FLDPQ 32(R8), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122a // fmla v10.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124b // fmla v11.4s, v18.4s, v16.s[1]
+	FLDPQ 64(R8), (F17, F18)
+	WORD $0x4f901224 // fmla v4.4s, v17.4s, v16.s[0]
+	WORD $0x4f901245 // fmla v5.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122c // fmla v12.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124d // fmla v13.4s, v18.4s, v16.s[1]
+	FLDPQ 96(R8), (F17, F18)
+	WORD $0x4f901226 // fmla v6.4s, v17.4s, v16.s[0]
+	WORD $0x4f901247 // fmla v7.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122e // fmla v14.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124f // fmla v15.4s, v18.4s, v16.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F16
+	FLDPQ 0(R8), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01228 // fmla v8.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01249 // fmla v9.4s, v18.4s, v16.s[1]
+	FLDPQ 32(R8), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122a // fmla v10.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124b // fmla v11.4s, v18.4s, v16.s[1]
+	FLDPQ 64(R8), (F17, F18)
+	WORD $0x4f901224 // fmla v4.4s, v17.4s, v16.s[0]
+	WORD $0x4f901245 // fmla v5.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122c // fmla v12.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124d // fmla v13.4s, v18.4s, v16.s[1]
+	FLDPQ 96(R8), (F17, F18)
+	WORD $0x4f901226 // fmla v6.4s, v17.4s, v16.s[0]
+	WORD $0x4f901247 // fmla v7.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122e // fmla v14.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124f // fmla v15.4s, v18.4s, v16.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F16
+	FLDPQ 0(R8), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01228 // fmla v8.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01249 // fmla v9.4s, v18.4s, v16.s[1]
+	FLDPQ 32(R8), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122a // fmla v10.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124b // fmla v11.4s, v18.4s, v16.s[1]
+	FLDPQ 64(R8), (F17, F18)
+	WORD $0x4f901224 // fmla v4.4s, v17.4s, v16.s[0]
+	WORD $0x4f901245 // fmla v5.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122c // fmla v12.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124d // fmla v13.4s, v18.4s, v16.s[1]
+	FLDPQ 96(R8), (F17, F18)
+	WORD $0x4f901226 // fmla v6.4s, v17.4s, v16.s[0]
+	WORD $0x4f901247 // fmla v7.4s, v18.4s, v16.s[0]
+	WORD $0x4fb0122e // fmla v14.4s, v17.4s, v16.s[1]
+	WORD $0x4fb0124f // fmla v15.4s, v18.4s, v16.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+
+four2column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ four2column4
+	CBZ R11, four2column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ four2column4
+	CBZ R11, four2column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -6983,8 +8525,7 @@ four2ran:
 	MOVD R9, 136(R1)
 	BNE four2run
 	MOVD 208(R1), R7
-	CMP $0, R7
-	BEQ four2unbiased
+	CBZ R7, four2unbiased
 	FLDPQ 0(R7), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
 	WORD $0x4e31d421 // fadd v1.4s, v1.4s, v17.4s
@@ -7008,8 +8549,7 @@ four2ran:
 
 four2unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ four2linear
+	CBZ R7, four2linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -7072,8 +8612,7 @@ four2linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R7
-	CMP $0, R7
-	BEQ four2number
+	CBZ R7, four2number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -7141,8 +8680,7 @@ full1:
 
 full1tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ full1zero
+	CBZ R7, full1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	JMP full1go
@@ -7188,18 +8726,7 @@ full1run:
 	BEQ full1row2
 	CMP $12, R12
 	BEQ full1row3
-
-full1row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	FLDPQ 0(R8), (F4, F5)
-	FLDPQ 32(R8), (F6, F7)
-	FMOVS 0(R7), F8
-	WORD $0x4f881080 // fmla v0.4s, v4.4s, v8.s[0]
-	WORD $0x4f8810a1 // fmla v1.4s, v5.4s, v8.s[0]
-	WORD $0x4f8810c2 // fmla v2.4s, v6.4s, v8.s[0]
-	WORD $0x4f8810e3 // fmla v3.4s, v7.4s, v8.s[0]
-	ADD R5, R8, R8
+	JMP full1row0
 
 full1row1:
 	FLDPQ 0(R8), (F4, F5)
@@ -7231,12 +8758,47 @@ full1row3:
 	WORD $0x4f8810e3 // fmla v3.4s, v7.4s, v8.s[0]
 	ADD R5, R8, R8
 	ADD $16, R7, R7
+	JMP full1row0end
+
+full1row0:
+	FMOVQ 0(R7), F4
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4f8410a2 // fmla v2.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c3 // fmla v3.4s, v6.4s, v4.s[0]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4fa410a0 // fmla v0.4s, v5.4s, v4.s[1]
+	WORD $0x4fa410c1 // fmla v1.4s, v6.4s, v4.s[1]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4fa410a2 // fmla v2.4s, v5.4s, v4.s[1]
+	WORD $0x4fa410c3 // fmla v3.4s, v6.4s, v4.s[1]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8418a0 // fmla v0.4s, v5.4s, v4.s[2]
+	WORD $0x4f8418c1 // fmla v1.4s, v6.4s, v4.s[2]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4f8418a2 // fmla v2.4s, v5.4s, v4.s[2]
+	WORD $0x4f8418c3 // fmla v3.4s, v6.4s, v4.s[2]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4fa418a0 // fmla v0.4s, v5.4s, v4.s[3]
+	WORD $0x4fa418c1 // fmla v1.4s, v6.4s, v4.s[3]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4fa418a2 // fmla v2.4s, v5.4s, v4.s[3]
+	WORD $0x4fa418c3 // fmla v3.4s, v6.4s, v4.s[3]
+	ADD R5, R8, R8
+	ADD $16, R7, R7
+
+full1row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ full1row4
+	CBZ R12, full1row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ full1row4
+	CBZ R12, full1row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -7261,17 +8823,7 @@ full1columns:
 	BEQ full1column2
 	CMP $12, R11
 	BEQ full1column3
-
-full1column0:
-	FLDPQ 0(R8), (F4, F5)
-	FLDPQ 32(R8), (F6, F7)
-	FMOVS 0(R7), F8
-	WORD $0x4f881080 // fmla v0.4s, v4.4s, v8.s[0]
-	WORD $0x4f8810a1 // fmla v1.4s, v5.4s, v8.s[0]
-	WORD $0x4f8810c2 // fmla v2.4s, v6.4s, v8.s[0]
-	WORD $0x4f8810e3 // fmla v3.4s, v7.4s, v8.s[0]
-	ADD R5, R8, R8
-	ADD R10, R7, R7
+	JMP full1column0
 
 full1column1:
 	FLDPQ 0(R8), (F4, F5)
@@ -7305,12 +8857,51 @@ full1column3:
 	WORD $0x4f8810e3 // fmla v3.4s, v7.4s, v8.s[0]
 	ADD R5, R8, R8
 	ADD R10, R7, R7
+	JMP full1column0end
+
+full1column0:
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4f8410a2 // fmla v2.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c3 // fmla v3.4s, v6.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4f8410a2 // fmla v2.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c3 // fmla v3.4s, v6.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4f8410a2 // fmla v2.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c3 // fmla v3.4s, v6.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVS 0(R7), F4
+	FLDPQ 0(R8), (F5, F6)
+	WORD $0x4f8410a0 // fmla v0.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c1 // fmla v1.4s, v6.4s, v4.s[0]
+	FLDPQ 32(R8), (F5, F6)
+	WORD $0x4f8410a2 // fmla v2.4s, v5.4s, v4.s[0]
+	WORD $0x4f8410c3 // fmla v3.4s, v6.4s, v4.s[0]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+
+full1column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ full1column4
+	CBZ R11, full1column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ full1column4
+	CBZ R11, full1column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -7328,8 +8919,7 @@ full1ran:
 	MOVD R9, 136(R1)
 	BNE full1run
 	MOVD 208(R1), R7
-	CMP $0, R7
-	BEQ full1unbiased
+	CBZ R7, full1unbiased
 	FLDPQ 0(R7), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
@@ -7339,8 +8929,7 @@ full1ran:
 
 full1unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ full1linear
+	CBZ R7, full1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -7363,8 +8952,7 @@ full1linear:
 	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
 	WORD $0x6ea4a484 // umaxp v4.4s, v4.4s, v4.4s
 	FMOVD F4, R7
-	CMP $0, R7
-	BEQ full1number
+	CBZ R7, full1number
 	FMOVQ 64(R0), F4
 	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
 	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
@@ -7401,8 +8989,7 @@ full2:
 
 full2tile:
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ full2zero
+	CBZ R7, full2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R6, R3, R7
@@ -7457,23 +9044,7 @@ full2run:
 	BEQ full2row2
 	CMP $12, R12
 	BEQ full2row3
-
-full2row0:
-	PRFM 0(R10), PLDL1KEEP
-	ADD R11, R10, R10
-	FLDPQ 0(R8), (F8, F9)
-	FLDPQ 32(R8), (F10, F11)
-	FMOVS 0(R7), F12
-	WORD $0x4f8c1100 // fmla v0.4s, v8.4s, v12.s[0]
-	WORD $0x4f8c1121 // fmla v1.4s, v9.4s, v12.s[0]
-	WORD $0x4f8c1142 // fmla v2.4s, v10.4s, v12.s[0]
-	WORD $0x4f8c1163 // fmla v3.4s, v11.4s, v12.s[0]
-	FMOVS (R7)(R4), F12
-	WORD $0x4f8c1104 // fmla v4.4s, v8.4s, v12.s[0]
-	WORD $0x4f8c1125 // fmla v5.4s, v9.4s, v12.s[0]
-	WORD $0x4f8c1146 // fmla v6.4s, v10.4s, v12.s[0]
-	WORD $0x4f8c1167 // fmla v7.4s, v11.4s, v12.s[0]
-	ADD R5, R8, R8
+	JMP full2row0
 
 full2row1:
 	FLDPQ 0(R8), (F8, F9)
@@ -7523,12 +9094,65 @@ full2row3:
 	WORD $0x4f8c1167 // fmla v7.4s, v11.4s, v12.s[0]
 	ADD R5, R8, R8
 	ADD $16, R7, R7
+	JMP full2row0end
+
+full2row0:
+	FMOVQ 0(R7), F8
+	ADD R4<<0, R7, R12
+	FMOVQ 0(R12), F9
+	PRFM 0(R10), PLDL1KEEP
+	ADD R11, R10, R10
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4f881140 // fmla v0.4s, v10.4s, v8.s[0]
+	WORD $0x4f881161 // fmla v1.4s, v11.4s, v8.s[0]
+	WORD $0x4f891144 // fmla v4.4s, v10.4s, v9.s[0]
+	WORD $0x4f891165 // fmla v5.4s, v11.4s, v9.s[0]
+	FLDPQ 32(R8), (F10, F11)
+	WORD $0x4f881142 // fmla v2.4s, v10.4s, v8.s[0]
+	WORD $0x4f881163 // fmla v3.4s, v11.4s, v8.s[0]
+	WORD $0x4f891146 // fmla v6.4s, v10.4s, v9.s[0]
+	WORD $0x4f891167 // fmla v7.4s, v11.4s, v9.s[0]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4fa81140 // fmla v0.4s, v10.4s, v8.s[1]
+	WORD $0x4fa81161 // fmla v1.4s, v11.4s, v8.s[1]
+	WORD $0x4fa91144 // fmla v4.4s, v10.4s, v9.s[1]
+	WORD $0x4fa91165 // fmla v5.4s, v11.4s, v9.s[1]
+	FLDPQ 32(R8), (F10, F11)
+	WORD $0x4fa81142 // fmla v2.4s, v10.4s, v8.s[1]
+	WORD $0x4fa81163 // fmla v3.4s, v11.4s, v8.s[1]
+	WORD $0x4fa91146 // fmla v6.4s, v10.4s, v9.s[1]
+	WORD $0x4fa91167 // fmla v7.4s, v11.4s, v9.s[1]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4f881940 // fmla v0.4s, v10.4s, v8.s[2]
+	WORD $0x4f881961 // fmla v1.4s, v11.4s, v8.s[2]
+	WORD $0x4f891944 // fmla v4.4s, v10.4s, v9.s[2]
+	WORD $0x4f891965 // fmla v5.4s, v11.4s, v9.s[2]
+	FLDPQ 32(R8), (F10, F11)
+	WORD $0x4f881942 // fmla v2.4s, v10.4s, v8.s[2]
+	WORD $0x4f881963 // fmla v3.4s, v11.4s, v8.s[2]
+	WORD $0x4f891946 // fmla v6.4s, v10.4s, v9.s[2]
+	WORD $0x4f891967 // fmla v7.4s, v11.4s, v9.s[2]
+	ADD R5, R8, R8
+	FLDPQ 0(R8), (F10, F11)
+	WORD $0x4fa81940 // fmla v0.4s, v10.4s, v8.s[3]
+	WORD $0x4fa81961 // fmla v1.4s, v11.4s, v8.s[3]
+	WORD $0x4fa91944 // fmla v4.4s, v10.4s, v9.s[3]
+	WORD $0x4fa91965 // fmla v5.4s, v11.4s, v9.s[3]
+	FLDPQ 32(R8), (F10, F11)
+	WORD $0x4fa81942 // fmla v2.4s, v10.4s, v8.s[3]
+	WORD $0x4fa81963 // fmla v3.4s, v11.4s, v8.s[3]
+	WORD $0x4fa91946 // fmla v6.4s, v10.4s, v9.s[3]
+	WORD $0x4fa91967 // fmla v7.4s, v11.4s, v9.s[3]
+	ADD R5, R8, R8
+	ADD $16, R7, R7
+
+full2row0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ full2row4
+	CBZ R12, full2row4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ full2row4
+	CBZ R12, full2row4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -7553,22 +9177,7 @@ full2columns:
 	BEQ full2column2
 	CMP $12, R11
 	BEQ full2column3
-
-full2column0:
-	FLDPQ 0(R8), (F8, F9)
-	FLDPQ 32(R8), (F10, F11)
-	FMOVS 0(R7), F12
-	WORD $0x4f8c1100 // fmla v0.4s, v8.4s, v12.s[0]
-	WORD $0x4f8c1121 // fmla v1.4s, v9.4s, v12.s[0]
-	WORD $0x4f8c1142 // fmla v2.4s, v10.4s, v12.s[0]
-	WORD $0x4f8c1163 // fmla v3.4s, v11.4s, v12.s[0]
-	FMOVS 4(R7), F12
-	WORD $0x4f8c1104 // fmla v4.4s, v8.4s, v12.s[0]
-	WORD $0x4f8c1125 // fmla v5.4s, v9.4s, v12.s[0]
-	WORD $0x4f8c1146 // fmla v6.4s, v10.4s, v12.s[0]
-	WORD $0x4f8c1167 // fmla v7.4s, v11.4s, v12.s[0]
-	ADD R5, R8, R8
-	ADD R10, R7, R7
+	JMP full2column0
 
 full2column1:
 	FLDPQ 0(R8), (F8, F9)
@@ -7617,12 +9226,67 @@ full2column3:
 	WORD $0x4f8c1167 // fmla v7.4s, v11.4s, v12.s[0]
 	ADD R5, R8, R8
 	ADD R10, R7, R7
+	JMP full2column0end
+
+full2column0:
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81126 // fmla v6.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81147 // fmla v7.4s, v10.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81126 // fmla v6.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81147 // fmla v7.4s, v10.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81126 // fmla v6.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81147 // fmla v7.4s, v10.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+	FMOVD 0(R7), F8
+	FLDPQ 0(R8), (F9, F10)
+	WORD $0x4f881120 // fmla v0.4s, v9.4s, v8.s[0]
+	WORD $0x4f881141 // fmla v1.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81124 // fmla v4.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81145 // fmla v5.4s, v10.4s, v8.s[1]
+	FLDPQ 32(R8), (F9, F10)
+	WORD $0x4f881122 // fmla v2.4s, v9.4s, v8.s[0]
+	WORD $0x4f881143 // fmla v3.4s, v10.4s, v8.s[0]
+	WORD $0x4fa81126 // fmla v6.4s, v9.4s, v8.s[1]
+	WORD $0x4fa81147 // fmla v7.4s, v10.4s, v8.s[1]
+	ADD R5, R8, R8
+	ADD R10, R7, R7
+
+full2column0end:
 	MOVD 256(R1), R11
-	CMP $0, R11
-	BEQ full2column4
+	CBZ R11, full2column4
 	MOVD 0(R11), R11
-	CMP $0, R11
-	BEQ full2column4
+	CBZ R11, full2column4
 	PRFM 0(R11), PLDL2KEEP
 	MOVD 256(R1), R11
 	ADD $8, R11, R11
@@ -7640,8 +9304,7 @@ full2ran:
 	MOVD R9, 136(R1)
 	BNE full2run
 	MOVD 208(R1), R7
-	CMP $0, R7
-	BEQ full2unbiased
+	CBZ R7, full2unbiased
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
@@ -7655,8 +9318,7 @@ full2ran:
 
 full2unbiased:
 	MOVD 200(R1), R7
-	CMP $0, R7
-	BEQ full2linear
+	CBZ R7, full2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -7691,8 +9353,7 @@ full2linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R7
-	CMP $0, R7
-	BEQ full2number
+	CBZ R7, full2number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -7741,8 +9402,7 @@ full3:
 
 full3tile:
 	MOVD 192(R1), R8
-	CMP $0, R8
-	BEQ full3zero
+	CBZ R8, full3zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R7, R3, R8
@@ -7806,28 +9466,7 @@ full3run:
 	BEQ full3row2
 	CMP $12, R13
 	BEQ full3row3
-
-full3row0:
-	PRFM 0(R11), PLDL1KEEP
-	ADD R12, R11, R11
-	FLDPQ 0(R9), (F12, F13)
-	FLDPQ 32(R9), (F14, F15)
-	FMOVS 0(R8), F16
-	WORD $0x4f901180 // fmla v0.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a1 // fmla v1.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011c2 // fmla v2.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011e3 // fmla v3.4s, v15.4s, v16.s[0]
-	FMOVS (R8)(R4), F16
-	WORD $0x4f901184 // fmla v4.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a5 // fmla v5.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011c6 // fmla v6.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011e7 // fmla v7.4s, v15.4s, v16.s[0]
-	FMOVS (R8)(R5), F16
-	WORD $0x4f901188 // fmla v8.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a9 // fmla v9.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011ca // fmla v10.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011eb // fmla v11.4s, v15.4s, v16.s[0]
-	ADD R6, R9, R9
+	JMP full3row0
 
 full3row1:
 	FLDPQ 0(R9), (F12, F13)
@@ -7892,12 +9531,83 @@ full3row3:
 	WORD $0x4f9011eb // fmla v11.4s, v15.4s, v16.s[0]
 	ADD R6, R9, R9
 	ADD $16, R8, R8
+	JMP full3row0end
+
+full3row0:
+	FMOVQ 0(R8), F12
+	ADD R4<<0, R8, R13
+	FMOVQ 0(R13), F13
+	ADD R4<<1, R8, R13
+	FMOVQ 0(R13), F14
+	PRFM 0(R11), PLDL1KEEP
+	ADD R12, R11, R11
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4f8c11e0 // fmla v0.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1201 // fmla v1.4s, v16.4s, v12.s[0]
+	WORD $0x4f8d11e4 // fmla v4.4s, v15.4s, v13.s[0]
+	WORD $0x4f8d1205 // fmla v5.4s, v16.4s, v13.s[0]
+	WORD $0x4f8e11e8 // fmla v8.4s, v15.4s, v14.s[0]
+	WORD $0x4f8e1209 // fmla v9.4s, v16.4s, v14.s[0]
+	FLDPQ 32(R9), (F15, F16)
+	WORD $0x4f8c11e2 // fmla v2.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1203 // fmla v3.4s, v16.4s, v12.s[0]
+	WORD $0x4f8d11e6 // fmla v6.4s, v15.4s, v13.s[0]
+	WORD $0x4f8d1207 // fmla v7.4s, v16.4s, v13.s[0]
+	WORD $0x4f8e11ea // fmla v10.4s, v15.4s, v14.s[0]
+	WORD $0x4f8e120b // fmla v11.4s, v16.4s, v14.s[0]
+	ADD R6, R9, R9
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4fac11e0 // fmla v0.4s, v15.4s, v12.s[1]
+	WORD $0x4fac1201 // fmla v1.4s, v16.4s, v12.s[1]
+	WORD $0x4fad11e4 // fmla v4.4s, v15.4s, v13.s[1]
+	WORD $0x4fad1205 // fmla v5.4s, v16.4s, v13.s[1]
+	WORD $0x4fae11e8 // fmla v8.4s, v15.4s, v14.s[1]
+	WORD $0x4fae1209 // fmla v9.4s, v16.4s, v14.s[1]
+	FLDPQ 32(R9), (F15, F16)
+	WORD $0x4fac11e2 // fmla v2.4s, v15.4s, v12.s[1]
+	WORD $0x4fac1203 // fmla v3.4s, v16.4s, v12.s[1]
+	WORD $0x4fad11e6 // fmla v6.4s, v15.4s, v13.s[1]
+	WORD $0x4fad1207 // fmla v7.4s, v16.4s, v13.s[1]
+	WORD $0x4fae11ea // fmla v10.4s, v15.4s, v14.s[1]
+	WORD $0x4fae120b // fmla v11.4s, v16.4s, v14.s[1]
+	ADD R6, R9, R9
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4f8c19e0 // fmla v0.4s, v15.4s, v12.s[2]
+	WORD $0x4f8c1a01 // fmla v1.4s, v16.4s, v12.s[2]
+	WORD $0x4f8d19e4 // fmla v4.4s, v15.4s, v13.s[2]
+	WORD $0x4f8d1a05 // fmla v5.4s, v16.4s, v13.s[2]
+	WORD $0x4f8e19e8 // fmla v8.4s, v15.4s, v14.s[2]
+	WORD $0x4f8e1a09 // fmla v9.4s, v16.4s, v14.s[2]
+	FLDPQ 32(R9), (F15, F16)
+	WORD $0x4f8c19e2 // fmla v2.4s, v15.4s, v12.s[2]
+	WORD $0x4f8c1a03 // fmla v3.4s, v16.4s, v12.s[2]
+	WORD $0x4f8d19e6 // fmla v6.4s, v15.4s, v13.s[2]
+	WORD $0x4f8d1a07 // fmla v7.4s, v16.4s, v13.s[2]
+	WORD $0x4f8e19ea // fmla v10.4s, v15.4s, v14.s[2]
+	WORD $0x4f8e1a0b // fmla v11.4s, v16.4s, v14.s[2]
+	ADD R6, R9, R9
+	FLDPQ 0(R9), (F15, F16)
+	WORD $0x4fac19e0 // fmla v0.4s, v15.4s, v12.s[3]
+	WORD $0x4fac1a01 // fmla v1.4s, v16.4s, v12.s[3]
+	WORD $0x4fad19e4 // fmla v4.4s, v15.4s, v13.s[3]
+	WORD $0x4fad1a05 // fmla v5.4s, v16.4s, v13.s[3]
+	WORD $0x4fae19e8 // fmla v8.4s, v15.4s, v14.s[3]
+	WORD $0x4fae1a09 // fmla v9.4s, v16.4s, v14.s[3]
+	FLDPQ 32(R9), (F15, F16)
+	WORD $0x4fac19e2 // fmla v2.4s, v15.4s, v12.s[3]
+	WORD $0x4fac1a03 // fmla v3.4s, v16.4s, v12.s[3]
+	WORD $0x4fad19e6 // fmla v6.4s, v15.4s, v13.s[3]
+	WORD $0x4fad1a07 // fmla v7.4s, v16.4s, v13.s[3]
+	WORD $0x4fae19ea // fmla v10.4s, v15.4s, v14.s[3]
+	WORD $0x4fae1a0b // fmla v11.4s, v16.4s, v14.s[3]
+	ADD R6, R9, R9
+	ADD $16, R8, R8
+
+full3row0end:
 	MOVD 256(R1), R13
-	CMP $0, R13
-	BEQ full3row4
+	CBZ R13, full3row4
 	MOVD 0(R13), R13
-	CMP $0, R13
-	BEQ full3row4
+	CBZ R13, full3row4
 	PRFM 0(R13), PLDL2KEEP
 	MOVD 256(R1), R13
 	ADD $8, R13, R13
@@ -7922,27 +9632,7 @@ full3columns:
 	BEQ full3column2
 	CMP $12, R12
 	BEQ full3column3
-
-full3column0:
-	FLDPQ 0(R9), (F12, F13)
-	FLDPQ 32(R9), (F14, F15)
-	FMOVS 0(R8), F16
-	WORD $0x4f901180 // fmla v0.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a1 // fmla v1.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011c2 // fmla v2.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011e3 // fmla v3.4s, v15.4s, v16.s[0]
-	FMOVS 4(R8), F16
-	WORD $0x4f901184 // fmla v4.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a5 // fmla v5.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011c6 // fmla v6.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011e7 // fmla v7.4s, v15.4s, v16.s[0]
-	FMOVS 8(R8), F16
-	WORD $0x4f901188 // fmla v8.4s, v12.4s, v16.s[0]
-	WORD $0x4f9011a9 // fmla v9.4s, v13.4s, v16.s[0]
-	WORD $0x4f9011ca // fmla v10.4s, v14.4s, v16.s[0]
-	WORD $0x4f9011eb // fmla v11.4s, v15.4s, v16.s[0]
-	ADD R6, R9, R9
-	ADD R11, R8, R8
+	JMP full3column0
 
 full3column1:
 	FLDPQ 0(R9), (F12, F13)
@@ -8006,12 +9696,87 @@ full3column3:
 	WORD $0x4f9011eb // fmla v11.4s, v15.4s, v16.s[0]
 	ADD R6, R9, R9
 	ADD R11, R8, R8
+	JMP full3column0end
+
+full3column0:
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	FLDPQ 32(R9), (F14, F15)
+	WORD $0x4f8c11c2 // fmla v2.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e3 // fmla v3.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c6 // fmla v6.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e7 // fmla v7.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11ca // fmla v10.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11eb // fmla v11.4s, v15.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	FLDPQ 32(R9), (F14, F15)
+	WORD $0x4f8c11c2 // fmla v2.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e3 // fmla v3.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c6 // fmla v6.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e7 // fmla v7.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11ca // fmla v10.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11eb // fmla v11.4s, v15.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	FLDPQ 32(R9), (F14, F15)
+	WORD $0x4f8c11c2 // fmla v2.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e3 // fmla v3.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c6 // fmla v6.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e7 // fmla v7.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11ca // fmla v10.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11eb // fmla v11.4s, v15.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+	FMOVD 0(R8), F12
+	FMOVS 8(R8), F13
+	FLDPQ 0(R9), (F14, F15)
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c4 // fmla v4.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e5 // fmla v5.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11c8 // fmla v8.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11e9 // fmla v9.4s, v15.4s, v13.s[0]
+	FLDPQ 32(R9), (F14, F15)
+	WORD $0x4f8c11c2 // fmla v2.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e3 // fmla v3.4s, v15.4s, v12.s[0]
+	WORD $0x4fac11c6 // fmla v6.4s, v14.4s, v12.s[1]
+	WORD $0x4fac11e7 // fmla v7.4s, v15.4s, v12.s[1]
+	WORD $0x4f8d11ca // fmla v10.4s, v14.4s, v13.s[0]
+	WORD $0x4f8d11eb // fmla v11.4s, v15.4s, v13.s[0]
+	ADD R6, R9, R9
+	ADD R11, R8, R8
+
+full3column0end:
 	MOVD 256(R1), R12
-	CMP $0, R12
-	BEQ full3column4
+	CBZ R12, full3column4
 	MOVD 0(R12), R12
-	CMP $0, R12
-	BEQ full3column4
+	CBZ R12, full3column4
 	PRFM 0(R12), PLDL2KEEP
 	MOVD 256(R1), R12
 	ADD $8, R12, R12
@@ -8029,8 +9794,7 @@ full3ran:
 	MOVD R10, 136(R1)
 	BNE full3run
 	MOVD 208(R1), R8
-	CMP $0, R8
-	BEQ full3unbiased
+	CBZ R8, full3unbiased
 	FLDPQ 0(R8), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
 	WORD $0x4e2dd421 // fadd v1.4s, v1.4s, v13.4s
@@ -8048,8 +9812,7 @@ full3ran:
 
 full3unbiased:
 	MOVD 200(R1), R8
-	CMP $0, R8
-	BEQ full3linear
+	CBZ R8, full3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -8098,8 +9861,7 @@ full3linear:
 	WORD $0x4ead1d8c // orr v12.16b, v12.16b, v13.16b
 	WORD $0x6eaca58c // umaxp v12.4s, v12.4s, v12.4s
 	FMOVD F12, R8
-	CMP $0, R8
-	BEQ full3number
+	CBZ R8, full3number
 	FMOVQ 64(R0), F12
 	WORD $0x4e20e40d // fcmeq v13.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -8160,8 +9922,7 @@ full4:
 
 full4tile:
 	MOVD 192(R1), R9
-	CMP $0, R9
-	BEQ full4zero
+	CBZ R9, full4zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R7, R3, R9
@@ -8234,33 +9995,7 @@ full4run:
 	BEQ full4row2
 	CMP $12, R14
 	BEQ full4row3
-
-full4row0:
-	PRFM 0(R12), PLDL1KEEP
-	ADD R13, R12, R12
-	FLDPQ 0(R10), (F16, F17)
-	FLDPQ 32(R10), (F18, F19)
-	FMOVS 0(R9), F20
-	WORD $0x4f941200 // fmla v0.4s, v16.4s, v20.s[0]
-	WORD $0x4f941221 // fmla v1.4s, v17.4s, v20.s[0]
-	WORD $0x4f941242 // fmla v2.4s, v18.4s, v20.s[0]
-	WORD $0x4f941263 // fmla v3.4s, v19.4s, v20.s[0]
-	FMOVS (R9)(R4), F20
-	WORD $0x4f941204 // fmla v4.4s, v16.4s, v20.s[0]
-	WORD $0x4f941225 // fmla v5.4s, v17.4s, v20.s[0]
-	WORD $0x4f941246 // fmla v6.4s, v18.4s, v20.s[0]
-	WORD $0x4f941267 // fmla v7.4s, v19.4s, v20.s[0]
-	FMOVS (R9)(R5), F20
-	WORD $0x4f941208 // fmla v8.4s, v16.4s, v20.s[0]
-	WORD $0x4f941229 // fmla v9.4s, v17.4s, v20.s[0]
-	WORD $0x4f94124a // fmla v10.4s, v18.4s, v20.s[0]
-	WORD $0x4f94126b // fmla v11.4s, v19.4s, v20.s[0]
-	FMOVS (R9)(R8), F20
-	WORD $0x4f94120c // fmla v12.4s, v16.4s, v20.s[0]
-	WORD $0x4f94122d // fmla v13.4s, v17.4s, v20.s[0]
-	WORD $0x4f94124e // fmla v14.4s, v18.4s, v20.s[0]
-	WORD $0x4f94126f // fmla v15.4s, v19.4s, v20.s[0]
-	ADD R6, R10, R10
+	JMP full4row0
 
 full4row1:
 	FLDPQ 0(R10), (F16, F17)
@@ -8340,12 +10075,101 @@ full4row3:
 	WORD $0x4f94126f // fmla v15.4s, v19.4s, v20.s[0]
 	ADD R6, R10, R10
 	ADD $16, R9, R9
+	JMP full4row0end
+
+full4row0:
+	FMOVQ 0(R9), F16
+	ADD R4<<0, R9, R14
+	FMOVQ 0(R14), F17
+	ADD R4<<1, R9, R14
+	FMOVQ 0(R14), F18
+	ADD R8<<0, R9, R14
+	FMOVQ 0(R14), F19
+	PRFM 0(R12), PLDL1KEEP
+	ADD R13, R12, R12
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4f901280 // fmla v0.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a1 // fmla v1.4s, v21.4s, v16.s[0]
+	WORD $0x4f911284 // fmla v4.4s, v20.4s, v17.s[0]
+	WORD $0x4f9112a5 // fmla v5.4s, v21.4s, v17.s[0]
+	WORD $0x4f921288 // fmla v8.4s, v20.4s, v18.s[0]
+	WORD $0x4f9212a9 // fmla v9.4s, v21.4s, v18.s[0]
+	WORD $0x4f93128c // fmla v12.4s, v20.4s, v19.s[0]
+	WORD $0x4f9312ad // fmla v13.4s, v21.4s, v19.s[0]
+	FLDPQ 32(R10), (F20, F21)
+	WORD $0x4f901282 // fmla v2.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a3 // fmla v3.4s, v21.4s, v16.s[0]
+	WORD $0x4f911286 // fmla v6.4s, v20.4s, v17.s[0]
+	WORD $0x4f9112a7 // fmla v7.4s, v21.4s, v17.s[0]
+	WORD $0x4f92128a // fmla v10.4s, v20.4s, v18.s[0]
+	WORD $0x4f9212ab // fmla v11.4s, v21.4s, v18.s[0]
+	WORD $0x4f93128e // fmla v14.4s, v20.4s, v19.s[0]
+	WORD $0x4f9312af // fmla v15.4s, v21.4s, v19.s[0]
+	ADD R6, R10, R10
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4fb01280 // fmla v0.4s, v20.4s, v16.s[1]
+	WORD $0x4fb012a1 // fmla v1.4s, v21.4s, v16.s[1]
+	WORD $0x4fb11284 // fmla v4.4s, v20.4s, v17.s[1]
+	WORD $0x4fb112a5 // fmla v5.4s, v21.4s, v17.s[1]
+	WORD $0x4fb21288 // fmla v8.4s, v20.4s, v18.s[1]
+	WORD $0x4fb212a9 // fmla v9.4s, v21.4s, v18.s[1]
+	WORD $0x4fb3128c // fmla v12.4s, v20.4s, v19.s[1]
+	WORD $0x4fb312ad // fmla v13.4s, v21.4s, v19.s[1]
+	FLDPQ 32(R10), (F20, F21)
+	WORD $0x4fb01282 // fmla v2.4s, v20.4s, v16.s[1]
+	WORD $0x4fb012a3 // fmla v3.4s, v21.4s, v16.s[1]
+	WORD $0x4fb11286 // fmla v6.4s, v20.4s, v17.s[1]
+	WORD $0x4fb112a7 // fmla v7.4s, v21.4s, v17.s[1]
+	WORD $0x4fb2128a // fmla v10.4s, v20.4s, v18.s[1]
+	WORD $0x4fb212ab // fmla v11.4s, v21.4s, v18.s[1]
+	WORD $0x4fb3128e // fmla v14.4s, v20.4s, v19.s[1]
+	WORD $0x4fb312af // fmla v15.4s, v21.4s, v19.s[1]
+	ADD R6, R10, R10
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4f901a80 // fmla v0.4s, v20.4s, v16.s[2]
+	WORD $0x4f901aa1 // fmla v1.4s, v21.4s, v16.s[2]
+	WORD $0x4f911a84 // fmla v4.4s, v20.4s, v17.s[2]
+	WORD $0x4f911aa5 // fmla v5.4s, v21.4s, v17.s[2]
+	WORD $0x4f921a88 // fmla v8.4s, v20.4s, v18.s[2]
+	WORD $0x4f921aa9 // fmla v9.4s, v21.4s, v18.s[2]
+	WORD $0x4f931a8c // fmla v12.4s, v20.4s, v19.s[2]
+	WORD $0x4f931aad // fmla v13.4s, v21.4s, v19.s[2]
+	FLDPQ 32(R10), (F20, F21)
+	WORD $0x4f901a82 // fmla v2.4s, v20.4s, v16.s[2]
+	WORD $0x4f901aa3 // fmla v3.4s, v21.4s, v16.s[2]
+	WORD $0x4f911a86 // fmla v6.4s, v20.4s, v17.s[2]
+	WORD $0x4f911aa7 // fmla v7.4s, v21.4s, v17.s[2]
+	WORD $0x4f921a8a // fmla v10.4s, v20.4s, v18.s[2]
+	WORD $0x4f921aab // fmla v11.4s, v21.4s, v18.s[2]
+	WORD $0x4f931a8e // fmla v14.4s, v20.4s, v19.s[2]
+	WORD $0x4f931aaf // fmla v15.4s, v21.4s, v19.s[2]
+	ADD R6, R10, R10
+	FLDPQ 0(R10), (F20, F21)
+	WORD $0x4fb01a80 // fmla v0.4s, v20.4s, v16.s[3]
+	WORD $0x4fb01aa1 // fmla v1.4s, v21.4s, v16.s[3]
+	WORD $0x4fb11a84 // fmla v4.4s, v20.4s, v17.s[3]
+	WORD $0x4fb11aa5 // fmla v5.4s, v21.4s, v17.s[3]
+	WORD $0x4fb21a88 // fmla v8.4s, v20.4s, v18.s[3]
+	WORD $0x4fb21aa9 // fmla v9.4s, v21.4s, v18.s[3]
+	WORD $0x4fb31a8c // fmla v12.4s, v20.4s, v19.s[3]
+	WORD $0x4fb31aad // fmla v13.4s, v21.4s, v19.s[3]
+	FLDPQ 32(R10), (F20, F21)
+	WORD $0x4fb01a82 // fmla v2.4s, v20.4s, v16.s[3]
+	WORD $0x4fb01aa3 // fmla v3.4s, v21.4s, v16.s[3]
+	WORD $0x4fb11a86 // fmla v6.4s, v20.4s, v17.s[3]
+	WORD $0x4fb11aa7 // fmla v7.4s, v21.4s, v17.s[3]
+	WORD $0x4fb21a8a // fmla v10.4s, v20.4s, v18.s[3]
+	WORD $0x4fb21aab // fmla v11.4s, v21.4s, v18.s[3]
+	WORD $0x4fb31a8e // fmla v14.4s, v20.4s, v19.s[3]
+	WORD $0x4fb31aaf // fmla v15.4s, v21.4s, v19.s[3]
+	ADD R6, R10, R10
+	ADD $16, R9, R9
+
+full4row0end:
 	MOVD 256(R1), R14
-	CMP $0, R14
-	BEQ full4row4
+	CBZ R14, full4row4
 	MOVD 0(R14), R14
-	CMP $0, R14
-	BEQ full4row4
+	CBZ R14, full4row4
 	PRFM 0(R14), PLDL2KEEP
 	MOVD 256(R1), R14
 	ADD $8, R14, R14
@@ -8370,32 +10194,7 @@ full4columns:
 	BEQ full4column2
 	CMP $12, R13
 	BEQ full4column3
-
-full4column0:
-	FLDPQ 0(R10), (F16, F17)
-	FLDPQ 32(R10), (F18, F19)
-	FMOVS 0(R9), F20
-	WORD $0x4f941200 // fmla v0.4s, v16.4s, v20.s[0]
-	WORD $0x4f941221 // fmla v1.4s, v17.4s, v20.s[0]
-	WORD $0x4f941242 // fmla v2.4s, v18.4s, v20.s[0]
-	WORD $0x4f941263 // fmla v3.4s, v19.4s, v20.s[0]
-	FMOVS 4(R9), F20
-	WORD $0x4f941204 // fmla v4.4s, v16.4s, v20.s[0]
-	WORD $0x4f941225 // fmla v5.4s, v17.4s, v20.s[0]
-	WORD $0x4f941246 // fmla v6.4s, v18.4s, v20.s[0]
-	WORD $0x4f941267 // fmla v7.4s, v19.4s, v20.s[0]
-	FMOVS 8(R9), F20
-	WORD $0x4f941208 // fmla v8.4s, v16.4s, v20.s[0]
-	WORD $0x4f941229 // fmla v9.4s, v17.4s, v20.s[0]
-	WORD $0x4f94124a // fmla v10.4s, v18.4s, v20.s[0]
-	WORD $0x4f94126b // fmla v11.4s, v19.4s, v20.s[0]
-	FMOVS 12(R9), F20
-	WORD $0x4f94120c // fmla v12.4s, v16.4s, v20.s[0]
-	WORD $0x4f94122d // fmla v13.4s, v17.4s, v20.s[0]
-	WORD $0x4f94124e // fmla v14.4s, v18.4s, v20.s[0]
-	WORD $0x4f94126f // fmla v15.4s, v19.4s, v20.s[0]
-	ADD R6, R10, R10
-	ADD R12, R9, R9
+	JMP full4column0
 
 full4column1:
 	FLDPQ 0(R10), (F16, F17)
@@ -8474,12 +10273,99 @@ full4column3:
 	WORD $0x4f94126f // fmla v15.4s, v19.4s, v20.s[0]
 	ADD R6, R10, R10
 	ADD R12, R9, R9
+	JMP full4column0end
+
+full4column0:
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	FLDPQ 32(R10), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01226 // fmla v6.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01247 // fmla v7.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a2a // fmla v10.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a4b // fmla v11.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2e // fmla v14.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4f // fmla v15.4s, v18.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	FLDPQ 32(R10), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01226 // fmla v6.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01247 // fmla v7.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a2a // fmla v10.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a4b // fmla v11.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2e // fmla v14.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4f // fmla v15.4s, v18.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	FLDPQ 32(R10), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01226 // fmla v6.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01247 // fmla v7.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a2a // fmla v10.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a4b // fmla v11.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2e // fmla v14.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4f // fmla v15.4s, v18.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+	FMOVQ 0(R9), F16
+	FLDPQ 0(R10), (F17, F18)
+	WORD $0x4f901220 // fmla v0.4s, v17.4s, v16.s[0]
+	WORD $0x4f901241 // fmla v1.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01224 // fmla v4.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01245 // fmla v5.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a28 // fmla v8.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a49 // fmla v9.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2c // fmla v12.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4d // fmla v13.4s, v18.4s, v16.s[3]
+	FLDPQ 32(R10), (F17, F18)
+	WORD $0x4f901222 // fmla v2.4s, v17.4s, v16.s[0]
+	WORD $0x4f901243 // fmla v3.4s, v18.4s, v16.s[0]
+	WORD $0x4fb01226 // fmla v6.4s, v17.4s, v16.s[1]
+	WORD $0x4fb01247 // fmla v7.4s, v18.4s, v16.s[1]
+	WORD $0x4f901a2a // fmla v10.4s, v17.4s, v16.s[2]
+	WORD $0x4f901a4b // fmla v11.4s, v18.4s, v16.s[2]
+	WORD $0x4fb01a2e // fmla v14.4s, v17.4s, v16.s[3]
+	WORD $0x4fb01a4f // fmla v15.4s, v18.4s, v16.s[3]
+	ADD R6, R10, R10
+	ADD R12, R9, R9
+
+full4column0end:
 	MOVD 256(R1), R13
-	CMP $0, R13
-	BEQ full4column4
+	CBZ R13, full4column4
 	MOVD 0(R13), R13
-	CMP $0, R13
-	BEQ full4column4
+	CBZ R13, full4column4
 	PRFM 0(R13), PLDL2KEEP
 	MOVD 256(R1), R13
 	ADD $8, R13, R13
@@ -8497,8 +10383,7 @@ full4ran:
 	MOVD R11, 136(R1)
 	BNE full4run
 	MOVD 208(R1), R9
-	CMP $0, R9
-	BEQ full4unbiased
+	CBZ R9, full4unbiased
 	FLDPQ 0(R9), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
 	WORD $0x4e31d421 // fadd v1.4s, v1.4s, v17.4s
@@ -8520,8 +10405,7 @@ full4ran:
 
 full4unbiased:
 	MOVD 200(R1), R9
-	CMP $0, R9
-	BEQ full4linear
+	CBZ R9, full4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -8584,8 +10468,7 @@ full4linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R9
-	CMP $0, R9
-	BEQ full4number
+	CBZ R9, full4number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -8658,8 +10541,7 @@ full5:
 
 full5tile:
 	MOVD 192(R1), R10
-	CMP $0, R10
-	BEQ full5zero
+	CBZ R10, full5zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R8, R3, R10
@@ -8741,38 +10623,7 @@ full5run:
 	BEQ full5row2
 	CMP $12, R15
 	BEQ full5row3
-
-full5row0:
-	PRFM 0(R13), PLDL1KEEP
-	ADD R14, R13, R13
-	FLDPQ 0(R11), (F20, F21)
-	FLDPQ 32(R11), (F22, F23)
-	FMOVS 0(R10), F24
-	WORD $0x4f981280 // fmla v0.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a1 // fmla v1.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812c2 // fmla v2.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812e3 // fmla v3.4s, v23.4s, v24.s[0]
-	FMOVS (R10)(R4), F24
-	WORD $0x4f981284 // fmla v4.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a5 // fmla v5.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812c6 // fmla v6.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812e7 // fmla v7.4s, v23.4s, v24.s[0]
-	FMOVS (R10)(R5), F24
-	WORD $0x4f981288 // fmla v8.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a9 // fmla v9.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812ca // fmla v10.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812eb // fmla v11.4s, v23.4s, v24.s[0]
-	FMOVS (R10)(R9), F24
-	WORD $0x4f98128c // fmla v12.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812ad // fmla v13.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812ce // fmla v14.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812ef // fmla v15.4s, v23.4s, v24.s[0]
-	FMOVS (R10)(R6), F24
-	WORD $0x4f981290 // fmla v16.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812b1 // fmla v17.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812d2 // fmla v18.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812f3 // fmla v19.4s, v23.4s, v24.s[0]
-	ADD R7, R11, R11
+	JMP full5row0
 
 full5row1:
 	FLDPQ 0(R11), (F20, F21)
@@ -8869,12 +10720,121 @@ full5row3:
 	WORD $0x4f9812f3 // fmla v19.4s, v23.4s, v24.s[0]
 	ADD R7, R11, R11
 	ADD $16, R10, R10
+	JMP full5row0end
+
+full5row0:
+	FMOVQ 0(R10), F20
+	ADD R4<<0, R10, R15
+	FMOVQ 0(R15), F21
+	ADD R4<<1, R10, R15
+	FMOVQ 0(R15), F22
+	ADD R9<<0, R10, R15
+	FMOVQ 0(R15), F23
+	ADD R4<<2, R10, R15
+	FMOVQ 0(R15), F24
+	PRFM 0(R13), PLDL1KEEP
+	ADD R14, R13, R13
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4f941320 // fmla v0.4s, v25.4s, v20.s[0]
+	WORD $0x4f941341 // fmla v1.4s, v26.4s, v20.s[0]
+	WORD $0x4f951324 // fmla v4.4s, v25.4s, v21.s[0]
+	WORD $0x4f951345 // fmla v5.4s, v26.4s, v21.s[0]
+	WORD $0x4f961328 // fmla v8.4s, v25.4s, v22.s[0]
+	WORD $0x4f961349 // fmla v9.4s, v26.4s, v22.s[0]
+	WORD $0x4f97132c // fmla v12.4s, v25.4s, v23.s[0]
+	WORD $0x4f97134d // fmla v13.4s, v26.4s, v23.s[0]
+	WORD $0x4f981330 // fmla v16.4s, v25.4s, v24.s[0]
+	WORD $0x4f981351 // fmla v17.4s, v26.4s, v24.s[0]
+	FLDPQ 32(R11), (F25, F26)
+	WORD $0x4f941322 // fmla v2.4s, v25.4s, v20.s[0]
+	WORD $0x4f941343 // fmla v3.4s, v26.4s, v20.s[0]
+	WORD $0x4f951326 // fmla v6.4s, v25.4s, v21.s[0]
+	WORD $0x4f951347 // fmla v7.4s, v26.4s, v21.s[0]
+	WORD $0x4f96132a // fmla v10.4s, v25.4s, v22.s[0]
+	WORD $0x4f96134b // fmla v11.4s, v26.4s, v22.s[0]
+	WORD $0x4f97132e // fmla v14.4s, v25.4s, v23.s[0]
+	WORD $0x4f97134f // fmla v15.4s, v26.4s, v23.s[0]
+	WORD $0x4f981332 // fmla v18.4s, v25.4s, v24.s[0]
+	WORD $0x4f981353 // fmla v19.4s, v26.4s, v24.s[0]
+	ADD R7, R11, R11
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4fb41320 // fmla v0.4s, v25.4s, v20.s[1]
+	WORD $0x4fb41341 // fmla v1.4s, v26.4s, v20.s[1]
+	WORD $0x4fb51324 // fmla v4.4s, v25.4s, v21.s[1]
+	WORD $0x4fb51345 // fmla v5.4s, v26.4s, v21.s[1]
+	WORD $0x4fb61328 // fmla v8.4s, v25.4s, v22.s[1]
+	WORD $0x4fb61349 // fmla v9.4s, v26.4s, v22.s[1]
+	WORD $0x4fb7132c // fmla v12.4s, v25.4s, v23.s[1]
+	WORD $0x4fb7134d // fmla v13.4s, v26.4s, v23.s[1]
+	WORD $0x4fb81330 // fmla v16.4s, v25.4s, v24.s[1]
+	WORD $0x4fb81351 // fmla v17.4s, v26.4s, v24.s[1]
+	FLDPQ 32(R11), (F25, F26)
+	WORD $0x4fb41322 // fmla v2.4s, v25.4s, v20.s[1]
+	WORD $0x4fb41343 // fmla v3.4s, v26.4s, v20.s[1]
+	WORD $0x4fb51326 // fmla v6.4s, v25.4s, v21.s[1]
+	WORD $0x4fb51347 // fmla v7.4s, v26.4s, v21.s[1]
+	WORD $0x4fb6132a // fmla v10.4s, v25.4s, v22.s[1]
+	WORD $0x4fb6134b // fmla v11.4s, v26.4s, v22.s[1]
+	WORD $0x4fb7132e // fmla v14.4s, v25.4s, v23.s[1]
+	WORD $0x4fb7134f // fmla v15.4s, v26.4s, v23.s[1]
+	WORD $0x4fb81332 // fmla v18.4s, v25.4s, v24.s[1]
+	WORD $0x4fb81353 // fmla v19.4s, v26.4s, v24.s[1]
+	ADD R7, R11, R11
+	PRFM 0(R13), PLDL1KEEP
+	ADD R14, R13, R13
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4f941b20 // fmla v0.4s, v25.4s, v20.s[2]
+	WORD $0x4f941b41 // fmla v1.4s, v26.4s, v20.s[2]
+	WORD $0x4f951b24 // fmla v4.4s, v25.4s, v21.s[2]
+	WORD $0x4f951b45 // fmla v5.4s, v26.4s, v21.s[2]
+	WORD $0x4f961b28 // fmla v8.4s, v25.4s, v22.s[2]
+	WORD $0x4f961b49 // fmla v9.4s, v26.4s, v22.s[2]
+	WORD $0x4f971b2c // fmla v12.4s, v25.4s, v23.s[2]
+	WORD $0x4f971b4d // fmla v13.4s, v26.4s, v23.s[2]
+	WORD $0x4f981b30 // fmla v16.4s, v25.4s, v24.s[2]
+	WORD $0x4f981b51 // fmla v17.4s, v26.4s, v24.s[2]
+	FLDPQ 32(R11), (F25, F26)
+	WORD $0x4f941b22 // fmla v2.4s, v25.4s, v20.s[2]
+	WORD $0x4f941b43 // fmla v3.4s, v26.4s, v20.s[2]
+	WORD $0x4f951b26 // fmla v6.4s, v25.4s, v21.s[2]
+	WORD $0x4f951b47 // fmla v7.4s, v26.4s, v21.s[2]
+	WORD $0x4f961b2a // fmla v10.4s, v25.4s, v22.s[2]
+	WORD $0x4f961b4b // fmla v11.4s, v26.4s, v22.s[2]
+	WORD $0x4f971b2e // fmla v14.4s, v25.4s, v23.s[2]
+	WORD $0x4f971b4f // fmla v15.4s, v26.4s, v23.s[2]
+	WORD $0x4f981b32 // fmla v18.4s, v25.4s, v24.s[2]
+	WORD $0x4f981b53 // fmla v19.4s, v26.4s, v24.s[2]
+	ADD R7, R11, R11
+	FLDPQ 0(R11), (F25, F26)
+	WORD $0x4fb41b20 // fmla v0.4s, v25.4s, v20.s[3]
+	WORD $0x4fb41b41 // fmla v1.4s, v26.4s, v20.s[3]
+	WORD $0x4fb51b24 // fmla v4.4s, v25.4s, v21.s[3]
+	WORD $0x4fb51b45 // fmla v5.4s, v26.4s, v21.s[3]
+	WORD $0x4fb61b28 // fmla v8.4s, v25.4s, v22.s[3]
+	WORD $0x4fb61b49 // fmla v9.4s, v26.4s, v22.s[3]
+	WORD $0x4fb71b2c // fmla v12.4s, v25.4s, v23.s[3]
+	WORD $0x4fb71b4d // fmla v13.4s, v26.4s, v23.s[3]
+	WORD $0x4fb81b30 // fmla v16.4s, v25.4s, v24.s[3]
+	WORD $0x4fb81b51 // fmla v17.4s, v26.4s, v24.s[3]
+	FLDPQ 32(R11), (F25, F26)
+	WORD $0x4fb41b22 // fmla v2.4s, v25.4s, v20.s[3]
+	WORD $0x4fb41b43 // fmla v3.4s, v26.4s, v20.s[3]
+	WORD $0x4fb51b26 // fmla v6.4s, v25.4s, v21.s[3]
+	WORD $0x4fb51b47 // fmla v7.4s, v26.4s, v21.s[3]
+	WORD $0x4fb61b2a // fmla v10.4s, v25.4s, v22.s[3]
+	WORD $0x4fb61b4b // fmla v11.4s, v26.4s, v22.s[3]
+	WORD $0x4fb71b2e // fmla v14.4s, v25.4s, v23.s[3]
+	WORD $0x4fb71b4f // fmla v15.4s, v26.4s, v23.s[3]
+	WORD $0x4fb81b32 // fmla v18.4s, v25.4s, v24.s[3]
+	WORD $0x4fb81b53 // fmla v19.4s, v26.4s, v24.s[3]
+	ADD R7, R11, R11
+	ADD $16, R10, R10
+
+full5row0end:
 	MOVD 256(R1), R15
-	CMP $0, R15
-	BEQ full5row4
+	CBZ R15, full5row4
 	MOVD 0(R15), R15
-	CMP $0, R15
-	BEQ full5row4
+	CBZ R15, full5row4
 	PRFM 0(R15), PLDL2KEEP
 	MOVD 256(R1), R15
 	ADD $8, R15, R15
@@ -8899,37 +10859,7 @@ full5columns:
 	BEQ full5column2
 	CMP $12, R14
 	BEQ full5column3
-
-full5column0:
-	FLDPQ 0(R11), (F20, F21)
-	FLDPQ 32(R11), (F22, F23)
-	FMOVS 0(R10), F24
-	WORD $0x4f981280 // fmla v0.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a1 // fmla v1.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812c2 // fmla v2.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812e3 // fmla v3.4s, v23.4s, v24.s[0]
-	FMOVS 4(R10), F24
-	WORD $0x4f981284 // fmla v4.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a5 // fmla v5.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812c6 // fmla v6.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812e7 // fmla v7.4s, v23.4s, v24.s[0]
-	FMOVS 8(R10), F24
-	WORD $0x4f981288 // fmla v8.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812a9 // fmla v9.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812ca // fmla v10.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812eb // fmla v11.4s, v23.4s, v24.s[0]
-	FMOVS 12(R10), F24
-	WORD $0x4f98128c // fmla v12.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812ad // fmla v13.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812ce // fmla v14.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812ef // fmla v15.4s, v23.4s, v24.s[0]
-	FMOVS 16(R10), F24
-	WORD $0x4f981290 // fmla v16.4s, v20.4s, v24.s[0]
-	WORD $0x4f9812b1 // fmla v17.4s, v21.4s, v24.s[0]
-	WORD $0x4f9812d2 // fmla v18.4s, v22.4s, v24.s[0]
-	WORD $0x4f9812f3 // fmla v19.4s, v23.4s, v24.s[0]
-	ADD R7, R11, R11
-	ADD R13, R10, R10
+	JMP full5column0
 
 full5column1:
 	FLDPQ 0(R11), (F20, F21)
@@ -9023,12 +10953,119 @@ full5column3:
 	WORD $0x4f9812f3 // fmla v19.4s, v23.4s, v24.s[0]
 	ADD R7, R11, R11
 	ADD R13, R10, R10
+	JMP full5column0end
+
+full5column0:
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	FLDPQ 32(R11), (F22, F23)
+	WORD $0x4f9412c2 // fmla v2.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e3 // fmla v3.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c6 // fmla v6.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e7 // fmla v7.4s, v23.4s, v20.s[1]
+	WORD $0x4f941aca // fmla v10.4s, v22.4s, v20.s[2]
+	WORD $0x4f941aeb // fmla v11.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41ace // fmla v14.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aef // fmla v15.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d2 // fmla v18.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f3 // fmla v19.4s, v23.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	FLDPQ 32(R11), (F22, F23)
+	WORD $0x4f9412c2 // fmla v2.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e3 // fmla v3.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c6 // fmla v6.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e7 // fmla v7.4s, v23.4s, v20.s[1]
+	WORD $0x4f941aca // fmla v10.4s, v22.4s, v20.s[2]
+	WORD $0x4f941aeb // fmla v11.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41ace // fmla v14.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aef // fmla v15.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d2 // fmla v18.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f3 // fmla v19.4s, v23.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	FLDPQ 32(R11), (F22, F23)
+	WORD $0x4f9412c2 // fmla v2.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e3 // fmla v3.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c6 // fmla v6.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e7 // fmla v7.4s, v23.4s, v20.s[1]
+	WORD $0x4f941aca // fmla v10.4s, v22.4s, v20.s[2]
+	WORD $0x4f941aeb // fmla v11.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41ace // fmla v14.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aef // fmla v15.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d2 // fmla v18.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f3 // fmla v19.4s, v23.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+	FMOVQ 0(R10), F20
+	FMOVS 16(R10), F21
+	FLDPQ 0(R11), (F22, F23)
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c4 // fmla v4.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e5 // fmla v5.4s, v23.4s, v20.s[1]
+	WORD $0x4f941ac8 // fmla v8.4s, v22.4s, v20.s[2]
+	WORD $0x4f941ae9 // fmla v9.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41acc // fmla v12.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aed // fmla v13.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d0 // fmla v16.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f1 // fmla v17.4s, v23.4s, v21.s[0]
+	FLDPQ 32(R11), (F22, F23)
+	WORD $0x4f9412c2 // fmla v2.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e3 // fmla v3.4s, v23.4s, v20.s[0]
+	WORD $0x4fb412c6 // fmla v6.4s, v22.4s, v20.s[1]
+	WORD $0x4fb412e7 // fmla v7.4s, v23.4s, v20.s[1]
+	WORD $0x4f941aca // fmla v10.4s, v22.4s, v20.s[2]
+	WORD $0x4f941aeb // fmla v11.4s, v23.4s, v20.s[2]
+	WORD $0x4fb41ace // fmla v14.4s, v22.4s, v20.s[3]
+	WORD $0x4fb41aef // fmla v15.4s, v23.4s, v20.s[3]
+	WORD $0x4f9512d2 // fmla v18.4s, v22.4s, v21.s[0]
+	WORD $0x4f9512f3 // fmla v19.4s, v23.4s, v21.s[0]
+	ADD R7, R11, R11
+	ADD R13, R10, R10
+
+full5column0end:
 	MOVD 256(R1), R14
-	CMP $0, R14
-	BEQ full5column4
+	CBZ R14, full5column4
 	MOVD 0(R14), R14
-	CMP $0, R14
-	BEQ full5column4
+	CBZ R14, full5column4
 	PRFM 0(R14), PLDL2KEEP
 	MOVD 256(R1), R14
 	ADD $8, R14, R14
@@ -9046,8 +11083,7 @@ full5ran:
 	MOVD R12, 136(R1)
 	BNE full5run
 	MOVD 208(R1), R10
-	CMP $0, R10
-	BEQ full5unbiased
+	CBZ R10, full5unbiased
 	FLDPQ 0(R10), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
 	WORD $0x4e35d421 // fadd v1.4s, v1.4s, v21.4s
@@ -9073,8 +11109,7 @@ full5ran:
 
 full5unbiased:
 	MOVD 200(R1), R10
-	CMP $0, R10
-	BEQ full5linear
+	CBZ R10, full5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
 	WORD $0x4e351c00 // and v0.16b, v0.16b, v21.16b
@@ -9151,8 +11186,7 @@ full5linear:
 	WORD $0x4eb51e94 // orr v20.16b, v20.16b, v21.16b
 	WORD $0x6eb4a694 // umaxp v20.4s, v20.4s, v20.4s
 	FMOVD F20, R10
-	CMP $0, R10
-	BEQ full5number
+	CBZ R10, full5number
 	FMOVQ 64(R0), F20
 	WORD $0x4e20e415 // fcmeq v21.4s, v0.4s, v0.4s
 	WORD $0x4e21e436 // fcmeq v22.4s, v1.4s, v1.4s
@@ -9237,8 +11271,7 @@ full6:
 
 full6tile:
 	MOVD 192(R1), R11
-	CMP $0, R11
-	BEQ full6zero
+	CBZ R11, full6zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R8, R3, R11
@@ -9329,43 +11362,7 @@ full6run:
 	BEQ full6row2
 	CMP $12, R19
 	BEQ full6row3
-
-full6row0:
-	PRFM 0(R14), PLDL1KEEP
-	ADD R15, R14, R14
-	FLDPQ 0(R12), (F24, F25)
-	FLDPQ 32(R12), (F26, F27)
-	FMOVS 0(R11), F28
-	WORD $0x4f9c1300 // fmla v0.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1321 // fmla v1.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1342 // fmla v2.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1363 // fmla v3.4s, v27.4s, v28.s[0]
-	FMOVS (R11)(R4), F28
-	WORD $0x4f9c1304 // fmla v4.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1325 // fmla v5.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1346 // fmla v6.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1367 // fmla v7.4s, v27.4s, v28.s[0]
-	FMOVS (R11)(R5), F28
-	WORD $0x4f9c1308 // fmla v8.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1329 // fmla v9.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c134a // fmla v10.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c136b // fmla v11.4s, v27.4s, v28.s[0]
-	FMOVS (R11)(R9), F28
-	WORD $0x4f9c130c // fmla v12.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c132d // fmla v13.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c134e // fmla v14.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c136f // fmla v15.4s, v27.4s, v28.s[0]
-	FMOVS (R11)(R6), F28
-	WORD $0x4f9c1310 // fmla v16.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1331 // fmla v17.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1352 // fmla v18.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1373 // fmla v19.4s, v27.4s, v28.s[0]
-	FMOVS (R11)(R10), F28
-	WORD $0x4f9c1314 // fmla v20.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1335 // fmla v21.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1356 // fmla v22.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1377 // fmla v23.4s, v27.4s, v28.s[0]
-	ADD R7, R12, R12
+	JMP full6row0
 
 full6row1:
 	FLDPQ 0(R12), (F24, F25)
@@ -9477,12 +11474,139 @@ full6row3:
 	WORD $0x4f9c1377 // fmla v23.4s, v27.4s, v28.s[0]
 	ADD R7, R12, R12
 	ADD $16, R11, R11
+	JMP full6row0end
+
+full6row0:
+	FMOVQ 0(R11), F24
+	ADD R4<<0, R11, R19
+	FMOVQ 0(R19), F25
+	ADD R4<<1, R11, R19
+	FMOVQ 0(R19), F26
+	ADD R9<<0, R11, R19
+	FMOVQ 0(R19), F27
+	ADD R4<<2, R11, R19
+	FMOVQ 0(R19), F28
+	ADD R10<<0, R11, R19
+	FMOVQ 0(R19), F29
+	PRFM 0(R14), PLDL1KEEP
+	ADD R15, R14, R14
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4f9813c0 // fmla v0.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e1 // fmla v1.4s, v31.4s, v24.s[0]
+	WORD $0x4f9913c4 // fmla v4.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913e5 // fmla v5.4s, v31.4s, v25.s[0]
+	WORD $0x4f9a13c8 // fmla v8.4s, v30.4s, v26.s[0]
+	WORD $0x4f9a13e9 // fmla v9.4s, v31.4s, v26.s[0]
+	WORD $0x4f9b13cc // fmla v12.4s, v30.4s, v27.s[0]
+	WORD $0x4f9b13ed // fmla v13.4s, v31.4s, v27.s[0]
+	WORD $0x4f9c13d0 // fmla v16.4s, v30.4s, v28.s[0]
+	WORD $0x4f9c13f1 // fmla v17.4s, v31.4s, v28.s[0]
+	WORD $0x4f9d13d4 // fmla v20.4s, v30.4s, v29.s[0]
+	WORD $0x4f9d13f5 // fmla v21.4s, v31.4s, v29.s[0]
+	FLDPQ 32(R12), (F30, F31)
+	WORD $0x4f9813c2 // fmla v2.4s, v30.4s, v24.s[0]
+	WORD $0x4f9813e3 // fmla v3.4s, v31.4s, v24.s[0]
+	WORD $0x4f9913c6 // fmla v6.4s, v30.4s, v25.s[0]
+	WORD $0x4f9913e7 // fmla v7.4s, v31.4s, v25.s[0]
+	WORD $0x4f9a13ca // fmla v10.4s, v30.4s, v26.s[0]
+	WORD $0x4f9a13eb // fmla v11.4s, v31.4s, v26.s[0]
+	WORD $0x4f9b13ce // fmla v14.4s, v30.4s, v27.s[0]
+	WORD $0x4f9b13ef // fmla v15.4s, v31.4s, v27.s[0]
+	WORD $0x4f9c13d2 // fmla v18.4s, v30.4s, v28.s[0]
+	WORD $0x4f9c13f3 // fmla v19.4s, v31.4s, v28.s[0]
+	WORD $0x4f9d13d6 // fmla v22.4s, v30.4s, v29.s[0]
+	WORD $0x4f9d13f7 // fmla v23.4s, v31.4s, v29.s[0]
+	ADD R7, R12, R12
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4fb813c0 // fmla v0.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e1 // fmla v1.4s, v31.4s, v24.s[1]
+	WORD $0x4fb913c4 // fmla v4.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913e5 // fmla v5.4s, v31.4s, v25.s[1]
+	WORD $0x4fba13c8 // fmla v8.4s, v30.4s, v26.s[1]
+	WORD $0x4fba13e9 // fmla v9.4s, v31.4s, v26.s[1]
+	WORD $0x4fbb13cc // fmla v12.4s, v30.4s, v27.s[1]
+	WORD $0x4fbb13ed // fmla v13.4s, v31.4s, v27.s[1]
+	WORD $0x4fbc13d0 // fmla v16.4s, v30.4s, v28.s[1]
+	WORD $0x4fbc13f1 // fmla v17.4s, v31.4s, v28.s[1]
+	WORD $0x4fbd13d4 // fmla v20.4s, v30.4s, v29.s[1]
+	WORD $0x4fbd13f5 // fmla v21.4s, v31.4s, v29.s[1]
+	FLDPQ 32(R12), (F30, F31)
+	WORD $0x4fb813c2 // fmla v2.4s, v30.4s, v24.s[1]
+	WORD $0x4fb813e3 // fmla v3.4s, v31.4s, v24.s[1]
+	WORD $0x4fb913c6 // fmla v6.4s, v30.4s, v25.s[1]
+	WORD $0x4fb913e7 // fmla v7.4s, v31.4s, v25.s[1]
+	WORD $0x4fba13ca // fmla v10.4s, v30.4s, v26.s[1]
+	WORD $0x4fba13eb // fmla v11.4s, v31.4s, v26.s[1]
+	WORD $0x4fbb13ce // fmla v14.4s, v30.4s, v27.s[1]
+	WORD $0x4fbb13ef // fmla v15.4s, v31.4s, v27.s[1]
+	WORD $0x4fbc13d2 // fmla v18.4s, v30.4s, v28.s[1]
+	WORD $0x4fbc13f3 // fmla v19.4s, v31.4s, v28.s[1]
+	WORD $0x4fbd13d6 // fmla v22.4s, v30.4s, v29.s[1]
+	WORD $0x4fbd13f7 // fmla v23.4s, v31.4s, v29.s[1]
+	ADD R7, R12, R12
+	PRFM 0(R14), PLDL1KEEP
+	ADD R15, R14, R14
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4f981bc0 // fmla v0.4s, v30.4s, v24.s[2]
+	WORD $0x4f981be1 // fmla v1.4s, v31.4s, v24.s[2]
+	WORD $0x4f991bc4 // fmla v4.4s, v30.4s, v25.s[2]
+	WORD $0x4f991be5 // fmla v5.4s, v31.4s, v25.s[2]
+	WORD $0x4f9a1bc8 // fmla v8.4s, v30.4s, v26.s[2]
+	WORD $0x4f9a1be9 // fmla v9.4s, v31.4s, v26.s[2]
+	WORD $0x4f9b1bcc // fmla v12.4s, v30.4s, v27.s[2]
+	WORD $0x4f9b1bed // fmla v13.4s, v31.4s, v27.s[2]
+	WORD $0x4f9c1bd0 // fmla v16.4s, v30.4s, v28.s[2]
+	WORD $0x4f9c1bf1 // fmla v17.4s, v31.4s, v28.s[2]
+	WORD $0x4f9d1bd4 // fmla v20.4s, v30.4s, v29.s[2]
+	WORD $0x4f9d1bf5 // fmla v21.4s, v31.4s, v29.s[2]
+	FLDPQ 32(R12), (F30, F31)
+	WORD $0x4f981bc2 // fmla v2.4s, v30.4s, v24.s[2]
+	WORD $0x4f981be3 // fmla v3.4s, v31.4s, v24.s[2]
+	WORD $0x4f991bc6 // fmla v6.4s, v30.4s, v25.s[2]
+	WORD $0x4f991be7 // fmla v7.4s, v31.4s, v25.s[2]
+	WORD $0x4f9a1bca // fmla v10.4s, v30.4s, v26.s[2]
+	WORD $0x4f9a1beb // fmla v11.4s, v31.4s, v26.s[2]
+	WORD $0x4f9b1bce // fmla v14.4s, v30.4s, v27.s[2]
+	WORD $0x4f9b1bef // fmla v15.4s, v31.4s, v27.s[2]
+	WORD $0x4f9c1bd2 // fmla v18.4s, v30.4s, v28.s[2]
+	WORD $0x4f9c1bf3 // fmla v19.4s, v31.4s, v28.s[2]
+	WORD $0x4f9d1bd6 // fmla v22.4s, v30.4s, v29.s[2]
+	WORD $0x4f9d1bf7 // fmla v23.4s, v31.4s, v29.s[2]
+	ADD R7, R12, R12
+	FLDPQ 0(R12), (F30, F31)
+	WORD $0x4fb81bc0 // fmla v0.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81be1 // fmla v1.4s, v31.4s, v24.s[3]
+	WORD $0x4fb91bc4 // fmla v4.4s, v30.4s, v25.s[3]
+	WORD $0x4fb91be5 // fmla v5.4s, v31.4s, v25.s[3]
+	WORD $0x4fba1bc8 // fmla v8.4s, v30.4s, v26.s[3]
+	WORD $0x4fba1be9 // fmla v9.4s, v31.4s, v26.s[3]
+	WORD $0x4fbb1bcc // fmla v12.4s, v30.4s, v27.s[3]
+	WORD $0x4fbb1bed // fmla v13.4s, v31.4s, v27.s[3]
+	WORD $0x4fbc1bd0 // fmla v16.4s, v30.4s, v28.s[3]
+	WORD $0x4fbc1bf1 // fmla v17.4s, v31.4s, v28.s[3]
+	WORD $0x4fbd1bd4 // fmla v20.4s, v30.4s, v29.s[3]
+	WORD $0x4fbd1bf5 // fmla v21.4s, v31.4s, v29.s[3]
+	FLDPQ 32(R12), (F30, F31)
+	WORD $0x4fb81bc2 // fmla v2.4s, v30.4s, v24.s[3]
+	WORD $0x4fb81be3 // fmla v3.4s, v31.4s, v24.s[3]
+	WORD $0x4fb91bc6 // fmla v6.4s, v30.4s, v25.s[3]
+	WORD $0x4fb91be7 // fmla v7.4s, v31.4s, v25.s[3]
+	WORD $0x4fba1bca // fmla v10.4s, v30.4s, v26.s[3]
+	WORD $0x4fba1beb // fmla v11.4s, v31.4s, v26.s[3]
+	WORD $0x4fbb1bce // fmla v14.4s, v30.4s, v27.s[3]
+	WORD $0x4fbb1bef // fmla v15.4s, v31.4s, v27.s[3]
+	WORD $0x4fbc1bd2 // fmla v18.4s, v30.4s, v28.s[3]
+	WORD $0x4fbc1bf3 // fmla v19.4s, v31.4s, v28.s[3]
+	WORD $0x4fbd1bd6 // fmla v22.4s, v30.4s, v29.s[3]
+	WORD $0x4fbd1bf7 // fmla v23.4s, v31.4s, v29.s[3]
+	ADD R7, R12, R12
+	ADD $16, R11, R11
+
+full6row0end:
 	MOVD 256(R1), R19
-	CMP $0, R19
-	BEQ full6row4
+	CBZ R19, full6row4
 	MOVD 0(R19), R19
-	CMP $0, R19
-	BEQ full6row4
+	CBZ R19, full6row4
 	PRFM 0(R19), PLDL2KEEP
 	MOVD 256(R1), R19
 	ADD $8, R19, R19
@@ -9507,42 +11631,7 @@ full6columns:
 	BEQ full6column2
 	CMP $12, R15
 	BEQ full6column3
-
-full6column0:
-	FLDPQ 0(R12), (F24, F25)
-	FLDPQ 32(R12), (F26, F27)
-	FMOVS 0(R11), F28
-	WORD $0x4f9c1300 // fmla v0.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1321 // fmla v1.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1342 // fmla v2.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1363 // fmla v3.4s, v27.4s, v28.s[0]
-	FMOVS 4(R11), F28
-	WORD $0x4f9c1304 // fmla v4.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1325 // fmla v5.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1346 // fmla v6.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1367 // fmla v7.4s, v27.4s, v28.s[0]
-	FMOVS 8(R11), F28
-	WORD $0x4f9c1308 // fmla v8.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1329 // fmla v9.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c134a // fmla v10.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c136b // fmla v11.4s, v27.4s, v28.s[0]
-	FMOVS 12(R11), F28
-	WORD $0x4f9c130c // fmla v12.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c132d // fmla v13.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c134e // fmla v14.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c136f // fmla v15.4s, v27.4s, v28.s[0]
-	FMOVS 16(R11), F28
-	WORD $0x4f9c1310 // fmla v16.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1331 // fmla v17.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1352 // fmla v18.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1373 // fmla v19.4s, v27.4s, v28.s[0]
-	FMOVS 20(R11), F28
-	WORD $0x4f9c1314 // fmla v20.4s, v24.4s, v28.s[0]
-	WORD $0x4f9c1335 // fmla v21.4s, v25.4s, v28.s[0]
-	WORD $0x4f9c1356 // fmla v22.4s, v26.4s, v28.s[0]
-	WORD $0x4f9c1377 // fmla v23.4s, v27.4s, v28.s[0]
-	ADD R7, R12, R12
-	ADD R14, R11, R11
+	JMP full6column0
 
 full6column1:
 	FLDPQ 0(R12), (F24, F25)
@@ -9651,12 +11740,135 @@ full6column3:
 	WORD $0x4f9c1377 // fmla v23.4s, v27.4s, v28.s[0]
 	ADD R7, R12, R12
 	ADD R14, R11, R11
+	JMP full6column0end
+
+full6column0:
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	FLDPQ 32(R12), (F26, F27)
+	WORD $0x4f981342 // fmla v2.4s, v26.4s, v24.s[0]
+	WORD $0x4f981363 // fmla v3.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81346 // fmla v6.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81367 // fmla v7.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b4a // fmla v10.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b6b // fmla v11.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4e // fmla v14.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6f // fmla v15.4s, v27.4s, v24.s[3]
+	WORD $0x4f991352 // fmla v18.4s, v26.4s, v25.s[0]
+	WORD $0x4f991373 // fmla v19.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91356 // fmla v22.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91377 // fmla v23.4s, v27.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	FLDPQ 32(R12), (F26, F27)
+	WORD $0x4f981342 // fmla v2.4s, v26.4s, v24.s[0]
+	WORD $0x4f981363 // fmla v3.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81346 // fmla v6.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81367 // fmla v7.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b4a // fmla v10.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b6b // fmla v11.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4e // fmla v14.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6f // fmla v15.4s, v27.4s, v24.s[3]
+	WORD $0x4f991352 // fmla v18.4s, v26.4s, v25.s[0]
+	WORD $0x4f991373 // fmla v19.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91356 // fmla v22.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91377 // fmla v23.4s, v27.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	FLDPQ 32(R12), (F26, F27)
+	WORD $0x4f981342 // fmla v2.4s, v26.4s, v24.s[0]
+	WORD $0x4f981363 // fmla v3.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81346 // fmla v6.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81367 // fmla v7.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b4a // fmla v10.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b6b // fmla v11.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4e // fmla v14.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6f // fmla v15.4s, v27.4s, v24.s[3]
+	WORD $0x4f991352 // fmla v18.4s, v26.4s, v25.s[0]
+	WORD $0x4f991373 // fmla v19.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91356 // fmla v22.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91377 // fmla v23.4s, v27.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+	FMOVQ 0(R11), F24
+	FMOVD 16(R11), F25
+	FLDPQ 0(R12), (F26, F27)
+	WORD $0x4f981340 // fmla v0.4s, v26.4s, v24.s[0]
+	WORD $0x4f981361 // fmla v1.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81344 // fmla v4.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81365 // fmla v5.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b48 // fmla v8.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b69 // fmla v9.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4c // fmla v12.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6d // fmla v13.4s, v27.4s, v24.s[3]
+	WORD $0x4f991350 // fmla v16.4s, v26.4s, v25.s[0]
+	WORD $0x4f991371 // fmla v17.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91354 // fmla v20.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91375 // fmla v21.4s, v27.4s, v25.s[1]
+	FLDPQ 32(R12), (F26, F27)
+	WORD $0x4f981342 // fmla v2.4s, v26.4s, v24.s[0]
+	WORD $0x4f981363 // fmla v3.4s, v27.4s, v24.s[0]
+	WORD $0x4fb81346 // fmla v6.4s, v26.4s, v24.s[1]
+	WORD $0x4fb81367 // fmla v7.4s, v27.4s, v24.s[1]
+	WORD $0x4f981b4a // fmla v10.4s, v26.4s, v24.s[2]
+	WORD $0x4f981b6b // fmla v11.4s, v27.4s, v24.s[2]
+	WORD $0x4fb81b4e // fmla v14.4s, v26.4s, v24.s[3]
+	WORD $0x4fb81b6f // fmla v15.4s, v27.4s, v24.s[3]
+	WORD $0x4f991352 // fmla v18.4s, v26.4s, v25.s[0]
+	WORD $0x4f991373 // fmla v19.4s, v27.4s, v25.s[0]
+	WORD $0x4fb91356 // fmla v22.4s, v26.4s, v25.s[1]
+	WORD $0x4fb91377 // fmla v23.4s, v27.4s, v25.s[1]
+	ADD R7, R12, R12
+	ADD R14, R11, R11
+
+full6column0end:
 	MOVD 256(R1), R15
-	CMP $0, R15
-	BEQ full6column4
+	CBZ R15, full6column4
 	MOVD 0(R15), R15
-	CMP $0, R15
-	BEQ full6column4
+	CBZ R15, full6column4
 	PRFM 0(R15), PLDL2KEEP
 	MOVD 256(R1), R15
 	ADD $8, R15, R15
@@ -9674,8 +11886,7 @@ full6ran:
 	MOVD R13, 136(R1)
 	BNE full6run
 	MOVD 208(R1), R11
-	CMP $0, R11
-	BEQ full6unbiased
+	CBZ R11, full6unbiased
 	FLDPQ 0(R11), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
 	WORD $0x4e39d421 // fadd v1.4s, v1.4s, v25.4s
@@ -9705,8 +11916,7 @@ full6ran:
 
 full6unbiased:
 	MOVD 200(R1), R11
-	CMP $0, R11
-	BEQ full6linear
+	CBZ R11, full6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
 	WORD $0x4e391c00 // and v0.16b, v0.16b, v25.16b
@@ -9797,8 +12007,7 @@ full6linear:
 	WORD $0x4eb91f18 // orr v24.16b, v24.16b, v25.16b
 	WORD $0x6eb8a718 // umaxp v24.4s, v24.4s, v24.4s
 	FMOVD F24, R11
-	CMP $0, R11
-	BEQ full6number
+	CBZ R11, full6number
 	FMOVQ 64(R0), F24
 	WORD $0x4e20e419 // fcmeq v25.4s, v0.4s, v0.4s
 	WORD $0x4e21e43a // fcmeq v26.4s, v1.4s, v1.4s
@@ -9944,8 +12153,7 @@ packone1:
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
 	MOVD 192(R1), R5
-	CMP $0, R5
-	BEQ packone1zero
+	CBZ R5, packone1zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -9988,16 +12196,14 @@ packone1k:
 	MOVD R6, 136(R1)
 	BNE packone1run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone1unbiased
+	CBZ R25, packone1unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
 
 packone1unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone1linear
+	CBZ R1, packone1linear
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
 	WORD $0x4e231c00 // and v0.16b, v0.16b, v3.16b
@@ -10014,8 +12220,7 @@ packone1linear:
 	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
 	WORD $0x6ea3a463 // umaxp v3.4s, v3.4s, v3.4s
 	FMOVD F3, R1
-	CMP $0, R1
-	BEQ packone1number
+	CBZ R1, packone1number
 	FMOVQ 64(R0), F3
 	WORD $0x6ee21c60 // bif v0.16b, v3.16b, v2.16b
 	WORD $0x6ee41c61 // bif v1.16b, v3.16b, v4.16b
@@ -10044,8 +12249,7 @@ packone2:
 	MOVD 104(R1), R6
 	LSL $2, R6, R6
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ packone2zero
+	CBZ R7, packone2zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -10097,8 +12301,7 @@ packone2k:
 	MOVD R8, 136(R1)
 	BNE packone2run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone2unbiased
+	CBZ R25, packone2unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -10107,8 +12310,7 @@ packone2k:
 
 packone2unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone2linear
+	CBZ R1, packone2linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -10131,8 +12333,7 @@ packone2linear:
 	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
 	WORD $0x6ea4a484 // umaxp v4.4s, v4.4s, v4.4s
 	FMOVD F4, R1
-	CMP $0, R1
-	BEQ packone2number
+	CBZ R1, packone2number
 	FMOVQ 64(R0), F4
 	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
 	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
@@ -10172,8 +12373,7 @@ packone3:
 	MOVD 104(R1), R7
 	LSL $2, R7, R7
 	MOVD 192(R1), R8
-	CMP $0, R8
-	BEQ packone3zero
+	CBZ R8, packone3zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -10234,8 +12434,7 @@ packone3k:
 	MOVD R9, 136(R1)
 	BNE packone3run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone3unbiased
+	CBZ R25, packone3unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -10246,8 +12445,7 @@ packone3k:
 
 packone3unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone3linear
+	CBZ R1, packone3linear
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x4e271c00 // and v0.16b, v0.16b, v7.16b
@@ -10276,8 +12474,7 @@ packone3linear:
 	WORD $0x4ea71cc6 // orr v6.16b, v6.16b, v7.16b
 	WORD $0x6ea6a4c6 // umaxp v6.4s, v6.4s, v6.4s
 	FMOVD F6, R1
-	CMP $0, R1
-	BEQ packone3number
+	CBZ R1, packone3number
 	FMOVQ 64(R0), F6
 	WORD $0x4e20e407 // fcmeq v7.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -10324,8 +12521,7 @@ packone4:
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
 	MOVD 192(R1), R9
-	CMP $0, R9
-	BEQ packone4zero
+	CBZ R9, packone4zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -10395,8 +12591,7 @@ packone4k:
 	MOVD R10, 136(R1)
 	BNE packone4run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone4unbiased
+	CBZ R25, packone4unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -10409,8 +12604,7 @@ packone4k:
 
 packone4unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone4linear
+	CBZ R1, packone4linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -10445,8 +12639,7 @@ packone4linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R1
-	CMP $0, R1
-	BEQ packone4number
+	CBZ R1, packone4number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -10504,8 +12697,7 @@ packone5:
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	MOVD 192(R1), R10
-	CMP $0, R10
-	BEQ packone5zero
+	CBZ R10, packone5zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -10584,8 +12776,7 @@ packone5k:
 	MOVD R11, 136(R1)
 	BNE packone5run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone5unbiased
+	CBZ R25, packone5unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -10600,8 +12791,7 @@ packone5k:
 
 packone5unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone5linear
+	CBZ R1, packone5linear
 	WORD $0x6f00e40a // movi v10.2d, #0x0
 	WORD $0x6eaae40b // fcmgt v11.4s, v0.4s, v10.4s
 	WORD $0x4e2b1c00 // and v0.16b, v0.16b, v11.16b
@@ -10644,8 +12834,7 @@ packone5linear:
 	WORD $0x4eab1d4a // orr v10.16b, v10.16b, v11.16b
 	WORD $0x6eaaa54a // umaxp v10.4s, v10.4s, v10.4s
 	FMOVD F10, R1
-	CMP $0, R1
-	BEQ packone5number
+	CBZ R1, packone5number
 	FMOVQ 64(R0), F10
 	WORD $0x4e20e40b // fcmeq v11.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -10710,8 +12899,7 @@ packone6:
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
 	MOVD 192(R1), R11
-	CMP $0, R11
-	BEQ packone6zero
+	CBZ R11, packone6zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -10799,8 +12987,7 @@ packone6k:
 	MOVD R12, 136(R1)
 	BNE packone6run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone6unbiased
+	CBZ R25, packone6unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -10817,8 +13004,7 @@ packone6k:
 
 packone6unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone6linear
+	CBZ R1, packone6linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -10867,8 +13053,7 @@ packone6linear:
 	WORD $0x4ead1d8c // orr v12.16b, v12.16b, v13.16b
 	WORD $0x6eaca58c // umaxp v12.4s, v12.4s, v12.4s
 	FMOVD F12, R1
-	CMP $0, R1
-	BEQ packone6number
+	CBZ R1, packone6number
 	FMOVQ 64(R0), F12
 	WORD $0x4e20e40d // fcmeq v13.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -10944,8 +13129,7 @@ packone7:
 	LSL $1, R9, R10
 	ADD R4<<2, R4, R11
 	MOVD 192(R1), R12
-	CMP $0, R12
-	BEQ packone7zero
+	CBZ R12, packone7zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -11042,8 +13226,7 @@ packone7k:
 	MOVD R13, 136(R1)
 	BNE packone7run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone7unbiased
+	CBZ R25, packone7unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -11062,8 +13245,7 @@ packone7k:
 
 packone7unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone7linear
+	CBZ R1, packone7linear
 	WORD $0x6f00e40e // movi v14.2d, #0x0
 	WORD $0x6eaee40f // fcmgt v15.4s, v0.4s, v14.4s
 	WORD $0x4e2f1c00 // and v0.16b, v0.16b, v15.16b
@@ -11120,8 +13302,7 @@ packone7linear:
 	WORD $0x4eaf1dce // orr v14.16b, v14.16b, v15.16b
 	WORD $0x6eaea5ce // umaxp v14.4s, v14.4s, v14.4s
 	FMOVD F14, R1
-	CMP $0, R1
-	BEQ packone7number
+	CBZ R1, packone7number
 	FMOVQ 64(R0), F14
 	WORD $0x4e20e40f // fcmeq v15.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -11203,8 +13384,7 @@ packone8:
 	LSL $1, R9, R10
 	ADD R4<<2, R4, R11
 	MOVD 192(R1), R12
-	CMP $0, R12
-	BEQ packone8zero
+	CBZ R12, packone8zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -11314,8 +13494,7 @@ packone8k:
 	MOVD R14, 136(R1)
 	BNE packone8run
 	MOVD 208(R1), R25
-	CMP $0, R25
-	BEQ packone8unbiased
+	CBZ R25, packone8unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
@@ -11336,8 +13515,7 @@ packone8k:
 
 packone8unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packone8linear
+	CBZ R1, packone8linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -11400,8 +13578,7 @@ packone8linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R1
-	CMP $0, R1
-	BEQ packone8number
+	CBZ R1, packone8number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -11484,8 +13661,7 @@ packboth1:
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
 	MOVD 192(R1), R5
-	CMP $0, R5
-	BEQ packboth1zero
+	CBZ R5, packboth1zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -11537,8 +13713,7 @@ packboth1k:
 	MOVD R7, 136(R1)
 	BNE packboth1run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packboth1unbiased
+	CBZ R2, packboth1unbiased
 	FLDPQ 0(R2), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
@@ -11549,8 +13724,7 @@ packboth1k:
 
 packboth1unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packboth1linear
+	CBZ R1, packboth1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -11573,8 +13747,7 @@ packboth1linear:
 	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
 	WORD $0x6ea4a484 // umaxp v4.4s, v4.4s, v4.4s
 	FMOVD F4, R1
-	CMP $0, R1
-	BEQ packboth1number
+	CBZ R1, packboth1number
 	FMOVQ 64(R0), F4
 	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
 	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
@@ -11610,8 +13783,7 @@ packboth2:
 	MOVD 104(R1), R6
 	LSL $2, R6, R6
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ packboth2zero
+	CBZ R7, packboth2zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -11678,8 +13850,7 @@ packboth2k:
 	MOVD R9, 136(R1)
 	BNE packboth2run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packboth2unbiased
+	CBZ R2, packboth2unbiased
 	FLDPQ 0(R2), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
@@ -11694,8 +13865,7 @@ packboth2k:
 
 packboth2unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packboth2linear
+	CBZ R1, packboth2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -11730,8 +13900,7 @@ packboth2linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R1
-	CMP $0, R1
-	BEQ packboth2number
+	CBZ R1, packboth2number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -11782,8 +13951,7 @@ packboth3:
 	MOVD 104(R1), R7
 	LSL $2, R7, R7
 	MOVD 192(R1), R8
-	CMP $0, R8
-	BEQ packboth3zero
+	CBZ R8, packboth3zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -11865,8 +14033,7 @@ packboth3k:
 	MOVD R10, 136(R1)
 	BNE packboth3run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packboth3unbiased
+	CBZ R2, packboth3unbiased
 	FLDPQ 0(R2), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
 	WORD $0x4e2dd421 // fadd v1.4s, v1.4s, v13.4s
@@ -11885,8 +14052,7 @@ packboth3k:
 
 packboth3unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packboth3linear
+	CBZ R1, packboth3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -11935,8 +14101,7 @@ packboth3linear:
 	WORD $0x4ead1d8c // orr v12.16b, v12.16b, v13.16b
 	WORD $0x6eaca58c // umaxp v12.4s, v12.4s, v12.4s
 	FMOVD F12, R1
-	CMP $0, R1
-	BEQ packboth3number
+	CBZ R1, packboth3number
 	FMOVQ 64(R0), F12
 	WORD $0x4e20e40d // fcmeq v13.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -12002,8 +14167,7 @@ packboth4:
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
 	MOVD 192(R1), R9
-	CMP $0, R9
-	BEQ packboth4zero
+	CBZ R9, packboth4zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12100,8 +14264,7 @@ packboth4k:
 	MOVD R11, 136(R1)
 	BNE packboth4run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packboth4unbiased
+	CBZ R2, packboth4unbiased
 	FLDPQ 0(R2), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
 	WORD $0x4e31d421 // fadd v1.4s, v1.4s, v17.4s
@@ -12124,8 +14287,7 @@ packboth4k:
 
 packboth4unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packboth4linear
+	CBZ R1, packboth4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -12188,8 +14350,7 @@ packboth4linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R1
-	CMP $0, R1
-	BEQ packboth4number
+	CBZ R1, packboth4number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -12270,8 +14431,7 @@ packboth5:
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	MOVD 192(R1), R10
-	CMP $0, R10
-	BEQ packboth5zero
+	CBZ R10, packboth5zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12383,8 +14543,7 @@ packboth5k:
 	MOVD R12, 136(R1)
 	BNE packboth5run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packboth5unbiased
+	CBZ R2, packboth5unbiased
 	FLDPQ 0(R2), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
 	WORD $0x4e35d421 // fadd v1.4s, v1.4s, v21.4s
@@ -12411,8 +14570,7 @@ packboth5k:
 
 packboth5unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packboth5linear
+	CBZ R1, packboth5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
 	WORD $0x4e351c00 // and v0.16b, v0.16b, v21.16b
@@ -12489,8 +14647,7 @@ packboth5linear:
 	WORD $0x4eb51e94 // orr v20.16b, v20.16b, v21.16b
 	WORD $0x6eb4a694 // umaxp v20.4s, v20.4s, v20.4s
 	FMOVD F20, R1
-	CMP $0, R1
-	BEQ packboth5number
+	CBZ R1, packboth5number
 	FMOVQ 64(R0), F20
 	WORD $0x4e20e415 // fcmeq v21.4s, v0.4s, v0.4s
 	WORD $0x4e21e436 // fcmeq v22.4s, v1.4s, v1.4s
@@ -12586,8 +14743,7 @@ packboth6:
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
 	MOVD 192(R1), R11
-	CMP $0, R11
-	BEQ packboth6zero
+	CBZ R11, packboth6zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12714,8 +14870,7 @@ packboth6k:
 	MOVD R13, 136(R1)
 	BNE packboth6run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packboth6unbiased
+	CBZ R2, packboth6unbiased
 	FLDPQ 0(R2), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
 	WORD $0x4e39d421 // fadd v1.4s, v1.4s, v25.4s
@@ -12746,8 +14901,7 @@ packboth6k:
 
 packboth6unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packboth6linear
+	CBZ R1, packboth6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
 	WORD $0x4e391c00 // and v0.16b, v0.16b, v25.16b
@@ -12838,8 +14992,7 @@ packboth6linear:
 	WORD $0x4eb91f18 // orr v24.16b, v24.16b, v25.16b
 	WORD $0x6eb8a718 // umaxp v24.4s, v24.4s, v24.4s
 	FMOVD F24, R1
-	CMP $0, R1
-	BEQ packboth6number
+	CBZ R1, packboth6number
 	FMOVQ 64(R0), F24
 	WORD $0x4e20e419 // fcmeq v25.4s, v0.4s, v0.4s
 	WORD $0x4e21e43a // fcmeq v26.4s, v1.4s, v1.4s
@@ -12934,8 +15087,7 @@ packfour1:
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
 	MOVD 192(R1), R5
-	CMP $0, R5
-	BEQ packfour1zero
+	CBZ R5, packfour1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	FLDPQ 64(R3), (F4, F5)
@@ -12999,8 +15151,7 @@ packfour1k:
 	MOVD R7, 136(R1)
 	BNE packfour1run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfour1unbiased
+	CBZ R2, packfour1unbiased
 	FLDPQ 0(R2), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
@@ -13016,8 +15167,7 @@ packfour1k:
 
 packfour1unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfour1linear
+	CBZ R1, packfour1linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -13052,8 +15202,7 @@ packfour1linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R1
-	CMP $0, R1
-	BEQ packfour1number
+	CBZ R1, packfour1number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -13089,8 +15238,7 @@ packfour2:
 	MOVD 104(R1), R6
 	LSL $2, R6, R6
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ packfour2zero
+	CBZ R7, packfour2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	FLDPQ 64(R3), (F4, F5)
@@ -13176,8 +15324,7 @@ packfour2k:
 	MOVD R9, 136(R1)
 	BNE packfour2run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfour2unbiased
+	CBZ R2, packfour2unbiased
 	FLDPQ 0(R2), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
 	WORD $0x4e31d421 // fadd v1.4s, v1.4s, v17.4s
@@ -13201,8 +15348,7 @@ packfour2k:
 
 packfour2unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfour2linear
+	CBZ R1, packfour2linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -13265,8 +15411,7 @@ packfour2linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R1
-	CMP $0, R1
-	BEQ packfour2number
+	CBZ R1, packfour2number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -13319,8 +15464,7 @@ packfull1:
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
 	MOVD 192(R1), R5
-	CMP $0, R5
-	BEQ packfull1zero
+	CBZ R5, packfull1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	JMP packfull1go
@@ -13368,8 +15512,7 @@ packfull1k:
 	MOVD R7, 136(R1)
 	BNE packfull1run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfull1unbiased
+	CBZ R2, packfull1unbiased
 	FLDPQ 0(R2), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
@@ -13379,8 +15522,7 @@ packfull1k:
 
 packfull1unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfull1linear
+	CBZ R1, packfull1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -13403,8 +15545,7 @@ packfull1linear:
 	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
 	WORD $0x6ea4a484 // umaxp v4.4s, v4.4s, v4.4s
 	FMOVD F4, R1
-	CMP $0, R1
-	BEQ packfull1number
+	CBZ R1, packfull1number
 	FMOVQ 64(R0), F4
 	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
 	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
@@ -13430,8 +15571,7 @@ packfull2:
 	MOVD 104(R1), R6
 	LSL $2, R6, R6
 	MOVD 192(R1), R7
-	CMP $0, R7
-	BEQ packfull2zero
+	CBZ R7, packfull2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R6, R3, R7
@@ -13491,8 +15631,7 @@ packfull2k:
 	MOVD R9, 136(R1)
 	BNE packfull2run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfull2unbiased
+	CBZ R2, packfull2unbiased
 	FLDPQ 0(R2), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
@@ -13506,8 +15645,7 @@ packfull2k:
 
 packfull2unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfull2linear
+	CBZ R1, packfull2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -13542,8 +15680,7 @@ packfull2linear:
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
 	FMOVD F8, R1
-	CMP $0, R1
-	BEQ packfull2number
+	CBZ R1, packfull2number
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -13581,8 +15718,7 @@ packfull3:
 	MOVD 104(R1), R7
 	LSL $2, R7, R7
 	MOVD 192(R1), R8
-	CMP $0, R8
-	BEQ packfull3zero
+	CBZ R8, packfull3zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R7, R3, R8
@@ -13654,8 +15790,7 @@ packfull3k:
 	MOVD R10, 136(R1)
 	BNE packfull3run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfull3unbiased
+	CBZ R2, packfull3unbiased
 	FLDPQ 0(R2), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
 	WORD $0x4e2dd421 // fadd v1.4s, v1.4s, v13.4s
@@ -13673,8 +15808,7 @@ packfull3k:
 
 packfull3unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfull3linear
+	CBZ R1, packfull3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -13723,8 +15857,7 @@ packfull3linear:
 	WORD $0x4ead1d8c // orr v12.16b, v12.16b, v13.16b
 	WORD $0x6eaca58c // umaxp v12.4s, v12.4s, v12.4s
 	FMOVD F12, R1
-	CMP $0, R1
-	BEQ packfull3number
+	CBZ R1, packfull3number
 	FMOVQ 64(R0), F12
 	WORD $0x4e20e40d // fcmeq v13.4s, v0.4s, v0.4s
 	WORD $0x4e21e42e // fcmeq v14.4s, v1.4s, v1.4s
@@ -13774,8 +15907,7 @@ packfull4:
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
 	MOVD 192(R1), R9
-	CMP $0, R9
-	BEQ packfull4zero
+	CBZ R9, packfull4zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R7, R3, R9
@@ -13859,8 +15991,7 @@ packfull4k:
 	MOVD R11, 136(R1)
 	BNE packfull4run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfull4unbiased
+	CBZ R2, packfull4unbiased
 	FLDPQ 0(R2), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
 	WORD $0x4e31d421 // fadd v1.4s, v1.4s, v17.4s
@@ -13882,8 +16013,7 @@ packfull4k:
 
 packfull4unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfull4linear
+	CBZ R1, packfull4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
 	WORD $0x4e311c00 // and v0.16b, v0.16b, v17.16b
@@ -13946,8 +16076,7 @@ packfull4linear:
 	WORD $0x4eb11e10 // orr v16.16b, v16.16b, v17.16b
 	WORD $0x6eb0a610 // umaxp v16.4s, v16.4s, v16.4s
 	FMOVD F16, R1
-	CMP $0, R1
-	BEQ packfull4number
+	CBZ R1, packfull4number
 	FMOVQ 64(R0), F16
 	WORD $0x4e20e411 // fcmeq v17.4s, v0.4s, v0.4s
 	WORD $0x4e21e432 // fcmeq v18.4s, v1.4s, v1.4s
@@ -14009,8 +16138,7 @@ packfull5:
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	MOVD 192(R1), R10
-	CMP $0, R10
-	BEQ packfull5zero
+	CBZ R10, packfull5zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R8, R3, R10
@@ -14106,8 +16234,7 @@ packfull5k:
 	MOVD R12, 136(R1)
 	BNE packfull5run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfull5unbiased
+	CBZ R2, packfull5unbiased
 	FLDPQ 0(R2), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
 	WORD $0x4e35d421 // fadd v1.4s, v1.4s, v21.4s
@@ -14133,8 +16260,7 @@ packfull5k:
 
 packfull5unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfull5linear
+	CBZ R1, packfull5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
 	WORD $0x4e351c00 // and v0.16b, v0.16b, v21.16b
@@ -14211,8 +16337,7 @@ packfull5linear:
 	WORD $0x4eb51e94 // orr v20.16b, v20.16b, v21.16b
 	WORD $0x6eb4a694 // umaxp v20.4s, v20.4s, v20.4s
 	FMOVD F20, R1
-	CMP $0, R1
-	BEQ packfull5number
+	CBZ R1, packfull5number
 	FMOVQ 64(R0), F20
 	WORD $0x4e20e415 // fcmeq v21.4s, v0.4s, v0.4s
 	WORD $0x4e21e436 // fcmeq v22.4s, v1.4s, v1.4s
@@ -14286,8 +16411,7 @@ packfull6:
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
 	MOVD 192(R1), R11
-	CMP $0, R11
-	BEQ packfull6zero
+	CBZ R11, packfull6zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
 	ADD R8, R3, R11
@@ -14395,8 +16519,7 @@ packfull6k:
 	MOVD R13, 136(R1)
 	BNE packfull6run
 	MOVD 208(R1), R2
-	CMP $0, R2
-	BEQ packfull6unbiased
+	CBZ R2, packfull6unbiased
 	FLDPQ 0(R2), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
 	WORD $0x4e39d421 // fadd v1.4s, v1.4s, v25.4s
@@ -14426,8 +16549,7 @@ packfull6k:
 
 packfull6unbiased:
 	MOVD 200(R1), R1
-	CMP $0, R1
-	BEQ packfull6linear
+	CBZ R1, packfull6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
 	WORD $0x4e391c00 // and v0.16b, v0.16b, v25.16b
@@ -14518,8 +16640,7 @@ packfull6linear:
 	WORD $0x4eb91f18 // orr v24.16b, v24.16b, v25.16b
 	WORD $0x6eb8a718 // umaxp v24.4s, v24.4s, v24.4s
 	FMOVD F24, R1
-	CMP $0, R1
-	BEQ packfull6number
+	CBZ R1, packfull6number
 	FMOVQ 64(R0), F24
 	WORD $0x4e20e419 // fcmeq v25.4s, v0.4s, v0.4s
 	WORD $0x4e21e43a // fcmeq v26.4s, v1.4s, v1.4s
@@ -15250,8 +17371,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -15306,8 +17426,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<3, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -15363,8 +17482,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R4
 	FMOVQ 32(R4), F1
@@ -15434,8 +17552,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R4
 	FMOVQ 32(R4), F1
@@ -15498,8 +17615,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R3
 	FMOVQ 32(R3), F2
@@ -15563,8 +17679,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R3
 	FMOVQ 32(R3), F1
@@ -15658,8 +17773,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R3
 	FMOVQ 32(R3), F9
@@ -15794,8 +17908,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R3
 	FMOVQ 32(R3), F9
@@ -15925,8 +18038,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R3
 	FMOVQ 32(R3), F7
@@ -16055,8 +18167,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R3
 	FMOVQ 32(R3), F8
@@ -16197,8 +18308,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FLDPQ 32(R2), (F13, F14)
@@ -16359,8 +18469,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FLDPQ 32(R2), (F13, F14)
@@ -16469,8 +18578,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R1
-	BEQ done
+	CBZ R1, done
 	NEG R1, R1
 	ADD R1<<2, R0, R1
 	FLDPQ 32(R1), (F3, F4)
@@ -16518,8 +18626,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R1
-	BEQ done
+	CBZ R1, done
 	NEG R1, R1
 	ADD R1<<2, R0, R1
 	FLDPQ 32(R1), (F3, F4)
@@ -16598,8 +18705,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -16650,8 +18756,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F2, F3)
@@ -16976,8 +19081,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -17419,8 +19523,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -17862,8 +19965,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -18305,8 +20407,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -18755,8 +20856,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -19441,8 +21541,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -20239,8 +22338,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FMOVQ 32(R3), F0
@@ -20787,8 +22885,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -21272,8 +23369,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FMOVQ 32(R3), F0
@@ -21435,8 +23531,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FLDPQ 32(R3), (F1, F2)
@@ -21498,8 +23593,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FLDPQ 32(R3), (F1, F2)
@@ -21556,8 +23650,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -21617,8 +23710,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FLDPQ 32(R3), (F1, F2)
@@ -21687,8 +23779,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R0
 	FLDPQ 32(R0), (F3, F4)
@@ -21752,8 +23843,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FLDPQ 32(R3), (F1, F2)
@@ -21885,8 +23975,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -21962,8 +24051,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FLDPQ 32(R3), (F1, F2)
@@ -22105,8 +24193,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -22273,8 +24360,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FMOVQ 32(R3), F0
@@ -22832,8 +24918,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FMOVQ 32(R2), F0
@@ -23358,8 +25443,7 @@ one:
 	JMP one
 
 underone:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FMOVQ 32(R3), F0
@@ -23516,8 +25600,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F2, F3)
@@ -23581,8 +25664,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -23647,8 +25729,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R4
-	BEQ done
+	CBZ R4, done
 	NEG R4, R4
 	ADD R4<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -23717,8 +25798,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -23787,8 +25867,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F3, F4)
@@ -23843,8 +25922,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R0
 	FLDPQ 32(R0), (F2, F3)
@@ -23891,8 +25969,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R0
 	FLDPQ 32(R0), (F2, F3)
@@ -23939,8 +26016,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R0
 	FLDPQ 32(R0), (F2, F3)
@@ -24174,8 +26250,7 @@ test:
 	WORD $0x4ea01c20 // orr v0.16b, v1.16b, v0.16b
 	WORD $0x6ea0a400 // umaxp v0.4s, v0.4s, v0.4s
 	FMOVD F0, R5
-	CMP $0, R5
-	BEQ quick
+	CBZ R5, quick
 	MOVD $128, R5
 
 slow:
@@ -24215,8 +26290,7 @@ vector:
 	WORD $0x4eaf1dce // orr v14.16b, v14.16b, v15.16b
 	WORD $0x6eaea5ce // umaxp v14.4s, v14.4s, v14.4s
 	FMOVD F14, R6
-	CMP $0, R6
-	BNE tiny1
+	CBNZ R6, tiny1
 	WORD $0x4ea8850e // add v14.4s, v8.4s, v8.4s
 	WORD $0x4ea9852f // add v15.4s, v9.4s, v9.4s
 	WORD $0x6ea485ce // sub v14.4s, v14.4s, v4.4s
@@ -24228,8 +26302,7 @@ vector:
 	WORD $0x4eaf1dce // orr v14.16b, v14.16b, v15.16b
 	WORD $0x6eaea5ce // umaxp v14.4s, v14.4s, v14.4s
 	FMOVD F14, R6
-	CMP $0, R6
-	BNE dying1
+	CBNZ R6, dying1
 	WORD $0x6e26dcce // fmul v14.4s, v6.4s, v6.4s
 	WORD $0x6e27dcef // fmul v15.4s, v7.4s, v7.4s
 	FMOVS c_beta1+100(FP), F16
@@ -24587,10 +26660,8 @@ end1:
 	JMP vector
 
 undervector:
-	CMP $0, R4
-	BNE block
-	CMP $0, R5
-	BEQ done
+	CBNZ R4, block
+	CBZ R5, done
 	NEG R5, R4
 	ADD R4<<2, R0, R0
 	FLDPQ 32(R0), (F6, F7)
@@ -24632,8 +26703,7 @@ undervector:
 	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
 	WORD $0x6ea1a421 // umaxp v1.4s, v1.4s, v1.4s
 	FMOVD F1, R0
-	CMP $0, R0
-	BNE tiny2
+	CBNZ R0, tiny2
 	WORD $0x4ea88501 // add v1.4s, v8.4s, v8.4s
 	WORD $0x4ea98522 // add v2.4s, v9.4s, v9.4s
 	WORD $0x6ea48421 // sub v1.4s, v1.4s, v4.4s
@@ -24645,8 +26715,7 @@ undervector:
 	WORD $0x4ea21c21 // orr v1.16b, v1.16b, v2.16b
 	WORD $0x6ea1a421 // umaxp v1.4s, v1.4s, v1.4s
 	FMOVD F1, R0
-	CMP $0, R0
-	BNE dying2
+	CBNZ R0, dying2
 	WORD $0x6e26dcc1 // fmul v1.4s, v6.4s, v6.4s
 	WORD $0x6e27dce2 // fmul v2.4s, v7.4s, v7.4s
 	FMOVS c_beta1+100(FP), F3
@@ -25132,8 +27201,7 @@ plain:
 	WORD $0x4eaa1d20 // orr v0.16b, v9.16b, v10.16b
 	WORD $0x6ea0a400 // umaxp v0.4s, v0.4s, v0.4s
 	FMOVD F0, R5
-	CMP $0, R5
-	BEQ numbers
+	CBZ R5, numbers
 	FMOVQ 64(R0), F0
 	MOVD $0, R5
 
@@ -25587,8 +27655,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R9
-	BEQ done
+	CBZ R9, done
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -26138,8 +28205,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R8
-	BEQ done
+	CBZ R8, done
 	NEG R8, R8
 	ADD R8<<2, R0, R8
 	FLDPQ 32(R8), (F3, F4)
@@ -26538,8 +28604,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R7
-	BEQ done
+	CBZ R7, done
 	NEG R7, R7
 	ADD R7<<2, R0, R7
 	FLDPQ 32(R7), (F0, F1)
@@ -26918,8 +28983,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R7
-	BEQ done
+	CBZ R7, done
 	NEG R7, R7
 	ADD R7<<2, R0, R7
 	FLDPQ 32(R7), (F3, F4)
@@ -27067,8 +29131,7 @@ loop:
 	CMP $8, R10
 	BLT tail
 	MOVD w_load+136(FP), R11
-	CMP $0, R11
-	BNE beginold
+	CBNZ R11, beginold
 	FLDPQ 0(R7), (F0, F1)
 	FMOVS w_first+144(FP), F2
 	WORD $0x4e040442 // dup v2.4s, v2.s[0]
@@ -27128,8 +29191,7 @@ tap:
 	JMP loop
 
 tail:
-	CMP $0, R10
-	BEQ next
+	CBZ R10, next
 	NEG R10, R10
 	ADD R10<<2, R0, R10
 	FLDPQ 32(R10), (F0, F1)
@@ -27138,8 +29200,7 @@ tail:
 	FMOVS F0, R10
 	NEGW R10, R26
 	MOVD w_load+136(FP), R10
-	CMP $0, R10
-	BNE tailbeginold
+	CBNZ R10, tailbeginold
 	MOVD R7, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -27262,8 +29323,7 @@ tap:
 	WORD $0x6f00e40b // movi v11.2d, #0x0
 	VMOV V11.B16, V12.B16
 	MOVD w_load+136(FP), R13
-	CMP $0, R13
-	BNE tappedold
+	CBNZ R13, tappedold
 	JMP tapped
 
 tappedold:
@@ -27294,8 +29354,7 @@ tapped:
 	JMP loop
 
 tail:
-	CMP $0, R9
-	BEQ next
+	CBZ R9, next
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -27330,8 +29389,7 @@ tailtap:
 	WORD $0x6f00e41e // movi v30.2d, #0x0
 	VMOV V30.B16, V31.B16
 	MOVD w_load+136(FP), R10
-	CMP $0, R10
-	BNE tailtappedold
+	CBNZ R10, tailtappedold
 	JMP tailtapped
 
 tailtappedold:
@@ -27390,8 +29448,7 @@ loop:
 	WORD $0x6f00e400 // movi v0.2d, #0x0
 	VMOV V0.B16, V1.B16
 	MOVD w_load+136(FP), R9
-	CMP $0, R9
-	BNE beginold
+	CBNZ R9, beginold
 	JMP begin
 
 beginold:
@@ -27430,8 +29487,7 @@ tap:
 	JMP loop
 
 tail:
-	CMP $0, R8
-	BEQ next
+	CBZ R8, next
 	NEG R8, R8
 	ADD R8<<2, R0, R8
 	FLDPQ 32(R8), (F0, F1)
@@ -27442,8 +29498,7 @@ tail:
 	WORD $0x6f00e400 // movi v0.2d, #0x0
 	VMOV V0.B16, V1.B16
 	MOVD w_load+136(FP), R8
-	CMP $0, R8
-	BNE tailbeginold
+	CBNZ R8, tailbeginold
 	JMP tailbegin
 
 tailbeginold:
@@ -27524,8 +29579,7 @@ tap:
 	WORD $0x6f00e403 // movi v3.2d, #0x0
 	VMOV V3.B16, V4.B16
 	MOVD w_load+136(FP), R11
-	CMP $0, R11
-	BNE tappedold
+	CBNZ R11, tappedold
 	JMP tapped
 
 tappedold:
@@ -27551,8 +29605,7 @@ tapped:
 	JMP loop
 
 tail:
-	CMP $0, R7
-	BEQ next
+	CBZ R7, next
 	NEG R7, R7
 	ADD R7<<2, R0, R7
 	FLDPQ 32(R7), (F0, F1)
@@ -27575,8 +29628,7 @@ tailtap:
 	WORD $0x6f00e41e // movi v30.2d, #0x0
 	VMOV V30.B16, V31.B16
 	MOVD w_load+136(FP), R9
-	CMP $0, R9
-	BNE tailtappedold
+	CBNZ R9, tailtappedold
 	JMP tailtapped
 
 tailtappedold:
@@ -27675,8 +29727,7 @@ tile7channels:
 	VMOV V0.B16, V12.B16
 	VMOV V0.B16, V13.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile7fresh
+	CBZ R10, tile7fresh
 	MOVD f_to+136(FP), R10
 	LSL $2, R10, R10
 	ADD R8<<0, R2, R11
@@ -27696,8 +29747,7 @@ tile7channels:
 
 tile7fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile7complete
+	CBZ R10, tile7complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -27763,8 +29813,7 @@ tile7tap:
 
 tile7complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile7unbiased
+	CBZ R10, tile7unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F14, F15)
 	WORD $0x4e2ed400 // fadd v0.4s, v0.4s, v14.4s
@@ -27784,8 +29833,7 @@ tile7complete:
 
 tile7unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile7linear
+	CBZ R10, tile7linear
 	WORD $0x6f00e40e // movi v14.2d, #0x0
 	WORD $0x6eaee40f // fcmgt v15.4s, v0.4s, v14.4s
 	WORD $0x4e2f1c00 // and v0.16b, v0.16b, v15.16b
@@ -27867,8 +29915,7 @@ tile7linear:
 	JMP tile7channels
 
 tile7few:
-	CMP $0, R9
-	BEQ tile7end
+	CBZ R9, tile7end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -27891,8 +29938,7 @@ tile7few:
 	VMOV V0.B16, V12.B16
 	VMOV V0.B16, V13.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile7fewfresh
+	CBZ R9, tile7fewfresh
 	MOVD f_to+136(FP), R9
 	LSL $2, R9, R9
 	ADD R8<<0, R2, R25
@@ -27926,8 +29972,7 @@ tile7few:
 
 tile7fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile7fewcomplete
+	CBZ R9, tile7fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -27997,8 +30042,7 @@ tile7fewtap:
 
 tile7fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile7fewunbiased
+	CBZ R9, tile7fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -28018,8 +30062,7 @@ tile7fewcomplete:
 
 tile7fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile7fewlinear
+	CBZ R9, tile7fewlinear
 	WORD $0x6f00e40e // movi v14.2d, #0x0
 	WORD $0x6eaee40f // fcmgt v15.4s, v0.4s, v14.4s
 	WORD $0x4e2f1c00 // and v0.16b, v0.16b, v15.16b
@@ -28146,8 +30189,7 @@ tile6channels:
 	VMOV V0.B16, V10.B16
 	VMOV V0.B16, V11.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile6fresh
+	CBZ R10, tile6fresh
 	MOVD f_to+136(FP), R10
 	LSL $2, R10, R10
 	ADD R8<<0, R2, R11
@@ -28165,8 +30207,7 @@ tile6channels:
 
 tile6fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile6complete
+	CBZ R10, tile6complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -28226,8 +30267,7 @@ tile6tap:
 
 tile6complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile6unbiased
+	CBZ R10, tile6unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
@@ -28245,8 +30285,7 @@ tile6complete:
 
 tile6unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile6linear
+	CBZ R10, tile6linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -28318,8 +30357,7 @@ tile6linear:
 	JMP tile6channels
 
 tile6few:
-	CMP $0, R9
-	BEQ tile6end
+	CBZ R9, tile6end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -28340,8 +30378,7 @@ tile6few:
 	VMOV V0.B16, V10.B16
 	VMOV V0.B16, V11.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile6fewfresh
+	CBZ R9, tile6fewfresh
 	MOVD f_to+136(FP), R9
 	LSL $2, R9, R9
 	ADD R8<<0, R2, R25
@@ -28371,8 +30408,7 @@ tile6few:
 
 tile6fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile6fewcomplete
+	CBZ R9, tile6fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -28436,8 +30472,7 @@ tile6fewtap:
 
 tile6fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile6fewunbiased
+	CBZ R9, tile6fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -28455,8 +30490,7 @@ tile6fewcomplete:
 
 tile6fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile6fewlinear
+	CBZ R9, tile6fewlinear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
 	WORD $0x4e2d1c00 // and v0.16b, v0.16b, v13.16b
@@ -28569,8 +30603,7 @@ tile5channels:
 	VMOV V0.B16, V8.B16
 	VMOV V0.B16, V9.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile5fresh
+	CBZ R10, tile5fresh
 	MOVD f_to+136(FP), R10
 	LSL $2, R10, R10
 	ADD R8<<0, R2, R11
@@ -28586,8 +30619,7 @@ tile5channels:
 
 tile5fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile5complete
+	CBZ R10, tile5complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -28641,8 +30673,7 @@ tile5tap:
 
 tile5complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile5unbiased
+	CBZ R10, tile5unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F10, F11)
 	WORD $0x4e2ad400 // fadd v0.4s, v0.4s, v10.4s
@@ -28658,8 +30689,7 @@ tile5complete:
 
 tile5unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile5linear
+	CBZ R10, tile5linear
 	WORD $0x6f00e40a // movi v10.2d, #0x0
 	WORD $0x6eaae40b // fcmgt v11.4s, v0.4s, v10.4s
 	WORD $0x4e2b1c00 // and v0.16b, v0.16b, v11.16b
@@ -28721,8 +30751,7 @@ tile5linear:
 	JMP tile5channels
 
 tile5few:
-	CMP $0, R9
-	BEQ tile5end
+	CBZ R9, tile5end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -28741,8 +30770,7 @@ tile5few:
 	VMOV V0.B16, V8.B16
 	VMOV V0.B16, V9.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile5fewfresh
+	CBZ R9, tile5fewfresh
 	MOVD f_to+136(FP), R9
 	LSL $2, R9, R9
 	ADD R8<<0, R2, R25
@@ -28768,8 +30796,7 @@ tile5few:
 
 tile5fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile5fewcomplete
+	CBZ R9, tile5fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -28827,8 +30854,7 @@ tile5fewtap:
 
 tile5fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile5fewunbiased
+	CBZ R9, tile5fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -28844,8 +30870,7 @@ tile5fewcomplete:
 
 tile5fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile5fewlinear
+	CBZ R9, tile5fewlinear
 	WORD $0x6f00e40a // movi v10.2d, #0x0
 	WORD $0x6eaae40b // fcmgt v11.4s, v0.4s, v10.4s
 	WORD $0x4e2b1c00 // and v0.16b, v0.16b, v11.16b
@@ -28944,8 +30969,7 @@ tile4channels:
 	VMOV V0.B16, V6.B16
 	VMOV V0.B16, V7.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile4fresh
+	CBZ R10, tile4fresh
 	MOVD f_to+136(FP), R10
 	LSL $2, R10, R10
 	ADD R8<<0, R2, R11
@@ -28959,8 +30983,7 @@ tile4channels:
 
 tile4fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile4complete
+	CBZ R10, tile4complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -29008,8 +31031,7 @@ tile4tap:
 
 tile4complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile4unbiased
+	CBZ R10, tile4unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -29023,8 +31045,7 @@ tile4complete:
 
 tile4unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile4linear
+	CBZ R10, tile4linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -29076,8 +31097,7 @@ tile4linear:
 	JMP tile4channels
 
 tile4few:
-	CMP $0, R9
-	BEQ tile4end
+	CBZ R9, tile4end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -29094,8 +31114,7 @@ tile4few:
 	VMOV V0.B16, V6.B16
 	VMOV V0.B16, V7.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile4fewfresh
+	CBZ R9, tile4fewfresh
 	MOVD f_to+136(FP), R9
 	LSL $2, R9, R9
 	ADD R8<<0, R2, R25
@@ -29117,8 +31136,7 @@ tile4few:
 
 tile4fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile4fewcomplete
+	CBZ R9, tile4fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -29170,8 +31188,7 @@ tile4fewtap:
 
 tile4fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile4fewunbiased
+	CBZ R9, tile4fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -29185,8 +31202,7 @@ tile4fewcomplete:
 
 tile4fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile4fewlinear
+	CBZ R9, tile4fewlinear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
@@ -29271,8 +31287,7 @@ tile3channels:
 	VMOV V0.B16, V4.B16
 	VMOV V0.B16, V5.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile3fresh
+	CBZ R10, tile3fresh
 	MOVD f_to+136(FP), R10
 	LSL $2, R10, R10
 	ADD R8<<0, R2, R11
@@ -29284,8 +31299,7 @@ tile3channels:
 
 tile3fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile3complete
+	CBZ R10, tile3complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -29327,8 +31341,7 @@ tile3tap:
 
 tile3complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile3unbiased
+	CBZ R10, tile3unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F6, F7)
 	WORD $0x4e26d400 // fadd v0.4s, v0.4s, v6.4s
@@ -29340,8 +31353,7 @@ tile3complete:
 
 tile3unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile3linear
+	CBZ R10, tile3linear
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x4e271c00 // and v0.16b, v0.16b, v7.16b
@@ -29383,8 +31395,7 @@ tile3linear:
 	JMP tile3channels
 
 tile3few:
-	CMP $0, R9
-	BEQ tile3end
+	CBZ R9, tile3end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -29399,8 +31410,7 @@ tile3few:
 	VMOV V0.B16, V4.B16
 	VMOV V0.B16, V5.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile3fewfresh
+	CBZ R9, tile3fewfresh
 	MOVD f_to+136(FP), R9
 	LSL $2, R9, R9
 	ADD R8<<0, R2, R25
@@ -29418,8 +31428,7 @@ tile3few:
 
 tile3fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile3fewcomplete
+	CBZ R9, tile3fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -29465,8 +31474,7 @@ tile3fewtap:
 
 tile3fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile3fewunbiased
+	CBZ R9, tile3fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -29478,8 +31486,7 @@ tile3fewcomplete:
 
 tile3fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile3fewlinear
+	CBZ R9, tile3fewlinear
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x4e271c00 // and v0.16b, v0.16b, v7.16b
@@ -29550,8 +31557,7 @@ tile2channels:
 	VMOV V0.B16, V2.B16
 	VMOV V0.B16, V3.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile2fresh
+	CBZ R10, tile2fresh
 	MOVD f_to+136(FP), R10
 	LSL $2, R10, R10
 	ADD R8<<0, R2, R11
@@ -29561,8 +31567,7 @@ tile2channels:
 
 tile2fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile2complete
+	CBZ R10, tile2complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -29598,8 +31603,7 @@ tile2tap:
 
 tile2complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile2unbiased
+	CBZ R10, tile2unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
@@ -29609,8 +31613,7 @@ tile2complete:
 
 tile2unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile2linear
+	CBZ R10, tile2linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -29642,8 +31645,7 @@ tile2linear:
 	JMP tile2channels
 
 tile2few:
-	CMP $0, R9
-	BEQ tile2end
+	CBZ R9, tile2end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -29656,8 +31658,7 @@ tile2few:
 	VMOV V0.B16, V2.B16
 	VMOV V0.B16, V3.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile2fewfresh
+	CBZ R9, tile2fewfresh
 	MOVD f_to+136(FP), R9
 	LSL $2, R9, R9
 	ADD R8<<0, R2, R25
@@ -29671,8 +31672,7 @@ tile2few:
 
 tile2fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile2fewcomplete
+	CBZ R9, tile2fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -29712,8 +31712,7 @@ tile2fewtap:
 
 tile2fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile2fewunbiased
+	CBZ R9, tile2fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -29723,8 +31722,7 @@ tile2fewcomplete:
 
 tile2fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile2fewlinear
+	CBZ R9, tile2fewlinear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x4e251c00 // and v0.16b, v0.16b, v5.16b
@@ -29781,15 +31779,13 @@ tile1channels:
 	WORD $0x6f00e400 // movi v0.2d, #0x0
 	VMOV V0.B16, V1.B16
 	MOVD f_load+184(FP), R10
-	CMP $0, R10
-	BEQ tile1fresh
+	CBZ R10, tile1fresh
 	ADD R8<<0, R2, R10
 	FLDPQ 0(R10), (F0, F1)
 
 tile1fresh:
 	MOVD f_kh+112(FP), R10
-	CMP $0, R10
-	BEQ tile1complete
+	CBZ R10, tile1complete
 	ADD R8<<0, R1, R11
 	MOVD f_tap+176(FP), R12
 	LSL $2, R12, R12
@@ -29819,8 +31815,7 @@ tile1tap:
 
 tile1complete:
 	MOVD f_bias_base+72(FP), R10
-	CMP $0, R10
-	BEQ tile1unbiased
+	CBZ R10, tile1unbiased
 	ADD R8<<0, R10, R10
 	FLDPQ 0(R10), (F2, F3)
 	WORD $0x4e22d400 // fadd v0.4s, v0.4s, v2.4s
@@ -29828,8 +31823,7 @@ tile1complete:
 
 tile1unbiased:
 	MOVD f_relu+192(FP), R10
-	CMP $0, R10
-	BEQ tile1linear
+	CBZ R10, tile1linear
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
 	WORD $0x4e231c00 // and v0.16b, v0.16b, v3.16b
@@ -29849,8 +31843,7 @@ tile1linear:
 	JMP tile1channels
 
 tile1few:
-	CMP $0, R9
-	BEQ tile1end
+	CBZ R9, tile1end
 	NEG R9, R9
 	ADD R9<<2, R0, R9
 	FLDPQ 32(R9), (F0, F1)
@@ -29861,8 +31854,7 @@ tile1few:
 	WORD $0x6f00e400 // movi v0.2d, #0x0
 	VMOV V0.B16, V1.B16
 	MOVD f_load+184(FP), R9
-	CMP $0, R9
-	BEQ tile1fewfresh
+	CBZ R9, tile1fewfresh
 	ADD R8<<0, R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	VMOV V30.B16, V0.B16
@@ -29870,8 +31862,7 @@ tile1few:
 
 tile1fewfresh:
 	MOVD f_kh+112(FP), R9
-	CMP $0, R9
-	BEQ tile1fewcomplete
+	CBZ R9, tile1fewcomplete
 	ADD R8<<0, R1, R10
 	MOVD f_tap+176(FP), R11
 	LSL $2, R11, R11
@@ -29905,8 +31896,7 @@ tile1fewtap:
 
 tile1fewcomplete:
 	MOVD f_bias_base+72(FP), R9
-	CMP $0, R9
-	BEQ tile1fewunbiased
+	CBZ R9, tile1fewunbiased
 	ADD R8<<0, R9, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -29914,8 +31904,7 @@ tile1fewcomplete:
 
 tile1fewunbiased:
 	MOVD f_relu+192(FP), R9
-	CMP $0, R9
-	BEQ tile1fewlinear
+	CBZ R9, tile1fewlinear
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
 	WORD $0x4e231c00 // and v0.16b, v0.16b, v3.16b
@@ -30030,8 +32019,7 @@ taps1x1pixel:
 	JMP taps1x1channels
 
 taps1x1few:
-	CMP $0, R4
-	BEQ taps1x1end
+	CBZ R4, taps1x1end
 	NEG R4, R4
 	ADD R4<<2, R0, R4
 	FLDPQ 32(R4), (F0, F1)
@@ -30150,8 +32138,7 @@ taps2x1pixel:
 	JMP taps2x1channels
 
 taps2x1few:
-	CMP $0, R4
-	BEQ taps2x1end
+	CBZ R4, taps2x1end
 	NEG R4, R4
 	ADD R4<<2, R0, R4
 	FLDPQ 32(R4), (F0, F1)
@@ -30309,8 +32296,7 @@ taps3x1pixel:
 	JMP taps3x1channels
 
 taps3x1few:
-	CMP $0, R4
-	BEQ taps3x1end
+	CBZ R4, taps3x1end
 	NEG R4, R4
 	ADD R4<<2, R0, R4
 	FLDPQ 32(R4), (F0, F1)
@@ -30472,8 +32458,7 @@ taps1x2pixel:
 	JMP taps1x2channels
 
 taps1x2few:
-	CMP $0, R5
-	BEQ taps1x2end
+	CBZ R5, taps1x2end
 	NEG R5, R5
 	ADD R5<<2, R0, R5
 	FLDPQ 32(R5), (F0, F1)
@@ -30642,8 +32627,7 @@ taps2x2pixel:
 	JMP taps2x2channels
 
 taps2x2few:
-	CMP $0, R5
-	BEQ taps2x2end
+	CBZ R5, taps2x2end
 	NEG R5, R5
 	ADD R5<<2, R0, R5
 	FLDPQ 32(R5), (F0, F1)
@@ -30881,8 +32865,7 @@ taps3x2pixel:
 	JMP taps3x2channels
 
 taps3x2few:
-	CMP $0, R5
-	BEQ taps3x2end
+	CBZ R5, taps3x2end
 	NEG R5, R5
 	ADD R5<<2, R0, R5
 	FLDPQ 32(R5), (F0, F1)
@@ -31112,8 +33095,7 @@ taps1x3pixel:
 	JMP taps1x3channels
 
 taps1x3few:
-	CMP $0, R5
-	BEQ taps1x3end
+	CBZ R5, taps1x3end
 	NEG R5, R5
 	ADD R5<<2, R0, R5
 	FLDPQ 32(R5), (F0, F1)
@@ -31322,8 +33304,7 @@ taps2x3pixel:
 	JMP taps2x3channels
 
 taps2x3few:
-	CMP $0, R5
-	BEQ taps2x3end
+	CBZ R5, taps2x3end
 	NEG R5, R5
 	ADD R5<<2, R0, R5
 	FLDPQ 32(R5), (F0, F1)
@@ -31629,8 +33610,7 @@ taps3x3pixel:
 	JMP taps3x3channels
 
 taps3x3few:
-	CMP $0, R5
-	BEQ taps3x3end
+	CBZ R5, taps3x3end
 	NEG R5, R5
 	ADD R5<<2, R0, R5
 	FLDPQ 32(R5), (F0, F1)
@@ -31921,8 +33901,7 @@ taps1x4pixel:
 	JMP taps1x4channels
 
 taps1x4few:
-	CMP $0, R6
-	BEQ taps1x4end
+	CBZ R6, taps1x4end
 	NEG R6, R6
 	ADD R6<<2, R0, R6
 	FLDPQ 32(R6), (F0, F1)
@@ -32172,8 +34151,7 @@ taps2x4pixel:
 	JMP taps2x4channels
 
 taps2x4few:
-	CMP $0, R6
-	BEQ taps2x4end
+	CBZ R6, taps2x4end
 	NEG R6, R6
 	ADD R6<<2, R0, R6
 	FLDPQ 32(R6), (F0, F1)
@@ -32454,8 +34432,7 @@ taps1x5pixel:
 	JMP taps1x5channels
 
 taps1x5few:
-	CMP $0, R6
-	BEQ taps1x5end
+	CBZ R6, taps1x5end
 	NEG R6, R6
 	ADD R6<<2, R0, R6
 	FLDPQ 32(R6), (F0, F1)
@@ -32745,8 +34722,7 @@ taps2x5pixel:
 	JMP taps2x5channels
 
 taps2x5few:
-	CMP $0, R6
-	BEQ taps2x5end
+	CBZ R6, taps2x5end
 	NEG R6, R6
 	ADD R6<<2, R0, R6
 	FLDPQ 32(R6), (F0, F1)
@@ -33077,8 +35053,7 @@ onerow:
 	JMP one
 
 tail:
-	CMP $0, R5
-	BEQ done
+	CBZ R5, done
 	NEG R5, R5
 	ADD R5<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -33293,8 +35268,7 @@ by1row:
 	JMP by1
 
 underby1:
-	CMP $0, R7
-	BEQ done
+	CBZ R7, done
 	NEG R7, R7
 	ADD R7<<2, R0, R8
 	FMOVQ 32(R8), F0
@@ -33508,8 +35482,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R10
-	BEQ next
+	CBZ R10, next
 	NEG R10, R11
 	ADD R11<<2, R0, R12
 	FMOVQ 32(R12), F3
@@ -33773,8 +35746,7 @@ by1row:
 	JMP by1
 
 underby1:
-	CMP $0, R8
-	BEQ done
+	CBZ R8, done
 	NEG R8, R8
 	ADD R8<<2, R0, R9
 	FMOVQ 32(R9), F0
@@ -34019,8 +35991,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R13
-	BEQ next
+	CBZ R13, next
 	NEG R13, R14
 	ADD R14<<2, R0, R15
 	FMOVQ 32(R15), F0
@@ -34165,8 +36136,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	MOVD $4, R3
 	CMP R3, R2
 	CSEL LT, R2, R3, R4
@@ -34197,8 +36167,7 @@ underloop:
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e72d529 // fadd v9.2d, v9.2d, v18.2d
 	SUB R4, R2, R2
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	CMP R3, R2
 	CSEL LT, R2, R3, R4
 	NEG R4, R5
@@ -34227,8 +36196,7 @@ underloop:
 	WORD $0x4e70d54a // fadd v10.2d, v10.2d, v16.2d
 	WORD $0x4e72d56b // fadd v11.2d, v11.2d, v18.2d
 	SUB R4, R2, R2
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	CMP R3, R2
 	CSEL LT, R2, R3, R4
 	NEG R4, R5
@@ -34257,8 +36225,7 @@ underloop:
 	WORD $0x4e70d58c // fadd v12.2d, v12.2d, v16.2d
 	WORD $0x4e72d5ad // fadd v13.2d, v13.2d, v18.2d
 	SUB R4, R2, R2
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	CMP R3, R2
 	CSEL LT, R2, R3, R2
 	NEG R2, R2
@@ -34354,8 +36321,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R4
-	BEQ done
+	CBZ R4, done
 	NEG R4, R4
 	ADD R4<<2, R0, R5
 	FMOVQ 32(R5), F0
@@ -34575,8 +36541,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R6
-	BEQ done
+	CBZ R6, done
 	MOVD $4, R7
 	CMP R7, R6
 	CSEL LT, R6, R7, R8
@@ -34642,8 +36607,7 @@ underloop:
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e72d529 // fadd v9.2d, v9.2d, v18.2d
 	SUB R8, R6, R6
-	CMP $0, R6
-	BEQ done
+	CBZ R6, done
 	CMP R7, R6
 	CSEL LT, R6, R7, R8
 	NEG R8, R9
@@ -34705,8 +36669,7 @@ underloop:
 	WORD $0x4e70d54a // fadd v10.2d, v10.2d, v16.2d
 	WORD $0x4e72d56b // fadd v11.2d, v11.2d, v18.2d
 	SUB R8, R6, R6
-	CMP $0, R6
-	BEQ done
+	CBZ R6, done
 	CMP R7, R6
 	CSEL LT, R6, R7, R8
 	NEG R8, R9
@@ -34768,8 +36731,7 @@ underloop:
 	WORD $0x4e70d58c // fadd v12.2d, v12.2d, v16.2d
 	WORD $0x4e72d5ad // fadd v13.2d, v13.2d, v18.2d
 	SUB R8, R6, R6
-	CMP $0, R6
-	BEQ done
+	CBZ R6, done
 	CMP R7, R6
 	CSEL LT, R6, R7, R6
 	NEG R6, R6
@@ -35095,8 +37057,7 @@ by1row:
 	JMP by1
 
 underby1:
-	CMP $0, R9
-	BEQ done
+	CBZ R9, done
 	NEG R9, R9
 	ADD R9<<2, R0, R10
 	FMOVQ 32(R10), F0
@@ -35225,8 +37186,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R4
-	BEQ done
+	CBZ R4, done
 	NEG R4, R4
 	ADD R4<<2, R0, R5
 	FMOVQ 32(R5), F0
@@ -35421,8 +37381,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R2
-	BEQ done
+	CBZ R2, done
 	NEG R2, R2
 	ADD R2<<2, R0, R2
 	FLDPQ 32(R2), (F0, F1)
@@ -35689,8 +37648,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R3
 	FLDPQ 32(R3), (F0, F1)
@@ -35870,8 +37828,7 @@ top:
 	JMP top
 
 toprest:
-	CMP $0, R6
-	BEQ topend
+	CBZ R6, topend
 	MOVD $8, R7
 	CMP R7, R6
 	CSEL GT, R7, R6, R7
@@ -36033,8 +37990,7 @@ power:
 	JMP power
 
 powerrest:
-	CMP $0, R6
-	BEQ powerend
+	CBZ R6, powerend
 	MOVD $8, R7
 	CMP R7, R6
 	CSEL GT, R7, R6, R7
@@ -36320,8 +38276,7 @@ power:
 	JMP power
 
 powerrest:
-	CMP $0, R7
-	BEQ powerend
+	CBZ R7, powerend
 	MOVD $8, R8
 	CMP R8, R7
 	CSEL GT, R8, R7, R8
@@ -36498,8 +38453,7 @@ grad:
 	JMP grad
 
 gradrest:
-	CMP $0, R7
-	BEQ gradend
+	CBZ R7, gradend
 	MOVD $8, R8
 	CMP R8, R7
 	CSEL GT, R8, R7, R8
@@ -36917,8 +38871,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	MOVD $8, R4
 	CMP R4, R3
 	CSEL LT, R3, R4, R4
@@ -37342,8 +39295,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R6
-	BEQ next
+	CBZ R6, next
 	NEG R6, R7
 	ADD R7<<2, R0, R7
 	FLDPQ 32(R7), (F1, F2)
@@ -37451,8 +39403,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R6
-	BEQ next
+	CBZ R6, next
 	NEG R6, R7
 	ADD R7<<2, R0, R7
 	FLDPQ 32(R7), (F1, F2)
@@ -37515,8 +39466,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -37588,8 +39538,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R5
-	BEQ done
+	CBZ R5, done
 	NEG R5, R5
 	ADD R5<<2, R0, R0
 	FLDPQ 32(R0), (F1, F2)
@@ -37674,8 +39623,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F3, F4)
@@ -37765,8 +39713,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F3, F4)
@@ -37870,8 +39817,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F5, F6)
@@ -37981,8 +39927,7 @@ loop:
 	JMP loop
 
 underloop:
-	CMP $0, R3
-	BEQ done
+	CBZ R3, done
 	NEG R3, R3
 	ADD R3<<2, R0, R0
 	FLDPQ 32(R0), (F5, F6)
@@ -38222,8 +40167,7 @@ block:
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
-	CMP $0, R4
-	BEQ zeros
+	CBZ R4, zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
 	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
@@ -38957,8 +40901,7 @@ TEXT ·unpack64NEON(SB), $72-64
 block:
 	CMP $64, R3
 	BLT end
-	CMP $0, R4
-	BEQ end
+	CBZ R4, end
 	MOVBU 0(R2), R5
 	CMPW $0, R5
 	BEQ zeros
@@ -39684,8 +41627,7 @@ TEXT ·unpackAdd64NEON(SB), $72-64
 block:
 	CMP $64, R3
 	BLT end
-	CMP $0, R4
-	BEQ end
+	CBZ R4, end
 	MOVBU 0(R2), R5
 	CMPW $0, R5
 	BEQ zeros
@@ -40748,8 +42690,7 @@ block:
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
-	CMP $0, R4
-	BEQ zeros
+	CBZ R4, zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
 	FMOVQ 384(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
@@ -41547,8 +43488,7 @@ TEXT ·unpack32NEON(SB), $72-64
 block:
 	CMP $64, R3
 	BLT end
-	CMP $0, R4
-	BEQ end
+	CBZ R4, end
 	MOVBU 0(R2), R5
 	CMPW $0, R5
 	BEQ zeros

@@ -64,9 +64,8 @@ var (
 	frintz = unary("frintz", 0x4ea19800)
 	scvtf  = unary("scvtf", 0x4e21d800)
 
-	// These multiply by a vector, or by the first lane of one.
-	fmla = [2]form{encoded("fmla", 0x4e20cc00, "u", "4s", "4s", "4s"), encoded("fmla", 0x4f801000, "u", "4s", "4s", "s[0]")}
-	fmls = [2]form{encoded("fmls", 0x4ea0cc00, "u", "4s", "4s", "4s"), encoded("fmls", 0x4f805000, "u", "4s", "4s", "s[0]")}
+	fmla = encoded("fmla", 0x4e20cc00, "u", "4s", "4s", "4s")
+	fmls = encoded("fmls", 0x4ea0cc00, "u", "4s", "4s", "4s")
 
 	add   = binary32("add", 0x4ea08400)
 	sub   = binary32("sub", 0x6ea08400)
@@ -129,6 +128,12 @@ func narrowing(name string, encoding uint32, bits int) [2]form {
 		encoded(name, encoding, "w", arrangement(64, bits/2), arrangement(128, bits)),
 		encoded(name+"2", encoding|upperHalf, "u", arrangement(128, bits/2), arrangement(128, bits)),
 	}
+}
+
+// byLane returns the twin of fmla or fmls whose last factor is one lane.
+func byLane(f form, lane int) form {
+	encoding := map[form]int{fmla: 0x4f801000, fmls: 0x4f805000}[f] | lane&1<<21 | lane>>1<<11
+	return form{fmt.Sprintf("%ss[%d]", strings.TrimSuffix(f.text, "4s"), lane), uint32(encoding)}
 }
 
 // shift returns the form of "shl", "ushr" or "sshr" by a constant.

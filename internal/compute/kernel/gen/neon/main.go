@@ -8,6 +8,7 @@
 // every sum stay what they are, and each operation has an independent twin for the second pipeline.
 //
 //	parse.go                         reads the x86 assembly
+//	product.go                       rearranges the inner loops of the product
 //	scalar.go, vector.go, memory.go  say what each x86 instruction computes, in arm64 instructions on virtual registers
 //	translate.go                     applies these rules, and computes nothing twice between two labels
 //	allocate.go                      deletes unused results and moves, and assigns registers
@@ -85,6 +86,9 @@ func assembly(source string) (string, error) {
 	b.WriteString("\n#include \"textflag.h\"\n")
 	constants := &pool{data: data}
 	for _, f := range functions {
+		if f.name == "productAVX2" {
+			f.body = rearrangeProduct(f.body)
+		}
 		code, err := translate(f, constants)
 		if err == nil {
 			code, err = allocate(code)

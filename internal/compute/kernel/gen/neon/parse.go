@@ -23,6 +23,8 @@ type statement struct {
 	operands []operand
 }
 
+func (s statement) isLabel() bool { return strings.HasSuffix(s.op, ":") }
+
 type operandKind int
 
 const (

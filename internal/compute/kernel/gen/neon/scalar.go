@@ -42,7 +42,7 @@ func scalarRules() map[string]rule {
 		rules["MOV"+suffix], rules["CMP"+suffix], rules["TEST"+suffix] = moveScalar(size), compareScalars(size), test(size)
 	}
 	for x86, arm := range conditions {
-		rules["J"+x86] = func(t *translator, o []operand) { t.goTo(branch, "B"+t.condition(arm), o[0].name) }
+		rules["J"+x86] = func(t *translator, o []operand) { t.branchIf(t.condition(arm), o[0].name) }
 		rules["CMOVQ"+x86] = func(t *translator, o []operand) {
 			t.put(o[1], 8, t.emit(goForm("CSEL %s, R{r}, R{r}, R{w}", t.condition(arm)), t.get(o[0], 8), t.get(o[1], 8))[0])
 		}
@@ -52,6 +52,16 @@ func scalarRules() map[string]rule {
 
 func (t *translator) goTo(f flow, op, label string) {
 	t.code = append(t.code, instruction{form: form{text: strings.TrimSpace(op + " " + label)}, flow: f, label: label, effect: true})
+}
+
+// branchIf joins a comparison with 0 and its branch in one instruction.
+func (t *translator) branchIf(condition, label string) {
+	op := map[string]string{"EQ": "CBZ", "NE": "CBNZ"}[condition]
+	if in := t.last(); op != "" && in.text == "CMP $0, R{r}" {
+		in.form, in.flow, in.label = goForm("%s R{r}, %s", op, label), branch, label
+		return
+	}
+	t.goTo(branch, "B"+condition, label)
 }
 
 func (t *translator) condition(name string) string {

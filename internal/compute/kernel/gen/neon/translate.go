@@ -86,8 +86,8 @@ func translate(f function, constants *pool) ([]instruction, error) {
 	maps.Copy(rules, vectorRules())
 	for i, s := range f.body {
 		t.hadFlags, t.flags, t.needsFlags = t.flags, false, i+1 < len(f.body) && readsFlags(f.body[i+1].op)
-		if name, ok := strings.CutSuffix(s.op, ":"); ok {
-			t.code = append(t.code, instruction{flow: target, label: name, effect: true})
+		if s.isLabel() {
+			t.code = append(t.code, instruction{flow: target, label: strings.TrimSuffix(s.op, ":"), effect: true})
 			clear(t.values)
 			clear(t.computed)
 		} else if rule, ok := rules[s.op]; ok {

@@ -18,7 +18,8 @@ func vectorRules() map[string]rule {
 
 		"VFMADD213PS": fused(fmla, 0, 1, 2), "VFMADD231PS": fused(fmla, 1, 2, 0), "VFMADD132PS": fused(fmla, 0, 2, 1),
 		"VFNMADD213PS": fused(fmls, 0, 1, 2), "VFNMADD231PS": fused(fmls, 1, 2, 0), "VFNMADD132PS": fused(fmls, 0, 2, 1),
-		"VCVTDQ2PS": each(plain(scvtf)), "VCVTPS2PD": widenFloats, "VCVTPD2PSY": narrowFloats,
+		multiplyByLane: addByLane,
+		"VCVTDQ2PS":    each(plain(scvtf)), "VCVTPS2PD": widenFloats, "VCVTPD2PSY": narrowFloats,
 
 		"VPADDD": each(plain(add)), "VPADDQ": each(plain(add.of(64))), "VPSUBD": each(plain(sub)), "VPSUBQ": each(plain(sub.of(64))),
 		"VPMULLD": each(plain(mul)), "VPMULUDQ": multiplyEven,
@@ -132,14 +133,14 @@ func withFirst(constant int64, r rule) rule {
 
 // fused is a multiply-add, whose destination is also its first source. a and b are the places of the factors among the sources, and
 // c is that of the addend. A factor that is a broadcast is read from the lane where it was loaded.
-func fused(f [2]form, a, b, c int) rule {
+func fused(f form, a, b, c int) rule {
 	r := each(func(t *translator, h half) register {
 		for _, factors := range [][2]register{{h.x[a], h.x[b]}, {h.x[b], h.x[a]}} {
 			if scalar, ok := t.scalars[factors[1]]; ok {
-				return t.compute(f[1], h.x[c], factors[0], scalar)
+				return t.compute(byLane(f, 0), h.x[c], factors[0], scalar)
 			}
 		}
-		return t.compute(f[0], h.x[c], h.x[a], h.x[b])
+		return t.compute(f, h.x[c], h.x[a], h.x[b])
 	})
 	return func(t *translator, o []operand) { r(t, append(slices.Clip(o), o[2])) }
 }
