@@ -19,7 +19,7 @@ func (m *Preprocessing) WithoutLabels() *Preprocessing {
 		return nil
 	}
 	steps := *cmp.Or(m.Preprocess, &Preprocess{})
-	steps.Targets, steps.Encoding = nil, "" // the encoding is a property of the files
+	steps.Target, steps.Encoding = nil, "" // the encoding is a property of the files
 	if steps.Table != nil {
 		table := *steps.Table
 		table.Targets, steps.Table = nil, &table
@@ -47,10 +47,10 @@ func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
 		if steps.Text != nil && o.Tokenizer == "" {
 			tok := *steps.Text
 			tok.MaxLen = cmp.Or(o.MaxLen, tok.MaxLen) // the vocabulary doesn't depend on it
-			return &Preprocessing{Input: []int{tok.MaxLen}, ClassNames: m.ClassNames, Preprocess: &Preprocess{Text: &tok, Targets: steps.Targets}}
+			return &Preprocessing{Input: []int{tok.MaxLen}, ClassNames: m.ClassNames, Preprocess: &Preprocess{Text: &tok, Target: steps.Target}}
 		}
-		if m.ClassNames != nil || steps.Targets != nil {
-			return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Targets: steps.Targets}}
+		if m.ClassNames != nil || steps.Target != nil {
+			return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Target: steps.Target}}
 		}
 	case *ImageFolder, *CatsVsDogs: // the spec sets all other steps
 		if levels := cmp.Or(steps.Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {

@@ -217,7 +217,7 @@ type Preprocess struct {
 
 	Encoding string `json:"encoding,omitempty"` // of text files that are not Unicode; if empty, it is detected for each file
 
-	Targets []Column `json:"targets,omitempty"` // as in Columns, if Text is set; see [Preprocess.TargetColumns]
+	Target *Column `json:"target,omitempty"` // regression or multi-label target, if Text is set; see [Preprocess.TargetColumns]
 }
 
 // decode returns the text of a file.
@@ -257,7 +257,7 @@ func (p *Preprocess) ready() error {
 	case p.Image != nil:
 		return p.Image.Validate()
 	case p.Text != nil:
-		return cmp.Or(p.Text.Ready(), validateColumns(p.Targets))
+		return cmp.Or(p.Text.Ready(), validateColumns(p.TargetColumns()))
 	case p.Table != nil:
 		return p.Table.validate()
 	case p.Windows != nil:

@@ -9,8 +9,10 @@ func (p *Preprocess) TargetColumns() []Column {
 		return nil
 	case p.Table != nil:
 		return p.Table.Targets
+	case p.Target != nil:
+		return []Column{*p.Target}
 	}
-	return p.Targets
+	return nil
 }
 
 // MultiLabel reports whether y holds 1 or 0 for each of the labels in [Preprocess.TargetNames]. p may be nil.

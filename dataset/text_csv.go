@@ -108,7 +108,10 @@ func (t *TextCSV) fill(ctx context.Context, env Env, w *setWriter, tb *tabular.T
 	}
 	return fillTable(ctx, env, w, tb, o, func(r *tabular.Fitted) Info {
 		cols := columnsOf(r.Transform)
-		info := Info{Name: t.Kind(), Input: []int{cols.Len()}, Preprocess: &Preprocess{Text: cols.Tokenizer, Targets: cols.Targets}}
+		info := Info{Name: t.Kind(), Input: []int{cols.Len()}, Preprocess: &Preprocess{Text: cols.Tokenizer}}
+		if len(cols.Targets) > 0 {
+			info.Preprocess.Target = &cols.Targets[0]
+		}
 		info.setLabels(r.ClassNames())
 		return info
 	})
