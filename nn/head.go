@@ -165,6 +165,9 @@ func (h *head) tooFewUnits(units int) error {
 
 // fitLoss checks that the final activation, the loss and the labels are compatible.
 func (h *head) fitLoss() error {
+	if t := h.target; h.lossKind.labels == classIndex && t.Classes == 0 && t.Len > 1 && len(h.shape) == 2 && t.Len == h.shape[0] {
+		return fmt.Errorf("got %d labels per sample, but the data has no classes: for one label per timestep, set classes to the number of classes", t.Len)
+	}
 	end := h.end
 	if end == "softmax" && len(h.shape) > 1 && !h.target.Sequence {
 		end = fmt.Sprintf("softmax over the last axis of %s (add a flatten layer before it)", shapeString(h.shape))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -23,7 +24,8 @@ func perTarget(t *step.Task, e *step.Evaluation) (all []targetMetrics) {
 		target := targetMetrics{Name: name}
 		for _, metric := range t.Scalars() {
 			if values := e.PerUnit[metric]; len(values) == len(names) && len(t.Job.Outputs) == 0 {
-				target.Values = append(target.Values, train.Value{Name: metric, Value: train.Number(values[i])})
+				score := strings.TrimSuffix(strings.TrimSuffix(metric, "_macro"), "_weighted") // these only name the average
+				target.Values = append(target.Values, train.Value{Name: score, Value: train.Number(values[i])})
 			}
 		}
 		if target.Values != nil {

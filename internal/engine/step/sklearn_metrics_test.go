@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
@@ -176,6 +177,19 @@ func TestMetricsWithoutSamplesAreUndefined(t *testing.T) {
 			if math.Float64bits(e.Scalars[i+1]) != math.Float64bits(math.NaN()) { // one NaN on all processors
 				t.Errorf("%s is %v, want NaN", name, e.Scalars[i+1])
 			}
+		}
+	}
+}
+
+func TestErrorsOfOneTargetAreInItsUnitsInEveryVersion(t *testing.T) {
+	c := sklearnCase{Name: "units", Loss: "huber", Units: 1, X: []float32{1, 2}, Y: []float32{4, 5}, Center: []float64{7}, Scale: []float64{10}}
+	c.Values = map[string]report.Number{"mean_absolute_error": 30, "mean_squared_error": 900}
+	newest := c.task(t)
+	for version := numerics.Released; version <= numerics.Newest; version++ {
+		task := must(newest.WithNumerics(version))(t)
+		e := must(task.Evaluate(t.Context(), newest.start.params, task.Train))(t)
+		if got := e.Scalars[1:]; !slices.Equal(got, []float64{30, 900}) {
+			t.Errorf("numerics %d: the errors are %v, want 30 and 900", version, got)
 		}
 	}
 }
