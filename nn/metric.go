@@ -172,19 +172,19 @@ func (e *MetricError) Unwrap() error { return e.Err }
 // labels.
 func (b *builder) addMetrics(spec Spec) error {
 	if len(spec.Outputs) == 0 {
-		return b.addMetricsOf(b.m.heads[0], Output{Metrics: spec.Metrics, Decision: spec.Decision, Scales: spec.Scales})
+		return b.addMetricsOf(b.m.heads[0], Output{Metrics: spec.Metrics, Decision: spec.Decision, Scales: spec.Scales}, spec.PoolSteps)
 	}
 	for i, o := range spec.Outputs {
 		h := b.m.heads[i]
 		b.m.metrics = append(b.m.metrics, Metric{Name: o.Layer + "_loss", Width: 1, TrainWidth: 1, Mean: true, head: h})
-		if err := b.addMetricsOf(h, o); err != nil {
+		if err := b.addMetricsOf(h, o, spec.PoolSteps); err != nil {
 			return fmt.Errorf("output %s: %w", o.Layer, err)
 		}
 	}
 	return nil
 }
 
-func (b *builder) addMetricsOf(h *head, o Output) error {
+func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 	if o.Scales != nil && len(o.Scales) != h.target.Len {
 		return fmt.Errorf("got %d target scales for labels of length %d", len(o.Scales), h.target.Len)
 	}
@@ -203,7 +203,7 @@ func (b *builder) addMetricsOf(h *head, o Output) error {
 			}
 		}
 		m := kind.make(h)
-		if m.Mean && h.mask >= 0 && !h.keras {
+		if poolSteps && m.Mean && h.mask >= 0 && !h.keras {
 			m = counted(2, stepMean(m.number))
 		}
 		m.Name, m.head = name, h

@@ -39,6 +39,9 @@ type Spec struct {
 	Decision Decision
 	// Scales describes each value of a label, so that regression metrics are in the units of the targets. It may be nil.
 	Scales []TargetScale
+	// PoolSteps makes metrics such as accuracy a mean over the unmasked timesteps of all samples, instead of a mean of per-sample
+	// means. It has no effect before numerics version 4.
+	PoolSteps bool
 
 	// Numerics is the numerics version of the layers, as in a job. 0 means the newest.
 	Numerics int

@@ -94,7 +94,7 @@ func TestLabelsOfPaddingAreIgnored(t *testing.T) {
 	if loss != wantLoss || right != wantRight || hard != wantHard || !slices.Equal(grads, want) {
 		t.Errorf("loss %v, accuracy %v and perplexity %v, want %v, %v and %v and equal gradients", loss, right, hard, wantLoss, wantRight, wantHard)
 	}
-	if loss, right, hard, grads = run(5, make([]float32, 5), make([]float32, 5)); loss != 0 || right != 0 || hard != 1 || slices.Max(grads) != 0 || slices.Min(grads) != 0 {
+	if loss, right, hard, grads = run(5, make([]float32, 5), make([]float32, 5)); loss != 0 || right != 0 || !math.IsNaN(hard) || slices.Max(grads) != 0 || slices.Min(grads) != 0 {
 		t.Errorf("a sample of padding has loss %v, accuracy %v, perplexity %v and a gradient of %v to %v, want none", loss, right, hard, slices.Min(grads), slices.Max(grads))
 	}
 }

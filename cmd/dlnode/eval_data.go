@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/evaluation"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
@@ -73,6 +75,9 @@ func (m *Main) externalData(ctx context.Context, snap *checkpoint.Snapshot, at s
 // selectData selects the data that --on names: a path, or a dataset as written in a job file.
 func selectData(external *evaluation.External, on string) (err error) {
 	if _, err := os.Stat(on); err == nil && !isJobFile(on) {
+		return external.SetPath(on)
+	}
+	if files, err := tabular.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
 		return external.SetPath(on)
 	}
 	external.Spec.Spec, _, err = dataSpec(on)

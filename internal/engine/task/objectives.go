@@ -47,6 +47,7 @@ func (o *objective) classNames() (names []string) {
 
 // fitObjectives sets what the losses and metrics of a spec need to know about the data. The error is a *job.Error.
 func (t *Task) fitObjectives(spec *nn.Spec) (err error) {
+	spec.PoolSteps = true
 	for i, o := range t.objectives() {
 		weights, decision, scales := &spec.ClassWeights, &spec.Decision, &spec.Scales
 		if len(spec.Outputs) > 0 {
