@@ -89,8 +89,10 @@ func (t *Task) startExponents(k Kind) []int16 {
 // sums returns the metric's sums. totals holds those of all metrics in fixed point; e is the exponent of this metric's grid.
 func (m summedMetric) sums(totals []float64, e int16, bits int) []float64 {
 	sums := make([]float64, m.hi-m.lo)
-	for i := range sums {
-		sums[i] = exact.Value(totals[m.lo+i], e, bits)
+	for i, total := range totals[m.lo:m.hi] {
+		if total != 0 { // most bins of an AUC are empty
+			sums[i] = exact.Value(total, e, bits)
+		}
 	}
 	return sums
 }
