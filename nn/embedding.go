@@ -223,6 +223,23 @@ func (m *Model) Paddings() (ids []int) {
 	return ids
 }
 
+// SkipsPadding reports whether the time of a sample in training depends on its number of [Model.Tokens].
+func (m *Model) SkipsPadding() bool {
+	return slices.ContainsFunc(m.masks, func(p maskPlan) bool { return p.read.len() < p.steps })
+}
+
+// Tokens returns how many values of a sample, [InputLen], are indices that an embedding with mask_zero does not mask.
+func (m *Model) Tokens(x []float32) (n int) {
+	for _, e := range m.vocabularies {
+		for _, v := range x[e.lo:e.hi] {
+			if e.masked && v != float32(e.padding) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // vocabulary is the part of a sample that an embedding reads.
 type vocabulary struct {
 	lo, hi, rows int

@@ -1,12 +1,16 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // workloadOfTestJob returns a workload with the final state that one process computes outside the simulator.
@@ -62,6 +66,60 @@ func TestWholeJobsEndTheSameOnAnyNodesAndKernels(t *testing.T) {
 			for n := longtest.Or(3, 1); n <= 3; n++ {
 				finishesOn(t, w, n)
 			}
+		}
+	}
+}
+
+// unevenWorkload has texts of uneven length, whose microbatches are assigned by their cost.
+func unevenWorkload(t *testing.T) *Workload {
+	t.Helper()
+	all := testjobs.Whole()
+	return workloadOfTestJob(t, all[slices.IndexFunc(all, func(f testjobs.File) bool { return f.Name == "uneven" })])
+}
+
+func TestNodesGetEqualNumbersOfTokens(t *testing.T) {
+	t.Parallel()
+	w := unevenWorkload(t)
+	tokens := func(step uint64, r shard.Range) (n int) {
+		x, y := make([]float32, w.Task.Trained.InputLen()), make([]float32, 1)
+		for unit := r.Lo; unit < r.Hi; unit++ {
+			for _, i := range w.Task.Plan.Samples(step, unit, nil) {
+				if _, err := w.Task.Train.Read(i, x, y); err != nil {
+					t.Fatal(err)
+				}
+				n += w.Task.Trained.Tokens(x)
+			}
+		}
+		return n
+	}
+	longest := map[uint64]int{} // by step, the tokens of the node that has most
+	mustRun(t, quietOptions(1, w, 3), func(c *Cluster) {
+		c.hook = func(_ *process, e any) {
+			if done, ok := e.(replica.Committed); ok && done.Kind == step.Update && done.World == 3 {
+				longest[done.Step-1] = max(longest[done.Step-1], tokens(done.Step-1, done.Range))
+			}
+		}
+		c.startNodes()
+	})
+	got, even := 0, 0
+	for s, n := range longest {
+		most := 0
+		for _, r := range shard.NewPace(3).Assign(w.Task.Plan.Microbatches(s), 0) {
+			most = max(most, tokens(s, r))
+		}
+		got, even = got+n, even+most
+	}
+	if got >= even {
+		t.Errorf("in %d steps, the busiest nodes had %d tokens, and would have %d with equal numbers of microbatches", len(longest), got, even)
+	}
+}
+
+// The flags -from and -seeds select the schedules, as for TestSeeds.
+func TestUnevenTextsSurviveRandomFaults(t *testing.T) {
+	t.Parallel()
+	for _, r := range runAll([]*Workload{unevenWorkload(t)}, *from, *seeds/4, false) {
+		if r.Failure != nil {
+			t.Errorf("seed %d: %s", r.Seed, r.Failure)
 		}
 	}
 }

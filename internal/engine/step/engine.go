@@ -25,7 +25,8 @@ type Contribution struct {
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
 	SpotCheckTime time.Duration // spent on microbatches that were computed only for their digest
 
-	overflow overflow
+	overflow  overflow
+	nextCosts costs
 }
 
 // Input is the time spent loading samples. It is for display only.
@@ -38,21 +39,21 @@ type Input struct {
 // and the backward pass adds each layer's gradient to the engine's shared sum as soon as it is final. Sums are integers, so their order
 // doesn't matter.
 type Engine struct {
-	task         *Task
-	workers      []*worker
-	grad         *exact.Sum
-	mean         []float32        // buffer for the mean gradient; if nil, the first worker's gradient is reused
-	locks        []sync.Mutex     // one per block of grad
-	buckets      []bucket         // in order
-	microbatches int              // number that this rank computes in the attempt
-	ready        func(lo, hi int) // see begin
-	loadTime     time.Duration    // totalLoadTime at the last begin
-	readTime     time.Duration    // totalReadTime at the last collect
+	task     *Task
+	workers  []*worker
+	grad     *exact.Sum
+	mean     []float32        // buffer for the mean gradient; if nil, the first worker's gradient is reused
+	locks    []sync.Mutex     // one per block of grad
+	buckets  []bucket         // in order
+	ready    func(lo, hi int) // see begin
+	loadTime time.Duration    // totalLoadTime at the last begin
+	readTime time.Duration    // totalReadTime at the last collect
 
 	spotDigests   []uint64     // as in Contribution
 	spotCheckTime atomic.Int64 // likewise
 	overflowMu    sync.Mutex
 	overflow      overflow
+	share         shard.Range   // the rank's microbatches in the current attempt
 	fault         GradientFault // for tests
 }
 
@@ -163,9 +164,10 @@ func (e *Engine) totalReadTime() (sum time.Duration) {
 	return sum
 }
 
-// begin resets the sums for an attempt in which this rank computes the given number of microbatches. If ready is not nil, a worker calls
+// begin resets the sums for an attempt in which this rank computes the given microbatches. If ready is not nil, a worker calls
 // it with each range of the gradient sum that is complete.
-func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
+func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
+	microbatches := share.Len()
 	if a.Kind == Update {
 		switch {
 		case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
@@ -175,7 +177,7 @@ func (e *Engine) begin(a *Attempt, microbatches int, ready func(lo, hi int)) {
 			e.grad.Reset(a.GradExps)
 		}
 	}
-	e.microbatches, e.ready = microbatches, ready
+	e.share, e.ready = share, ready
 	for i := range e.buckets {
 		e.buckets[i].missing.Store(e.buckets[i].blocks)
 	}
@@ -200,7 +202,7 @@ func (e *Engine) add(block int, g []float32, room []float64) (excess int) {
 
 // added reports a bucket as ready if a block's number of terms completes it.
 func (e *Engine) added(block, terms int) {
-	if e.ready == nil || terms < e.microbatches {
+	if e.ready == nil || terms < e.share.Len() {
 		return
 	}
 	if b := &e.buckets[block/e.bucketLen()]; b.missing.Add(-1) == 0 {
@@ -219,7 +221,7 @@ func (e *Engine) collect(a *Attempt) Contribution {
 	}
 	c := Contribution{
 		Count: first.count, IDSum: first.idSum, Grad: e.grad, Scalars: first.scalars[a.Kind], Mean: e.mean, Threads: len(e.workers), Input: e.input(),
-		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow,
+		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow, nextCosts: first.nextCosts(a, e.share),
 	}
 	switch {
 	case a.Kind == Update && e.grad.Direct():
@@ -247,7 +249,7 @@ func (e *Engine) input() Input {
 // Compute computes the microbatches in r with one worker, in the caller's goroutine. ready is as
 // in Pool.Compute.
 func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
-	e.begin(a, r.Len(), ready)
+	e.begin(a, r, ready)
 	w := e.workers[0]
 	w.ctx = ctx
 	for unit := r.Lo; unit < r.Hi; unit++ {

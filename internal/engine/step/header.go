@@ -69,6 +69,9 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 		h.ScalarSeen, sums = nothingSeen(len(t.metricsOf(a.Kind))), make([]float64, t.numSums(a.Kind))
 	}
 	b := h.append(make([]byte, 0, t.headerLen(a.Kind)-8*max(0, len(sums)-fewSums)))
+	if t.hasCosts(a.Kind) {
+		b = c.nextCosts.append(b)
+	}
 	return appendSums(b, sums, len(sums) > fewSums && !t.denseHeaders())
 }
 
@@ -79,7 +82,7 @@ const headerFixed = 3 + 13*8
 
 // headerLen returns the maximum length of the headers of attempts of a kind, in bytes.
 func (t *Task) headerLen(k Kind) int {
-	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + 8*t.numSums(k)
+	return headerFixed + 2*len(t.windows) + 2*len(t.metricsOf(k)) + t.costsLen(k) + 8*t.numSums(k)
 }
 
 // fixed lists the 64-bit fields at the start of an encoded header.
@@ -104,10 +107,11 @@ func (h *header) append(b []byte) []byte {
 	return b
 }
 
-// parse decodes a header with the given numbers of tensors, metrics (including the loss) and metric sums.
-func (h *header) parse(b []byte, tensors, metrics, sums int) (err error) {
-	if least := headerFixed + 2*tensors + 2*metrics; len(b) < least || len(b) > least+8*sums {
-		return fmt.Errorf("invalid step header: %d bytes, want %d to %d", len(b), least, least+8*sums)
+// parse decodes a header with the given numbers of tensors, metrics (including the loss) and metric sums. If nextCosts is not nil, the header
+// has costs, which parse copies there.
+func (h *header) parse(b []byte, tensors, metrics, sums int, nextCosts []uint16) (err error) {
+	if least := headerFixed + 2*tensors + 2*metrics; len(b) < least {
+		return fmt.Errorf("invalid step header: %d bytes, want at least %d", len(b), least)
 	}
 	h.Kind, h.Retries, h.Flags = b[0], b[1], b[2]
 	b = b[3:]
@@ -116,6 +120,14 @@ func (h *header) parse(b []byte, tensors, metrics, sums int) (err error) {
 	}
 	h.GradSeen, b = parseExps(b, tensors)
 	h.ScalarSeen, b = parseExps(b, metrics)
+	if nextCosts != nil {
+		if b, err = parseCosts(b, nextCosts); err != nil {
+			return err
+		}
+	}
+	if len(b) > 8*sums {
+		return fmt.Errorf("invalid step header: %d bytes of sums, want at most %d", len(b), 8*sums)
+	}
 	h.Scalars, err = parseSums(b, sums)
 	return err
 }

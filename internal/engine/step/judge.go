@@ -28,6 +28,7 @@ type Verdict struct {
 	Audit bool  // the next headers compare the whole state
 
 	Work        []shard.Work // of each rank
+	NextCosts   []uint16     // of the microbatches of the next step, 0 if unknown; nil if the task has no costs
 	AuditNanos  uint64       // time of an audit on the slowest rank
 	Count       uint64       // samples
 	GradSum     uint64       // of the ranks' integers, mod 2^64, before the all-reduce
@@ -53,10 +54,13 @@ type Fault struct {
 // all-reduce produced.
 func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]byte, total uint64) *Verdict {
 	vd := &Verdict{grad: nothingSeen(len(t.windows)), scalar: nothingSeen(len(t.metricsOf(a.Kind))), scalars: make([]float64, t.numSums(a.Kind))}
+	if t.hasCosts(a.Kind) {
+		vd.NextCosts = make([]uint16, t.Plan.Microbatches(a.Step+1))
+	}
 	hs := make([]header, len(headers))
 	for rank, b := range headers {
 		h := &hs[rank]
-		if err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars)); err != nil {
+		if err := h.parse(b, len(t.windows), len(vd.scalar), len(vd.scalars), vd.NextCosts); err != nil {
 			vd.OutOfSync = fmt.Errorf("%s sent %w", v.Members[rank].ID, err)
 			return vd
 		}

@@ -71,7 +71,7 @@ func TestSumsOfRawSquaredErrorsAreExact(t *testing.T) {
 		a = vd.Retry
 	}
 	losses, grads := slices.Clone(e.collect(a).Scalars.Acc()), slices.Clone(e.collect(a).Grad.Acc())
-	e.begin(a, 1, nil)
+	e.begin(a, shard.Range{Hi: 1}, nil)
 	for mb := last - 1; mb >= 0; mb-- {
 		if err := e.workers[0].computeUnit(a, mb, s.params, microbatch{}); err != nil {
 			t.Fatal(err)

@@ -89,7 +89,7 @@ func (p *Pool) run(c *computation, workers int) (Contribution, error) {
 // begin prepares a computation and returns how many workers it needs. Each has its first
 // microbatch reserved: worker i takes number i, so that it can be loaded before the step begins.
 func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (c *computation, workers int) {
-	p.engine.begin(a, r.Len(), ready)
+	p.engine.begin(a, r, ready)
 	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
 	workers = max(1, min(len(p.reserved), r.Len()+len(c.checks)))
 	for i := range p.reserved {

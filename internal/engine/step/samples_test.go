@@ -178,7 +178,7 @@ func TestEngineReportsThatItWaitsForSamples(t *testing.T) {
 		data.broken.Store(true) // the first read is the last
 		e, s, done := NewEngine(task, 1), task.Start(), make(chan error)
 		a := NextAttempt(task, s)
-		e.begin(a, 1, nil)
+		e.begin(a, shard.Range{Hi: 1}, nil)
 		e.workers[0].ctx = t.Context()
 		go func() { done <- compute(e.workers[0], a, s.Params()) }()
 		<-data.gate
@@ -290,7 +290,7 @@ func TestInputTimes(t *testing.T) {
 	at := microbatch{Update, 0, 1}
 	w.prefetch.request(at)
 	w.prefetch.await(nil, at)
-	f.pool.engine.begin(NextAttempt(task, task.Start()), 1, nil)
+	f.pool.engine.begin(NextAttempt(task, task.Start()), shard.Range{Hi: 1}, nil)
 	if err := w.load(at); err != nil {
 		t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func TestReportedOverflowDoesNotDependOnTheOrder(t *testing.T) {
 				grads[0] = float32(math.Inf(1))
 			}
 		})
-		e.begin(a, n, nil)
+		e.begin(a, shard.Range{Hi: n}, nil)
 		for i := range n {
 			mb := i
 			if backwards {

@@ -21,6 +21,7 @@ type generation struct {
 	rank  int
 	start view.Start // the state that the view starts from, and which members have it
 
+	costs   stepCosts
 	pace    *shard.Pace // how many microbatches each rank gets
 	members []memberHealth
 	meter   meter // how long updates take
@@ -147,6 +148,9 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) []shard.Range {
 	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
 	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round {
+		if costs := g.costs.of(a); costs != nil {
+			return g.pace.AssignByCost(costs, a.NonfiniteRetries)
+		}
 		return g.pace.Assign(micro, a.NonfiniteRetries)
 	}
 	ranges := make([]shard.Range, g.view.World())
@@ -237,6 +241,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		return
 	}
 	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, headers, total)
+	g.learnCosts(vd)
 	n.learnPace(now, vd)
 	if vd.SpotChecked && vd.Retry == nil {
 		g.spotCheckedAt = g.attempt.Step

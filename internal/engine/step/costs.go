@@ -1,0 +1,80 @@
+package step
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/shard"
+)
+
+// If a model skips padding, a microbatch takes time in proportion to its tokens. Each rank that computes a microbatch therefore also counts
+// the tokens of the microbatch with the same index in the next step, and sends that cost in its header. All ranks then know all costs of the
+// next step and agree on a balanced assignment, although none has read more than its share of the samples. Costs affect no result.
+
+// hasCosts reports whether the headers of a kind of attempt have costs.
+func (t *Task) hasCosts(k Kind) bool {
+	return k == Update && t.Trained != nil && t.Job.Sync == nil && t.Backbone == nil && t.Trained.SkipsPadding()
+}
+
+// costs are those of consecutive microbatches: the mean number of tokens of a sample, in sixteenths. 0 means unknown.
+type costs struct {
+	first  int
+	values []uint16
+}
+
+// nextCosts returns the costs of a rank's microbatches r in the step after an attempt.
+func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
+	t := w.task
+	if a.Alone || !t.hasCosts(a.Kind) || a.Step+1 >= t.TotalSteps() {
+		return costs{}
+	}
+	n := t.Plan.Microbatches(a.Step + 1)
+	c, x, y := costs{first: min(r.Lo, n)}, make([]float32, t.Trained.InputLen()), make([]float32, t.Train.Info().Target)
+	var indices []int
+	for unit := r.Lo; unit < min(r.Hi, n); unit++ {
+		tokens := 0
+		indices = t.Plan.Samples(a.Step+1, unit, indices)
+		for _, i := range indices {
+			if _, err := dataset.ReadContext(w.ctx, t.Train, i, x, y); err != nil {
+				return c // the other costs stay unknown, and the next step reports the error
+			}
+			tokens += t.Trained.Tokens(x)
+		}
+		c.values = append(c.values, uint16(min(1+16*tokens/t.Plan.Micro, math.MaxUint16)))
+	}
+	return c
+}
+
+// costsLen returns the maximum length of encoded costs in a header.
+func (t *Task) costsLen(k Kind) int {
+	if !t.hasCosts(k) {
+		return 0
+	}
+	return 8 + 2*t.Plan.Microbatches(0)
+}
+
+func (c costs) append(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint32(b, uint32(c.first))
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(c.values)))
+	for _, v := range c.values {
+		b = binary.LittleEndian.AppendUint16(b, v)
+	}
+	return b
+}
+
+// parseCosts copies the costs at the start of b to their places in all, and returns the rest of b.
+func parseCosts(b []byte, all []uint16) ([]byte, error) {
+	if len(b) < 8 {
+		return nil, fmt.Errorf("invalid step header: %d bytes of costs", len(b))
+	}
+	first, n := uint64(binary.LittleEndian.Uint32(b)), uint64(binary.LittleEndian.Uint32(b[4:]))
+	if b = b[8:]; first+n > uint64(len(all)) || 2*n > uint64(len(b)) {
+		return nil, fmt.Errorf("invalid step header: costs of microbatches %d to %d, of %d", first, first+n, len(all))
+	}
+	for i := range n {
+		all[first+i] = binary.LittleEndian.Uint16(b[2*i:])
+	}
+	return b[2*n:], nil
+}
