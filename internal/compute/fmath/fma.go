@@ -1,13 +1,14 @@
+//go:build !arm64
+
 package fmath
 
 import "math"
 
 const (
 	signBit   = 1 << 63
-	tailMask  = 1<<29 - 1                  // the bits of a float64 that don't fit a float32
-	halfway   = 1 << 28                    // a tail in the middle between two float32
-	minNormal = uint64(1023-126) << 52     // bits of 2^-126, float32's smallest normal
-	nan64     = uint64(0x7ff8000000000000) // a quiet NaN
+	tailMask  = 1<<29 - 1              // the bits of a float64 that don't fit a float32
+	halfway   = 1 << 28                // a tail in the middle between two float32
+	minNormal = uint64(1023-126) << 52 // bits of 2^-126, float32's smallest normal
 )
 
 // FMA32 returns a*b + c with one rounding, as the hardware's fused instruction

@@ -21,3 +21,5 @@
 //
 //	Exp, Log, Sin, Cos  < 1 ulp        Pow  < 1 ulp
 package fmath
+
+const nan64 = uint64(0x7ff8000000000000) // a quiet NaN
