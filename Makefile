@@ -64,9 +64,10 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./dataset/picture/pixel ./internal/data/... ./optim ./nn ./tune ./internal/engine/...
 
 # What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer again and again.
+# The tests of the kernels compare NEON with the portable code, so they need no second run with that.
 .PHONY: arm64
 arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-static)
-	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -skip 'Allocat|LaterNumerics|ThreadsThatShareMicrobatches/^layer-' -exec qemu-aarch64-static $(filter-out ./tune,$(EXACT))
+	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -skip 'Allocat|LaterNumerics|ThreadsThatShareMicrobatches/^layer-|./^generic$$' -exec qemu-aarch64-static $(filter-out ./tune,$(EXACT))
 	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -exec qemu-aarch64-static -run Recorded ./tune
 
 # Nehalem has no AVX and no fused multiply-add, Haswell has both but no AVX-512.

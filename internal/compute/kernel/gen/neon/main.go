@@ -15,7 +15,7 @@
 //	encode.go                        encodes the vector instructions, and checks each against a disassembler
 //
 // Results have the same bits, except for the sign and payload of a NaN that arithmetic makes. The translation relies on three
-// properties of the kernels, which their tests on arm64 would miss if they were absent:
+// properties of the kernels, which only their tests on arm64 check:
 //
 //   - All bits of a lane of a mask are equal.
 //   - The mask of a load or a store selects the first lanes.

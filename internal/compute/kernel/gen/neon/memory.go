@@ -69,7 +69,7 @@ func (t *translator) address(m operand, size int) address {
 	return address{fmt.Sprintf("%d(R{r})", m.value), []register{t.base(m)}}
 }
 
-// transfer is how to load and store some bytes. registers has a verb for the role.
+// transfer is how to load and store some bytes. In registers, ? stands for the placeholder.
 type transfer struct{ load, store, registers string }
 
 var (

@@ -16,8 +16,7 @@ func vectorRules() map[string]rule {
 		"VEXTRACTF128":   extractHalf, "VEXTRACTI128": extractHalf, "VINSERTF128": insertHalf, "VINSERTI128": insertHalf,
 		"VPEXTRQ": extractQuad, "VMOVHPS": withFirst(1, extractQuad), "VPINSRQ": insertQuad,
 
-		"VFMADD213PS": fused(fmla, 0, 1, 2), "VFMADD231PS": fused(fmla, 1, 2, 0), "VFMADD132PS": fused(fmla, 0, 2, 1),
-		"VFNMADD213PS": fused(fmls, 0, 1, 2), "VFNMADD231PS": fused(fmls, 1, 2, 0), "VFNMADD132PS": fused(fmls, 0, 2, 1),
+		"VFMADD213PS": fused(fmla, 0, 1, 2), "VFMADD231PS": fused(fmla, 1, 2, 0), "VFNMADD231PS": fused(fmls, 1, 2, 0),
 		multiplyByLane: addByLane,
 		"VCVTDQ2PS":    each(plain(scvtf)), "VCVTPS2PD": widenFloats, "VCVTPD2PSY": narrowFloats,
 
