@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/textenc"
 )
 
 // Guess is the result of detecting the format of a file or folder.
@@ -26,30 +28,21 @@ type Guess struct {
 	// Photos is the number of images, if they are large enough to be downscaled, and 0 otherwise. Spec then has a default size; a
 	// smaller one trains faster, and a larger one may be more accurate.
 	Photos int
+
+	losses map[string]string // Env.Targets of a job for the data, as far as the targets would otherwise be read differently
 }
 
 // Hints tell [GuessSpec] what is already known about the data.
 type Hints struct {
-	Target   string // name of the target column or array; guessed if empty
+	Target   string // name of the target array or column, or of several columns separated by commas; guessed if empty
 	Encoding string // of texts and tables that are not Unicode; detected if empty
 }
 
-// GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it.
+// GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
+// may consist of several files, which path may select by a pattern. For a kind of data that is recognized but not supported, such as
+// audio, the error names the kind.
 func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
-	var g *Guess
-	var err error
-	if table := guess.OnlyTable(env.at(path)); table != "" {
-		path = filepath.Join(path, table)
-	}
-	if guess.IsArrays(env.at(path)) {
-		g, err = guessNPZ(ctx, path, known.Target, env)
-	} else if info, statErr := os.Stat(env.at(path)); tabular.IsTable(path) || statErr == nil && info.Mode().IsRegular() && !folder.IsArchive(path) {
-		if g, err = guessTable(ctx, path, known, env); known.Target == "" && ctx.Err() == nil && isProse(path, g) {
-			g, err = guessCorpus(path), nil
-		}
-	} else {
-		g, err = guessFolder(ctx, path, env)
-	}
+	g, err := guessPath(ctx, path, known, env)
 	if err != nil {
 		return nil, fmt.Errorf("dataset: %w", err)
 	}
@@ -57,6 +50,30 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
 	}
 	return g, nil
+}
+
+func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
+	info, err := os.Stat(env.at(path))
+	switch table := guess.TableIn(env.at(path)); {
+	case err != nil: // a pattern, or the reader reports the error
+		return guessTable(ctx, path, known, env)
+	case table != "":
+		return guessTable(ctx, filepath.Join(path, table), known, env)
+	case guess.IsArrays(env.at(path)):
+		return guessNPZ(ctx, path, known.Target, env)
+	case !tabular.IsTable(path) && (!info.Mode().IsRegular() || folder.IsArchive(path)):
+		return guessFolder(ctx, path, known, env)
+	}
+	if info.Mode().IsRegular() {
+		if err := guess.CheckFile(env.at(path), path); err != nil {
+			return nil, err
+		}
+	}
+	g, err := guessTable(ctx, path, known, env)
+	if known.Target == "" && ctx.Err() == nil && !errors.Is(err, guess.ErrUnsupported) && isProse(path, g) {
+		return guessCorpus(path), nil
+	}
+	return g, err
 }
 
 // setEncoding sets the encoding of a spec, and reports whether the spec has one.
@@ -77,20 +94,21 @@ func setEncoding(s Spec, name string) bool {
 }
 
 const (
-	guessedTestSplit = 0.2    // fraction for the test set, if the data has none
-	guessedWords     = 10_000 // vocabulary size
-	guessedLength    = 250    // words per text
-	guessedSequence  = 64     // context length of a language model, in characters
+	guessedTestSplit = 0.2 // fraction for the test set, if the data has none
+	guessedSequence  = 64  // context length of a language model, in characters
 )
 
-func guessFolder(ctx context.Context, path string, env Env) (g *Guess, err error) {
+func guessFolder(ctx context.Context, path string, known Hints, env Env) (g *Guess, err error) {
 	err = (&Folder{Path: path}).withFiles(ctx, Env{CacheDir: env.CacheDir, Dir: env.Dir}, func(files *archive.Files) error {
-		images, noImages := folder.Images.Samples(ctx, files, env.Numerics)
-		texts, noTexts := folder.Texts.Samples(ctx, files, env.Numerics)
-		if err := guess.CheckFolder(path, files.Members, len(images)+len(texts)); err != nil {
+		if err := guess.CheckFolder(path, files.Members); err != nil {
 			return err
 		}
-		switch {
+		images, noImages := folder.Images.Samples(ctx, files, env.Numerics)
+		texts, noTexts := folder.Texts.Samples(ctx, files, env.Numerics)
+		switch tables, noTables := tabular.FindFiles(env.at(path)); {
+		case noTables == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != env.at(path):
+			g, err = guessTable(ctx, path, known, env)
+			return err
 		case noImages != nil && noTexts != nil:
 			return errors.Join(noImages, noTexts)
 		case len(texts) <= len(images):
@@ -102,7 +120,12 @@ func guessFolder(ctx context.Context, path string, env Env) (g *Guess, err error
 			g = guessCorpus(path)
 		default:
 			spec := newTextFolder()
-			spec.Path, spec.TestSplit, spec.NumWords, spec.MaxLen = path, guessedTestSplit, guessedWords, guessedLength
+			spec.Path, spec.TestSplit = path, guessedTestSplit
+			spec.Options = guess.Texts(len(texts), func(i int) string {
+				file, _ := files.Read(texts[i], maxText) // errors are reported when the data is loaded
+				decoded, _ := textenc.Decode(file, cmp.Or(known.Encoding, "windows-1252"))
+				return decoded
+			})
 			g = &Guess{Spec: &spec}
 		}
 		return nil
@@ -131,7 +154,7 @@ func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess,
 		for _, header := range []bool{true, false} {
 			rows.Delimiter, rows.Header = delimiter, header
 			g, err := guessRows(ctx, rows, known.Target, env)
-			if err == nil || ctx.Err() != nil {
+			if err == nil || ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported) {
 				return g, err
 			}
 			if first == nil {
@@ -146,23 +169,33 @@ func guessRows(ctx context.Context, rows Table, target string, env Env) (*Guess,
 	var t *guess.Task
 	err := rows.with(ctx, env, func(table *tabular.Table) (err error) {
 		t, err = guess.Table(ctx, table, rows.Path, rows.Header, target)
+		if len(table.Test) == 0 {
+			rows.TestSplit = guessedTestSplit
+		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	rows.TestSplit = guessedTestSplit
-	g := &Guess{Notes: t.Notes, Columns: t.Columns, Photos: t.Size.Downscaled}
-	if t.IsText {
-		spec := newTextCSV()
-		spec.Table, spec.Text, spec.Label, spec.NumWords, spec.MaxLen = rows, t.Text, t.Target, guessedWords, guessedLength
-		g.Spec = spec
+	g := &Guess{Notes: t.Notes, Columns: t.Columns, Photos: t.Size.Downscaled, losses: t.Losses}
+	roles := RowRoles{SplitByTime: t.SplitByTime, SplitByGroup: t.SplitByGroup, MultiLabel: t.MultiLabel}
+	if t.OnlyText {
+		g.Spec = &TextCSV{Table: rows, RowRoles: roles, Text: t.Texts[0], Label: t.Targets[0], Options: t.TextOptions}
 		return g, nil
 	}
 	spec := newCSV()
-	spec.Table, spec.Target, spec.Ignore, spec.Pictures = rows, t.Target, t.Ignore, t.Images
+	spec.Table, spec.RowRoles, spec.Targets, spec.Ignore, spec.Pictures = rows, roles, t.Targets, t.Ignore, t.Images
+	if len(t.Targets) == 1 {
+		spec.Target, spec.Targets = t.Targets[0], nil
+	}
+	if t.Texts != nil {
+		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
+	}
 	if t.Impute {
 		spec.Missing = "median"
+	}
+	if t.Dates {
+		spec.Dates = "parts"
 	}
 	if t.Images != nil {
 		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
@@ -183,8 +216,11 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 		split, broken = &s.TestSplit, &s.OnBroken
 	case *CSV:
 		split, broken = &s.TestSplit, &s.OnBroken
+		if len(g.losses) > 0 {
+			env.Targets = g.losses
+		}
 	case *TextCSV:
-		split, broken = &s.TestSplit, &s.OnBroken
+		split, broken, env.Target = &s.TestSplit, &s.OnBroken, g.losses[s.Label]
 	default:
 		return Open(ctx, g.Spec, env)
 	}

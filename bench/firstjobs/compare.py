@@ -74,7 +74,7 @@ def read(s, path):
     y = x.pop(s.target)
     if s.date:
         date = pd.to_datetime(x.pop(s.date)).dt
-        x = x.assign(year=date.year, month=date.month, day=date.day, weekday=date.weekday, hour=date.hour)
+        x = x.assign(year=date.year, month=date.month, day=date.day, weekday=date.day_of_week, hour=date.hour)
     return x.fillna({text: "" for text in s.texts}), y if s.regression else y.astype(str)
 
 

@@ -23,11 +23,27 @@ import (
 
 // initFlags are the flags of dlnode init.
 type initFlags struct {
-	list           bool
-	output, target string
-	encoding       encodingFlag
-	machines       int
+	list     bool
+	output   string
+	target   targetFlag
+	encoding encodingFlag
+	machines int
 }
+
+// targetFlag is a comma-separated list to which each use of the flag adds.
+type targetFlag string
+
+// Set implements pflag.Value.
+func (t *targetFlag) Set(names string) error {
+	if *t != "" {
+		*t += ","
+	}
+	*t += targetFlag(names)
+	return nil
+}
+
+func (t *targetFlag) String() string { return string(*t) }
+func (*targetFlag) Type() string     { return "string" }
 
 func (m *Main) newInitCommand() *cobra.Command {
 	var f initFlags
@@ -35,9 +51,11 @@ func (m *Main) newInitCommand() *cobra.Command {
 		Use:   "init DATA",
 		Short: "Create a starter job file for your data",
 		Long: "Create a commented job file for your data: images or texts with one folder per class, a table\n" +
-			"(CSV, TSV), NumPy arrays, a built-in dataset such as mnist, or an example (see --list). For unlabeled\n" +
-			"text, in a file or a folder, the job trains a language model. The network, loss and validation\n" +
-			"split are standard choices for the kind of data. Review the comments, then train the job.\n\n" +
+			"(CSV, TSV, Excel, Parquet or JSON Lines, in one file or several), NumPy arrays, a built-in dataset\n" +
+			"such as mnist, or an example (see --list). For unlabeled text, in a file or a folder, the job trains\n" +
+			"a language model. The network, loss and metrics are standard choices for the kind of data. A table is\n" +
+			"split by time if it is sorted by a date, and by group if an ID repeats. Review the comments, then\n" +
+			"train the job.\n\n" +
 			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
 			"network: one virtual worker per machine, and local steps if the run is long enough.",
 		Args: func(c *cobra.Command, args []string) error {
@@ -56,7 +74,7 @@ func (m *Main) newInitCommand() *cobra.Command {
 	fl := c.Flags()
 	fl.BoolVar(&f.list, "list", false, "list the examples and the built-in datasets")
 	fl.StringVarP(&f.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
-	fl.StringVar(&f.target, "target", "", "`column` or array to predict (default inferred from the data)")
+	fl.Var(&f.target, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&f.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	f.encoding.add(c)
 	return c
@@ -115,7 +133,9 @@ type jobSource func(context.Context) (string, error)
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
 	_, err := os.Stat(data)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && strings.ContainsAny(data, "*?[") { // a pattern
+		err = nil
+	} else if errors.Is(err, fs.ErrNotExist) {
 		return sourceNamed(data, f)
 	}
 	if err == nil && isJobFile(data) {
@@ -129,7 +149,7 @@ func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (string, 
 	var guess *dataset.Guess
 	var train, test dataset.Dataset
 	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		if guess, err = dataset.GuessSpec(ctx, data, dataset.Hints{Target: f.target, Encoding: string(f.encoding)}, env); err != nil {
+		if guess, err = dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding)}, env); err != nil {
 			return err
 		}
 		if err := fitPhotos(ctx, guess); err != nil {
@@ -141,14 +161,17 @@ func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (string, 
 		return "", err
 	}
 	if f.output != "-" { // only now has the progress line been ended
-		m.printReading(train)
+		m.printReading(guess, train)
 	}
 	var text string
-	err := m.withDataEnv(ctx, func(ctx context.Context, _ dataset.Env) (err error) {
-		text, err = draftFor(ctx, draft.Data{
-			Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(), Held: dataset.HeldOut(train) > 0,
-			Notes: guess.Notes, Columns: guess.Columns,
-		}, f.machines)
+	err := m.withDataEnv(ctx, func(ctx context.Context, _ dataset.Env) error {
+		counts, err := dataset.ClassCounts(train)
+		if err == nil {
+			text, err = draftFor(ctx, draft.Data{
+				Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(), Counts: counts,
+				Held: dataset.HeldOut(train) > 0, Notes: guess.Notes, Columns: guess.Columns,
+			}, f.machines)
+		}
 		return errors.Join(err, dataset.Close(train, test))
 	})
 	return text, err
@@ -178,7 +201,10 @@ func exampleFor(text string, machines int) (string, error) {
 }
 
 // printReading prints how the files of a dataset were interpreted.
-func (m *Main) printReading(train dataset.Dataset) {
+func (m *Main) printReading(guess *dataset.Guess, train dataset.Dataset) {
+	for _, n := range guess.Notes {
+		fmt.Fprintln(m.Stdout, "note:", n)
+	}
 	for _, n := range dataset.Notes(train) {
 		fmt.Fprintln(m.Stdout, noteLine(n))
 	}

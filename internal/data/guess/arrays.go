@@ -88,7 +88,20 @@ func Arrays(ctx context.Context, file, path, target string) (*NPZ, error) {
 		return nil, errors.Join(fmt.Errorf("%s: cannot identify the input and target arrays among %s (name them x and y, or write a job with data: {npz: {path: %s, x: NAME, y: NAME}})",
 			path, diag.List(have), path), err)
 	}
-	if spec.Classes, err = classesIn(ctx, file, spec.Y); err != nil {
+	labels, err := arrays.Open(file, spec.Y)
+	if err != nil {
+		return nil, err
+	}
+	defer labels.Close() // only read from
+	if spec.Classes, err = classesIn(ctx, labels); err != nil {
+		return nil, err
+	}
+	x, y := shapes[spec.X], shapes[spec.Y]
+	c := &clues{
+		imageTarget:  len(x) > 2 && min(x[1], x[2]) > 1 && labels.Width()%(x[1]*x[2]) == 0,
+		targetOfStep: len(x) > 1 && slices.Equal(x[:2], y) && spec.Classes == 0 && !strings.HasPrefix(labels.Type, "f"),
+	}
+	if err := c.check(path); err != nil {
 		return nil, err
 	}
 	spec.Scale, err = scaleOf(file, spec.X)
@@ -110,12 +123,7 @@ func shapesOf(path string, names []string) (shapes map[string][]int, err error) 
 }
 
 // classesIn returns the likely number of classes in a target array, or 0 for regression.
-func classesIn(ctx context.Context, path, name string) (classes int, err error) {
-	a, err := arrays.Open(path, name)
-	if err != nil {
-		return 0, err
-	}
-	defer a.Close() // only read from
+func classesIn(ctx context.Context, a *arrays.Reader) (classes int, err error) {
 	seen := make([]bool, match.MaxClasses)
 	different, y := 0, make([]float32, a.Width())
 	for range a.Shape[0] {

@@ -1,22 +1,19 @@
 package guess
 
 import (
-	"fmt"
 	"os"
 	slashpath "path"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/data/folder"
-	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// OnlyTable returns the name of the table in a folder that has exactly one table and no class folders, and "" otherwise.
-func OnlyTable(dir string) (name string) {
+// TableIn returns the path, relative to a folder that has tables and no class folders, of its table: the name of the file if there is
+// one, and "." if there are several. For any other folder it returns "".
+func TableIn(dir string) (name string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "" // not a directory, or the reader will report the error
@@ -31,32 +28,13 @@ func OnlyTable(dir string) (name string) {
 			tables, name = tables+1, e.Name()
 		}
 	}
-	if tables != 1 || folders > 1 {
+	switch {
+	case folders > 1:
 		return ""
+	case tables > 1:
+		return "."
 	}
 	return name
-}
-
-// CheckFolder returns an error if a folder is empty or has more tables than images and texts, such as train.csv and test.csv with
-// a README. The error suggests one of the tables, preferably the training table.
-func CheckFolder(dir string, files []archive.Member, samples int) error {
-	if len(files) == 0 {
-		return fmt.Errorf("%s has no files", dir)
-	}
-	var tables []string
-	example := 0
-	for _, f := range files {
-		if tabular.IsTable(f.Name) {
-			if split.OfPath(f.Name) == split.Train {
-				example = len(tables)
-			}
-			tables = append(tables, f.Name)
-		}
-	}
-	if len(tables) <= samples || folder.IsArchive(dir) {
-		return nil
-	}
-	return fmt.Errorf("%s contains tables: specify the one to train on, such as %s", dir, filepath.Join(dir, tables[example]))
 }
 
 // InOneFolder reports whether all files are in the same folder, so that there are no class folders.

@@ -1,16 +1,18 @@
-// Package guess infers the task from data that comes without a job: the target and features of a table, the input and target of
-// NumPy arrays, and a suitable image size.
+// Package guess infers the task from data that comes without a job: the targets, features and split of a table, the input and target
+// of NumPy arrays, and suitable sizes of images and texts. It also recognizes the kinds of data for which it cannot infer a task.
 package guess
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -21,15 +23,22 @@ import (
 type Task struct {
 	Columns []string // name and type of each column, for the user
 	Notes   []string // assumptions for the user to check
-	Target  string
 
-	IsText bool   // the task is text classification
-	Text   string // the text column, if IsText
+	Targets    []string
+	Losses     map[string]string // "class" or "number", for the targets whose type the reader would not infer without the loss
+	MultiLabel string            // separator of the labels, if the target has several in a row
+
+	Texts       []string // columns of free text
+	TextOptions text.Options
+	OnlyText    bool // one text column is the only feature
 
 	Impute bool      // some features have missing values
-	Ignore []string  // columns that leak the target
+	Dates  bool      // the table has dates, and none are ambiguous
+	Ignore []string  // columns that leak a target
 	Images []string  // the image column, if any
 	Size   ImageSize // of its images
+
+	SplitByTime, SplitByGroup string // at most one is set
 }
 
 // evidence holds the evidence about a table and the guess that is made from it.
@@ -37,68 +46,215 @@ type evidence struct {
 	*tabular.Table
 	Task
 	surveys []column.Survey
+	sample  []int     // runs of consecutive rows from the whole table, in file order
 	words   []float64 // mean number of words in the first fields of each column
+	used    []bool    // whether each column is a target, a copy of one, a text or an image
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
 	if l.surveys, err = l.SurveyAll(ctx, l.Train); err != nil {
 		return err
 	}
-	l.words = make([]float64, len(l.Header))
+	const run, runs = 1 << 10, 64
+	for i, row := range l.Train {
+		if i/run%(1+len(l.Train)/(run*runs)) == 0 {
+			l.sample = append(l.sample, row)
+		}
+	}
+	l.words, l.used = make([]float64, len(l.Header)), make([]bool, len(l.Header))
 	some := l.Train[:min(len(l.Train), 200)]
 	return l.Each(ctx, some, func(_ int, fields [][]byte) error {
 		for i := range l.words {
-			l.words[i] += float64(len(bytes.Fields(fields[i]))) / float64(len(some))
+			l.words[i] += float64(countWords(fields[i])) / float64(len(some))
 		}
 		return nil
 	})
 }
 
+// countWords counts the words of a field. In languages that are written without spaces, three characters count as a word.
+func countWords(field []byte) int {
+	c := text.NewCounter(text.Options{Split: " "})
+	c.Add(string(field))
+	return c.Stats().Words + c.Stats().Dense/3
+}
+
+// distinct returns the distinct values of a column in the sample.
+func (l *evidence) distinct(ctx context.Context, i int) (map[string]bool, error) {
+	values := map[string]bool{}
+	return values, l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+		values[string(column.Trim(fields[i]))] = true
+		return nil
+	})
+}
+
+func (l *evidence) note(format string, args ...any) {
+	l.Notes = append(l.Notes, fmt.Sprintf(format, args...))
+}
+
 func (l *evidence) guess(ctx context.Context, path, target string) error {
-	text, inputs := -1, 0
 	for i, name := range l.Header {
 		l.Columns = append(l.Columns, fmt.Sprintf("%s: %s", tabular.ShownName(name), l.describe(i)))
-		if l.hasTexts(i) && (text < 0 || l.words[i] > l.words[text]) {
-			text = i
-		}
-		if l.hasValues(i) {
-			inputs++
-		}
 	}
-	at := slices.Index(l.Header, target)
-	switch {
-	case at >= 0 && target != "": // a column can be unnamed
-	case target != "":
-		return fmt.Errorf("%s: %w", path, field.OneOf("target", target, l.Header...))
-	default:
-		if at = l.probableTarget(); at < 0 {
-			return fmt.Errorf("%s: cannot guess the target column (specify one of %s)", path, diag.List(l.Header))
+	targets, err := l.findTargets(target)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	for _, at := range targets {
+		l.Targets, l.used[at] = append(l.Targets, l.Header[at]), true
+	}
+	for _, at := range targets {
+		same, err := l.copiesOf(ctx, at)
+		if err != nil {
+			return err
 		}
-		l.Notes = append(l.Notes, fmt.Sprintf("Column %s is assumed to be the target", l.Header[at]))
-	}
-	l.Target = l.Header[at]
-	if text >= 0 && text != at && l.hasClasses(at) && (l.words[text] >= sentence || inputs <= 1 && l.words[text] >= phrase) {
-		l.IsText, l.Text = true, l.Header[text]
-		return nil
-	}
-	for i := range l.surveys {
-		if s := &l.surveys[i]; i != at && s.Missing.N > 0 && s.Missing.N < s.Rows {
-			l.Impute = true
+		for _, i := range same {
+			l.Ignore, l.used[i] = append(l.Ignore, l.Header[i]), true
+			l.note("Column %s duplicates %s, so it would leak the target", l.Header[i], l.Header[at])
 		}
-	}
-	same, err := l.copiesOf(ctx, at)
-	for _, i := range same {
-		l.Ignore = append(l.Ignore, l.Header[i])
-		l.Notes = append(l.Notes, fmt.Sprintf("Column %s duplicates %s, so it would leak the target", l.Header[i], l.Header[at]))
 	}
 	l.guessImages()
-	return err
+	if err := l.guessSplit(ctx); err != nil {
+		return err
+	}
+	l.guessFeatures()
+	l.guessLosses(targets)
+	return l.clues(targets).check(path)
+}
+
+// findTargets returns the columns that target names, alone or in a comma-separated list. If target is empty, it guesses one.
+func (l *evidence) findTargets(target string) (all []int, err error) {
+	if target == "" {
+		at := l.probableTarget()
+		if at < 0 {
+			return nil, fmt.Errorf("cannot guess the target column (specify one of %s)", diag.List(l.Header))
+		}
+		l.note("Column %s is assumed to be the target", l.Header[at])
+		return []int{at}, nil
+	}
+	names := []string{target}
+	if !slices.Contains(l.Header, target) {
+		names = strings.Split(target, ",")
+	}
+	for _, name := range names {
+		if err := field.OneOf("target", name, l.Header...); err != nil {
+			return nil, err
+		}
+		all = append(all, slices.Index(l.Header, name))
+	}
+	return all, nil
+}
+
+// guessLosses finds several labels in one target, a number as the target of a text, and binary targets among several.
+func (l *evidence) guessLosses(targets []int) {
+	l.Losses = map[string]string{}
+	for _, i := range targets {
+		s, name := &l.surveys[i], l.Header[i]
+		stats := s.Stats(false)
+		switch sep := labelSeparator(s); {
+		case sep != "" && len(targets) == 1:
+			l.MultiLabel = sep
+		case sep != "":
+			l.note("Column %s seems to hold several labels in a row; beside other targets, each combination is one class", name)
+		case l.OnlyText && !l.hasClasses(i):
+			l.Losses[name] = "number"
+		case len(targets) > 1 && (s.Kind() == column.Truth || l.hasClasses(i) && stats.High-stats.Low == 1):
+			l.Losses[name] = "class"
+		}
+	}
+}
+
+// labelSeparator returns the separator of a column whose fields combine a few labels in many ways or are lists, or else "".
+func labelSeparator(s *column.Survey) string {
+	for _, sep := range []string{";", "|", ","} {
+		labels, lists := map[string]bool{}, 0
+		for value := range s.Names() {
+			parts, err := tabular.SplitLabels([]byte(value), sep)
+			if err != nil || strings.HasPrefix(value, "[") && json.Valid([]byte(value)) {
+				lists++ // the reader reports a list that is not JSON
+			}
+			for _, label := range parts {
+				labels[string(label)] = true
+			}
+		}
+		if n := len(s.Names()); n > 0 && (lists == n || len(labels) < n) {
+			return sep
+		}
+	}
+	return ""
+}
+
+// guessFeatures decides how the columns without another role are read. The reader reports those that it cannot use, unless a text
+// is the only feature.
+func (l *evidence) guessFeatures() {
+	var texts, others []int
+	ambiguous := false
+	for i, name := range l.Header {
+		s := &l.surveys[i]
+		_, known := dateOrder(s)
+		switch {
+		case l.used[i]:
+			continue
+		case audioFile.MatchString(s.Others.Field):
+			l.note("Column %s contains audio, which dlnode cannot read", name)
+		case l.hasTexts(i) && l.words[i] >= phrase && !imagefile.IsPath(s.Others.Field):
+			texts, l.Texts, l.used[i] = append(texts, i), append(l.Texts, name), true
+			continue
+		case s.Kind() == column.Date:
+			l.Dates, ambiguous = true, ambiguous || !known
+		}
+		others = append(others, i)
+		l.Impute = l.Impute || s.Missing.N > 0 && s.Missing.N < s.Rows
+	}
+	l.Dates = l.Dates && !ambiguous
+	l.TextOptions = Texts(len(texts)*len(l.Train), func(k int) string {
+		fields, err := l.Fields(l.Train[k%len(l.Train)], nil)
+		if err != nil {
+			return "" // reported when the data is loaded
+		}
+		return string(fields[texts[k/len(l.Train)]])
+	})
+	l.OnlyText = len(texts) == 1 && len(l.Targets) == 1 && l.Images == nil && !slices.ContainsFunc(others, l.isFeature)
+	for _, i := range others {
+		if l.OnlyText {
+			l.note("Column %s is not used as a feature: it holds IDs, dates or a constant", tabular.ShownName(l.Header[i]))
+		}
+	}
+}
+
+// isFeature reports whether a column has numbers or categories that are not IDs.
+func (l *evidence) isFeature(i int) bool {
+	return l.hasValues(i) && !isID(l.Header[i]) && l.Header[i] != l.SplitByGroup
+}
+
+// timeColumn matches the plain names of columns that give the time of a row, even if their values are not complete dates.
+var timeColumn = regexp.MustCompile(`^(date|timestamp|year|quarter|month|week|period)$`)
+
+// clues returns what the recognizers of unsupported data need to know about the table.
+func (l *evidence) clues(targets []int) *clues {
+	c := &clues{series: true}
+	features := len(l.Texts)+len(l.Images) > 0
+	for i, name := range l.Header {
+		s := &l.surveys[i]
+		if slices.Contains(targets, i) {
+			c.imageTarget = c.imageTarget || s.Kind() == column.Text && imagefile.IsPath(s.Others.Field)
+			c.series = c.series && s.Kind() == column.Number
+			continue
+		}
+		c.series = c.series && (s.Kind() == column.Date || timeColumn.MatchString(plainName(name)) || isID(name) && s.Kind() == column.Number)
+		if features = features || !l.used[i] && l.isFeature(i); s.Kind() == column.Text && !isID(name) {
+			c.names = append(c.names, s.Others.Field)
+		}
+	}
+	if features {
+		c.names = nil
+	}
+	return c
 }
 
 // guessImages selects the first column of image paths whose first image can be read.
 func (l *evidence) guessImages() {
 	for i, name := range l.Header {
-		if name == l.Target || slices.Contains(l.Ignore, name) || !imagefile.IsPath(l.surveys[i].Others.Field) {
+		if l.used[i] || !imagefile.IsPath(l.surveys[i].Others.Field) {
 			continue
 		}
 		read := func(row int) ([]byte, error) {
@@ -109,47 +265,13 @@ func (l *evidence) guessImages() {
 			return imagefile.Read(l.ImageDir("", l.Train[row]), fields[i])
 		}
 		if _, err := read(0); err != nil {
-			l.Notes = append(l.Notes, fmt.Sprintf("Column %s contains image paths, but the first image cannot be read: %v", name, err))
+			l.note("Column %s contains image paths, but the first image cannot be read: %v", name, err)
 			continue
 		}
 		l.Images, l.Size, l.Columns[i] = []string{name}, Images(len(l.Train), read), tabular.ShownName(name)+": image paths"
+		l.used[i] = true
 		return
 	}
-}
-
-// copiesOf returns the columns whose values map one-to-one to those of the target, such as yes and no for 1 and 0.
-func (l *evidence) copiesOf(ctx context.Context, target int) (same []int, err error) {
-	type pair struct{ there, back map[string]string }
-	pairs := make([]*pair, len(l.Header))
-	for i := range pairs {
-		if i != target {
-			pairs[i] = &pair{map[string]string{}, map[string]string{}}
-		}
-	}
-	rows := l.Train[:min(len(l.Train), 5000)]
-	err = l.Each(ctx, rows, func(_ int, fields [][]byte) error {
-		y := string(column.Trim(fields[target]))
-		for i, p := range pairs {
-			if p == nil {
-				continue
-			}
-			x := string(column.Trim(fields[i]))
-			knownY, hasX := p.there[x]
-			knownX, hasY := p.back[y]
-			if hasX && knownY != y || hasY && knownX != x {
-				pairs[i] = nil
-				continue
-			}
-			p.there[x], p.back[y] = y, x
-		}
-		return nil
-	})
-	for i, p := range pairs {
-		if p != nil && len(p.there) > 1 && 5*len(p.there) <= len(rows) { // otherwise values rarely repeat
-			same = append(same, i)
-		}
-	}
-	return same, err
 }
 
 // hasTexts reports whether a column contains free text.
@@ -216,21 +338,21 @@ func (l *evidence) describe(i int) string {
 func (l *evidence) probableTarget() int {
 	for _, usual := range usualTargets {
 		for i, name := range l.Header {
-			if plainName(name) == plainName(usual) && l.hasValues(i) {
+			if plainName(name) == plainName(usual) && (l.hasValues(i) || labelSeparator(&l.surveys[i]) != "") {
 				return i
 			}
 		}
 	}
 	for i := len(l.Header) - 1; i >= 0; i-- {
-		if s := &l.surveys[i]; 2*s.Missing.N <= s.Rows && l.hasValues(i) && !tabular.IDColumn.MatchString(strings.ToLower(l.Header[i])) {
+		if s := &l.surveys[i]; 2*s.Missing.N <= s.Rows && l.hasValues(i) && !isID(l.Header[i]) {
 			return i
 		}
 	}
 	return -1
 }
 
-// Table guesses the task for the table at path. If target is empty, it also guesses the target column. It fails if header,
-// which says whether t was opened with a header row, is probably wrong.
+// Table guesses the task for the table at path. target names one column, or several separated by commas. If it is empty,
+// Table also guesses the target. It fails if header, which says whether t was opened with a header row, is probably wrong.
 func Table(ctx context.Context, t *tabular.Table, path string, header bool, target string) (*Task, error) {
 	l := &evidence{Table: t}
 	if err := l.look(ctx); err != nil {
@@ -287,8 +409,8 @@ func isSample(first []string, surveys []column.Survey) bool {
 	return alike > 0 && (counts < alike || alike == 1)
 }
 
-// A column is free text rather than categorical if its fields have at least sentence words on average, or at least phrase words if
-// it is the only possible feature.
+// A column whose values rarely repeat is a text if they have at least phrase words on average. In a small table, in which any
+// category is rare, they need sentence words.
 const (
 	sentence = 6
 	phrase   = 2

@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"math"
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -68,11 +69,11 @@ func TestDraftsFitTheirData(t *testing.T) {
 
 // A few epochs of a few steps say little of whether a network still learns.
 func TestFewSamplesGetMoreEpochs(t *testing.T) {
-	for k, least := range map[kind]int{photos: 400, texts: 100} {
-		for _, samples := range []int{20, 100, 300, 1600, 20_000} {
+	for k, least := range map[kind]int{photos: 400, texts: 300, tabular: 500} {
+		for _, samples := range []int{100, 300, 1600, 20_000} {
 			batch := batchFor(samples, k)
 			epochs, patience := lengthFor(samples, batch, k)
-			steps := max(1, samples*4/5/batch)
+			steps := int(math.Ceil(float64(samples) * (1 - validationFor(samples)) / float64(batch)))
 			if patience*steps < least || epochs < 2*patience || epochs*steps < 1500 {
 				t.Errorf("%d samples of kind %d: %d epochs of %d steps, patience %d", samples, k, epochs, steps, patience)
 			}

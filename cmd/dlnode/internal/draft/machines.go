@@ -13,7 +13,7 @@ const MaxMachines = 1024
 
 const (
 	minStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
-	localSteps       = 25  // used if the run is long enough
+	localSteps       = 25  // used if the run is long enough, and an epoch has at least half as many
 	minStepsInRounds = 200 // minimum length of a run with local steps
 )
 
@@ -39,7 +39,7 @@ func plan(j *job.Job, samples, machines int) (job.Batch, job.Sync) {
 		epochs = min(epochs, stop.Patience+1)
 	}
 	sync := job.Sync{VirtualWorkers: workers, LocalSteps: 1}
-	if kind := j.Optimizer.Kind(); steps*epochs >= minStepsInRounds && (kind == "adam" || kind == "adamw") {
+	if kind := j.Optimizer.Kind(); steps*epochs >= minStepsInRounds && 2*steps >= localSteps && (kind == "adam" || kind == "adamw") {
 		sync.LocalSteps = localSteps
 	}
 	return batch, sync

@@ -1,0 +1,176 @@
+package draft
+
+import (
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/text"
+)
+
+// data writes the data section with the fields that differ from the defaults.
+func (b *writer) data(d Data) {
+	for _, n := range d.Notes {
+		b.line("# %s.", n)
+	}
+	if len(d.Columns) > 0 {
+		b.line("# The columns:")
+		for _, c := range d.Columns[:min(len(d.Columns), maxColumns)] {
+			b.line("#   %s", strings.Join(strings.Fields(c), " "))
+		}
+		if n := len(d.Columns) - maxColumns; n > 0 {
+			b.line("#   and %d more", n)
+		}
+	}
+	b.line("data:")
+	b.line("  %s:", d.Spec.Kind())
+	switch s := d.Spec.(type) {
+	case *dataset.ImageFolder:
+		b.line("    path: %s", Quote(s.Path))
+		b.resize(s.Size, s.Color)
+		b.parts(s.TestSplit, s.OnBroken)
+	case *dataset.TextFolder:
+		b.line("    path: %s", Quote(s.Path))
+		b.encoding(s.Encoding)
+		b.words("    ", &s.Options)
+		b.parts(s.TestSplit, s.OnBroken)
+	case *dataset.CSV:
+		b.rows(&s.Table)
+		b.columns(s)
+		b.roles(s.RowRoles)
+		b.parts(s.TestSplit, s.OnBroken)
+	case *dataset.NPZ:
+		b.line("    path: %s", Quote(s.Path))
+		b.line("    x: %s # the input array", Quote(s.X))
+		b.line("    y: %s # the target array", Quote(s.Y))
+		if s.XTest != "" {
+			b.line("    x_test: %s # the test set, used by dlnode eval", Quote(s.XTest))
+			b.line("    y_test: %s", Quote(s.YTest))
+		}
+		if s.Classes > 0 {
+			b.line("    classes: %d", s.Classes)
+		}
+		if s.Scale != 1 {
+			b.line("    scale: %v # inputs are divided by this value", s.Scale)
+		}
+	case *dataset.TextCSV:
+		b.rows(&s.Table)
+		b.line("    text: %s # the text column", Quote(s.Text))
+		b.line("    label: %s # the column to predict", Quote(s.Label))
+		b.words("    ", &s.Options)
+		b.roles(s.RowRoles)
+		b.parts(s.TestSplit, s.OnBroken)
+	}
+}
+
+// columns writes what the columns of a table are used for.
+func (b *writer) columns(s *dataset.CSV) {
+	if s.Targets != nil {
+		b.line("    targets: %s # the columns to predict", list(s.Targets))
+	} else {
+		b.line("    target: %s # the column to predict", Quote(s.Target))
+	}
+	if len(s.Pictures) > 0 {
+		b.line("    images: %s # the column of images or image file names", Quote(s.Pictures[0]))
+		b.resize(s.Size, s.Color)
+	}
+	if len(s.Texts) > 0 {
+		b.line("    texts: %s # columns of free text, each of which is an input of the model\n    text_options:", list(s.Texts))
+		b.words("      ", s.TextOptions)
+	}
+	if s.Missing != "error" {
+		b.line("    missing: %s # how missing values are imputed; drop skips the row", s.Missing)
+	}
+	if s.Dates == "parts" {
+		b.line("    dates: parts # the year, month, day, weekday and hour are features")
+	}
+	if len(s.Ignore) > 0 {
+		b.line("    ignore: %s # columns to exclude from the features", list(s.Ignore))
+	} else {
+		b.line("    # ignore: [NAME] # columns to exclude from the features")
+	}
+}
+
+func (b *writer) roles(r dataset.RowRoles) {
+	if r.MultiLabel != "" {
+		b.line("    multi_label: %s # a row can have several labels, in a list or with this separator", Quote(r.MultiLabel))
+	}
+	if r.SplitByTime != "" {
+		b.line("    split_by_time: %s # remove this to split the rows at random", Quote(r.SplitByTime))
+	}
+	if r.SplitByGroup != "" {
+		b.line("    split_by_group: %s # remove this if the model will be used for the same IDs", Quote(r.SplitByGroup))
+	}
+}
+
+func (b *writer) resize(size []int, color string) {
+	b.line("    size: [%d, %d] # images are resized to this height and width", size[0], size[1])
+	if color != "rgb" {
+		b.line("    color: %s", color)
+	}
+}
+
+func (b *writer) rows(t *dataset.Table) {
+	b.line("    path: %s", Quote(t.Path))
+	if !t.Header {
+		b.line("    header: false # there is no header row; columns are named 1, 2, 3, …")
+	}
+	if t.Delimiter != "auto" {
+		b.line("    delimiter: %s # the field separator", t.Delimiter)
+	}
+	b.encoding(t.Encoding)
+}
+
+func (b *writer) encoding(name string) {
+	if name != "" {
+		b.line("    encoding: %s", Quote(name))
+	}
+}
+
+func (b *writer) words(indent string, o *text.Options) {
+	if o.CharLevel {
+		b.line("%schar_level: true # each character is a token, because the language is written without spaces", indent)
+	}
+	b.line("%snum_words: %d # vocabulary size; out-of-vocabulary words are skipped", indent, o.NumWords)
+	b.line("%smaxlen: %d # longer texts are truncated at the start", indent, o.MaxLen)
+}
+
+const maxColumns = 40 // listed in the comments
+
+func (b *writer) parts(testSplit float64, onBroken string) {
+	if testSplit > 0 {
+		b.line("    test_split: %v # fraction held out as the test set for dlnode eval", testSplit)
+	}
+	if onBroken != "fail" {
+		b.line("    on_broken: %s # some samples are invalid", onBroken)
+	}
+}
+
+// list formats strings as a YAML sequence.
+func list(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = Quote(name)
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}
+
+// plain matches strings that need no quotes in YAML.
+var plain = regexp.MustCompile(`^[\pL_./][\pL\pN_./-]*( [\pL\pN_./-]+)*$`)
+
+// Quote formats a string as a YAML scalar, with quotes if necessary.
+func Quote(text string) string {
+	switch strings.ToLower(text) {
+	case "true", "false", "yes", "no", "on", "off", "null", "none", "y", "n", ".nan", ".inf":
+	default:
+		if plain.MatchString(text) {
+			return text
+		}
+	}
+	quoted, err := json.Marshal(text)
+	if err != nil {
+		panic("draft: " + err.Error()) // strings can always be encoded
+	}
+	return string(quoted)
+}

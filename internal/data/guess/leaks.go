@@ -1,0 +1,120 @@
+package guess
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+)
+
+// This file finds what would make the validation and test scores better than those on new data.
+
+const (
+	minTimes  = 10 // a split by time needs this many times, none of which has more than its share of the rows
+	minGroups = 20 // a column with fewer distinct IDs holds categories
+)
+
+// groupColumn matches the plain names of columns that identify who or what a row is about.
+var groupColumn = regexp.MustCompile(`^(patient|subject|participant|speaker|user|customer|session)$`)
+
+// guessSplit selects a split by time if the rows are sorted by a date. Otherwise it selects a split by group if an ID repeats; of
+// several such IDs it takes the one with the most groups.
+func (l *evidence) guessSplit(ctx context.Context) error {
+	most := minGroups - 1
+	for i, name := range l.Header {
+		s := &l.surveys[i]
+		if l.used[i] || s.Missing.N > 0 {
+			continue
+		}
+		if order, known := dateOrder(s); known {
+			if sorted, err := l.isSorted(ctx, i, order); err != nil || sorted {
+				l.SplitByTime, l.SplitByGroup = name, ""
+				l.note("The rows are in the order of column %s, so the latest are held out: shuffling would leak the future", name)
+				return err
+			}
+		} else if groupColumn.MatchString(plainName(name)) || isID(name) && strings.HasSuffix(plainName(name), "id") {
+			groups, err := l.distinct(ctx, i)
+			if err != nil {
+				return err
+			}
+			if n := len(groups); n > most && 10*n <= 9*len(l.sample) {
+				l.SplitByGroup, most = name, n
+			}
+		}
+	}
+	if l.SplitByGroup != "" {
+		l.note("Column %s repeats, so the model is validated and tested on other IDs than it is trained on", l.SplitByGroup)
+	}
+	return nil
+}
+
+// isID reports whether a column is named like an ID.
+func isID(name string) bool {
+	return tabular.IDColumn.MatchString(name) || tabular.IDColumn.MatchString(strings.ToLower(name))
+}
+
+// dateOrder returns the order of day and month in a column. known is false if the column has no dates, or ambiguous ones.
+func dateOrder(s *column.Survey) (order column.Order, known bool) {
+	if s.Kind() != column.Date {
+		return column.AnyOrder, false
+	}
+	day, month, either := s.Orders()
+	if month.N > 0 {
+		return column.MonthFirst, day.N == 0
+	}
+	return column.DayFirst, day.N > 0 || either.N == 0
+}
+
+// isSorted reports whether a date column changes in the same direction nine times out of ten. It may thus start again for each of
+// several series.
+func (l *evidence) isSorted(ctx context.Context, i int, order column.Order) (bool, error) {
+	var last time.Time
+	rows, largest, changes := map[time.Time]int{}, 0, map[int]int{}
+	err := l.Each(ctx, l.sample, func(_ int, fields [][]byte) error {
+		if t, _, ok := column.ParseDate(column.Trim(fields[i]), order); ok {
+			changes[t.Compare(last)]++
+			rows[t]++
+			last, largest = t, max(largest, rows[t])
+		}
+		return nil
+	})
+	return minTimes*largest <= len(l.sample) && max(changes[1], changes[-1]) > 9*min(changes[1], changes[-1]), err
+}
+
+// copiesOf returns the columns whose values map one-to-one to those of the target, such as yes and no for 1 and 0.
+func (l *evidence) copiesOf(ctx context.Context, target int) (same []int, err error) {
+	type pair struct{ there, back map[string]string }
+	pairs := make([]*pair, len(l.Header))
+	for i := range pairs {
+		if !l.used[i] {
+			pairs[i] = &pair{map[string]string{}, map[string]string{}}
+		}
+	}
+	rows := l.Train[:min(len(l.Train), 5000)]
+	err = l.Each(ctx, rows, func(_ int, fields [][]byte) error {
+		y := string(column.Trim(fields[target]))
+		for i, p := range pairs {
+			if p == nil {
+				continue
+			}
+			x := string(column.Trim(fields[i]))
+			knownY, hasX := p.there[x]
+			knownX, hasY := p.back[y]
+			if hasX && knownY != y || hasY && knownX != x {
+				pairs[i] = nil
+				continue
+			}
+			p.there[x], p.back[y] = y, x
+		}
+		return nil
+	})
+	for i, p := range pairs {
+		if p != nil && len(p.there) > 1 && 5*len(p.there) <= len(rows) { // otherwise values rarely repeat
+			same = append(same, i)
+		}
+	}
+	return same, err
+}
