@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/proc"
 )
 
@@ -116,6 +117,7 @@ func (p *sockets) inject(f Fault, victim int) (heal func()) {
 }
 
 func TestCutsBetweenNamespaces(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	p := newSockets(t)
 	p.open()
 	for _, f := range []Fault{

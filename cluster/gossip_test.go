@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // TestMain also checks that the tests leave no goroutine behind. It waits for a while, since a probe of memberlist may outlive
@@ -221,6 +222,7 @@ func TestANodeWithALeavingFactHasLeft(t *testing.T) {
 
 // With the defaults, since the time they need is the point.
 func TestASilentDeathIsNoticedWithinSeconds(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	var nodes []*node
 	for i := range 4 {

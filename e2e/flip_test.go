@@ -19,8 +19,9 @@ func flipping() job {
 
 // A node in which a bit flips is named with evidence, expelled, and joins again; the model is that of a run without faults.
 func TestANodeInWhichABitFlipsIsExpelledAndJoinsAgain(t *testing.T) {
+	longtest.Only(t)
 	want := flipping().oracle(t)
-	kinds := longtest.Or([]string{"parameter"}, []string{"parameter", "slot", "exponent", "gradient", "gradients"})
+	kinds := []string{"parameter", "slot", "exponent", "gradient", "gradients"}
 	for i, what := range kinds {
 		t.Run(what, func(t *testing.T) {
 			f := newFleet(t, flipping())

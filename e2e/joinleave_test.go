@@ -14,7 +14,7 @@ import (
 // Nodes join and leave during a run; leaving waits for no time-out.
 func TestJoiningAndLeavingChangesNothing(t *testing.T) {
 	if !*full {
-		longtest.Only(t) // TestAFinishedRunStaysFinished has a node that leaves, and others that come
+		longtest.Only(t)
 	}
 	j := theJob(t)
 	want := j.oracle(t)

@@ -58,7 +58,7 @@ func TestOtherProcessorsComputeOneModel(t *testing.T) {
 	longtest.Only(t)
 	old, err := exec.LookPath("qemu-x86_64-static")
 	arm, failed := exec.LookPath("qemu-aarch64-static")
-	if err := errors.Join(err, failed); err != nil || raced {
+	if err := errors.Join(err, failed); err != nil || longtest.Raced {
 		t.Skipf("no emulator of other processors (Debian's qemu-user-static): %v; or the race detector, which doesn't run there", err)
 	}
 	onARM := filepath.Join(t.TempDir(), "dlnode")

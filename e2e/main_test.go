@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 var (
@@ -45,7 +47,7 @@ func buildAndRun(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "dlnode")
 	args := []string{"build", "-tags", "flips", "-o", program}
-	if raced {
+	if longtest.Raced {
 		args = append(args, "-race")
 	}
 	build := exec.Command("go", append(args, "../cmd/dlnode")...)

@@ -53,12 +53,13 @@ checkpoint: {every_steps: 2}
 // The memory that dlnode job show predicts is what the process uses beyond one that trains the smallest model on the same
 // data. An eighth is allowed for garbage that is not collected yet.
 func TestMemoryIsAsPredicted(t *testing.T) {
-	for _, net := range longtest.Or(footprints[:1], footprints) {
-		for threads := 1; threads <= longtest.Or(1, 2); threads++ {
+	longtest.Only(t)
+	for _, net := range footprints {
+		for threads := 1; threads <= 2; threads++ {
 			predicted := predictedMemory(t, net.job(net.model), threads) - predictedMemory(t, net.job(net.least), threads)
 			used := resident(t, net.job(net.model), threads) - resident(t, net.job(net.least), threads)
 			t.Logf("%s, threads %d: predicted %.1f MB, used %.1f MB (%+.1f %%)", net.name, threads, predicted/1e6, used/1e6, 100*(used/predicted-1))
-			if !raced && math.Abs(used-predicted) > predicted/8 {
+			if !longtest.Raced && math.Abs(used-predicted) > predicted/8 {
 				t.Errorf("%s, threads %d: used %.1f MB, predicted %.1f MB", net.name, threads, used/1e6, predicted/1e6)
 			}
 		}

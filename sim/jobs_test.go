@@ -51,6 +51,7 @@ func TestEveryTestJobEndsTheSameOnAnyNumberOfNodes(t *testing.T) {
 }
 
 func TestWholeJobsEndTheSameOnAnyNodesAndKernels(t *testing.T) {
+	longtest.Only(t)
 	was := kernel.Name()
 	defer func() {
 		if err := kernel.Use(was); err != nil {
@@ -63,7 +64,7 @@ func TestWholeJobsEndTheSameOnAnyNodesAndKernels(t *testing.T) {
 			if err := kernel.Use(variant); err != nil {
 				t.Fatal(err)
 			}
-			for n := longtest.Or(3, 1); n <= 3; n++ {
+			for n := 1; n <= 3; n++ {
 				finishesOn(t, w, n)
 			}
 		}

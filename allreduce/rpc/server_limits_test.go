@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // methods lists every call of the service, from its description.
@@ -293,6 +294,7 @@ func isTimeout(err error) bool {
 
 // The caller has no deadline, or a late one, and does not read the answer, or does not send its request.
 func TestNoCallerBlocksAServerBeyondItsDeadline(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	const limit = 100 * time.Millisecond
 	never := func(ctx context.Context) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() }
@@ -407,6 +409,7 @@ func TestNoCallerBlocksAServerBeyondItsDeadline(t *testing.T) {
 
 // The caller reads everything except the last chunk, of which its window admits little.
 func TestACallerThatDoesNotReadTheLastChunkIsDisconnected(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	const limit = 2 * time.Second // of which a busy machine may need one for the other chunks
 	much := make([]byte, 3*blobChunk)

@@ -30,7 +30,7 @@ func TestTuneScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup:               isolate,
-		Condition:           func(name string) (bool, error) { return name == "long" && longtest.Enabled(), nil },
+		Condition:           longtest.Condition,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":   exits,
 			"replace": replace,

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // each runs a test once for every variant that this CPU has.
@@ -148,7 +149,7 @@ func TestProductsOfEveryShapeMatchTheirTwin(t *testing.T) {
 		}
 		for i, d := range shapes {
 			m, n, k := d[0], d[1], d[2]
-			if testing.Short() && m*n*k > 1<<20 {
+			if (testing.Short() || !longtest.Enabled() && Name() == "generic") && m*n*k > 1<<20 {
 				continue // an emulator takes most of a minute for these
 			}
 			for _, g := range products {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -30,6 +31,9 @@ func TestBandsDoNotChangeABit(t *testing.T) {
 			t.Run(fmt.Sprint(name, micro), func(t *testing.T) {
 				if testing.Short() && (name != "one unit" || micro != 4) {
 					t.Skip("an emulator takes minutes for all")
+				}
+				if micro != 4 {
+					longtest.Only(t)
 				}
 				j, err := job.Parse("wide.yaml", fmt.Appendf(nil, `data: {synthetic: {samples: 21, test_samples: 4, features: %d, classes: 3}}
 model: [%s]

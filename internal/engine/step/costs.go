@@ -24,23 +24,32 @@ type costs struct {
 	values []uint16
 }
 
-// nextCosts returns the costs of a rank's microbatches r in the step after an attempt.
+// costMemory is the memory of worker.nextCosts.
+type costMemory struct {
+	sample  []float32
+	indices []int
+	values  []uint16
+}
+
+// nextCosts returns the costs of a rank's microbatches r in the step after an attempt. They are valid until the next call.
 func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 	t := w.task
 	if a.Alone || !t.hasCosts(a.Kind) || a.Step+1 >= t.TotalSteps() {
 		return costs{}
 	}
-	n := t.Plan.Microbatches(a.Step + 1)
-	c, x, y := costs{first: min(r.Lo, n)}, make([]float32, t.Trained.InputLen()), make([]float32, t.Train.Info().Target)
-	var indices []int
+	m, n, inputs := &w.costs, t.Plan.Microbatches(a.Step+1), t.Trained.InputLen()
+	if m.sample == nil {
+		m.sample, m.values = make([]float32, inputs+t.Trained.TargetLen()), make([]uint16, t.Plan.Microbatches(0))
+	}
+	c := costs{min(r.Lo, n), m.values[:0]}
 	for unit := r.Lo; unit < min(r.Hi, n); unit++ {
 		tokens := 0
-		indices = t.Plan.Samples(a.Step+1, unit, indices)
-		for _, i := range indices {
-			if _, err := dataset.ReadContext(w.ctx, t.Train, i, x, y); err != nil {
+		m.indices = t.Plan.Samples(a.Step+1, unit, m.indices)
+		for _, i := range m.indices {
+			if _, err := dataset.ReadContext(w.ctx, t.Train, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
 				return c // the other costs stay unknown, and the next step reports the error
 			}
-			tokens += t.Trained.Tokens(x)
+			tokens += t.Trained.Tokens(m.sample[:inputs])
 		}
 		c.values = append(c.values, uint16(min(1+16*tokens/t.Plan.Micro, math.MaxUint16)))
 	}

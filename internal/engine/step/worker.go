@@ -28,6 +28,7 @@ type worker struct {
 	windows  []exact.Window // memory for roundSparse
 	unsummed int            // blocks of grads below this one are not in the engine's sum yet
 	excess   int            // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
+	costs    costMemory
 	hash     sampleHash
 	count    uint64                  // samples of the attempt so far
 	idSum    uint64                  // of their ids

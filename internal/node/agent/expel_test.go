@@ -73,7 +73,7 @@ func TestFaultyNodeIsExpelledReturnsAndFinishes(t *testing.T) {
 	want := fitted(t, fast)
 	faults := []string{"parameter", "slot", "exponent", "metric", "gradient", "gradients"}
 	if !longtest.Enabled() { // the nodes do the same after each kind of evidence
-		faults = []string{"parameter", "gradient"}
+		faults = []string{"gradient"}
 	}
 	for i, what := range faults {
 		evidence := map[bool]string{false: "the state of %s differs from that of 2 others", true: "%s compute"}[strings.HasPrefix(what, "gradient")]
@@ -105,6 +105,7 @@ func TestTwoNodesWithDifferentStatesEndTheRun(t *testing.T) {
 }
 
 func TestNodeThatIsFaultyAgainAndAgainEnds(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	_, fast := longTask(t)
 	want := fitted(t, fast)

@@ -177,6 +177,7 @@ func TestTrainingContinuesWhenTheDiskHangs(t *testing.T) {
 
 // A parent process that does not read the lines of a node does not stop it.
 func TestTrainingContinuesWhenTheParentDoesNotRead(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	task := smallTask(t)
 	f := newCluster(t, task)

@@ -9,10 +9,12 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // A name belongs to the node that had it first. The other one ends, and the run is not disturbed.
 func TestASecondNodeOfTheSameNameIsRejected(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	task := smallTask(t)
 	want := fitted(t, task)

@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
 	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // recorder passes TCP connections on and keeps what they carry.
@@ -79,6 +80,7 @@ func commonest(b []byte) float64 {
 }
 
 func TestTrafficWithASecretShowsNoNameAndNoNumber(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	task := smallTask(t)
 	want := fitted(t, task)

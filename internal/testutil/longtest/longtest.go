@@ -2,6 +2,7 @@
 package longtest
 
 import (
+	"fmt"
 	"os"
 	"testing"
 )
@@ -23,4 +24,23 @@ func Only(t testing.TB) {
 	if !Enabled() {
 		t.Skip("long test: set DLNODE_LONG_TESTS=1")
 	}
+}
+
+// OnlyOrRaced is [Only] for a test of concurrent code, which also runs under the race detector.
+func OnlyOrRaced(t testing.TB) {
+	t.Helper()
+	if !Raced {
+		Only(t)
+	}
+}
+
+// Condition implements the conditions [long] and [longorraced] of test scripts.
+func Condition(name string) (bool, error) {
+	switch name {
+	case "long":
+		return Enabled(), nil
+	case "longorraced":
+		return Enabled() || Raced, nil
+	}
+	return false, fmt.Errorf("unknown condition %s", name)
 }

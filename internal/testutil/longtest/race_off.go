@@ -1,0 +1,6 @@
+//go:build !race
+
+package longtest
+
+// Raced says that the race detector is on.
+const Raced = false
