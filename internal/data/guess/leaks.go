@@ -14,11 +14,12 @@ import (
 
 const (
 	minTimes  = 10 // a split by time needs this many times, none of which has more than its share of the rows
-	minGroups = 20 // a column with fewer distinct IDs holds categories
+	minGroups = 10 // fewer groups cannot fill three splits
+	minIDs    = 20 // a column with fewer distinct IDs, such as type_id, holds categories
 )
 
 // groupColumn matches the plain names of columns that identify who or what a row is about.
-var groupColumn = regexp.MustCompile(`^(patient|subject|participant|speaker|user|customer|session)$`)
+var groupColumn = regexp.MustCompile(`^(patient|subject|participant|speaker|user|customer|session)(id)?$`)
 
 // guessSplit selects a split by time if the rows are sorted by a date. Otherwise it selects a split by group if an ID repeats; of
 // several such IDs it takes the one with the most groups.
@@ -35,12 +36,12 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 				l.note("The rows are in the order of column %s, so the latest are held out: shuffling would leak the future", name)
 				return err
 			}
-		} else if groupColumn.MatchString(plainName(name)) || isID(name) && strings.HasSuffix(plainName(name), "id") {
+		} else if named := groupColumn.MatchString(plainName(name)); named || isID(name) && strings.HasSuffix(plainName(name), "id") {
 			groups, err := l.distinct(ctx, i)
 			if err != nil {
 				return err
 			}
-			if n := len(groups); n > most && 10*n <= 9*len(l.sample) {
+			if n := len(groups); n > most && (named || n >= minIDs) && 10*n <= 9*len(l.sample) {
 				l.SplitByGroup, most = name, n
 			}
 		}

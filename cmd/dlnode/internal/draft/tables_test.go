@@ -107,7 +107,9 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 			nil, []string{"split_by", "dates: parts"}},
 		{"repeated IDs", "ward_id,PatientID,x,label", "", func(i int) []any { return []any{i / 6, i / 4, i % 7, i / 4 % 2} },
 			[]string{"split_by_group: PatientID"}, nil},
-		{"IDs of categories and rows", "row_id,type_id,x,label", "", func(i int) []any { return []any{i, i % 5, i % 7, i % 2} },
+		{"a few subjects", "subject,x,label", "", func(i int) []any { return []any{fmt.Sprint("s", i/10), i % 7, i % 2} },
+			[]string{"split_by_group: subject"}, nil},
+		{"IDs of categories and rows", "row_id,type_id,x,label", "", func(i int) []any { return []any{i, i % 15, i % 7, i % 2} },
 			nil, []string{"split_by"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
