@@ -22,7 +22,6 @@ import shutil
 import subprocess
 import sys
 
-import numpy as np
 import pandas as pd
 from sklearn.compose import make_column_transformer
 from sklearn.decomposition import TruncatedSVD
@@ -131,7 +130,7 @@ def dlnode(s, work, program):
     return {
         "dlnode": score(s, read(s, work / "data/test.csv")[1], predicted),
         "seconds": seconds,
-        "warned": bool(re.search("(?m)^warning: .*baseline", evaluated.stdout + evaluated.stderr)),
+        "warned": bool(re.search("warning: the model (does not beat|barely beats) the baseline", evaluated.stdout + evaluated.stderr)),
     }
 
 
@@ -153,7 +152,7 @@ def main():
 
     print("| dataset | kind | training rows | score | trivial | linear | boosting | dlnode | dlnode − linear | CPU seconds | baseline warning |")
     print("|---|---|--:|---|--:|--:|--:|--:|--:|--:|---|")
-    means = []
+    means, failed = [], []
     for s in sets.HELD_OUT if args.held_out else sets.DEVELOPMENT:
         if not re.search(args.sets, s.name):
             continue
@@ -162,11 +161,13 @@ def main():
             for work in write_splits(s, args.directory, args.out / s.name))
         m = folds.mean()
         means.append(m)
+        failed += list(folds.warned[folds.dlnode <= folds.trivial])
         warned = f"{folds.warned.sum()} of {len(folds)}" if m.warned else ""
         print(f"| [{s.name}]({s.urls[0]}) ({s.credit}) | {s.kind} | {m.rows:,.0f} | {'R²' if s.regression else 'accuracy'} | {scores(m)} | {warned} |", flush=True)
     print(f"| mean | | | | {scores(pd.DataFrame(means).mean())} | |")
-    behind = np.sum([m.linear - m.dlnode > TOLERANCE for m in means])
+    behind = sum(m.linear - m.dlnode > TOLERANCE for m in means)
     print(f"\ndlnode is more than {TOLERANCE} behind the linear model on {behind} of {len(means)} datasets.")
+    print(f"It does not beat the trivial baseline on {len(failed)} splits, and warns on {sum(failed)} of them.")
 
 
 def scores(m):
