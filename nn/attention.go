@@ -116,6 +116,9 @@ func (b *builder) attend(a *MultiHeadAttention, sources ...int) error {
 	if len(sources) == 3 && key.shape[0] != value.shape[0] {
 		return fmt.Errorf("values and keys must have the same length, got %d and %d timesteps", value.shape[0], key.shape[0])
 	}
+	if a.UseCausalMask && query.shape[0] > value.shape[0] {
+		return fmt.Errorf("use_causal_mask requires at least as many keys as queries, got %d queries and %d keys", query.shape[0], value.shape[0])
+	}
 	if key.mask != value.mask && key.mask >= 0 && value.mask >= 0 {
 		return errors.New("keys and values have different padding masks: set mask_zero: false in one of the embeddings")
 	}

@@ -52,7 +52,7 @@
 // 1D convolution and pooling treat a sequence as an image of height 1. [Dense] and softmax operate on the last axis, so they apply
 // to each timestep or pixel independently.
 //
-// A convolution processes one sample at a time, fused with the bias, relu and max pooling that follow it. A recurrent layer
+// A convolution processes one sample or a few small ones at a time, fused with the bias, relu and max pooling that follow it. A recurrent layer
 // computes everything that does not depend on the previous timestep as one matrix product over a block of timesteps.
 //
 // # Statistics

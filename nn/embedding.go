@@ -225,7 +225,7 @@ func (m *Model) Paddings() (ids []int) {
 
 // SkipsPadding reports whether the time of a sample in training depends on its number of [Model.Tokens].
 func (m *Model) SkipsPadding() bool {
-	return slices.ContainsFunc(m.masks, func(p maskPlan) bool { return p.read.len() < p.steps })
+	return slices.ContainsFunc(m.masks, func(p maskPlan) bool { return p.read.len() < p.steps && (!p.returned || blockedLossOf(m) != nil) })
 }
 
 // Tokens returns how many values of a sample, [InputLen], are indices that an embedding with mask_zero does not mask.

@@ -11,7 +11,7 @@ import "github.com/dlnode/dlnode/internal/compute/numerics"
 // mask. Operations that treat each row alone therefore compute no padding, and need to know nothing but the number of rows. An operation
 // that does not declare operation.packed reads every timestep. All rows are then stored, which is the ordinary layout.
 //
-// Packing changes no bit. A row that is left out has a zero gradient, so it adds nothing to any sum, and random numbers and positions
+// Packing changes no result. A row that is left out has a zero gradient, so it adds nothing to any sum, and random numbers and positions
 // are those of the padded sequence.
 
 // interval is the timesteps from lo to hi.
@@ -38,7 +38,7 @@ type maskPlan struct {
 func (b *builder) newMask(steps int) int {
 	b.m.masks = append(b.m.masks, maskPlan{steps: steps})
 	slot := len(b.m.masks) - 1
-	if numerics.Of(b.numerics) <= numerics.Second { // where a non-finite value in the padding skips the step
+	if numerics.Of(b.numerics) <= numerics.Second { // whose layers also saw the non-finite values of the padding
 		b.readsAll(slot)
 	}
 	return slot

@@ -2,6 +2,7 @@ package nn
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -15,7 +16,8 @@ func maskedSpec(layers ...LayerSpec) Spec {
 	return Spec{Layers: slices.Concat([]LayerSpec{e}, layers, []LayerSpec{NewDense(2, "linear")}), Loss: meanSquared}
 }
 
-func TestPackingChangesNoBit(t *testing.T) {
+// A gradient may differ in the sign of a zero, which the exact sums ignore.
+func TestPackingChangesNoResult(t *testing.T) {
 	t.Parallel()
 	encoder, decoder := NewTransformerEncoder(12, 3), NewTransformerDecoder(12, 3)
 	encoder.Dropout, encoder.Activation, encoder.Name = 0.3, "gelu", "encoded"
@@ -58,7 +60,7 @@ func TestPackingChangesNoBit(t *testing.T) {
 		if !sameBits(w.Forward(params, b, Key{}, false), all.Forward(params, b, Key{}, false)) {
 			t.Errorf("%s: inference differs from that with padding", name)
 		}
-		if rows := w.masks[0].start[b.N]; rows < b.N*words != c.packs || all.masks[0].start[b.N] != b.N*words {
+		if rows := w.masks[0].start[b.N]; rows < b.N*words != c.packs || packed.SkipsPadding() != c.packs || all.masks[0].start[b.N] != b.N*words {
 			t.Errorf("%s: %d of %d rows are stored", name, rows, b.N*words)
 		}
 	}
@@ -95,5 +97,15 @@ func TestASparseGradientHasTheRowsOfTheDenseOne(t *testing.T) {
 		if got := row(grads, r, 18); slices.Contains(used, r) != slices.Equal(got, row(want, r, 18)) {
 			t.Errorf("row %d is %v", r, got)
 		}
+	}
+}
+
+func TestCausalAttentionRejectsMoreQueriesThanKeys(t *testing.T) {
+	t.Parallel()
+	a := NewMultiHeadAttention(1, 2)
+	a.Inputs, a.UseCausalMask = "tokens, few", true
+	spec := maskedSpec(&Cropping1D{Cropping: Border{0, 3}, Place: Place{Name: "few"}}, a, NewFlatten())
+	if _, err := Build(spec, []int{12}, Target{Len: 2}); err == nil || !strings.Contains(err.Error(), "got 12 queries and 9 keys") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -9,7 +9,8 @@ package kernel
 //
 // The backward pass is the transpose of each step. Transforms from an image run vertically first, and those to an image horizontally
 // first. Products are chains as in [GemmNN]; that of du runs over the tiles of all samples in order. So the results are as independent of
-// the processor, the threads and N as those of Conv, but their bits differ from them. A value that is not finite spreads over its tile.
+// the processor, the threads and N as those of Conv, but their bits differ from them. Rounding errors, and values that are not finite,
+// spread over a tile: an output whose window has only zeros need not be 0.
 type Winograd struct {
 	Conv
 	N int

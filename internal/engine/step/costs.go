@@ -11,7 +11,7 @@ import (
 
 // If a model skips padding, a microbatch takes time in proportion to its tokens. Each rank that computes a microbatch therefore also counts
 // the tokens of the microbatch with the same index in the next step, and sends that cost in its header. All ranks then know all costs of the
-// next step and agree on a balanced assignment, although none has read more than its share of the samples. Costs affect no result.
+// next step and agree on a balanced assignment, and each has read only its share of the samples a second time. Costs affect no result.
 
 // hasCosts reports whether the headers of a kind of attempt have costs.
 func (t *Task) hasCosts(k Kind) bool {
@@ -41,6 +41,8 @@ func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 	if m.sample == nil {
 		m.sample, m.values = make([]float32, inputs+t.Trained.TargetLen()), make([]uint16, t.Plan.Microbatches(0))
 	}
+	w.loading.Store(true)
+	defer w.loading.Store(false)
 	c := costs{min(r.Lo, n), m.values[:0]}
 	for unit := r.Lo; unit < min(r.Hi, n); unit++ {
 		tokens := 0
@@ -49,6 +51,7 @@ func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 			if _, err := dataset.ReadContext(w.ctx, t.Train, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
 				return c // the other costs stay unknown, and the next step reports the error
 			}
+			w.work.Add(1)
 			tokens += t.Trained.Tokens(m.sample[:inputs])
 		}
 		c.values = append(c.values, uint16(min(1+16*tokens/t.Plan.Micro, math.MaxUint16)))

@@ -27,7 +27,7 @@ const (
 	onward flow = iota
 	target      // not an instruction, but its label
 	jump
-	branch // jumps or goes on
+	branch // jumps or falls through
 	leave
 )
 
