@@ -77,18 +77,21 @@ func (s *source) knowsTargets(own *dataset.Preprocessing) bool {
 	return len(targets) == len(known)
 }
 
-// targetsOf lists the targets of m with their classes or scales. A single class target has no name.
+// targetsOf lists the targets of m with their classes or scales, in the order of the model's outputs. A single class target has no name.
 func targetsOf(m *dataset.Preprocessing) (all []dataset.Column) {
 	if m.ClassNames != nil {
 		all = append(all, dataset.Column{Names: m.ClassNames})
 	}
 	for _, l := range m.Labels {
-		if l.ClassNames != nil {
-			all = append(all, dataset.Column{Name: l.Name, Names: l.ClassNames})
-		}
+		all = append(all, dataset.Column{Name: l.Name, Names: l.ClassNames})
 	}
 	for _, c := range m.Preprocess.TargetColumns() {
-		all = append(all, dataset.Column{Name: c.Name, Names: c.Names, Center: c.Center, Scale: c.Scale})
+		c.Read = nil // it depends on the file
+		if i := slices.IndexFunc(all, func(l dataset.Column) bool { return l.Name == c.Name }); i >= 0 {
+			all[i] = c
+		} else if len(m.Labels) == 0 {
+			all = append(all, c)
+		}
 	}
 	return all
 }

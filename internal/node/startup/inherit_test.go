@@ -242,3 +242,17 @@ func TestImageClassesKeepTheirIDs(t *testing.T) {
 	first := w.trained("data: {image_folder: {path: a, size: [1, 1], color: gray}}", model)
 	w.wantSamples(w.task(first, "data: {image_folder: {path: b, size: [1, 2], color: gray}}", model), "[0 0] [1]", "[1 1] [2]")
 }
+
+func TestEachOutputKeepsItsClassesOrItsScale(t *testing.T) {
+	w := newWorkspace(t, map[string]string{
+		"a.csv": "x,kind,price,rent\n10,flat,100,1\n30,house,300,3\n10,villa,100,1\n30,flat,300,3\n",
+		"b.csv": "x,kind,price,rent\n40,house,500,9\n20,villa,700,5\n",
+	})
+	const model = `model: [dense: {name: shared, units: 2}, dense: {name: rent, units: 1, inputs: [shared]},
+  dense: {name: kind, units: 3, activation: softmax, inputs: [shared]}, dense: {name: price, units: 1, inputs: [shared]}]
+outputs: [{layer: rent, loss: mean_squared_error}, {layer: kind, loss: categorical_crossentropy}, {layer: price, loss: mean_squared_error}]`
+	first := w.trained("data: {csv: {path: a.csv, targets: [kind, price, rent]}}", model)
+	for _, targets := range []string{"kind, price, rent", "rent, price, kind"} {
+		w.wantSamples(w.task(first, "data: {csv: {path: b.csv, targets: ["+targets+"]}}", model), "[2] [7 0 1 0 3]", "[0] [3 0 0 1 5]")
+	}
+}

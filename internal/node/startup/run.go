@@ -125,16 +125,16 @@ func (n *node) setTask(ctx context.Context) error {
 	awaits := awaitsWeights(n.Job, from, n.Gossip.Join)
 	open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 		if !awaits {
-			return n.open(ctx, Loader.Task, others, from)
+			return n.open(ctx, others, from)
 		}
 		start, err := agent.CopyStart(ctx, others)
 		if err != nil {
 			return nil, err
 		}
-		return n.open(ctx, Loader.TaskWithoutWeights, others, start)
+		return n.open(ctx, others, start)
 	}
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
-		return n.open(ctx, Loader.TaskWithoutWeights, nil, start)
+		return n.open(ctx, nil, start)
 	}
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
@@ -158,16 +158,13 @@ func (n *node) setTask(ctx context.Context) error {
 	return nil
 }
 
-// builder is Loader.Task or Loader.TaskWithoutWeights.
-type builder func(Loader, context.Context, *job.Job, *checkpoint.Snapshot) (*step.Task, error)
-
 // open builds and announces the task of the node. others serves the dataset if the node has none.
-func (n *node) open(ctx context.Context, build builder, others dataset.Source, from *checkpoint.Snapshot) (*step.Task, error) {
+func (n *node) open(ctx context.Context, others dataset.Source, from *checkpoint.Snapshot) (*step.Task, error) {
 	l := n.Loader
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
-	t, err := build(l, ctx, n.Job, from)
+	t, err := l.Task(ctx, n.Job, from)
 	if err != nil {
 		return nil, err
 	}
