@@ -96,8 +96,8 @@ func HeldOut(train Dataset) int {
 	switch d := train.(type) {
 	case *packed:
 		return manifestOf(d).Validation
-	case *oneHot, *relabeled:
-		return HeldOut(baseOf(d))
+	case *relabeled:
+		return HeldOut(d.base)
 	}
 	return 0
 }
@@ -105,7 +105,7 @@ func HeldOut(train Dataset) int {
 // MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
 func MayHoldOut(s Spec) bool {
 	switch s.(type) {
-	case *ImageFolder, *TextFolder, *Corpus, *TinyShakespeare, *Packed:
+	case *ImageFolder, *TextFolder, *CSV, *TextCSV, *Corpus, *TinyShakespeare, *Packed:
 		return true
 	}
 	return false

@@ -279,7 +279,8 @@ func TestValidationFilesAreNotSortedByTime(t *testing.T) {
 	spec.Path = tableFiles(t, map[string]string{"train.csv": "t,y\n7,7\n3,3\n5,5\n9,9\n", "validation.csv": "t,y\n4,4\n"})("")
 	spec.SplitByTime, spec.TestSplit = "t", 0.25
 	train, test := openTable(t, spec, Env{Target: "number"})
-	wantSamples(t, train, "[3]→[3]", "[5]→[5]", "[7]→[7]", "[4]→[4]")
+	wantSamples(t, train, "[3]→[3]", "[5]→[5]", "[7]→[7]", "[4]→[4]", "column t: 1 of 1 validation and test rows are earlier than the last row of the training files, "+
+		`such as "4" in validation.csv:2, so their metrics may be too good (put all rows in one table, and set test_split)`)
 	wantSamples(t, test, "[9]→[9]")
 	if HeldOut(train) != 1 {
 		t.Errorf("%d validation samples, want 1", HeldOut(train))
@@ -321,5 +322,21 @@ func TestAGroupStaysOnOneSideOfEverySplit(t *testing.T) {
 		if train, test := openTable(t, spec, env); fmt.Sprint(splits(t, train, test)) != fmt.Sprint(parts) {
 			t.Errorf("the splits from %s differ", name)
 		}
+	}
+}
+
+func TestGroupsThatATestFileSharesAreReported(t *testing.T) {
+	at := tableFiles(t, map[string]string{"a.csv": "patient,x,y\nAnn,5,1\nBob,7,2\n", "b.csv": "patient,x,y\nCy,5,1\nbob,6,2\nAnn,99,3\n"})
+	spec := csvOf(t, "", "y")
+	spec.Path, spec.Test, spec.SplitByGroup = at("a.csv"), at("b.csv"), "patient"
+	train, _ := openTable(t, spec, Env{Target: "number"})
+	wantSamples(t, train, "[5]→[1]", "[7]→[2]", "column patient: 2 of 3 validation and test rows belong to a group of the training files, "+
+		`such as "bob" in b.csv:3, so their metrics may be too good (put all rows in one table, and set test_split)`,
+		`column x: "99" is far outside the range of the training rows, 5 to 7 (b.csv:4; such rows: 1)`)
+}
+
+func TestATableMayBringItsValidationSet(t *testing.T) {
+	if !MayHoldOut(newCSV()) || !MayHoldOut(newTextCSV()) {
+		t.Error("a job cannot monitor the validation files of a table")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -82,16 +83,14 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 			r.log.Warn("column %s is read as numeric, but some values have leading zeros, such as %s; if they are categorical codes, set names: [%s]", r.Header[p.at], r.example(codes), r.Header[p.at])
 		}
 	}
-	for k := range plans {
-		if plans[k].kind != column.Number {
+	for k, p := range plans {
+		if p.kind != column.Number {
 			continue
 		}
-		var err error
-		at := plans[k].at
-		plans[k].read.Unit, err = r.unit(at)
-		errs = append(errs, err)
-		if unit := plans[k].read.Unit; unit != "" {
-			r.log.Note("column %s: ignoring the unit in values such as %s", r.Header[at], r.example(r.surveys[at].Unit(unit)))
+		unit, err := r.unit(p.at)
+		plans[k].read.Unit, errs = unit, append(errs, err)
+		if unit != "" {
+			r.log.Note("column %s: ignoring the unit in values such as %s", r.Header[p.at], r.example(r.surveys[p.at].Unit(unit)))
 		}
 	}
 	if len(plans)+len(r.Pictures)+len(r.Texts) == 0 {
@@ -216,22 +215,32 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 
 // allDifferent reports whether all values of an integer column are distinct.
 func (r *Fitted) allDifferent(ctx context.Context, at int) (bool, error) {
-	read := column.Reading{Comma: r.comma[at]}
-	values, err := r.values(ctx, r.Train, at, &read)
-	slices.Sort(values)
-	return len(values) > 1 && len(slices.Compact(values)) == len(r.Train), err
+	all, err := r.values(ctx, r.Train, featurePlan{at: at, read: column.Reading{Comma: r.comma[at]}})
+	slices.Sort(all[0])
+	return len(all[0]) > 1 && len(slices.Compact(all[0])) == len(r.Train), err
 }
 
-// values returns the non-missing values of a numeric column.
-func (r *Fitted) values(ctx context.Context, rows []int, at int, read *column.Reading) ([]float64, error) {
-	return parallel.Gather(ctx, inFile(rows), rowsPerTask, func(rows []int) (some []float64, err error) {
-		err = r.Each(ctx, rows, func(_ int, fields [][]byte) error {
-			if v, missing, err := read.Number(fields[at]); err == nil && !missing {
-				some = append(some, v)
+// values returns the non-missing values of each of the numeric features, in file order.
+func (r *Fitted) values(ctx context.Context, rows []int, plans ...featurePlan) ([][]float64, error) {
+	all := make([][]float64, len(plans))
+	if len(plans) == 0 {
+		return all, nil
+	}
+	return all, parallel.Chunks(ctx, inFile(rows), rowsPerTask, func(rows []int) ([][]float64, error) {
+		some := make([][]float64, len(plans))
+		return some, r.Each(ctx, rows, func(_ int, fields [][]byte) error {
+			for k := range plans {
+				if v, missing, err := plans[k].read.Number(fields[plans[k].at]); err == nil && !missing {
+					some[k] = append(some[k], v)
+				}
 			}
 			return nil
 		})
-		return some, err
+	}, func(some [][]float64) error {
+		for k := range all {
+			all[k] = append(all[k], some[k]...)
+		}
+		return nil
 	})
 }
 
@@ -307,15 +316,11 @@ func (r *Fitted) estimateMedians(ctx context.Context, columns []Column, usable [
 		split.Shuffle(1, usable)
 		usable = usable[:n]
 	}
-	places, values := r.places((&Transform{Columns: columns}).Names()), make([][]float64, len(columns))
-	err := r.Each(ctx, inFile(usable), func(_ int, fields [][]byte) error {
-		for k, c := range columns {
-			if v, missing, err := c.Read.Number(fields[places[k]]); err == nil && !missing {
-				values[k] = append(values[k], v)
-			}
-		}
-		return nil
-	})
+	var plans []featurePlan
+	for _, c := range columns {
+		plans = append(plans, featurePlan{at: match.Column(r.Header, c.Name), read: *c.Read})
+	}
+	values, err := r.values(ctx, usable, plans...)
 	for k, c := range columns {
 		if len(values[k]) > 0 {
 			c.Seen.Median = median(values[k])
@@ -331,14 +336,17 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	if p.kind == column.Name {
 		return col, r.findCategories(ctx, col, p.at, usable)
 	}
-	stats := &column.Stats{}
-	if p.kind == column.Number {
-		stats = r.surveys[p.at].Stats(p.read.Comma)
-	} else {
-		values, err := r.values(ctx, usable, p.at, &read)
+	var values []float64
+	if p.kind != column.Number || r.Missing == "median" {
+		all, err := r.values(ctx, usable, p)
 		if err != nil {
 			return nil, err
 		}
+		values = all[0]
+	}
+	stats := r.surveys[p.at].Stats(p.read.Comma)
+	if p.kind != column.Number {
+		stats = &column.Stats{}
 		for _, v := range values {
 			stats.Add(v)
 		}
@@ -359,10 +367,6 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	}
 	read.Fill = &mean
 	if r.Missing == "median" {
-		values, err := r.values(ctx, usable, p.at, &p.read)
-		if err != nil {
-			return nil, err
-		}
 		*read.Fill = median(values)
 	}
 	if n := r.surveys[p.at].Missing.N; n > 0 {

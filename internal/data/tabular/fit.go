@@ -198,9 +198,7 @@ func (r *Fitted) spell() {
 	}
 	spec.NAValues = slices.Clone(spec.NAValues)
 	for i := range spec.NAValues {
-		if name := &spec.NAValues[i].Column; *name != "" {
-			*name = one(*name)
-		}
+		spec.NAValues[i].Column = one(spec.NAValues[i].Column)
 	}
 }
 
@@ -265,10 +263,8 @@ func (r *Fitted) surveyColumns(ctx context.Context, rows []int, uses []use) ([]c
 		}
 	}
 	inputs := len(at)
-	for _, name := range r.TargetNames() {
-		if r.mayHaveClasses() { // survey it again, for class names
-			at = append(at, slices.Index(r.Header, name))
-		}
+	if r.mayHaveClasses() { // survey the targets again, for class names
+		at = append(at, r.places(r.TargetNames())...)
 	}
 	some, err := r.survey(ctx, rows, at, func(k int) column.Survey {
 		if k >= inputs {
@@ -282,11 +278,8 @@ func (r *Fitted) surveyColumns(ctx context.Context, rows []int, uses []use) ([]c
 	}
 	if len(rows) == len(r.Train) {
 		r.labels = make([]*column.Survey, len(r.TargetNames()))
-		for k := range r.labels {
-			if r.mayHaveClasses() {
-				r.labels[k] = &some[inputs]
-				inputs++
-			}
+		for k := range some[inputs:] {
+			r.labels[k] = &some[inputs+k]
 		}
 	}
 	return all, err

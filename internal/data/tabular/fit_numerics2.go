@@ -183,21 +183,14 @@ func (g *Table) ClassesNumerics2(ctx context.Context, at int) ([]string, error) 
 
 // classNames sorts distinct names, numerically if all are integers.
 func classNames(seen map[string]bool) []string {
-	names := make([]string, 0, len(seen))
-	whole := true
-	for name := range seen {
-		_, err := strconv.ParseInt(name, 10, 64)
-		whole = whole && err == nil
-		names = append(names, name)
-	}
-	slices.SortFunc(names, func(a, b string) int {
-		if whole {
-			x, _ := strconv.ParseInt(a, 10, 64)
-			y, _ := strconv.ParseInt(b, 10, 64)
-			return cmp.Or(cmp.Compare(x, y), strings.Compare(a, b))
+	names, values := slices.Sorted(maps.Keys(seen)), map[string]int64{}
+	for _, name := range names {
+		var err error
+		if values[name], err = strconv.ParseInt(name, 10, 64); err != nil {
+			return names
 		}
-		return strings.Compare(a, b)
-	})
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(values[a], values[b]) })
 	return names
 }
 

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -36,10 +38,11 @@ func (r *Fitted) arrange(ctx context.Context) error {
 	held := r.Train[len(own):]
 	r.Train = own
 	defer func() { r.Train = slices.Concat(r.Train, held) }()
-	if err := findKeys(ctx, at); err != nil {
+	leaks, err := findKeys(ctx, at)
+	if err != nil {
 		return fmt.Errorf("%s: %w", field, err)
 	}
-	if err := r.Failures.Err(len(r.Train)); err != nil {
+	if err := cmp.Or(r.Failures.Err(len(r.Train)), r.warnOfLeaks(ctx, slices.Concat(held, r.Test), at, leaks)); err != nil {
 		return err
 	}
 	slices.SortStableFunc(r.Train, func(a, b int) int { return cmp.Compare(r.keys[a], r.keys[b]) })
@@ -53,6 +56,30 @@ func (r *Fitted) arrange(ctx context.Context) error {
 	}
 	r.Train, r.Test = r.Train[:cut], r.Train[cut:]
 	return nil
+}
+
+// leakTest recognizes the fields that must not occur outside the training files.
+type leakTest struct {
+	matches func(field []byte) bool
+	what    string // is true of the rows that match
+}
+
+// warnOfLeaks checks the rows of the validation and test files, which keep the split that their files give them.
+func (r *Fitted) warnOfLeaks(ctx context.Context, rows []int, at int, leaks leakTest) error {
+	var found column.Tally
+	err := r.Each(ctx, inFile(rows), func(row int, fields [][]byte) error {
+		if leaks.matches(fields[at]) {
+			if found.N++; found.N == 1 {
+				found.Row, found.Field = row, string(fields[at])
+			}
+		}
+		return nil
+	})
+	if found.N > 0 && !r.Given.Evaluation {
+		r.log.Warn("column %s: %d of %d validation and test rows %s, such as %q in %s, so their metrics may be too good (put all rows in one table, and set test_split)",
+			r.Header[at], found.N, len(rows), leaks.what, diag.Short(found.Field), r.Origin(found.Row))
+	}
+	return err
 }
 
 // groupsOf returns the runs of rows that have equal keys.
@@ -81,50 +108,60 @@ func (r *Fitted) readKeys(ctx context.Context, at int, key func(field []byte) (f
 }
 
 // groupKeys numbers the groups in a random order that does not depend on their sizes.
-func (r *Fitted) groupKeys(ctx context.Context, at int) error {
-	groups := map[string]int{}
+func (r *Fitted) groupKeys(ctx context.Context, at int) (leakTest, error) {
+	groups := map[string]int{} // numbered from 1
+	nameOf := func(field []byte) string { return column.Fold(string(column.Trim(field))) }
 	err := r.readKeys(ctx, at, func(field []byte) (float64, error) {
-		name := column.Fold(string(column.Trim(field)))
+		name := nameOf(field)
 		if name == "" {
 			return 0, column.ErrMissing
 		}
-		if _, known := groups[name]; !known {
-			groups[name] = len(groups)
+		if groups[name] == 0 {
+			groups[name] = len(groups) + 1
 		}
 		return float64(groups[name]), nil
 	})
 	if err != nil {
-		return err
+		return leakTest{}, err
 	}
 	rank := split.Permutation(r.Grouping.Shuffle, 0, len(groups))
 	for _, row := range r.Train {
-		r.keys[row] = float64(rank[int(r.keys[row])])
+		r.keys[row] = float64(rank[int(r.keys[row])-1])
 	}
 	r.log.Note("split by column %s: each of its %d groups stays on one side", r.Header[at], len(groups))
-	return nil
+	return leakTest{func(field []byte) bool { return groups[nameOf(field)] > 0 }, "belong to a group of the training files"}, nil
 }
 
 // timeKeys reads a column of dates or numbers.
-func (r *Fitted) timeKeys(ctx context.Context, at int) error {
+func (r *Fitted) timeKeys(ctx context.Context, at int) (leaks leakTest, err error) {
 	surveys, err := r.survey(ctx, r.Train, []int{at}, func(int) column.Survey { return column.Survey{} })
 	if err != nil {
-		return err
+		return leaks, err
 	}
 	s := &surveys[0]
-	read := column.Reading{Comma: r.Decimal == "comma" || s.Seen(column.Comma).N > 0}
+	read := column.Reading{Comma: r.Decimal == "comma" || r.Decimal == "auto" && s.Seen(column.Comma).N > 0}
 	switch s.Kind() {
 	case column.Number:
 	case column.Date:
 		read.Date = "days"
-		if read.Months, err = r.monthFirst(at, s); err != nil {
-			return err
-		}
+		read.Months, err = r.monthFirst(at, s)
 	default:
-		return fmt.Errorf("column %s has neither dates nor numbers (to keep rows with equal values together, set split_by_group instead)", r.Header[at])
+		err = fmt.Errorf("column %s has neither dates nor numbers (to keep rows with equal values together, set split_by_group instead)", r.Header[at])
+	}
+	if err != nil {
+		return leaks, err
 	}
 	r.log.Note("split by column %s: the latest rows are held out", r.Header[at])
-	return r.readKeys(ctx, at, func(field []byte) (float64, error) {
+	latest := math.Inf(-1)
+	leaks.what, leaks.matches = "are earlier than the last row of the training files", func(field []byte) bool {
 		v, _, err := read.Number(field)
+		return err == nil && v < latest
+	}
+	return leaks, r.readKeys(ctx, at, func(field []byte) (float64, error) {
+		v, _, err := read.Number(field)
+		if err == nil {
+			latest = max(latest, v)
+		}
 		return v, err
 	})
 }

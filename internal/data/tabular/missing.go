@@ -35,11 +35,10 @@ func (r *Fitted) applyMarkers() error {
 	if len(r.NAValues) == 0 {
 		return nil
 	}
-	for _, name := range r.Header {
-		if slices.Contains(r.Texts, name) { // a text is never missing
-			r.na = append(r.na, nil)
-		} else {
-			r.na = append(r.na, r.marksOf(name))
+	r.na = make([]column.Marks, len(r.Header))
+	for i, name := range r.Header {
+		if !slices.Contains(r.Texts, name) { // a text is never missing
+			r.na[i] = r.marksOf(name)
 		}
 	}
 	return nil
@@ -62,20 +61,10 @@ func (r *Fitted) warnAboutMarkers(ctx context.Context, plans []featurePlan) erro
 		s := &r.surveys[p.at]
 		return p.kind != column.Number || p.read.Truth || s.Numbers() == 0 || !mayHaveMark(s.Stats(p.read.Comma))
 	})
-	values := make([][]float64, len(columns))
 	const some = 20_000
-	if len(columns) > 0 {
-		err := r.Each(ctx, inFile(r.Train[:min(len(r.Train), some)]), func(_ int, fields [][]byte) error {
-			for k := range columns {
-				if v, missing, err := columns[k].read.Number(fields[columns[k].at]); err == nil && !missing {
-					values[k] = append(values[k], v)
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
+	values, err := r.values(ctx, r.Train[:min(len(r.Train), some)], columns...)
+	if err != nil {
+		return err
 	}
 	for k, p := range columns {
 		name := r.Header[p.at]

@@ -229,9 +229,7 @@ func (r *Fitted) isRegression(l *labelColumn) (bool, error) {
 	different := len(l.seen.Names())
 	parts := s.Parts(r.comma[l.at])
 	switch {
-	case loss == "number" && (kind == column.Number || kind == column.Truth):
-		return true, nil
-	case loss == "" && len(r.Targets) > 1 && (kind == column.Number || kind == column.Truth):
+	case (loss == "number" || loss == "" && len(r.Targets) > 1) && (kind == column.Number || kind == column.Truth):
 		return true, nil
 	case loss == "number" && different > 2:
 		return false, fmt.Errorf("target: column %s has %d categories, such as %s, but the loss is a regression loss (for classification, use sparse_categorical_crossentropy)",

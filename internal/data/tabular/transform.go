@@ -208,15 +208,7 @@ func (c *Encoder) category(k int, b []byte) (int, error) {
 		}
 		b = nil
 	}
-	if i, known := slices.BinarySearchFunc(col.Names, b, func(name string, b []byte) int {
-		switch {
-		case name < string(b):
-			return -1
-		case name > string(b):
-			return 1
-		}
-		return 0
-	}); known {
+	if i, known := slices.BinarySearch(col.Names, string(b)); known {
 		return i, nil
 	}
 	if i, known := c.alike[k]()[column.Fold(string(b))]; known {

@@ -31,11 +31,13 @@ func (all *warnings) add(w rowWarning) {
 func (r *Fitted) report(all warnings) {
 	slices.SortStableFunc(all, func(a, b rowWarning) int { return a.row - b.row })
 	for _, w := range all {
-		line := r.Where(w.row)
-		if w.Kind == column.UnseenCategory {
-			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros", w.Column, w.n, w.Value, line)
-		} else {
-			r.log.Warn("%s (%s; such rows: %d)", w.Warning, line, w.n)
+		switch f, _ := r.locate(w.row); {
+		case w.Kind == column.UnseenCategory:
+			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros", w.Column, w.n, w.Value, r.Where(w.row))
+		case f == r.files[0]:
+			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
+		default:
+			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Origin(w.row), w.n)
 		}
 	}
 }

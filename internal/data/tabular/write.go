@@ -84,8 +84,8 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	for i, row := range rows {
 		place[row-first] = int32(i + 1)
 	}
-	some := &records{make([]uint64, len(rows)), make([]float32, len(rows)), make([]byte, len(rows)*e.part.RecordSize())}
-	var broken []int32 // positions without a sample
+	size := e.part.RecordSize()
+	some := &records{make([]uint64, len(rows)), make([]float32, len(rows)), make([]bool, len(rows)), make([]byte, len(rows)*size)}
 	chunk := e.Transform.ChunkRows()
 	err := parallel.Ordered(ctx, (len(place)+chunk-1)/chunk, func(k int) (*chunkReport, error) {
 		return e.encode(ctx, first+k*chunk, place[k*chunk:min(len(place), (k+1)*chunk)], some)
@@ -95,8 +95,6 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 		}
 		for _, b := range odd.broken {
 			e.reject(b.row, b.err)
-			broken = append(broken, place[b.row-first]-1)
-			place[b.row-first] = 0
 		}
 		e.done(odd.rows)
 		return nil
@@ -104,43 +102,32 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	if err != nil {
 		return err
 	}
+	n := 0 // valid records, which move to the front
 	for i, row := range rows {
-		if e.target.weight != nil && place[row-first] != 0 {
+		if !some.valid[i] {
+			continue
+		}
+		if n < i {
+			some.ids[n] = some.ids[i]
+			copy(some.payloads[n*size:], some.payloads[i*size:(i+1)*size])
+		}
+		n++
+		if e.target.weight != nil {
 			e.weights = append(e.weights, some.weights[i])
 		}
-		if e.keys != nil && place[row-first] != 0 {
+		if e.keys != nil {
 			e.written = append(e.written, row)
 		}
 	}
-	some.remove(broken)
-	return e.part.AddRecords(some.ids, some.payloads)
+	return e.part.AddRecords(some.ids[:n], some.payloads[:n*size])
 }
 
 // records are encoded samples.
 type records struct {
 	ids      []uint64
-	weights  []float32 // remove does not change them
-	payloads []byte    // concatenated
-}
-
-// remove removes the records at the given positions.
-func (r *records) remove(places []int32) {
-	if len(places) == 0 {
-		return
-	}
-	slices.Sort(places)
-	size := len(r.payloads) / len(r.ids)
-	left := int(places[0])
-	for k, at := range places {
-		from, to := int(at)+1, len(r.ids)
-		if k+1 < len(places) {
-			to = int(places[k+1])
-		}
-		copy(r.ids[left:], r.ids[from:to])
-		copy(r.payloads[left*size:], r.payloads[from*size:to*size])
-		left += to - from
-	}
-	r.ids, r.payloads = r.ids[:left], r.payloads[:left*size]
+	weights  []float32
+	valid    []bool
+	payloads []byte // concatenated
 }
 
 // chunkReport reports on a chunk of encoded rows.
@@ -180,7 +167,7 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 		if err != nil {
 			odd.broken = append(odd.broken, rejected{row, err})
 		} else {
-			some.ids[at-1] = e.ID(row)
+			some.ids[at-1], some.valid[at-1] = e.ID(row), true
 			for _, w := range doubts {
 				odd.warnings.add(rowWarning{w, row, 1})
 			}
