@@ -50,12 +50,8 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	if env.Fitted != nil && hasInputs(dirOf(nil), env.Fitted) { // the model was trained on this data, so a second copy would be the same
 		dir = dirOf(nil)
 	}
-	tr, te, _, err := openSet(dir)
-	if err == nil {
-		return asDatasets(tr, te, nil)
-	}
-	if unreadable(err) {
-		return nil, nil, err
+	if train, test, err = openSet(dir); err == nil || unreadable(err) {
+		return train, test, err
 	}
 	if _, there := os.Lstat(dir); there == nil {
 		env.log().Warn("a cached dataset is corrupt; decoding it again", "error", err)
@@ -73,8 +69,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
 		return nil, nil, err
 	}
-	tr, te, _, err = openSet(dir)
-	return asDatasets(tr, te, err)
+	return openSet(dir)
 }
 
 // followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.
@@ -86,8 +81,7 @@ func followsLoss(spec Spec, version int) bool {
 
 // hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.
 func hasInputs(dir string, fitted *Preprocessing) bool {
-	tr, te, _, err := openSet(dir)
-	train, test, err := asDatasets(tr, te, err)
+	train, test, err := openSet(dir)
 	if err != nil {
 		return false
 	}

@@ -10,8 +10,10 @@ import (
 // counts are stored.
 func ClassCounts(d Dataset) ([]int, error) {
 	switch d := d.(type) {
-	case *oneHot:
-		return ClassCounts(d.base)
+	case *relabeled:
+		if d.oneHot {
+			return ClassCounts(d.base)
+		}
 	case *packed:
 		if d.counts != nil {
 			return d.counts, nil

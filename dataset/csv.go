@@ -157,10 +157,8 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	o, rows, images := own.options(env), c.unsplit(c.Table), c.Pictures
 	rows.Shuffle = c.orderKey(c.Shuffle)
 	if m := env.Fitted; m != nil {
-		o.Given.Targets = givenTargets(m.labels())
-		if m.Preprocess != nil && m.Preprocess.Table != nil {
-			o.Given.Features, images = m.Preprocess.Table.transform(), m.Preprocess.Table.pictureNames()
-		}
+		o.Given = tabular.Given{Features: m.Preprocess.Table.transform(), Targets: givenTargets(m.labels())}
+		images = m.Preprocess.Table.pictureNames()
 	}
 	return rows.decode(ctx, env, &own, c.hashImages(ctx, env, &rows, images), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
 		return fillTable(ctx, env, w, t, o, tableInfo)

@@ -101,21 +101,19 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		}
 		same := *s
 		same.SequenceLength, same.EndToken = steps.Windows.Length, steps.Windows.EndToken
-		train, test, err = same.decode(ctx, env, o, steps.Windows.Tokenizer)
+		return same.decode(ctx, env, o, steps.Windows.Tokenizer)
 	case *TextCSV:
 		if steps.Text == nil {
 			return nil, nil, o.wrongKind("texts")
 		}
-		train, test, err = o.openTexts(ctx, env, s)
+		return o.openTexts(ctx, env, s)
 	case *CSV:
 		if steps.Table == nil {
 			return nil, nil, o.wrongKind("a table")
 		}
-		train, test, err = o.openRows(ctx, env, s)
-	default:
-		return o.openRaw(ctx, env)
+		return o.openRows(ctx, env, s)
 	}
-	return train, test, err
+	return o.openRaw(ctx, env)
 }
 
 func (o *Other) wrongKind(have string) error {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
-	"math"
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
 )
@@ -21,11 +20,7 @@ func newFingerprinter(encoding string, info Info, n int) *fingerprinter {
 	f := &fingerprinter{h: sha256.New()}
 	b := append([]byte("dlnode dataset 1\n"), encoding...)
 	b = append(b, '\n')
-	b = binary.LittleEndian.AppendUint64(b, uint64(n))
-	b = binary.LittleEndian.AppendUint64(b, uint64(info.Target))
-	b = binary.LittleEndian.AppendUint64(b, uint64(info.Classes))
-	b = binary.LittleEndian.AppendUint64(b, uint64(len(info.Input)))
-	for _, d := range info.Input {
+	for _, d := range append([]int{n, info.Target, info.Classes, len(info.Input)}, info.Input...) {
 		b = binary.LittleEndian.AppendUint64(b, uint64(d))
 	}
 	if info.Sequence {
@@ -64,15 +59,11 @@ func (f *fingerprinter) values(x []float32) {
 		f.h.Write(b)
 		return
 	}
-	for _, v := range x {
-		f.buf = binary.LittleEndian.AppendUint32(f.buf, math.Float32bits(v))
-	}
+	f.buf = appendFloats(f.buf, x...)
 }
 
 // weight adds the weight of the last record.
-func (f *fingerprinter) weight(w float32) {
-	f.add(binary.LittleEndian.AppendUint32(f.buf, math.Float32bits(w)))
-}
+func (f *fingerprinter) weight(w float32) { f.add(appendFloats(f.buf, w)) }
 
 func (f *fingerprinter) sum() (s [sha256.Size]byte) {
 	f.flush()

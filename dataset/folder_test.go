@@ -334,7 +334,19 @@ type given struct{ d Dataset }
 func (given) Kind() string    { return "given" }
 func (given) Validate() error { return nil }
 
-func (g given) open(context.Context, Env) (train, test Dataset, err error) { return g.d, g.d, nil }
+// open returns a copy of a packed dataset, since the caller closes it.
+func (g given) open(context.Context, Env) (train, test Dataset, err error) {
+	p, ok := g.d.(*packed)
+	if !ok {
+		return g.d, g.d, nil
+	}
+	again, err := openPart(p.at, manifestPart{p.r.Sum(), p.digest, p.counts})
+	if err != nil {
+		return nil, nil, err
+	}
+	again.manifest = p.manifest
+	return again, again, nil
+}
 
 func TestAPackedDatasetIsTheSameDataset(t *testing.T) {
 	for name, d := range everyEncoding(t) {

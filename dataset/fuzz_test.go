@@ -38,11 +38,11 @@ func filled(t *testing.T, fill func(*setWriter) error) error {
 	if err := w.finish(); err != nil {
 		t.Fatalf("what was accepted can't be packed: %v", err)
 	}
-	train, test, _, err := openSet(w.dir)
+	train, test, err := openSet(w.dir)
 	if err != nil {
 		t.Fatalf("what was packed can't be opened: %v", err)
 	}
-	for _, d := range []*packed{train, test} {
+	for _, d := range []*packed{packedBelow(train), packedBelow(test)} {
 		if d == nil {
 			continue
 		}
@@ -246,11 +246,11 @@ func FuzzSet(f *testing.F) {
 		if err := errors.Join(os.WriteFile(filepath.Join(here, manifestName), text, 0o644), os.WriteFile(filepath.Join(here, "train", "index.json"), index, 0o644)); err != nil {
 			t.Fatal(err)
 		}
-		train, test, _, err := openSet(here)
+		train, test, err := openSet(here)
 		if err != nil {
 			return
 		}
-		for _, d := range []*packed{train, test} {
+		for _, d := range []*packed{packedBelow(train), packedBelow(test)} {
 			if d == nil {
 				continue
 			}

@@ -66,12 +66,12 @@ type Wanted struct {
 // Relabel returns a view of d whose y is the concatenation of the labels that the outputs select. If d has a single label, every
 // output gets it. It returns an error if a label does not exist.
 func Relabel(d Dataset, outputs []Wanted) (Dataset, error) {
-	if r, ok := d.(*relabeled); ok {
+	if r, ok := d.(*relabeled); ok && !r.oneHot {
 		d = r.base
 	}
 	info := d.Info()
 	have := info.LabelParts()
-	r := &relabeled{labelView: labelView{base: d}, width: info.Target}
+	r := &relabeled{base: d, width: info.Target}
 	info.Target, info.Classes, info.ClassNames, info.Labels, info.Sequence = 0, 0, nil, nil, false
 	for _, o := range outputs {
 		part, at, err := find(have, o.Label)
@@ -106,24 +106,20 @@ func find(parts []Label, name string) (part Label, at int, err error) {
 	return part, 0, fmt.Errorf("the dataset has no label %q (expected one of %s)", name, diag.List(names))
 }
 
-// labelView has the methods shared by the views that change only the labels of a dataset.
-type labelView struct {
-	base Dataset
-	info Info
-}
-
-func (v *labelView) Len() int             { return v.base.Len() }
-func (v *labelView) Info() Info           { return v.info }
-func (v *labelView) ID(i int) uint64      { return v.base.ID(i) }
-func (v *labelView) Weights() bool        { return Weights(v.base) != nil }
-func (v *labelView) Weight(i int) float32 { return v.base.(Weighted).Weight(i) }
-
-// relabeled is the view that Relabel returns.
+// relabeled is the view that Relabel and OneHot return.
 type relabeled struct {
-	labelView
-	width int      // length of the base's y
-	from  []picked // one per output
+	base   Dataset
+	info   Info
+	width  int      // length of the base's y
+	from   []picked // one per output
+	oneHot bool     // it is from OneHot
 }
+
+func (r *relabeled) Len() int             { return r.base.Len() }
+func (r *relabeled) Info() Info           { return r.info }
+func (r *relabeled) ID(i int) uint64      { return r.base.ID(i) }
+func (r *relabeled) Weights() bool        { return Weights(r.base) != nil }
+func (r *relabeled) Weight(i int) float32 { return r.base.(Weighted).Weight(i) }
 
 // picked is a part of the base's y. Its fields are hashed into the fingerprint.
 type picked struct {
@@ -139,12 +135,10 @@ func (r *relabeled) readContext(ctx context.Context, i int, x, y []float32) (uin
 	if len(y) != r.info.Target {
 		panic(fmt.Sprintf("dataset: Read into y[%d], want y[%d]", len(y), r.info.Target))
 	}
-	var few [16]float32
-	label := few[:0]
-	if r.width > len(few) {
-		label = make([]float32, 0, r.width)
+	label := y[:1] // a single value for a single output is converted in place
+	if r.width > 1 || len(r.from) > 1 {
+		label = make([]float32, r.width)
 	}
-	label = label[:r.width]
 	id, err := ReadContext(ctx, r.base, i, x, label)
 	if err != nil {
 		return 0, err
@@ -154,11 +148,12 @@ func (r *relabeled) readContext(ctx context.Context, i int, x, y []float32) (uin
 			y = y[copy(y, label[p.at:p.at+p.len]):]
 			continue
 		}
-		if !isClass(label[p.at], p.classes) {
-			return 0, fmt.Errorf("dataset %s: sample %d: class id is %v, want 0 to %d", r.info.Name, i, label[p.at], p.classes-1)
+		class := label[p.at]
+		if !isClass(class, p.classes) {
+			return 0, fmt.Errorf("dataset %s: sample %d: class id is %v, want 0 to %d", r.info.Name, i, class, p.classes-1)
 		}
 		clear(y[:p.classes])
-		y[int(label[p.at])] = 1
+		y[int(class)] = 1
 		y = y[p.classes:]
 	}
 	return id, nil
@@ -167,6 +162,9 @@ func (r *relabeled) readContext(ctx context.Context, i int, x, y []float32) (uin
 // Fingerprint is derived from the base's and from the selected labels.
 func (r *relabeled) Fingerprint() [sha256.Size]byte {
 	base := r.base.Fingerprint()
+	if r.oneHot {
+		return sha256.Sum256(append([]byte("dlnode one-hot 1\n"), base[:]...))
+	}
 	return sha256.Sum256(fmt.Appendf(nil, "dlnode labels 1\n%x\n%v", base, r.from))
 }
 
@@ -178,45 +176,13 @@ func OneHot(d Dataset) Dataset {
 			info.Name, info.Classes, info.Target))
 	}
 	info.Target = info.Classes
-	return &oneHot{labelView{d, info}}
-}
-
-// oneHot is the view that OneHot returns.
-type oneHot struct{ labelView }
-
-func (o *oneHot) Read(i int, x, y []float32) (uint64, error) {
-	return o.readContext(context.Background(), i, x, y)
-}
-
-func (o *oneHot) readContext(ctx context.Context, i int, x, y []float32) (uint64, error) {
-	if len(y) != o.info.Target {
-		panic(fmt.Sprintf("dataset: Read into y[%d], want y[%d]", len(y), o.info.Target))
-	}
-	id, err := ReadContext(ctx, o.base, i, x, y[:1])
-	if err != nil {
-		return 0, err
-	}
-	class := int(y[0])
-	if class < 0 || class >= len(y) {
-		return 0, fmt.Errorf("dataset %s: sample %d: class id is %v, want 0 to %d", o.info.Name, i, y[0], len(y)-1)
-	}
-	clear(y)
-	y[class] = 1
-	return id, nil
-}
-
-func (o *oneHot) Fingerprint() [sha256.Size]byte {
-	base := o.base.Fingerprint()
-	return sha256.Sum256(append([]byte("dlnode one-hot 1\n"), base[:]...))
+	return &relabeled{base: d, info: info, width: 1, from: []picked{{len: 1, classes: info.Classes}}, oneHot: true}
 }
 
 // baseOf returns the dataset that OneHot or Relabel was called with.
 func baseOf(d Dataset) Dataset {
-	switch d := d.(type) {
-	case *oneHot:
-		return d.base
-	case *relabeled:
-		return d.base
+	if r, ok := d.(*relabeled); ok {
+		return r.base
 	}
 	return d
 }

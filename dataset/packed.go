@@ -25,24 +25,19 @@ func (*Packed) Kind() string { return "packed" }
 func (p *Packed) Validate() error { return field.Given("path", p.Path, "a directory or a URL") }
 
 func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	tr, te, _, err := p.openSet(ctx, env)
-	return asDatasets(tr, te, err)
-}
-
-func (p *Packed) openSet(ctx context.Context, env Env) (train, test *packed, s *manifest, err error) {
 	if scheme, _, ok := strings.Cut(p.Path, "://"); !ok || scheme != "https" && scheme != "http" && scheme != "s3" {
 		return openSet(env.at(p.Path))
 	}
 	if env.Offline {
-		return nil, nil, nil, fmt.Errorf("%s: %w", p.Path, ErrOffline)
+		return nil, nil, fmt.Errorf("%s: %w", p.Path, ErrOffline)
 	}
 	src, err := env.remote(p.Path)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
 	text, err := src.Whole(ctx, manifestName, maxManifestBytes, checkManifest)
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
+		return nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
 	}
 	return openRemote(ctx, env, src, text, func(name string, _ manifestPart) string { return name })
 }
@@ -59,30 +54,27 @@ func (env Env) remote(url string) (Source, error) {
 }
 
 // openRemote opens the packed dataset in src whose manifest is text. at returns the directory of a split in src.
-func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at func(name string, p manifestPart) string) (train, test *packed, s *manifest, err error) {
-	if s, err = decodeManifest(text); err != nil {
-		return nil, nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
+func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at func(name string, p manifestPart) string) (train, test Dataset, err error) {
+	s, err := decodeManifest(text)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
 	}
 	keep, err := env.keep(s)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
-	train, test, err = openBoth(s, func(name string, want *manifestPart) (*packed, error) {
-		if want == nil {
-			return nil, nil
-		}
-		part := pack.Sub(src, at(name, *want))
-		r, err := pack.OpenFrom(ctx, part, want.Index, keep(*want))
+	return s.open(func(name string, want manifestPart) (*packed, error) {
+		part := pack.Sub(src, at(name, want))
+		r, err := pack.OpenFrom(ctx, part, want.Index, keep(want))
 		if err != nil {
 			return nil, err
 		}
-		d, err := checkPart(r, part.String(), *want)
+		d, err := checkPart(r, part.String(), want)
 		if err == nil {
 			d.remote = true
 		}
 		return d, err
 	})
-	return train, test, s, err
 }
 
 // Pack writes a dataset to a new directory, which [Packed] can read. Values, IDs and fingerprints are preserved.
@@ -94,6 +86,7 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 	if err != nil {
 		return err
 	}
+	defer Close(train, test) // only read from
 	return writeSet(spec, dir, "packing", env, func(w *setWriter) error {
 		w.manifest.describe(train)
 		total, done := recordsOf(train), 0
@@ -108,7 +101,7 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 			if err != nil {
 				return err
 			}
-			if err := p.addAll(d, func(int) error {
+			if err := p.addAll(d, func() error {
 				done++
 				w.progress(done, total)
 				return ctx.Err()
@@ -122,17 +115,17 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 
 // Verify checks the checksums and fingerprints of a packed dataset. It returns the total number of training and test samples.
 func Verify(ctx context.Context, dir string, env Env) (samples int, err error) {
-	train, test, s, err := (&Packed{Path: dir}).openSet(ctx, env)
+	train, test, err := (&Packed{Path: dir}).open(ctx, env)
 	if err != nil {
 		return 0, err
 	}
-	for _, d := range []*packed{train, test} {
+	for _, d := range []*packed{packedBelow(train), packedBelow(test)} {
 		if d == nil {
 			continue
 		}
 		samples += d.Len()
 		err = errors.Join(err, d.verify(ctx, func(done, total int64) {
-			env.report(Progress{Doing: "checking", File: s.Kind, Done: done, Total: total})
+			env.report(Progress{Doing: "checking", File: manifestOf(train).Kind, Done: done, Total: total})
 		}), d.Close())
 	}
 	return samples, err
@@ -153,19 +146,17 @@ func (d *packed) verify(ctx context.Context, progress func(done, total int64)) e
 // openReplacement opens packed data in place of the files of a spec. It must have been packed from the same spec, except for
 // paths.
 func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
-	tr, te, s, err := (&Packed{Path: env.Packed}).openSet(ctx, env)
-	if err != nil {
+	if train, test, err = (&Packed{Path: env.Packed}).open(ctx, env); err != nil {
 		return nil, nil, err
 	}
-	err = s.sameAs(spec)
-	if followsLoss(spec, env.Numerics) && err == nil && env.Target == "number" && tr.Info().Classes > 2 {
+	err = manifestOf(train).sameAs(spec)
+	if followsLoss(spec, env.Numerics) && err == nil && env.Target == "number" && train.Info().Classes > 2 {
 		err = errors.New("it was packed for classification, but the loss is a regression loss (pack it again from the job file)")
 	}
 	if err != nil {
-		train, test, _ = asDatasets(tr, te, nil)
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", env.Packed, err), Close(train, test))
 	}
-	return asDatasets(tr, te, nil)
+	return train, test, nil
 }
 
 // Remote reports whether samples are downloaded on demand, from a web server or another node.

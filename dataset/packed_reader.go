@@ -12,10 +12,9 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/dlnode/dlnode/internal/data/cachefs"
-
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
 // packed is a dataset that is read from a pack.
@@ -45,13 +44,10 @@ func newPacked(r *pack.Reader) (*packed, error) {
 			r.RecordLen()-8, n, d.packMeta.Info.Input, d.packMeta.Info.Target)
 	}
 	if err == nil {
-		err = d.packMeta.Info.Preprocess.ready()
+		err = d.Info().checkSteps(d.Info().Preprocess)
 	}
 	if err == nil && d.Text != nil {
 		err = d.Text.validate(d.packMeta.Info, r.Index().Records)
-	}
-	if made := d.packMeta.Info.Preprocess.length(); err == nil && made != 0 && made != d.packMeta.Info.InputLen() {
-		err = fmt.Errorf("preprocessing produces %d values, but samples of shape %v have %d", made, d.packMeta.Info.Input, d.packMeta.Info.InputLen())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("meta: %w", err)
@@ -203,50 +199,53 @@ func packedBelow(d Dataset) *packed {
 		return d
 	case *slice:
 		return packedBelow(d.base)
-	case *oneHot, *relabeled:
-		return packedBelow(baseOf(d))
+	case *relabeled:
+		return packedBelow(d.base)
 	}
 	return nil
 }
 
 // openSet opens a packed dataset in a directory.
-func openSet(dir string) (train, test *packed, s *manifest, err error) {
+func openSet(dir string) (train, test Dataset, err error) {
 	path := filepath.Join(dir, manifestName)
 	text, err := cachefs.ReadFile(path, maxManifestBytes)
 	if errors.As(err, new(*fs.PathError)) {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
+	var s *manifest
 	if err == nil {
 		s, err = decodeManifest(text)
 	}
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("%s: %w", path, err)
+		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
-	open := func(name string, want *manifestPart) (*packed, error) {
-		if want == nil {
-			return nil, nil
-		}
-		at := filepath.Join(dir, name)
-		r, err := pack.Open(at)
-		if err != nil {
-			return nil, err
-		}
-		return checkPart(r, at, *want)
-	}
-	train, test, err = openBoth(s, open)
-	return train, test, s, err
+	return s.open(func(name string, want manifestPart) (*packed, error) { return openPart(filepath.Join(dir, name), want) })
 }
 
-// openBoth opens the training and test sets. After an error, neither is open.
-func openBoth(s *manifest, open func(name string, want *manifestPart) (*packed, error)) (train, test *packed, err error) {
-	if train, err = open("train", &s.Train); err != nil {
+// open opens the training set and the test set, if there is one. After an error, neither is open.
+func (s *manifest) open(part func(name string, want manifestPart) (*packed, error)) (Dataset, Dataset, error) {
+	train, err := part("train", s.Train)
+	if err != nil {
 		return nil, nil, err
 	}
-	if test, err = open("test", s.Test); err != nil {
+	train.manifest = s
+	if s.Test == nil {
+		return train, nil, nil
+	}
+	test, err := part("test", *s.Test)
+	if err != nil {
 		return nil, nil, errors.Join(err, train.Close())
 	}
-	train.manifest = s
 	return train, test, nil
+}
+
+// openPart opens the pack in a directory.
+func openPart(dir string, want manifestPart) (*packed, error) {
+	r, err := pack.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	return checkPart(r, dir, want)
 }
 
 // checkPart returns the dataset of a pack if the pack has the expected digest.
@@ -267,15 +266,4 @@ func checkPart(r *pack.Reader, at string, want manifestPart) (*packed, error) {
 		d.counts = want.Classes
 	}
 	return d, nil
-}
-
-// asDatasets converts the results of an open function to interfaces, with nil for a nil pointer.
-func asDatasets(train, test *packed, err error) (Dataset, Dataset, error) {
-	if err != nil {
-		return nil, nil, err
-	}
-	if test == nil {
-		return train, nil, nil
-	}
-	return train, test, nil
 }

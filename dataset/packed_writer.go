@@ -12,13 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/sys/files"
-
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // setWriter writes a packed dataset into a temporary directory.
@@ -65,11 +64,7 @@ func (w *setWriter) finish() error {
 			return err
 		}
 		at := filepath.Join(w.dir, []string{"train", "test"}[i])
-		r, err := pack.Open(at)
-		if err != nil {
-			return err
-		}
-		d, err := checkPart(r, at, manifestPart{Index: sum})
+		d, err := openPart(at, manifestPart{Index: sum})
 		if err != nil {
 			return err
 		}
@@ -223,7 +218,7 @@ func (p *part) addFloats(id uint64, x []float32, y ...float32) error {
 	return p.w.Add(id, p.payload)
 }
 
-// AddRecords appends one record per ID, from payloads that putFloats has filled.
+// AddRecords appends one record per ID, from payloads that PutFloats has filled.
 func (p *part) AddRecords(ids []uint64, payloads []byte) error {
 	p.n += len(ids)
 	for i := range ids {
@@ -251,31 +246,21 @@ func (p *part) finish() (pack.Sum, error) {
 	return p.w.Finish(meta)
 }
 
-// addAll copies the samples of d.
-func (p *part) addAll(d Dataset, each func(i int) error) error {
-	x, y := make([]float32, p.Info.InputLen()), make([]float32, p.Info.Target)
-	var rec []byte
+// addAll copies the records of d, and calls each after every one.
+func (p *part) addAll(d Dataset, each func() error) error {
+	encode, id, buffer := payloads(d), d.ID, make([]byte, p.size)
+	read := func(i int) ([]byte, error) { return buffer, encode(i, buffer) }
 	if from, ok := d.(*packed); ok {
-		rec = make([]byte, from.r.RecordLen())
+		id, buffer = from.r.ID, make([]byte, from.r.RecordLen())
+		read = func(i int) ([]byte, error) { return from.r.Read(i, buffer) }
 	}
 	for i := range recordsOf(d) {
-		var err error
-		switch d := d.(type) {
-		case *packed:
-			var payload []byte
-			if payload, err = d.r.Read(i, rec); err == nil {
-				p.count(math.Float32frombits(binary.LittleEndian.Uint32(payload)))
-				err = p.w.Add(d.r.ID(i), payload)
-			}
-		case *byteImages:
-			err = p.addBytes(d.ID(i), d.pixels[i*d.width:(i+1)*d.width], float32(d.labels[i]))
-		default:
-			var id uint64
-			if id, err = d.Read(i, x, y); err == nil {
-				err = p.addFloats(id, x, y...)
-			}
+		payload, err := read(i)
+		if err == nil {
+			p.count(math.Float32frombits(binary.LittleEndian.Uint32(payload)))
+			err = p.w.Add(id(i), payload)
 		}
-		if err = errors.Join(err, each(i)); err != nil {
+		if err = errors.Join(err, each()); err != nil {
 			return fmt.Errorf("sample %d: %w", i, err)
 		}
 	}

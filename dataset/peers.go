@@ -155,35 +155,36 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 		return nil, nil, errors.New("reading data from peers requires KeepDir and KeepBytes")
 	}
 	path := filepath.Join(env.KeepDir, manifestName)
-	ours := func(text []byte) error {
-		s, err := decodeManifest(text)
-		if err == nil {
-			err = s.sameAs(spec)
-		}
-		return err
-	}
+	ours := func(text []byte) error { return describes(text, spec) }
 	text, err := os.ReadFile(path)
 	if err != nil || ours(text) != nil {
 		if text, err = env.Peers.Whole(ctx, manifestName, maxManifestBytes, ours); err != nil {
 			return nil, nil, fmt.Errorf("%v: %s: %w", env.Peers, manifestName, err)
 		}
 	}
-	tr, te, _, err := openRemote(ctx, env, env.Peers, text, func(_ string, p manifestPart) string { return p.Index.String() })
-	if err == nil {
-		err = pack.ReplaceFile(path, text)
+	if train, test, err = openRemote(ctx, env, env.Peers, text, func(_ string, p manifestPart) string { return p.Index.String() }); err != nil {
+		return nil, nil, err
 	}
-	return asDatasets(tr, te, err)
+	if err := pack.ReplaceFile(path, text); err != nil {
+		return nil, nil, errors.Join(err, Close(train, test))
+	}
+	return train, test, nil
 }
 
 // KeptFromPeers reports whether dir has a cached manifest for the spec, so that the dataset can be opened before any peer is
 // running.
 func KeptFromPeers(dir string, spec Spec) bool {
 	text, err := os.ReadFile(filepath.Join(dir, manifestName))
-	if err != nil {
-		return false
-	}
+	return err == nil && describes(text, spec) == nil
+}
+
+// describes returns an error unless text is a manifest of the spec's data.
+func describes(text []byte, spec Spec) error {
 	s, err := decodeManifest(text)
-	return err == nil && s.sameAs(spec) == nil
+	if err != nil {
+		return err
+	}
+	return s.sameAs(spec)
 }
 
 // ForgetPeers deletes the manifest that [Open] cached in dir when it read from Env.Peers.

@@ -29,8 +29,8 @@ func (s *slice) Prefetch(i int) {
 }
 
 // Prefetch implements Prefetcher.
-func (o *oneHot) Prefetch(i int) {
-	if p, ok := o.base.(Prefetcher); ok {
+func (r *relabeled) Prefetch(i int) {
+	if p, ok := r.base.(Prefetcher); ok {
 		p.Prefetch(i)
 	}
 }
@@ -70,8 +70,8 @@ func place(d Dataset, i int) []byte {
 		return d.pixels[i*d.width : (i+1)*d.width]
 	case *slice:
 		return place(d.base, d.lo+i)
-	case *oneHot, *relabeled:
-		return place(baseOf(d), i)
+	case *relabeled:
+		return place(d.base, i)
 	case interface{ ReadsFrom() Dataset }:
 		return place(d.ReadsFrom(), i)
 	}

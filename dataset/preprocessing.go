@@ -78,13 +78,19 @@ func (m *Preprocessing) ready() error {
 	if _, err := (packMeta{inFloats, info}).payload(); err != nil {
 		return err
 	}
-	if err := m.Preprocess.ready(); err != nil {
-		return err
+	return info.checkSteps(m.Preprocess)
+}
+
+// checkSteps validates decoded steps, and checks that they produce the samples that i describes. p may be nil.
+func (i Info) checkSteps(p *Preprocess) error {
+	if p == nil {
+		return nil
 	}
-	if made := m.Preprocess.length(); m.Preprocess != nil && made != info.InputLen() {
-		return fmt.Errorf("preprocessing produces %d values, but samples of shape %v have %d", made, m.Input, info.InputLen())
+	made, err := p.ready()
+	if err == nil && made != i.InputLen() {
+		err = fmt.Errorf("preprocessing produces %d values, but samples of shape %v have %d", made, i.Input, i.InputLen())
 	}
-	return nil
+	return err
 }
 
 // InputLen returns the length of x.
@@ -228,40 +234,18 @@ func (p *Preprocess) decode(file []byte) (string, error) {
 	return DecodeText(file, p.Encoding)
 }
 
-// length returns the length of x.
-func (p *Preprocess) length() int {
-	switch {
-	case p == nil:
-		return 0
-	case p.Image != nil:
-		return p.Image.Len()
-	case p.Text != nil:
-		return p.Text.MaxLen
-	case p.Table != nil:
-		return p.Table.Len()
-	case p.Windows != nil:
-		return p.Windows.Length
-	}
-	return 0
-}
-
-// ready validates decoded steps.
-func (p *Preprocess) ready() error {
-	if p == nil {
-		return nil
-	}
+// ready validates decoded steps and returns the length of x.
+func (p *Preprocess) ready() (length int, err error) {
 	given := slices.DeleteFunc([]bool{p.Image != nil, p.Text != nil, p.Table != nil, p.Windows != nil}, func(set bool) bool { return !set })
 	switch {
 	case len(given) != 1:
-		return fmt.Errorf("preprocess: exactly one of image, text, table and windows must be set, got %d", len(given))
+		return 0, fmt.Errorf("preprocess: exactly one of image, text, table and windows must be set, got %d", len(given))
 	case p.Image != nil:
-		return p.Image.Validate()
+		return p.Image.Len(), p.Image.Validate()
 	case p.Text != nil:
-		return cmp.Or(p.Text.Ready(), validateColumns(p.TargetColumns()))
+		return p.Text.MaxLen, cmp.Or(p.Text.Ready(), validateColumns(p.TargetColumns()))
 	case p.Table != nil:
-		return p.Table.validate()
-	case p.Windows != nil:
-		return p.Windows.validate()
+		return p.Table.Len(), p.Table.validate()
 	}
-	return nil
+	return p.Windows.Length, p.Windows.validate()
 }

@@ -68,6 +68,11 @@ func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err e
 		rows.Shuffle = t.orderKey(t.Shuffle)
 	}
 	return rows.decode(ctx, env, &own, nil, func(ctx context.Context, w *setWriter, tb *tabular.Table) error {
+		_, noText := tb.Column("text", t.Text)
+		_, noLabel := tb.Column("label", t.Label)
+		if err := cmp.Or(noText, noLabel); err != nil {
+			return err
+		}
 		if numerics.Of(env.Numerics) <= numerics.Second {
 			return own.fillNumerics3(ctx, w, tb, released)
 		}
@@ -91,15 +96,10 @@ func (t *TextCSV) features(tokenizer *text.Tokenizer) *tabular.Transform {
 
 // fill writes the texts of a table.
 func (t *TextCSV) fill(ctx context.Context, env Env, w *setWriter, tb *tabular.Table) error {
-	_, noText := tb.Column("text", t.Text)
-	_, noLabel := tb.Column("label", t.Label)
-	if err := cmp.Or(noText, noLabel); err != nil {
-		return err
-	}
 	o := t.fitting(env)
 	if m := env.Fitted; m != nil {
 		o.Given.Targets = givenTargets(m.labels())
-		if m.Preprocess != nil && m.Preprocess.Text != nil {
+		if m.Preprocess.Text != nil {
 			o.Given.Features = t.features(m.Preprocess.Text)
 		}
 	}

@@ -12,15 +12,8 @@ import (
 
 // fillNumerics3 writes the texts of a table by the rules of numerics version 3, in which every label is a class. released selects
 // numerics version 2, which also compares class names exactly.
-func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, tb *tabular.Table, released bool) error {
-	textAt, err := tb.Column("text", t.Text)
-	if err != nil {
-		return err
-	}
-	labelAt, err := tb.Column("label", t.Label)
-	if err != nil {
-		return err
-	}
+func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, tb *tabular.Table, released bool) (err error) {
+	textAt, labelAt := match.Column(tb.Header, t.Text), match.Column(tb.Header, t.Label)
 	classes := t.Classes
 	places := match.Index(classes)
 	switch {
@@ -35,13 +28,13 @@ func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, tb *tabular.T
 		return err
 	}
 	c := &labeledTexts{
-		name: "text_csv", classes: classes, options: t.Options, skip: tb.Failures.Skip,
+		name: "text_csv", classes: classes, options: t.Options,
 		train: len(tb.Train), test: len(tb.Test), counted: byID(tb.Train, tb.ID), bad: *tb.Failures,
-		read: func(i int) (document, error) {
+		read: func(i int) document {
 			row := pick(tb.Train, tb.Test, i)
 			fields, err := tb.Fields(row, nil)
 			if err != nil {
-				return document{}, err
+				return document{err: err}
 			}
 			label := strings.TrimSpace(string(fields[labelAt]))
 			if !released {
@@ -49,9 +42,9 @@ func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, tb *tabular.T
 			}
 			class, known := places[label]
 			if !known {
-				return document{}, tb.Errorf(row, "column %s: unknown class %q (expected one of %s)", t.Label, diag.Short(label), diag.List(classes))
+				return document{err: tb.Errorf(row, "column %s: unknown class %q (expected one of %s)", t.Label, diag.Short(label), diag.List(classes))}
 			}
-			return document{tb.ID(row), string(fields[textAt]), class}, nil
+			return document{id: tb.ID(row), text: string(fields[textAt]), class: class}
 		},
 	}
 	return c.fill(ctx, w)

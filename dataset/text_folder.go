@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/corpus"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/textenc"
@@ -80,19 +81,19 @@ func (f *TextFolder) fill(ctx context.Context, w *setWriter, t *folder.Tree) err
 		decode = func(file []byte) (string, error) { return DecodeText(file, usual) }
 	}
 	c := &labeledTexts{
-		name: "text_folder", classes: t.Classes, options: f.Options, skip: f.OnBroken == "skip", encoding: usual,
+		name: "text_folder", classes: t.Classes, options: f.Options, bad: diag.Failures{Skip: f.OnBroken == "skip"}, encoding: usual,
 		train: len(t.Train), test: len(t.Test), counted: byID(t.Train, func(l folder.Sample) uint64 { return l.ID }),
-		read: func(i int) (document, error) {
+		read: func(i int) document {
 			l := pick(t.Train, t.Test, i)
 			file, err := t.Files.Read(l.Member, maxText)
 			if err != nil {
-				return document{}, err
+				return document{err: err}
 			}
 			s, err := decode(file)
 			if err != nil {
-				return document{}, fmt.Errorf("%s: %w", t.Files.Title(l.Member), err)
+				return document{err: fmt.Errorf("%s: %w", t.Files.Title(l.Member), err)}
 			}
-			return document{l.ID, s, l.Class}, nil
+			return document{id: l.ID, text: s, class: l.Class}
 		},
 	}
 	return c.fill(ctx, w)

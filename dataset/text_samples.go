@@ -18,17 +18,11 @@ type labeledTexts struct {
 	classes     []string
 	options     text.Options
 	encoding    string        // as in Preprocess
-	skip        bool          // skip unreadable texts
 	train, test int           // number of texts; test may be 0
 	counted     []int         // indices of the training texts in ID order
-	bad         diag.Failures // failures so far
+	bad         diag.Failures // failures so far, and whether they are skipped
 	// read returns text i, training texts first. It is called twice for each text.
-	read func(i int) (document, error)
-}
-
-func (c *labeledTexts) attempt(i int) attempt {
-	d, err := c.read(i)
-	return attempt{d, err}
+	read func(i int) document
 }
 
 // fill builds the vocabulary, then writes the token sequences.
@@ -36,14 +30,11 @@ func (c *labeledTexts) fill(ctx context.Context, w *setWriter) error {
 	if w.numerics > numerics.Released {
 		c.options.Unicode = text.NFC
 	}
-	tok, bad, err := c.count(ctx, w)
-	if err != nil {
+	tok, err := c.count(ctx, w)
+	if err = cmp.Or(err, c.bad.Err(1)); err != nil {
 		return err
 	}
-	if err := bad.Err(1); err != nil {
-		return err
-	}
-	w.skip(bad)
+	w.skip(&c.bad)
 	meta := packMeta{inTokens, Info{
 		Name: c.name, Input: []int{tok.MaxLen}, Target: 1,
 		Classes: len(c.classes), ClassNames: c.classes, Preprocess: &Preprocess{Text: tok, Encoding: c.encoding},
@@ -56,45 +47,41 @@ func (c *labeledTexts) fill(ctx context.Context, w *setWriter) error {
 			return err
 		}
 	}
-	return bad.Err(w.least())
+	return c.bad.Err(w.least())
 }
 
 // count reads every text and builds the vocabulary, unless a trained model provides it. It counts words in ID order, so that the
 // vocabulary does not depend on shuffling.
-func (c *labeledTexts) count(ctx context.Context, w *setWriter) (*text.Tokenizer, *diag.Failures, error) {
+func (c *labeledTexts) count(ctx context.Context, w *setWriter) (*text.Tokenizer, error) {
 	var tok *text.Tokenizer
 	if w.fitted != nil && w.fitted.Preprocess.Text != nil {
 		tok = w.fitted.Preprocess.Text
 		c.options = tok.Options
 	}
 	counter := text.NewCounter(c.options)
-	bad := &c.bad
-	bad.Skip, bad.Total = c.skip, max(c.train+c.test, c.bad.Total)
-	err := parallel.Ordered(ctx, c.train+c.test, func(i int) (attempt, error) {
+	c.bad.Total = max(c.train+c.test, c.bad.Total)
+	err := parallel.Ordered(ctx, c.train+c.test, func(i int) (document, error) {
 		if i < c.train {
 			i = c.counted[i]
 		}
-		return c.attempt(i), nil
-	}, func(i int, a attempt) error {
+		return c.read(i), nil
+	}, func(i int, d document) error {
 		w.progress((i+1)/2, c.train+c.test) // write reports the other half
 		switch {
-		case a.err != nil:
-			bad.Add(a.err)
+		case d.err != nil:
+			c.bad.Add(d.err)
 		case i < c.train:
-			counter.Add(a.text)
+			counter.Add(d.text)
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, nil, err
-	}
-	if tok == nil {
+	if err == nil && tok == nil {
 		tok, err = counter.Tokenizer()
 	}
 	if err == nil {
 		noteTexts(w, counter.Stats(), tok)
 	}
-	return tok, bad, err
+	return tok, err
 }
 
 // write packs texts [lo, hi).
@@ -103,40 +90,30 @@ func (c *labeledTexts) write(ctx context.Context, w *setWriter, meta packMeta, t
 	if err != nil {
 		return err
 	}
-	type row struct {
-		attempt
-		ids []int32
-	}
-	return parallel.Ordered(ctx, hi-lo, func(i int) (row, error) {
-		a := c.attempt(lo + i)
-		r := row{a, make([]int32, tok.MaxLen)}
-		if a.err == nil {
-			tok.Encode(a.text, r.ids)
-		}
-		return r, nil
-	}, func(i int, r row) error {
+	return parallel.Ordered(ctx, hi-lo, func(i int) (document, error) {
+		d := c.read(lo + i)
+		d.tokens = make([]int32, tok.MaxLen)
+		tok.Encode(d.text, d.tokens)
+		return d, nil
+	}, func(i int, d document) error {
 		w.progress((c.train+c.test+lo+i+1)/2, c.train+c.test)
-		if r.err != nil && c.skip {
-			return nil // count has added it to the failures
+		switch {
+		case d.err == nil:
+			return p.addTokens(d.id, d.tokens, float32(d.class))
+		case c.bad.Skip: // count has added it to the failures
+			return nil
 		}
-		if r.err != nil {
-			return r.err
-		}
-		return p.addTokens(r.id, r.ids, float32(r.class))
+		return d.err
 	})
 }
 
-// document is one text.
+// document is one text, or the reason why it cannot be read.
 type document struct {
-	id    uint64
-	text  string
-	class int
-}
-
-// attempt is a document, or the error.
-type attempt struct {
-	document
-	err error
+	id     uint64
+	text   string
+	class  int
+	err    error
+	tokens []int32 // set by write
 }
 
 // byID returns the indices of samples in the order of their IDs.
