@@ -26,24 +26,14 @@ func Marshal(s *Snapshot) []byte {
 	}
 	// The length of a manifest does not depend on the digests in it.
 	room := len(newManifest(s, sums).Encode())
-	blob := make(appender, 0, int64(len(blobMagic)+4+room)+size)
-	blob = append(blob, blobMagic...)
-	blob = binary.LittleEndian.AppendUint32(blob, uint32(room))
-	at := len(blob)
-	blob = blob[:at+room]
+	start := make([]byte, 0, int64(len(blobMagic)+4+room)+size)
+	start = binary.LittleEndian.AppendUint32(append(start, blobMagic...), uint32(room))
+	blob := bytes.NewBuffer(start[:len(start)+room])
 	for i, p := range ps {
-		sums[i], _ = writePart(&blob, p) // an appender never fails
+		sums[i], _ = writePart(blob, p) // a buffer never fails
 	}
-	copy(blob[at:at+room], newManifest(s, sums).Encode())
-	return blob
-}
-
-// appender is an io.Writer that appends to a slice.
-type appender []byte
-
-func (a *appender) Write(p []byte) (int, error) {
-	*a = append(*a, p...)
-	return len(p), nil
+	copy(blob.Bytes()[len(start):], newManifest(s, sums).Encode())
+	return blob.Bytes()
 }
 
 // Unmarshal is the inverse of Marshal. It verifies all digests and is safe for blobs from untrusted nodes. It allocates at most a
