@@ -3,6 +3,7 @@ package guess
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ const (
 var groupColumn = regexp.MustCompile(`^(patient|subject|participant|speaker|user|customer|session)(id)?$`)
 
 // guessSplit selects a split by time if the rows are sorted by a date. Otherwise it selects a split by group if an ID repeats; of
-// several such IDs it takes the one with the most groups.
+// several such IDs it takes the one with the most groups. That ID is no feature in either case.
 func (l *evidence) guessSplit(ctx context.Context) error {
 	most := minGroups - 1
 	for i, name := range l.Header {
@@ -31,10 +32,13 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 			continue
 		}
 		if order, known := dateOrder(s); known {
-			if sorted, err := l.isSorted(ctx, i, order); err != nil || sorted {
-				l.SplitByTime, l.SplitByGroup = name, ""
-				l.note("The rows are in the order of column %s, so the latest are held out: shuffling would leak the future", name)
+			sorted, err := l.isSorted(ctx, i, order)
+			if err != nil {
 				return err
+			}
+			if sorted && l.SplitByTime == "" {
+				l.SplitByTime = name
+				l.note("The rows are in the order of column %s, so the latest are held out: shuffling would leak the future", name)
 			}
 		} else if named := groupColumn.MatchString(plainName(name)); named || isID(name) && strings.HasSuffix(plainName(name), "id") {
 			groups, err := l.distinct(ctx, i)
@@ -46,7 +50,12 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 			}
 		}
 	}
-	if l.SplitByGroup != "" {
+	switch id := l.SplitByGroup; {
+	case id == "":
+	case l.SplitByTime != "":
+		l.SplitByGroup, l.Ignore, l.used[slices.Index(l.Header, id)] = "", append(l.Ignore, id), true
+		l.note("Column %s is an ID that repeats, so it is not a feature: the model would memorize it", id)
+	default:
 		l.note("Column %s repeats, so the model is validated and tested on other IDs than it is trained on", l.SplitByGroup)
 	}
 	return nil

@@ -107,6 +107,8 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 			nil, []string{"split_by", "dates: parts"}},
 		{"repeated IDs", "ward_id,PatientID,x,label", "", func(i int) []any { return []any{i / 6, i / 4, i % 7, i / 4 % 2} },
 			[]string{"split_by_group: PatientID"}, nil},
+		{"repeated IDs in time order", "day,customer_id,x,label", "", func(i int) []any { return []any{fmt.Sprintf("%d-01-15", 1900+i), i % 25, i % 7, i % 2} },
+			[]string{"split_by_time: day", "ignore: [customer_id]"}, []string{"split_by_group"}},
 		{"a few subjects", "subject,x,label", "", func(i int) []any { return []any{fmt.Sprint("s", i/10), i % 7, i % 2} },
 			[]string{"split_by_group: subject"}, nil},
 		{"IDs of categories and rows", "row_id,type_id,x,label", "", func(i int) []any { return []any{i, i % 15, i % 7, i % 2} },
