@@ -39,6 +39,10 @@ func TestEveryTypeOfNumPyIsRead(t *testing.T) {
 			}
 		}
 	}
+	half, _ := opened(t, npz("half", "y"), Env{CacheDir: t.TempDir()})
+	if diff := cmp.Diff([]float32{6, 7, 8, 9, 10, 11}, read(t, half, 1).X); diff != "" {
+		t.Errorf("float16: %s", diff)
+	}
 	spec := npz("u1", "y")
 	spec.Scale = 255
 	d, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
@@ -91,7 +95,6 @@ func TestArraysOfADirectory(t *testing.T) {
 
 func TestArraysThatAreNotADatasetAreErrors(t *testing.T) {
 	for x, want := range map[string]string{
-		"half": "dtype float16 is not supported",
 		"huge": "golden.npz: huge: sample 0: value 1 is 1.6777217e+07, which float32 cannot represent exactly",
 		"nan":  "golden.npz: nan: sample 0: value 0 is NaN, expected a finite number in the range of float32",
 		"flat": "golden.npz: flat: shape [2], expected at least two axes",

@@ -87,3 +87,32 @@ func TestRowsReportEveryInvalidRowWithItsLine(t *testing.T) {
 		t.Errorf("after the last row: %v", err)
 	}
 }
+
+// The encoder of a stream sees only the first block, whose values may not show the decimal separator.
+func TestAnAmbiguousNumberInALaterBlockIsResolvedOrReported(t *testing.T) {
+	const points = "km,price\n81.5,1\n120000.25,2\n95,3\n"
+	d, _ := opened(t, csvOf(t, points, "price"), Env{CacheDir: t.TempDir(), Target: "number"})
+	for _, c := range []struct {
+		first, decimal string
+		want           float32
+		warned         bool
+	}{
+		{"km;price\n90;1\n", "auto", 81734, true},
+		{"km;price\n90;1,5\n", "auto", 81.734, false},
+		{"km;price\n90;1\n", "comma", 81.734, false},
+		{"km,price\n90,1\n", "auto", 81734, false},
+	} {
+		rows, err := (&Table{Delimiter: "auto", Header: true}).Rows(t.Context(), strings.NewReader(c.first), numerics.Newest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		encode, err := rows.RowEncoder(t.Context(), PreprocessingOf(d.Info()), c.decimal, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		x, warned := make([]float32, 1), false
+		if err := encode([]string{"81,734", "1"}, x, func(Warning) { warned = true }); err != nil || x[0] != c.want || warned != c.warned {
+			t.Errorf("%+v: got %v, warned %v, %v", c, x[0], warned, err)
+		}
+	}
+}

@@ -62,11 +62,11 @@ func (t *Table) decode(ctx context.Context, env Env, spec Spec, more func(tmp st
 	}
 	return decodeOnce(ctx, env, spec, [sha256.Size]byte(h.Sum(nil)), func(ctx context.Context, w *setWriter) error {
 		if w.numerics != numerics.Released {
-			if err := tabular.CheckMemory(env.at(t.Path), memlimit.Bytes()); err != nil {
+			if err := src.CheckMemory(memlimit.Bytes()); err != nil {
 				return err
 			}
 		}
-		return t.with(ctx, env, func(rows *tabular.Table) error {
+		return tabular.With(ctx, src, func(rows *tabular.Table) error {
 			w.manifest.Notes = append(w.manifest.Notes, rows.ParserNotes()...)
 			w.validationFrom = rows.ValidationID
 			return fill(ctx, w, rows)

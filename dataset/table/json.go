@@ -124,7 +124,7 @@ func (j *jsonRows) addObject(text []byte) error {
 	j.row = j.row[:0]
 	if text = bytes.TrimSpace(text); len(text) > 0 {
 		if err := j.setRow(text); err != nil {
-			j.row = append(j.row[:0], []byte{0}) // the scanner rejects it
+			j.row = append(j.row[:0], []byte{0}) // findRows rejects it
 			j.errs[j.lines+1] = err
 		}
 	}

@@ -20,10 +20,21 @@ func (t *Table) parseParquet(ctx context.Context, b []byte, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(p.read(ctx, t, math.MaxInt), p.rows.Close()); err == nil {
-		t.warnGarbled()
+	return errors.Join(p.read(ctx, t, math.MaxInt), p.rows.Close())
+}
+
+// parquetSize estimates the size of a Parquet file from its metadata. A field takes at least two bytes of text. The result is zero
+// for a corrupt file, which is reported when it is read.
+func parquetSize(in io.ReaderAt, size int64) Size {
+	f, err := parquet.OpenFile(in, size, parquet.SkipBloomFilters(true), parquet.SkipPageIndex(true))
+	if err != nil {
+		return Size{}
 	}
-	return err
+	s := Size{Rows: f.NumRows(), Columns: len(f.Root().Columns()), inMemory: true}
+	for _, group := range f.Metadata().RowGroups {
+		s.Bytes += max(group.TotalByteSize, 2*group.NumRows*int64(s.Columns))
+	}
+	return s
 }
 
 // parquetFile converts the rows of a Parquet file to cellFormat.
@@ -109,7 +120,11 @@ func (p *parquetFile) read(ctx context.Context, t *Table, size int) error {
 		}
 	}
 	t.columns, t.format, t.text = p.names, cellFormat, out.text
-	return t.findRows(ctx)
+	err := t.findRows(ctx)
+	if t.before == 0 {
+		t.warnGarbled()
+	}
+	return err
 }
 
 // peek returns the next value of the first leaf of a column, or a null value if there is none.

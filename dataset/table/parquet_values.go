@@ -2,7 +2,6 @@ package table
 
 import (
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"math"
 	"math/big"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 	types "github.com/parquet-go/parquet-go/format"
+
+	"github.com/dlnode/dlnode/internal/format/dtype"
 )
 
 // This file converts the scalar values of Parquet files to text.
@@ -113,23 +114,7 @@ func valueWriterOf(t parquet.Type) valueWriter {
 
 // appendHalf appends a float16.
 func appendHalf(b []byte, v parquet.Value) []byte {
-	bits := binary.LittleEndian.Uint16(v.ByteArray())
-	exponent, digits := int(bits>>10&31), float64(bits&1023)
-	switch exponent {
-	case 0:
-		exponent = 1
-	case 31:
-		digits = math.Inf(1)
-		if bits&1023 != 0 {
-			digits = math.NaN()
-		}
-	default:
-		digits += 1024
-	}
-	if bits>>15 == 1 {
-		digits = -digits
-	}
-	return appendFloat(b, math.Ldexp(digits, exponent-25), 32)
+	return appendFloat(b, dtype.Float16.Convert(dtype.Bits(v.ByteArray(), 2)), 32)
 }
 
 // unitOf returns the number of units per second.

@@ -78,26 +78,26 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 		return &lineError{l.rows[max(0, l.header)].line, err}
 	}
 	t.format, t.width = l.format, len(t.columns)
-	s := &scanner{format: l.format, text: t.text, columns: t.width, listAll: t.listAll}
 	at := l.rows[0].at
 	if l.header >= 0 {
 		head := t.text[l.rows[l.header].at:l.rows[l.header].end]
 		at = l.rows[l.header].end
 		if first, n := line(head); n == len(head) && t.width > 1 {
-			s.header, t.header = first, first
+			t.header = first
 		}
 	}
 	t.noteHead(l, o)
 	if l.hasUnits() {
 		at = l.body()[0].end
 	}
-	f, err := s.scan(ctx, at)
+	f, err := t.scan(ctx, at)
 	if err != nil {
 		return err
 	}
-	if loose, ok := looser(s.format, candidates); ok && len(f.gaps) > 0 {
-		s.format = loose
-		g, err := s.scan(ctx, at)
+	if loose, ok := looser(t.format, candidates); ok && len(f.gaps) > 0 {
+		other := *t
+		other.format = loose
+		g, err := other.scan(ctx, at)
 		if err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func looser(f format, candidates []format) (loose format, ok bool) {
 // findRows finds the rows of t.text, whose format and columns are known.
 func (t *Table) findRows(ctx context.Context) error {
 	t.width = len(t.columns)
-	f, err := (&scanner{format: t.format, text: t.text, columns: t.width, header: t.header, listAll: t.listAll}).scan(ctx, 0)
+	f, err := t.scan(ctx, 0)
 	if err == nil {
 		t.setRows(f)
 	}
@@ -254,8 +254,12 @@ func (t *Table) noteHead(l *layout, o Options) {
 	}
 	if l.header > 0 {
 		first, last := l.rows[0], l.rows[l.header-1]
+		lines := fmt.Sprintf("lines %d to %d", first.line, last.line)
+		if l.header == 1 {
+			lines = fmt.Sprintf("line %d", first.line)
+		}
 		t.notes = append(t.notes, Note{Skipped: l.header, Text: fmt.Sprintf("%s above the header skipped: %q",
-			lines(first.line, last.line), short(bytes.TrimSpace(t.text[first.at:first.end])))})
+			lines, short(bytes.TrimSpace(t.text[first.at:first.end])))})
 	}
 	if l.header >= 0 && len(l.body()) > 0 && l.looksLikeValues() {
 		t.warn("the column names in line %d look like values: %q (set header: false if they are)", l.rows[l.header].line, strings.Join(t.columns[:min(len(t.columns), 5)], ", "))
@@ -267,15 +271,7 @@ func (t *Table) noteHead(l *layout, o Options) {
 	}
 }
 
-// lines formats a range of lines.
-func lines(first, last int) string {
-	if first == last {
-		return fmt.Sprintf("line %d", first)
-	}
-	return fmt.Sprintf("lines %d to %d", first, last)
-}
-
-// setRows stores the rows that a scanner found.
+// setRows stores the rows that a scan found.
 func (t *Table) setRows(f *found) {
 	t.rows = rows{starts: f.starts, gaps: f.gaps, broken: f.broken}
 	c := lineCounter{text: t.text, line: t.before + 1}

@@ -80,16 +80,7 @@ func (c *lineCounter) to(offset int) int {
 	return c.line
 }
 
-// scanner finds the rows of a text.
-type scanner struct {
-	format
-	text    []byte
-	columns int    // number of fields per row; any further ones must be empty
-	header  []byte // the header line, skipped where it is repeated; nil if there is none
-	listAll bool   // as in Options
-}
-
-// found is what a scanner has found in a part of the text.
+// found is what a scan has found in a part of the text.
 type found struct {
 	begin, end int // the part: from a row to the first row after it
 	starts     []int64
@@ -102,35 +93,39 @@ type found struct {
 // partBytes is the size of the parts that are scanned concurrently.
 const partBytes = 4 << 20
 
+// concurrently calls read for 0 to n-1 on all cores, inside [Guard], and returns the first error.
+func concurrently(n int, read func(k int) error) error {
+	var g errgroup.Group
+	g.SetLimit(runtime.GOMAXPROCS(0))
+	for k := range n {
+		g.Go(func() error { return Guard(func() error { return read(k) }) })
+	}
+	return g.Wait()
+}
+
 // scan finds the rows starting at offset from. Parts of the text are scanned concurrently, each assuming that it starts after a
 // line ending. If that turns out to be inside a quoted field, the part is rescanned from the correct offset, so the result equals
 // that of a sequential scan.
-func (s *scanner) scan(ctx context.Context, from int) (*found, error) {
-	parts := make([]found, max(1, (len(s.text)-from+partBytes-1)/partBytes))
-	limit := func(k int) int { return min(len(s.text), from+(k+1)*partBytes) }
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for k := range parts {
-		g.Go(func() error {
-			return Guard(func() error {
-				begin := from
-				if k > 0 {
-					_, n := line(s.text[limit(k-1)-1:])
-					begin = limit(k-1) - 1 + n
-				}
-				parts[k] = s.part(begin, limit(k))
-				return ctx.Err()
-			})
-		})
-	}
-	if err := g.Wait(); err != nil {
+func (t *Table) scan(ctx context.Context, from int) (*found, error) {
+	parts := make([]found, max(1, (len(t.text)-from+partBytes-1)/partBytes))
+	limit := func(k int) int { return min(len(t.text), from+(k+1)*partBytes) }
+	err := concurrently(len(parts), func(k int) error {
+		begin := from
+		if k > 0 {
+			_, n := line(t.text[limit(k-1)-1:])
+			begin = limit(k-1) - 1 + n
+		}
+		parts[k] = t.scanPart(begin, limit(k))
+		return ctx.Err()
+	})
+	if err != nil {
 		return nil, err
 	}
 	all := &found{begin: from, end: from}
 	rows := 0
 	for k := range parts {
 		if parts[k].begin != all.end {
-			parts[k] = s.part(all.end, limit(k))
+			parts[k] = t.scanPart(all.end, limit(k))
 		}
 		all.end = parts[k].end
 		rows += len(parts[k].starts)
@@ -140,7 +135,7 @@ func (s *scanner) scan(ctx context.Context, from int) (*found, error) {
 		p := &parts[k]
 		before := len(all.starts)
 		for i, n := range p.gaps {
-			if i < len(p.broken) && (s.listAll || len(all.broken) < maxBroken) {
+			if i < len(p.broken) && (t.listAll || len(all.broken) < maxBroken) {
 				p.broken[i].Number += before + len(all.gaps) - i
 				all.broken = append(all.broken, p.broken[i])
 				all.brokenAt = append(all.brokenAt, p.brokenAt[i])
@@ -157,28 +152,28 @@ func (s *scanner) scan(ctx context.Context, from int) (*found, error) {
 	return all, nil
 }
 
-// part scans the rows that begin in text[at:limit].
-func (s *scanner) part(at, limit int) found {
+// scanPart scans the rows that begin in text[at:limit].
+func (t *Table) scanPart(at, limit int) found {
 	f := found{begin: at}
 	var fields [][]byte
 	for at < limit {
-		row, n := line(s.text[at:])
+		row, n := line(t.text[at:])
 		var err error
 		switch {
 		case len(row) == 0, isRule(row):
 			at += n
 			continue
-		case s.header != nil && bytes.Equal(row, s.header):
+		case t.header != nil && bytes.Equal(row, t.header):
 			f.repeated = append(f.repeated, at)
 			at += n
 			continue
-		case s.quote != 0 && bytes.IndexByte(row, s.quote) >= 0:
-			if fields, n, err = s.splitQuoted(s.text[at:], n, fields[:0]); err == nil {
-				err = s.check(s.text[at:at+n], fields)
+		case t.format.quote != 0 && bytes.IndexByte(row, t.format.quote) >= 0:
+			if fields, n, err = t.format.splitQuoted(t.text[at:], n, fields[:0]); err == nil {
+				err = t.checkRow(t.text[at:at+n], fields)
 			}
-		case bytes.Count(row, []byte{s.sep}) != s.columns-1 || row[0] <= ' ' || row[0] == s.sep || n > MaxRow || !isText(row):
-			fields, _, _ = s.split(s.text[at:at+n], fields[:0])
-			err = s.check(row, fields)
+		case bytes.Count(row, []byte{t.format.sep}) != t.width-1 || row[0] <= ' ' || row[0] == t.format.sep || n > MaxRow || !isText(row):
+			fields, _, _ = t.format.split(t.text[at:at+n], fields[:0])
+			err = t.checkRow(row, fields)
 		}
 		switch {
 		case err == nil:
@@ -186,7 +181,7 @@ func (s *scanner) part(at, limit int) found {
 		case err == errEmptyRow:
 		default:
 			f.gaps = append(f.gaps, uint32(len(f.starts)))
-			if s.listAll || len(f.broken) < maxBroken {
+			if t.listAll || len(f.broken) < maxBroken {
 				f.broken = append(f.broken, Broken{Number: len(f.starts) + len(f.gaps) - 1, Err: err})
 				f.brokenAt = append(f.brokenAt, at)
 			}
@@ -212,18 +207,15 @@ func isText(row []byte) bool { return utf8.Valid(row) && bytes.IndexByte(row, 0)
 // errEmptyRow marks a row that has only empty fields.
 var errEmptyRow = errors.New("the row is empty")
 
-// check returns an error if a row can't be used.
-func (s *scanner) check(row []byte, fields [][]byte) error {
-	n := len(fields)
-	if n != s.columns {
-		if n = max(s.columns, filled(fields)); len(fields) < s.columns {
-			n = len(fields)
-		}
-	}
-	if filled(fields) == 0 && (s.columns > 1 || len(row) == 0 || !bytes.Contains(row, []byte{'"'})) {
+// checkRow returns an error if a row can't be used.
+func (t *Table) checkRow(row []byte, fields [][]byte) error {
+	if filled(fields) == 0 && (t.width > 1 || len(row) == 0 || !bytes.Contains(row, []byte{'"'})) {
 		return errEmptyRow
 	}
-	return checkFields(len(row), fields[:n], s.columns)
+	if len(fields) > t.width {
+		fields = fields[:max(t.width, filled(fields))]
+	}
+	return checkFields(len(row), fields, t.width)
 }
 
 // rowError is an error confined to a single row, which can be skipped.

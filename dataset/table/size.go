@@ -2,10 +2,11 @@ package table
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"regexp"
 )
 
 // Size is the size of a table, estimated from its first rows.
@@ -13,34 +14,56 @@ type Size struct {
 	Bytes   int64 // length of the text
 	Rows    int64
 	Columns int
+
+	inMemory bool // the text is converted or decompressed, so it cannot be memory-mapped
 }
 
-// Estimate estimates the size of the table in a text file by reading only its beginning. The result is zero for binary and
-// compressed files, whose size is a poor guide.
+// Estimate estimates the size of the table in a text or Parquet file by reading only a small part of it. The result is zero for
+// workbooks and gzip files, whose size is a poor guide.
 func Estimate(path string) (s Size, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return s, err
 	}
 	defer f.Close() // only read from
+	return EstimateFile(f)
+}
+
+// EstimateFile is like [Estimate] for an open file, which may be a member of a zip file. It moves the read position.
+func EstimateFile(f fs.File) (s Size, err error) {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return s, err
 	}
-	head := make([]byte, min(info.Size(), headBytes))
-	if _, err := io.ReadFull(f, head); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && err != io.EOF {
-		return s, err
+	head, err := io.ReadAll(io.LimitReader(f, headBytes))
+	disk, onDisk := f.(*os.File)
+	lines := bytes.Count(head, []byte{'\n'})
+	whole := func(n int) int64 { return int64(float64(n) * float64(info.Size()) / float64(len(head))) }
+	switch {
+	case err != nil:
+	case bytes.HasPrefix(head, []byte("PAR1")) && onDisk:
+		s = parquetSize(disk, info.Size())
+	case bytes.IndexByte(head, 0) >= 0, bytes.HasPrefix(head, []byte{0x1f, 0x8b}):
+		if !onDisk {
+			s.Bytes, s.inMemory = info.Size(), true
+		}
+	case isJSON(head):
+		head = head[:min(len(head), kindBytes)]
+		if keys := jsonKey.FindAll(head, -1); keys != nil { // only the values are kept, twice while the rows are padded
+			rows, values := bytes.Count(head, bytes.TrimSpace(keys[0])), len(head)-len(bytes.Join(keys, nil))
+			s = Size{Bytes: 2 * whole(values), Rows: whole(rows), Columns: len(keys) / rows, inMemory: true}
+		}
+	case lines > 0:
+		s = Size{Bytes: info.Size(), Rows: whole(lines), inMemory: !onDisk}
+		for _, sep := range separators {
+			s.Columns = max(s.Columns, 1+bytes.Count(head, []byte{sep.sep})/lines)
+		}
 	}
-	rows := int64(bytes.Count(head, []byte{'\n'}))
-	if rows == 0 || bytes.IndexByte(head, 0) >= 0 || bytes.HasPrefix(head, []byte{0x1f, 0x8b}) {
-		return s, nil
-	}
-	s = Size{Bytes: info.Size(), Rows: info.Size() * rows / int64(len(head))}
-	for _, sep := range separators {
-		s.Columns = max(s.Columns, 1+bytes.Count(head, []byte{sep.sep})/int(rows))
-	}
-	return s, nil
+	return s, err
 }
+
+// jsonKey matches the key of an object member, with the surrounding whitespace.
+var jsonKey = regexp.MustCompile(`\s*"[^"]*"\s*:\s*`)
 
 // Check returns an error if the estimated row count far exceeds the limit, so that callers can fail early. The exact limit is
 // enforced when the table is read.
@@ -60,7 +83,7 @@ func (s Size) Memory() int64 {
 		parts     = 16 // chunks processed concurrently
 	)
 	need := s.Rows*perRow + int64(s.Columns)*perColumn*(1+min(parts, s.Rows/partRows+1))
-	if s.Bytes < mapBytes {
+	if s.Bytes < mapBytes || s.inMemory {
 		need += s.Bytes
 	}
 	return need

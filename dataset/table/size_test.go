@@ -13,7 +13,7 @@ func TestTooManyRowsAreSeenAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := Estimate(path)
-	if want := (Size{headBytes + 4, headBytes/4 + 1, 2}); err != nil || s != want || s.Check() != nil {
+	if want := (Size{Bytes: headBytes + 4, Rows: headBytes/4 + 1, Columns: 2}); err != nil || s != want || s.Check() != nil {
 		t.Errorf("%+v, %v, %v; want %+v", s, err, s.Check(), want)
 	}
 	if err := os.Truncate(path, 1<<40); err != nil { // a hole, which takes no room on the disk
@@ -24,5 +24,26 @@ func TestTooManyRowsAreSeenAtOnce(t *testing.T) {
 	}
 	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "the limit of 2147 million") {
 		t.Errorf("%+v: %v", s, err)
+	}
+}
+
+func TestTheTextOfConvertedTablesCountsAsMemory(t *testing.T) {
+	const object = `{"first": 12, "second": "ab"}`
+	for text, want := range map[string]Size{
+		squares(t, 300):                                     {Rows: 300, Columns: 2},
+		strings.Repeat(object+"\n", 100):                    {Rows: 100, Columns: 2},
+		"[" + strings.Repeat(object+",", 99) + object + "]": {Rows: 100, Columns: 2},
+	} {
+		path := filepath.Join(t.TempDir(), "a")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s, err := Estimate(path)
+		if err != nil || s.Rows != want.Rows || s.Columns != want.Columns || s.Bytes < 4*s.Rows || s.Bytes > 30*s.Rows {
+			t.Errorf("%.10q: %+v, %v; want %+v", text, s, err, want)
+		}
+		if s.Bytes = 1 << 30; s.Memory() < s.Bytes {
+			t.Errorf("%.10q: %d bytes of memory for %d bytes of text", text, s.Memory(), s.Bytes)
+		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 const streamBytes = 4 << 20
 
 // Stream reads a table in blocks of a few megabytes, so that its memory use does not depend on the number of rows. The layout and
-// the columns are detected in the first block, and only there are totals recognized.
+// the columns are detected in the first block, and totals are skipped only there. In later blocks they cause a warning.
 //
 // Delimited UTF-8 text, JSON Lines and Parquet files are divided into blocks. Other files are a single block, and so are all files in
 // numerics versions 2 and 3, whose results depend on the whole file.
@@ -118,7 +118,11 @@ func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
 	if t.format == cellFormat {
 		return t, t.parseJSON(ctx, s.options)
 	}
-	return t, t.findRows(ctx)
+	if err := t.findRows(ctx); err != nil {
+		return nil, err
+	}
+	t.warnTotals(s.eof)
+	return t, nil
 }
 
 // fill appends a block of input to s.rest.
@@ -178,9 +182,5 @@ func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 		return nil, err
 	}
 	t = &Table{listAll: true}
-	if err := s.parquet.read(ctx, t, s.size); err != nil {
-		return nil, err
-	}
-	t.warnGarbled()
-	return t, nil
+	return t, s.parquet.read(ctx, t, s.size)
 }

@@ -46,3 +46,27 @@ func TestAStreamHasTheRowsOfTheWholeTable(t *testing.T) {
 		}
 	}
 }
+
+func TestTotalsInLaterBlocksCauseAWarning(t *testing.T) {
+	rows := "town,n\n" + strings.Repeat("Ulm,1\n", 100) + ",1\n" + strings.Repeat("Ulm,1\n", 99)
+	for last, want := range map[string]string{
+		"Total,200": `possible totals in line 202, kept as data: "Total,200"`,
+		",200":      `possible totals in line 202, kept as data: ",200"`,
+		"Bonn,200":  "",
+	} {
+		s := NewStream(t.Context(), strings.NewReader(rows+last), t.TempDir(), Options{})
+		s.size = 400
+		got := ""
+		for tb, err := s.Next(t.Context()); err != io.EOF; tb, err = s.Next(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range tb.Notes() {
+				got += n.Text
+			}
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", last, got, want)
+		}
+	}
+}

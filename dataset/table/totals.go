@@ -3,12 +3,9 @@ package table
 import (
 	"bytes"
 	"fmt"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // This file finds total and subtotal rows below, above or between the data. A row is dropped only if its numbers prove it: they
@@ -44,6 +41,18 @@ func (t *Table) dropTotals() error {
 	}
 	f.drop()
 	return nil
+}
+
+// warnTotals warns about the rows that look like totals in a block of a [Stream], which lacks the earlier rows that would prove them.
+// These are the rows with the label of a total and, in the last block, a last row without a key.
+func (t *Table) warnTotals(last bool) {
+	f := &totalFinder{Table: t, rows: map[int]verdict{}}
+	for i, at := range t.starts {
+		if f.mayBeTotal(i) && (t.text[at] != t.format.sep || last && i == t.Len()-1) {
+			f.rows[i] = maybeTotal
+		}
+	}
+	f.drop()
 }
 
 // totalFinder finds total and subtotal rows.
@@ -192,21 +201,15 @@ func (f *totalFinder) suspects() ([]int, error) {
 	const piece = 1 << 16
 	n := f.Len()
 	found := make([][]int, (n+piece-1)/piece)
-	var g errgroup.Group
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for k := range found {
-		g.Go(func() error {
-			return Guard(func() error {
-				for i := k * piece; i < min(n, (k+1)*piece); i++ {
-					if f.mayBeTotal(i) {
-						found[k] = append(found[k], i)
-					}
-				}
-				return nil
-			})
-		})
-	}
-	if err := g.Wait(); err != nil {
+	err := concurrently(len(found), func(k int) error {
+		for i := k * piece; i < min(n, (k+1)*piece); i++ {
+			if f.mayBeTotal(i) {
+				found[k] = append(found[k], i)
+			}
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	all := slices.Concat(found...)
@@ -276,24 +279,17 @@ func (f *totalFinder) drop() {
 // linesOf formats the line numbers of rows.
 func (t *Table) linesOf(rows []int) string {
 	const most = 10
-	if len(rows) == 1 {
-		return fmt.Sprintf("line %d", t.Line(rows[0]))
+	var lines []string
+	for _, i := range rows[:min(len(rows), most)] {
+		lines = append(lines, strconv.Itoa(t.Line(i)))
 	}
-	var b strings.Builder
-	b.WriteString("lines ")
-	for k, i := range rows[:min(len(rows), most)] {
-		switch {
-		case k > 0 && k == len(rows)-1:
-			b.WriteString(" and ")
-		case k > 0:
-			b.WriteString(", ")
-		}
-		b.WriteString(strconv.Itoa(t.Line(i)))
+	if len(rows) == 1 {
+		return "line " + lines[0]
 	}
 	if more := len(rows) - most; more > 0 {
-		fmt.Fprintf(&b, " and %d more", more)
+		lines = append(lines, fmt.Sprintf("%d more", more))
 	}
-	return b.String()
+	return "lines " + strings.Join(lines[:len(lines)-1], ", ") + " and " + lines[len(lines)-1]
 }
 
 // excerpt returns the beginning of a row's text, in quotes.

@@ -111,6 +111,7 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 	if err != nil {
 		return nil, 0, err
 	}
+	slices.SortFunc(merged.all, func(a, b mergedCell) int { return a.first - b.first })
 	var out cells
 	var row [][]byte
 	for n := 1; err == nil && rows.Next(); n++ {

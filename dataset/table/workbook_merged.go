@@ -9,7 +9,7 @@ import (
 // mergedCells tracks vertically merged cells. The workbook stores the value only in the first row, but it applies to all.
 // Horizontally merged cells are titles: their value stays in the first column.
 type mergedCells struct {
-	all   []mergedCell // by their first row
+	all   []mergedCell // sorted by their first row before fill is called
 	open  []mergedCell // those that span the current row
 	count int          // cells that got a value
 }
@@ -20,7 +20,7 @@ type mergedCell struct {
 	value       []byte
 }
 
-// add adds the cells from one corner to another, such as A2 and A5. Call sort after the last.
+// add adds the cells from one corner to another, such as A2 and A5.
 func (m *mergedCells) add(from, to string) error {
 	column, first, err := excelize.CellNameToCoordinates(from)
 	if err != nil {
@@ -31,10 +31,6 @@ func (m *mergedCells) add(from, to string) error {
 		m.all = append(m.all, mergedCell{column: column - 1, first: first, last: last})
 	}
 	return err
-}
-
-func (m *mergedCells) sort() {
-	slices.SortFunc(m.all, func(a, b mergedCell) int { return a.first - b.first })
 }
 
 // fill copies the values of merged cells into a row. Rows must be passed in order.

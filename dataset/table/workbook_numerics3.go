@@ -80,6 +80,5 @@ func findMerged(f *excelize.File, sheet string) (*mergedCells, error) {
 			return nil, err
 		}
 	}
-	m.sort()
 	return m, nil
 }

@@ -118,7 +118,6 @@ func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell
 	if err != io.EOF {
 		return nil, nil, err
 	}
-	merged.sort()
 	return all, merged, nil
 }
 

@@ -9,26 +9,38 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/npy"
 )
 
 // Reader reads a NumPy array sample by sample. An array in Fortran order is held in memory, since its samples are interleaved.
 type Reader struct {
-	Name      string // for messages
-	Type      string // such as "f4"
-	bigEndian bool   // big-endian
-	Shape     []int
-	Sample    []byte // the sample read last
-	offset    int64  // offset in bytes
+	Name   string // for messages
+	Type   string // such as "f4"
+	Shape  []int
+	Sample []byte // the sample read last
+	offset int64  // offset in bytes
+
+	element   dtype.Type
+	bigEndian bool
+	fortran   []byte // the data of an array in Fortran order, from the first element of the next sample
+	places    []int  // offsets in fortran of the elements of that sample; nil for C order
 
 	in      *bufio.Reader
 	closers []io.Closer
+}
+
+var dtypes = map[string]dtype.Type{
+	"b1": dtype.Bool, "f2": dtype.Float16, "f4": dtype.Float32, "f8": dtype.Float64,
+	"i1": dtype.Int8, "i2": dtype.Int16, "i4": dtype.Int32, "i8": dtype.Int64,
+	"u1": dtype.Uint8, "u2": dtype.Uint16, "u4": dtype.Uint32, "u8": dtype.Uint64,
 }
 
 // Close closes the file.
@@ -40,33 +52,23 @@ func (a *Reader) Close() error {
 	return err
 }
 
-func (a *Reader) start(r io.Reader) error {
-	a.in = bufio.NewReaderSize(r, 256<<10)
-	if err := a.header(); err != nil {
-		return fmt.Errorf("%s: offset %d: %w", a.Name, a.offset, err)
-	}
-	return nil
-}
-
 // header reads the header and checks that the array can be read sample by sample.
 func (a *Reader) header() error {
 	h, err := npy.ReadHeader(a.in)
-	a.Type, a.bigEndian, a.Shape, a.offset = h.Type, h.BigEndian, h.Shape, h.Size
+	a.Type, a.element, a.bigEndian, a.Shape, a.offset = h.Type, dtypes[h.Type], h.BigEndian, h.Shape, h.Size
 	switch {
 	case err != nil:
 		return truncated(err)
 	case strings.ContainsAny(h.Type, "USO"):
 		return errors.New("the array holds strings or objects, expected numbers (numpy.unique(y, return_inverse=True)[1] converts labels to class ids)")
-	case h.Type == "f2":
-		return errors.New("dtype float16 is not supported (convert the array to float32 or float64 with astype)")
-	case !slices.Contains(strings.Fields("b1 i1 i2 i4 i8 u1 u2 u4 u8 f4 f8"), h.Type):
-		return fmt.Errorf("dtype %.20q is not supported, expected bool, int, uint, float32 or float64", h.Descr)
+	case a.element.Size == 0:
+		return fmt.Errorf("dtype %.20q is not supported, expected bool, int, uint, float16, float32 or float64", h.Descr)
 	case len(h.Shape) > maxNPYAxes:
 		return fmt.Errorf("the array has %d dimensions, want at most %d", len(h.Shape), maxNPYAxes)
 	case len(h.Shape) == 0 || slices.Min(h.Shape) < 1:
 		return fmt.Errorf("shape %v, want sizes of at least 1", h.Shape)
 	}
-	size := int(a.Type[1] - '0')
+	size := a.element.Size
 	for _, d := range h.Shape[1:] {
 		if size > maxNPYSample/d {
 			return fmt.Errorf("shape %v: a sample has more than %d bytes", h.Shape, maxNPYSample)
@@ -74,7 +76,30 @@ func (a *Reader) header() error {
 		size *= d
 	}
 	if h.Fortran && len(h.Shape) > 1 {
-		return a.transpose(size)
+		return a.loadFortran(size)
+	}
+	return nil
+}
+
+// loadFortran reads all of an array in Fortran order, whose first axis varies fastest. A sample has sampleBytes bytes.
+func (a *Reader) loadFortran(sampleBytes int) (err error) {
+	if a.Shape[0] > math.MaxInt/sampleBytes {
+		return fmt.Errorf("shape %v exceeds the address space", a.Shape)
+	}
+	a.fortran, err = readExactly(a.in, int64(a.Shape[0]*sampleBytes))
+	if a.offset += int64(len(a.fortran)); err != nil {
+		return err
+	}
+	a.places = []int{0}
+	stride := a.Shape[0] * a.element.Size
+	for _, n := range a.Shape[1:] {
+		var places []int
+		for _, at := range a.places {
+			for i := range n {
+				places = append(places, at+i*stride)
+			}
+		}
+		a.places, stride = places, stride*n
 	}
 	return nil
 }
@@ -90,8 +115,14 @@ func (a *Reader) Width() int {
 
 // Next reads the next sample.
 func (a *Reader) Next() (err error) {
-	var n int
-	if want := a.Width() * int(a.Type[1]-'0'); len(a.Sample) == want {
+	size, n := a.element.Size, 0
+	if a.places != nil && a.places[len(a.places)-1] < len(a.fortran) {
+		a.Sample = a.Sample[:0]
+		for _, at := range a.places {
+			a.Sample = append(a.Sample, a.fortran[at:at+size]...)
+		}
+		a.fortran = a.fortran[size:]
+	} else if want := a.Width() * size; len(a.Sample) == want {
 		n, err = io.ReadFull(a.in, a.Sample)
 	} else {
 		a.Sample, err = readExactly(a.in, int64(want))
@@ -120,9 +151,8 @@ func (a *Reader) Floats(dst []float32, scale float64) error {
 	if a.Type == "f4" && !a.bigEndian && scale == 1 && a.copied(dst) {
 		return nil
 	}
-	size := int(a.Type[1] - '0')
 	for i := range dst {
-		v, whole := a.Value(a.Sample[i*size:])
+		v, whole := a.Value(a.Sample[i*a.element.Size:])
 		dst[i] = float32(v / scale)
 		switch {
 		case math.IsNaN(v) || math.Abs(v/scale) > math.MaxFloat32:
@@ -139,9 +169,9 @@ func (a *Reader) copied(dst []float32) bool {
 	const exponent = 0xff << 23
 	rec, finite := a.Sample[:4*len(dst)], true
 	for i := range dst {
-		bits := binary.LittleEndian.Uint32(rec[4*i:])
-		dst[i] = math.Float32frombits(bits)
-		if bits&exponent == exponent {
+		element := binary.LittleEndian.Uint32(rec[4*i:])
+		dst[i] = math.Float32frombits(element)
+		if element&exponent == exponent {
 			finite = false
 		}
 	}
@@ -150,31 +180,11 @@ func (a *Reader) copied(dst []float32) bool {
 
 // Value decodes one element, and reports whether the dtype is an integer type.
 func (a *Reader) Value(b []byte) (v float64, whole bool) {
-	var order binary.ByteOrder = binary.LittleEndian
+	element := dtype.Bits(b, a.element.Size)
 	if a.bigEndian {
-		order = binary.BigEndian
+		element = bits.ReverseBytes64(element) >> (64 - 8*a.element.Size)
 	}
-	switch a.Type {
-	case "f4":
-		return float64(math.Float32frombits(order.Uint32(b))), false
-	case "f8":
-		return math.Float64frombits(order.Uint64(b)), false
-	case "i1":
-		return float64(int8(b[0])), true
-	case "i2":
-		return float64(int16(order.Uint16(b))), true
-	case "i4":
-		return float64(int32(order.Uint32(b))), true
-	case "i8":
-		return float64(int64(order.Uint64(b))), true
-	case "u2":
-		return float64(order.Uint16(b)), true
-	case "u4":
-		return float64(order.Uint32(b)), true
-	case "u8":
-		return float64(order.Uint64(b)), true
-	}
-	return float64(b[0]), true // u1, b1
+	return a.element.Convert(element), a.Type[0] != 'f'
 }
 
 // List lists the arrays in an .npz file or a directory of .npy files.
@@ -211,42 +221,40 @@ func List(path string) (names []string, err error) {
 }
 
 // Open opens an array in an .npz file or a directory of .npy files.
-func Open(path, name string) (a *Reader, err error) {
-	a = &Reader{Name: filepath.Join(path, name+".npy")}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, a.Close())
-			a = nil
-		}
-	}()
-	info, err := os.Stat(path)
+func Open(path, name string) (*Reader, error) {
+	a := &Reader{Name: filepath.Join(path, name+".npy")}
+	f, err := a.open(path, name)
 	if err != nil {
-		return a, err
+		return nil, errors.Join(err, a.Close())
 	}
-	if info.IsDir() {
-		f, err := os.Open(a.Name)
-		if err != nil {
-			return a, err
-		}
-		a.closers = append(a.closers, f)
-		return a, a.start(f)
+	a.in, a.closers = bufio.NewReaderSize(f, 256<<10), append(a.closers, f)
+	if err := a.header(); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: offset %d: %w", a.Name, a.offset, err), a.Close())
 	}
-	a.Name = path + ": " + name
+	return a, nil
+}
+
+// open opens the file of an array.
+func (a *Reader) open(path, name string) (fs.File, error) {
+	if info, err := os.Stat(path); err != nil {
+		return nil, err
+	} else if info.IsDir() {
+		return os.Open(a.Name)
+	}
 	z, err := zip.OpenReader(path)
 	if err != nil {
-		return a, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	a.closers = append(a.closers, z)
+	a.Name, a.closers = path+": "+name, []io.Closer{z}
 	f, err := z.Open(name + ".npy")
 	if errors.Is(err, fs.ErrNotExist) {
 		have, err := List(path)
-		return a, errors.Join(err, fmt.Errorf("%s: there is no array %q (set x and y to arrays among %s)", path, name, diag.List(have)))
+		return nil, errors.Join(err, fmt.Errorf("%s: there is no array %q (set x and y to arrays among %s)", path, name, diag.List(have)))
 	}
 	if err != nil {
-		return a, fmt.Errorf("%s: %w", a.Name, err)
+		return nil, fmt.Errorf("%s: %w", a.Name, err)
 	}
-	a.closers = append(a.closers, f)
-	return a, a.start(f)
+	return f, nil
 }
 
 const (

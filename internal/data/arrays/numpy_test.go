@@ -1,6 +1,7 @@
 package arrays
 
 import (
+	"bufio"
 	"bytes"
 	"testing"
 )
@@ -10,10 +11,11 @@ import (
 func FuzzNPY(f *testing.F) {
 	f.Add([]byte("\x93NUMPY\x01\x00\x3e\x00{'descr': '<f4', 'fortran_order': False, 'shape': (2, 1), }   \n12345678"))
 	f.Add([]byte("\x93NUMPY\x02\x00\x3e\x00\x00\x00{'descr': '|u1', 'fortran_order': False, 'shape': (2,9999999),}\n1"))
+	f.Add([]byte("\x93NUMPY\x01\x00\x3e\x00{'descr': '>f2', 'fortran_order': True, 'shape': (2, 2), }    \n12345678"))
 	f.Add([]byte("\x93NUMPY\x03\x00\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a := &Reader{Name: "x"}
-		if a.start(bytes.NewReader(b)) != nil {
+		a := &Reader{Name: "x", in: bufio.NewReader(bytes.NewReader(b))}
+		if a.header() != nil {
 			return
 		}
 		for range 3 {

@@ -12,10 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/cachefs"
-
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
 // ErrMissing is the error for a missing image path, which cannot be imputed.

@@ -95,20 +95,21 @@ func (g *Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column,
 		}
 		s, read := &surveys[at], *c.Read
 		point, comma, either := s.Seen(column.Point).N, s.Seen(column.Comma).N, eitherSign(s)
+		read.Open = false
 		switch {
 		case declared != "auto":
 			read.Comma = declared == "comma"
 		case point > 0 && comma > 0: // rows that differ from the training set are invalid
 		case point+comma > 0:
 			read.Comma = comma > 0
-		case either.N == 0:
 		case points > 0 && commas == 0, commas > 0 && points == 0:
 			read.Comma = commas > 0
-		case !read.Open && g.fits(s, read.Comma):
+		case either.N == 0: // the encoder warns about ambiguous values in later rows, unless the delimiter fits the training set
+			read.Open = c.Read.Open || read.Comma == g.commas()
+		case !c.Read.Open && g.fits(s, read.Comma):
 		default:
 			errs = append(errs, fmt.Errorf("%w, and the training set does not resolve the ambiguity (%s)", g.ambiguous(at, either), remedy))
 		}
-		read.Open = read.Open && either.N == 0
 		columns[k].Read = &read
 	}
 	return columns, errors.Join(errs...)

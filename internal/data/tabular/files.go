@@ -33,6 +33,9 @@ func FindFiles(path string) (Files, error) {
 	if err != nil {
 		return Files{}, err
 	}
+	if names == nil {
+		return Files{Train: []string{path}}, nil
+	}
 	by := map[split.Split][]string{}
 	for _, name := range names {
 		s := split.OfPath(name)
@@ -75,7 +78,8 @@ func isZip(info fs.FileInfo) bool {
 	return !info.IsDir() && strings.EqualFold(filepath.Ext(info.Name()), ".zip")
 }
 
-// listTables returns the names of the tables at path, relative to root and in natural order.
+// listTables returns the names of the tables at path, relative to root and in natural order. There are none if path is a
+// single file.
 func listTables(path string) (root string, names []string, err error) {
 	root, pattern, info, err := cutPath(path)
 	if err != nil {
@@ -91,7 +95,7 @@ func listTables(path string) (root string, names []string, err error) {
 		defer z.Close() // only read from
 		tree = z
 	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, "*?["): // a single file; opening it reports any error
-		return "", []string{path}, nil
+		return "", nil, nil
 	}
 	if names, err = matchTables(tree, pattern); err == nil && len(names) == 0 {
 		err = errors.New("no tables found (expected files that end in .csv, .tsv, .xlsx, .parquet or .jsonl)")
@@ -147,7 +151,7 @@ func inZip(path string) (zipFile, member string, ok bool) {
 }
 
 // OpenFile opens one of the [Files], which may be a member of a zip file.
-func OpenFile(path string) (io.ReadCloser, error) {
+func OpenFile(path string) (fs.File, error) {
 	zipFile, member, ok := inZip(path)
 	if !ok {
 		return os.Open(path)
@@ -160,8 +164,13 @@ func OpenFile(path string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", zipFile, err), z.Close())
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{f, z}, nil
+	return zipMember{f, z}, nil
 }
+
+// zipMember is a file that closes its zip file.
+type zipMember struct {
+	fs.File
+	zip io.Closer
+}
+
+func (m zipMember) Close() error { return errors.Join(m.File.Close(), m.zip.Close()) }

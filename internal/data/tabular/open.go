@@ -1,10 +1,12 @@
 package tabular
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"hash"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -68,8 +70,11 @@ func (s Source) Hash(ctx context.Context, h hash.Hash) error {
 		case zipped:
 			path, hashed[zipFile] = zipFile, true
 		case !s.Format.Released:
-			if err := errors.Join(reader.CheckFile(path, s.Format), checkSize(path)); err != nil {
+			if err := reader.CheckFile(path, s.Format); err != nil {
 				return err
+			}
+			if err := estimate(path).Check(); err != nil {
+				return fmt.Errorf("%s: %w", path, err)
 			}
 		}
 		digest, err := cachefs.Digest(ctx, path)
@@ -171,7 +176,13 @@ func (s Source) openFile(ctx context.Context, path string) (*reader.Table, error
 		return nil, err
 	}
 	defer in.Close() // only read from
-	return reader.Read(ctx, in, path, s.TempDir, s.Format)
+	var text io.Reader = in
+	if strings.EqualFold(filepath.Ext(path), ".gz") {
+		if text, err = gzip.NewReader(in); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return reader.Read(ctx, text, path, s.TempDir, s.Format)
 }
 
 var errOtherColumns = errors.New("all files of a table must have the same columns")
@@ -217,41 +228,35 @@ func (g *Table) noteFiles(s Source, f Files) {
 	}
 }
 
-// checkSize returns an error if a table has too many rows, estimated from the first ones.
-func checkSize(path string) error {
-	size, err := reader.Estimate(path)
+// estimate estimates the size of one of the [Files]. It is zero if the file cannot be read, which is reported when it is opened.
+func estimate(path string) reader.Size {
+	f, err := OpenFile(path)
 	if err != nil {
-		return nil // reported when the table is opened
+		return reader.Size{}
 	}
-	if err := size.Check(); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return nil
+	defer f.Close() // only read from
+	size, _ := reader.EstimateFile(f)
+	return size
 }
 
-// CheckMemory returns an error if reading the table at path would need more than limit bytes of memory, so that the process is not
-// killed halfway through.
-func CheckMemory(path string, limit int64) error {
-	files, err := FindFiles(path)
+// CheckMemory returns an error if reading the table would need more than limit bytes of memory, so that the process is not killed
+// halfway through.
+func (s Source) CheckMemory(limit int64) error {
+	files, err := s.files()
 	if err != nil {
 		return err
 	}
 	var all reader.Size
 	var texts int64
 	for _, file := range files.All() {
-		if _, _, zipped := inZip(file); zipped {
-			continue
-		}
-		size, err := reader.Estimate(file)
-		if err != nil {
-			return err
-		}
+		size := estimate(file)
 		all.Rows, all.Columns = all.Rows+size.Rows, max(all.Columns, size.Columns)
-		texts += reader.Size{Bytes: size.Bytes}.Memory()
+		size.Rows, size.Columns = 0, 0
+		texts += size.Memory()
 	}
 	if need := (all.Memory() + texts) / (recordsShare - 1) * recordsShare; need > limit {
 		return fmt.Errorf("%s: reading about %d rows and %d columns needs %d MB of memory, but the process is limited to %d MB (run dlnode data pack on a machine with more memory, and use the packed data)",
-			path, all.Rows, all.Columns, need>>20, limit>>20)
+			s.Path, all.Rows, all.Columns, need>>20, limit>>20)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"archive/zip"
+	"compress/gzip"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -16,8 +17,14 @@ import (
 func writeParts(t *testing.T) {
 	t.Helper()
 	tree := fstest.MapFS{}
+	var packed strings.Builder
+	gz := gzip.NewWriter(&packed)
+	if _, err := gz.Write([]byte("x,y\n1,a\n")); err != nil || gz.Close() != nil {
+		t.Fatal(err)
+	}
 	for name, text := range map[string]string{
-		"hub/README.md": "text", "hub/dataset_info.json": "{}",
+		"packed/a.csv.gz": packed.String(),
+		"hub/README.md":   "text", "hub/dataset_info.json": "{}",
 		"hub/data/train-2.csv": "x,y\n1,a\n2,a\n", "hub/data/train-10.csv": "y,x\nb,3\n",
 		"hub/data/validation-0.jsonl": `{"y": "a", "x": 4}`, "hub/data/test-0.csv": "x,y\n5,b\n",
 		"spark/part-0.csv": "x,y\n1,a\n", "spark/part-1.csv": "x,y\n", "spark/part-2.csv": "x,y\n2,b\n",
@@ -81,6 +88,7 @@ func TestATableMayConsistOfSeveralFiles(t *testing.T) {
 		{Source{Path: "hub", TestSplit: 0.4}, "unused files: test-0.csv"},
 		{Source{Path: "hub/data/train-2.csv", Test: "hub"}, "test: 2=5b@test-0.csv:2\n"},
 		{Source{Path: "spark"}, "train: 0=1a@part-0.csv:2 1=2b@part-2.csv:2\n"},
+		{Source{Path: "packed", TempDir: t.TempDir()}, "train: 0=1a@a.csv.gz:2\n"},
 		{Source{Path: "contest"}, "the test files are not used: "},
 		{Source{Path: "hive"}, "partition directories such as year=2024 are not read as columns"},
 		{Source{Path: "broken"}, "broken/train/1.csv:4: 1 fields, want 2"},
@@ -124,4 +132,21 @@ func TestTheHashOfATableDependsOnItsFilesAndTheirSplits(t *testing.T) {
 		t.Fatal(err)
 	}
 	add("a changed part", "hub")
+}
+
+func TestASingleFileKeepsItsPath(t *testing.T) {
+	writeParts(t)
+	for _, path := range []string{"./mixed/a.csv", "./missing.csv"} {
+		if f, err := FindFiles(path); err != nil || len(f.All()) != 1 || f.Train[0] != path {
+			t.Errorf("%s: %+v, %v", path, f, err)
+		}
+	}
+}
+
+func TestTheMemoryCheckCountsZipMembersAndTestFiles(t *testing.T) {
+	writeParts(t)
+	err := Source{Path: "all.zip/hub/data/train-*", Test: "spark/part-0.csv"}.CheckMemory(1)
+	if err == nil || !strings.Contains(err.Error(), "about 7 rows and 2 columns") {
+		t.Errorf("got %v, want 7 lines", err)
+	}
 }
