@@ -100,7 +100,12 @@ func (p *parquetFile) newColumn(c *parquet.Column, writerOf func(parquet.Type) v
 }
 
 // read fills t with the next rows, until their text has at least size bytes or the file ends.
-func (p *parquetFile) read(ctx context.Context, t *Table, size int) error {
+func (p *parquetFile) read(ctx context.Context, t *Table, size int) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // the library does not validate all pages
+			err = fmt.Errorf("the Parquet file is corrupt: %v", r)
+		}
+	}()
 	var out cells
 	var cell []byte
 	for rows := make([]parquet.Row, 64); !p.done && len(out.text) < size; {
@@ -120,8 +125,7 @@ func (p *parquetFile) read(ctx context.Context, t *Table, size int) error {
 		}
 	}
 	t.columns, t.format, t.text = p.names, cellFormat, out.text
-	err := t.findRows(ctx)
-	if t.before == 0 {
+	if err = t.findRows(ctx); t.before == 0 {
 		t.warnGarbled()
 	}
 	return err

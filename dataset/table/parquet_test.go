@@ -168,3 +168,22 @@ func TestACorruptArrowSchemaDoesNotPanic(t *testing.T) {
 		_, _ = schema[:i].typeOf(6)
 	}
 }
+
+func TestACorruptParquetFileDoesNotPanic(t *testing.T) {
+	b := []byte(fixture(t, "typed.parquet"))
+	for i := 4; i < len(b)/4; i++ {
+		b[i] ^= 7
+		if _, err := Read(t.Context(), bytes.NewReader(b), "", "", Options{}); err != nil && strings.Contains(err.Error(), "is corrupt: runtime error") {
+			return
+		}
+		b[i] ^= 7
+	}
+	t.Skip("the library rejects all these files itself")
+}
+
+func TestATimestampOfSparkHasItsTimeZone(t *testing.T) {
+	write := typedWriterOf(parquet.Int96Type, arrowType{zone: time.FixedZone("", 9*3600)})
+	if got, want := string(write(nil, parquet.Int96Value(deprecated.Int96{25e7, 0, 2440589}))), "1970-01-02 09:00:00.25+09:00"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

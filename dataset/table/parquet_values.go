@@ -23,13 +23,14 @@ type valueWriter func(b []byte, v parquet.Value) []byte
 // typedWriterOf returns how the values of a type are written since numerics version 4. Timestamps and times of day are written as
 // pandas writes them to CSV, durations in seconds, and binary data as data URLs.
 func typedWriterOf(t parquet.Type, arrow arrowType) valueWriter {
+	zone, layout := time.UTC, "2006-01-02 15:04:05.999999999"
+	if arrow.zone != nil {
+		zone, layout = arrow.zone, layout+"-07:00"
+	}
 	if l := t.LogicalType(); l != nil {
 		switch l := l.Value.(type) {
 		case *types.TimestampType:
-			if arrow.zone != nil {
-				return timeWriter(unitOf(l.Unit), arrow.zone, "2006-01-02 15:04:05.999999999-07:00")
-			}
-			return timeWriter(unitOf(l.Unit), time.UTC, "2006-01-02 15:04:05.999999999")
+			return timeWriter(unitOf(l.Unit), zone, layout)
 		case *types.TimeType:
 			return timeWriter(unitOf(l.Unit), time.UTC, "15:04:05.999999999")
 		case *types.UUIDType:
@@ -42,6 +43,8 @@ func typedWriterOf(t parquet.Type, arrow arrowType) valueWriter {
 		}
 	}
 	switch kind := t.Kind(); {
+	case kind == parquet.Int96:
+		return timeWriter(1e9, zone, layout)
 	case kind == parquet.Int64 && arrow.perSecond > 0:
 		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, float64(v.Int64())/arrow.perSecond, 64) }
 	case kind == parquet.ByteArray, kind == parquet.FixedLenByteArray:
@@ -55,11 +58,15 @@ func typedWriterOf(t parquet.Type, arrow arrowType) valueWriter {
 	return valueWriterOf(t)
 }
 
-// timeWriter writes times that are stored as units since 1970, where a second has perSecond units.
+// timeWriter writes times that are stored as units since 1970, where a second has perSecond units. The type Int96 of
+// Spark holds a Julian day and the units since midnight instead.
 func timeWriter(perSecond int64, zone *time.Location, layout string) valueWriter {
 	return func(b []byte, v parquet.Value) []byte {
-		n := v.Int64()
-		return time.Unix(n/perSecond, n%perSecond*(1e9/perSecond)).In(zone).AppendFormat(b, layout)
+		n, days := v.Int64(), int64(0)
+		if v.Kind() == parquet.Int96 {
+			n, days = v.Int96().Int64(), int64(v.Int96()[2])-2440588
+		}
+		return time.Unix(86400*days+n/perSecond, n%perSecond*(1e9/perSecond)).In(zone).AppendFormat(b, layout)
 	}
 }
 
@@ -97,11 +104,8 @@ func valueWriterOf(t parquet.Type) valueWriter {
 		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, int64(v.Int32()), 10) }
 	case parquet.Int64:
 		return func(b []byte, v parquet.Value) []byte { return strconv.AppendInt(b, v.Int64(), 10) }
-	case parquet.Int96: // Spark timestamp: nanoseconds and Julian day
-		return func(b []byte, v parquet.Value) []byte {
-			at, first := v.Int96(), time.Unix(0, 0).UTC()
-			return first.AddDate(0, 0, int(at[2])-2440588).Add(time.Duration(at.Int64())).AppendFormat(b, "2006-01-02 15:04:05")
-		}
+	case parquet.Int96:
+		return timeWriter(1e9, time.UTC, "2006-01-02 15:04:05")
 	case parquet.Float:
 		return func(b []byte, v parquet.Value) []byte { return appendFloat(b, float64(v.Float()), 32) }
 	case parquet.Double:
