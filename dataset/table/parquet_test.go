@@ -169,16 +169,12 @@ func TestACorruptArrowSchemaDoesNotPanic(t *testing.T) {
 	}
 }
 
-func TestACorruptParquetFileDoesNotPanic(t *testing.T) {
+func TestACorruptParquetPageIsAnError(t *testing.T) {
 	b := []byte(fixture(t, "typed.parquet"))
-	for i := 4; i < len(b)/4; i++ {
-		b[i] ^= 7
-		if _, err := Read(t.Context(), bytes.NewReader(b), "", "", Options{}); err != nil && strings.Contains(err.Error(), "is corrupt: runtime error") {
-			return
-		}
-		b[i] ^= 7
+	b[3374] ^= 7 // makes the library panic
+	if _, err := Read(t.Context(), bytes.NewReader(b), "", "", Options{}); err == nil || !strings.Contains(err.Error(), "the Parquet file is corrupt") {
+		t.Errorf("got %v", err)
 	}
-	t.Skip("the library rejects all these files itself")
 }
 
 func TestATimestampOfSparkHasItsTimeZone(t *testing.T) {
