@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // Output describes one output of a multi-output model, with its own loss.
@@ -281,12 +279,7 @@ func (h *headOp) gradient(p part) {
 	for i := p.lo; i < p.hi; i++ {
 		out, label, d := row(w.out, i, w.m.output), row(w.y, i, w.labels), row(p.dst, i, h.output)
 		h.of.gradient(i, h.p(out), h.y(label), d)
-		if w.weighted(h.head) {
-			kernel.Scale(d, d, float32(w.weight(h.head, i, label)))
-		}
-		if h.lossWeight != 1 {
-			kernel.Scale(d, d, float32(h.lossWeight))
-		}
+		w.weigh(h.head, i, d)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -173,13 +174,13 @@ func TestSumsOfMetricsDoNotDependOnTheSplit(t *testing.T) {
 		}
 		n := Microbatches(task, a)
 		want := total([]int{0, n})
-		rapid.Check(t, func(t *rapid.T) {
-			cuts := append(rapid.SliceOf(rapid.IntRange(0, n)).Draw(t, "cuts"), 0, n)
+		for seed := range longtest.Or(25, 100) {
+			cuts := append(rapid.SliceOf(rapid.IntRange(0, n)).Example(seed), 0, n)
 			slices.Sort(cuts)
 			if got := total(cuts); !slices.Equal(bitsOf(got), bitsOf(want)) {
-				t.Fatalf("%s cut at %v: %v, want %v", kind, cuts, got, want)
+				t.Fatalf("seed %d: the sums of %s differ if it is cut at %v", seed, kind, cuts)
 			}
-		})
+		}
 	}
 }
 
