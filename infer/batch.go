@@ -66,6 +66,9 @@ func (b *batcher) flush(ctx context.Context) error {
 	}
 	steps := b.model.preprocess()
 	width, names := b.network.Model.OutputLen(), steps.TargetNames()
+	if len(names) != width || b.network.Whole().Classes() > 0 { // they name a column of classes
+		names = nil
+	}
 	for i := range batch {
 		if pending[i].Decode != nil && batch[i].Err == nil {
 			b.postprocess(&batch[i], y[:width:width], names)

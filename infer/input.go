@@ -77,18 +77,14 @@ func imageInput(encoded func() ([]byte, error)) Input {
 func File(path string) Input {
 	return inputFunc(func(ctx context.Context, m *Model) (s samples.Sample, err error) {
 		r := m.reader(FileOptions{})
-		r.Skip = func(_ string, cause error) { err = cause }
 		r.Use = func(next samples.Sample) error {
-			if s.Decode != nil {
+			if s.Decode != nil && next.Err == nil {
 				return fmt.Errorf("%s has more than one sample; use Model.PredictFiles", path)
 			}
 			s = next
 			return s.Err
 		}
-		if stop := r.Read(ctx, path); stop != nil {
-			return s, stop
-		}
-		if err == nil && s.Decode == nil {
+		if err = r.Read(ctx, path); err == nil && s.Decode == nil {
 			err = fmt.Errorf("%s has no samples", path)
 		}
 		return s, err

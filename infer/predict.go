@@ -181,28 +181,22 @@ func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptio
 	if err != nil {
 		return err
 	}
-	var stop error // Skip can't return it
 	b := &batcher{model: m, topK: opts.TopK, emit: emit}
-	r.Skip = func(file string, err error) {
-		if stop = context.Cause(ctx); stop == nil {
-			stop = b.add(ctx, samples.Sample{File: file, Err: err})
-		}
-	}
 	r.Use = func(s samples.Sample) error {
-		if stop != nil {
-			return stop
+		if s.Err != nil && ctx.Err() != nil { // the cancellation may have caused it
+			return context.Cause(ctx)
 		}
 		return b.add(ctx, s)
 	}
 	for _, path := range paths {
-		if err := r.Read(ctx, path); err != nil || stop != nil {
-			return cmp.Or(stop, b.flush(ctx), err)
+		if err := r.Read(ctx, path); err != nil {
+			return cmp.Or(b.flush(ctx), err)
 		}
 	}
 	return b.flush(ctx)
 }
 
-// reader returns a reader whose Use and Skip the caller sets.
+// reader returns a reader whose Use function the caller sets.
 func (m *Model) reader(o FileOptions) *samples.Reader {
 	r := &samples.Reader{
 		ModelName: m.name(), Job: m.job, Preprocessing: m.pre,

@@ -65,11 +65,7 @@ If it fine-tuned a Hugging Face encoder, export the weights into a copy of that 
 			return err
 		}
 		for _, v := range embeddings {
-			line, err := json.Marshal(v)
-			if err != nil {
-				return err
-			}
-			if _, err := out.Write(append(line, '\n')); err != nil {
+			if err := json.NewEncoder(out).Encode(v); err != nil {
 				return err
 			}
 		}
@@ -122,16 +118,12 @@ func checkTextFiles(files []string) error {
 // eachLine calls use for each line of a text file, without surrounding whitespace. It reads the whole file first, to detect its
 // encoding.
 func (m *Main) eachLine(path, encoding string, use func(line int, text string) error) (err error) {
-	var r io.Reader = m.Stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return exit(codeData, err)
-		}
-		defer f.Close() // only read from
-		r = f
+	var b []byte
+	if path == "-" {
+		b, err = io.ReadAll(m.Stdin)
+	} else {
+		b, err = os.ReadFile(path)
 	}
-	b, err := io.ReadAll(r)
 	if err != nil {
 		return exit(codeData, err)
 	}

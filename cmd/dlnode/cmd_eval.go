@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -30,8 +31,8 @@ func (m *Main) newEvalCommand() *cobra.Command {
 			checkpointHelp,
 		Args: takes("CHECKPOINT"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if c.Flags().Changed("threshold") && !(f.threshold > 0 && f.threshold < 1) {
-				return usage("--threshold: %v is not allowed (want a number above 0 and below 1)", f.threshold)
+			if err := f.validate(c); err != nil {
+				return err
 			}
 			return m.eval(c.Context(), args[0], f)
 		},
@@ -59,14 +60,14 @@ type evalFlags struct {
 	json                       bool
 }
 
-func (f evalFlags) validate() error {
-	if f.part != "train" && f.part != "validation" && f.part != "test" {
-		return usage("--split: %q is not allowed (want train, validation or test)", f.part)
-	}
-	if f.worst < 0 {
-		return usage("--worst: %d is not allowed (want at least 0)", f.worst)
-	}
-	return nil
+func (f evalFlags) validate(c *cobra.Command) error {
+	return exit(codeUsage, cmp.Or(checkThreshold(c, f.threshold), field.OneOf("--split", f.part, "train", "validation", "test"),
+		field.AtLeast("--worst", f.worst, 0)))
+}
+
+// checkThreshold checks the flag --threshold, which is 0 only if it is not given.
+func checkThreshold(c *cobra.Command, x float64) error {
+	return field.Check(x > 0 && x < 1 || !c.Flags().Changed("threshold"), "--threshold", x, "a number above 0 and below 1")
 }
 
 // evalResult is the output of eval.
@@ -92,9 +93,6 @@ type evalResult struct {
 }
 
 func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
-	if err := f.validate(); err != nil {
-		return err
-	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	snap, at, err := m.loadCheckpoint(path)
@@ -109,12 +107,12 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 	if err != nil {
 		return err
 	}
-	t, data := d.task, d.data
 	if f.threshold != 0 {
-		if t, err = t.WithThreshold(f.threshold); err != nil {
+		if d.task, err = d.task.WithThreshold(f.threshold); err != nil {
 			return usage("--threshold: %w", err)
 		}
 	}
+	t, data := d.task, d.data
 	r := evalResult{Checkpoint: at, Step: snap.Step, Epoch: snap.Epoch, Data: f.part, On: f.on, Samples: data.Len(), ClassNames: t.ClassNames()}
 	params, err := t.LoadModel(snap)
 	if err != nil {
@@ -128,7 +126,7 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 	r.Values, r.Confusion, r.Positives, r.Threshold = values, e.Confusion, t.Positives(), f.threshold
 	r.PerClass, r.PerTarget = metricsOf(e.Confusion, r.ClassNames, t.Job.Numerics), perTarget(t, e)
 	if f.worst > 0 || f.plotDir != "" {
-		if err := m.findMistakes(ctx, snap, d, f, &r); err != nil {
+		if err := m.findMistakes(ctx, params, d, f, &r); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/samples"
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // predictFlags are the flags of dlnode predict.
@@ -45,8 +46,8 @@ func (m *Main) newPredictCommand() *cobra.Command {
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE..."),
 		RunE: func(c *cobra.Command, args []string) error {
-			if c.Flags().Changed("threshold") && !(f.Threshold > 0 && f.Threshold < 1) {
-				return usage("--threshold: %v is not allowed (want a number between 0 and 1)", f.Threshold)
+			if err := f.validate(c); err != nil {
+				return err
 			}
 			return m.predict(c.Context(), args[0], args[1:], f)
 		},
@@ -66,23 +67,18 @@ func (m *Main) newPredictCommand() *cobra.Command {
 	return c
 }
 
-func (f predictFlags) validate() error {
-	if f.TopK < 1 {
-		return usage("--top-k: %d is not allowed (want at least 1)", f.TopK)
-	}
+func (f predictFlags) validate(c *cobra.Command) error {
 	if f.TopK > 1 && f.format == "csv" {
 		return usage("--top-k doesn't apply to --format csv, which has the probabilities of all classes")
 	}
-	if f.Missing != "error" && f.Missing != "median" {
-		return usage("--missing: %q is not allowed (want error or median)", f.Missing)
-	}
-	if !slices.Contains([]string{"auto", "point", "comma"}, f.Decimal) {
-		return usage("--decimal: %q is not allowed (want auto, point or comma)", f.Decimal)
-	}
-	if f.Kind != "" && !slices.Contains(samples.Kinds, f.Kind) {
-		return usage("--as: %q is not allowed (want %s)", f.Kind, strings.Join(samples.Kinds, ", "))
-	}
-	return nil
+	return exit(codeUsage, cmp.Or(
+		checkThreshold(c, f.Threshold),
+		field.OneOf("--format", f.format, "table", "csv", "json"),
+		field.AtLeast("--top-k", f.TopK, 1),
+		field.OneOf("--missing", f.Missing, "error", "median"),
+		field.OneOf("--decimal", f.Decimal, "auto", "point", "comma"),
+		field.Check(f.Kind == "" || slices.Contains(samples.Kinds, f.Kind), "--as", f.Kind, "%s", strings.Join(samples.Kinds, ", ")),
+	))
 }
 
 // maxReported is the number of skipped samples that are reported individually.
@@ -94,13 +90,6 @@ var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOp
 	"Model.Generate", "dlnode generate", "Model.Evaluate on", "dlnode eval --on")
 
 func (m *Main) predict(ctx context.Context, path string, files []string, f predictFlags) error {
-	newWriter, ok := predictionWriters[f.format]
-	if !ok {
-		return usage("--format: %q is not allowed (want table, csv or json)", f.format)
-	}
-	if err := f.validate(); err != nil {
-		return err
-	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	model, err := m.loadModel(path)
@@ -112,7 +101,7 @@ func (m *Main) predict(ctx context.Context, path string, files []string, f predi
 	}
 	f.Stdin, f.BlankLines = m.Stdin, f.format != "json" // the line field of JSON shows the gaps
 	f.Note = func(file, text string) { m.notef("%s: %s", file, text) }
-	p := &predictionPrinter{out: newWriter(m.Stdout, f.Keep), flags: f, notef: m.notef, args: files}
+	p := &predictionPrinter{out: predictionWriters[f.format](m.Stdout, f.Keep), flags: f, notef: m.notef, args: files}
 	err = p.printAll(ctx, model)
 	p.warnings.print(m.notef)
 	if errors.Is(err, infer.ErrIncompatible) {

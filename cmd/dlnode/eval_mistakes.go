@@ -8,12 +8,11 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"text/tabwriter"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -31,26 +30,18 @@ type mistake struct {
 }
 
 // findMistakes predicts all samples of data for --worst and --plots.
-func (m *Main) findMistakes(ctx context.Context, snap *checkpoint.Snapshot, d *evalData, f evalFlags, r *evalResult) error {
-	data := d.data
-	p, err := inference.NewPredictor(snap, data.Info().Input)
-	if err != nil {
-		return exit(codeForeign, err)
-	}
+func (m *Main) findMistakes(ctx context.Context, params []float32, d *evalData, f evalFlags, r *evalResult) (err error) {
+	data, p := d.data, inference.OfTask(&d.task.Task, params)
 	if len(p.Outputs()) > 0 {
 		return usage("--worst and --plots require a model with a single output, but this one has %d", len(p.Outputs()))
 	}
 	if data.Info().Sequence {
 		return usage("--worst and --plots require one class per sample, but this model predicts a class per time step")
 	}
-	if data.Info().Classes == 0 || len(p.Choices(make([]float32, p.Model.OutputLen()), 1)) == 0 {
+	if data.Info().Classes == 0 || p.Whole().Classes() == 0 {
 		return usage("--worst and --plots require a classifier, but this is a regression model")
 	}
-	s := &mistakeFinder{p: p, data: data, keep: cmp.Or(f.worst, defaultWorst)}
-	if s.decision, err = d.task.Job.Objectives()[0].Decision(data.Info().ClassNames); err != nil {
-		return exit(codeForeign, err)
-	}
-	s.decision.Threshold = f.threshold
+	s := &mistakeFinder{p: p, data: data, decision: d.task.Decision(0), keep: cmp.Or(f.worst, defaultWorst)}
 	if err := s.run(ctx); err != nil {
 		return dataError(ctx, err)
 	}
@@ -223,28 +214,24 @@ func writeMistakes(out io.Writer, all []mistake) error {
 		return nil
 	}
 	fmt.Fprintln(out, "worst mistakes")
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	head := "SAMPLE\tID\tCLASS\tPREDICTED\tPROBABILITY"
+	t := &ui.Table{Columns: []string{"SAMPLE", "ID", "CLASS", "PREDICTED", "PROBABILITY"}}
 	if all[0].Source != "" {
-		head += "\tSOURCE"
+		t.Columns = append(t.Columns, "SOURCE")
 	}
 	if all[0].Text != "" {
-		head += "\tTEXT AFTER TOKENIZATION"
+		t.Columns = append(t.Columns, "TEXT AFTER TOKENIZATION")
 	}
-	fmt.Fprintln(w, head)
 	for _, m := range all {
-		fmt.Fprintf(w, "%d\t%d\t%v\t%v\t%.4f", m.Sample, m.ID, m.Class, m.Predicted, m.Predicted.Probability)
+		row := []any{m.Sample, m.ID, m.Class, m.Predicted, fmt.Sprintf("%.4f", m.Predicted.Probability)}
 		if all[0].Source != "" {
-			fmt.Fprintf(w, "\t%s", m.Source)
+			row = append(row, m.Source)
 		}
-		if m.Text != "" {
-			text := []rune(m.Text)
-			if len(text) > maxShown {
-				text = append(text[:maxShown-1], '…')
-			}
-			fmt.Fprintf(w, "\t%s", string(text))
+		if text := []rune(m.Text); len(text) > maxShown {
+			row = append(row, string(text[:maxShown-1])+"…")
+		} else if m.Text != "" {
+			row = append(row, m.Text)
 		}
-		fmt.Fprintln(w)
+		t.Rows = append(t.Rows, row)
 	}
-	return w.Flush()
+	return t.WriteText(out)
 }

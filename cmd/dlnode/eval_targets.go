@@ -5,9 +5,9 @@ import (
 	"io"
 	"math"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -40,19 +40,18 @@ func writeTargetMetrics(out io.Writer, all []targetMetrics) error {
 	if len(all) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprint(w, "TARGET")
+	t := &ui.Table{Columns: []string{"TARGET"}}
 	for _, v := range all[0].Values {
-		fmt.Fprintf(w, "\t%s", v.Name)
+		t.Columns = append(t.Columns, v.Name)
 	}
 	for _, target := range all {
-		fmt.Fprintf(w, "\n%s", target.Name)
+		row := []any{target.Name}
 		for _, v := range target.Values {
-			fmt.Fprintf(w, "\t%s", metricText("%.6g", float64(v.Value)))
+			row = append(row, metricText("%.6g", float64(v.Value)))
 		}
+		t.Rows = append(t.Rows, row)
 	}
-	fmt.Fprintln(w)
-	return w.Flush()
+	return t.WriteText(out)
 }
 
 // metricText formats the value of a metric, which is NaN if it is undefined.

@@ -27,7 +27,7 @@ type prediction struct {
 
 // answer is the printed form of an infer.Output.
 type answer struct {
-	Class       *int            `json:"class,omitempty"` // the most probable; absent unless the model is a classifier
+	Class       *int            `json:"class,omitempty"` // the predicted class; absent unless the model is a classifier
 	Name        string          `json:"name,omitempty"`  // of the class
 	Probability *real           `json:"probability,omitempty"`
 	Top         []choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
@@ -63,7 +63,7 @@ func (r real) MarshalJSON() ([]byte, error) {
 	if f := float64(r); math.IsNaN(f) || math.IsInf(f, 0) {
 		return strconv.AppendQuote(nil, r.String()), nil
 	}
-	return r.appendTo(make([]byte, 0, 16)), nil
+	return json.Marshal(float32(r))
 }
 
 // String formats a number in its shortest form.

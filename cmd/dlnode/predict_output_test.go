@@ -103,3 +103,11 @@ func TestWarningsOfOneKindAreMerged(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", &got, want)
 	}
 }
+
+func TestNumbersAreWrittenAsByPackageJSON(t *testing.T) {
+	for x, want := range map[real]string{0: "0", 1e-7: "1e-7", 1e-6: "0.000001", 1234567: "1234567", 1e21: "1e+21"} {
+		if got, err := x.MarshalJSON(); err != nil || string(got) != want {
+			t.Errorf("got %s and error %v, want %s", got, err, want)
+		}
+	}
+}

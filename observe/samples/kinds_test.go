@@ -125,7 +125,7 @@ loss: binary_crossentropy`, `"a script bad script film" is bad: 2 classes`, obse
 		"texts to continue": {map[string]string{"text.txt": strings.Repeat("no, no;\n", 40)}, `
 data: {corpus: {path: ., sequence_length: 6}}
 model: [{embedding: {input_dim: 6, output_dim: 8}}, {dense: {units: 6, activation: softmax}}]
-loss: sparse_categorical_crossentropy`, `"no, no" is ";": 3 classes`, observe.Training},
+loss: sparse_categorical_crossentropy`, `"; no," is "n": 3 classes`, observe.Training},
 		"classes of a table": {homes, `
 data: {csv: {path: homes.csv, target: kind, missing: median}}
 model: [{dense: {units: 2, activation: softmax}}]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -34,34 +35,30 @@ const balancedAccuracy = "balanced_accuracy"
 // class ids. Its error is the root mean squared error of numbers, and the error rate of classes.
 type output struct {
 	kind
-	index        int       // among the outputs of the model
-	prefix       string    // of its metrics
-	metric, rule string    // as in report.Comparison
-	lo, hi       int       // its part of the model's output
-	at, len      int       // its part of a label
-	scales       []float64 // of numbers: convert each to the units of its target
-	padding      []int     // the input tokens whose timesteps have no label
+	index        int              // among the outputs of the model
+	prefix       string           // of its metrics
+	metric, rule string           // as in report.Comparison
+	lo, hi       int              // its part of the model's output
+	at, len      int              // its part of a label
+	decision     nn.Decision      // of its predictions
+	scales       []nn.TargetScale // of numbers; nil if they are not normalized
+	padding      []int            // the input tokens whose timesteps have no label
 }
 
 func outputsOf(t *task.Task) (all []output) {
-	info, at := t.Train.Info(), 0
-	labels := info.Labels
-	if len(t.Job.Outputs) == 0 {
-		labels = []dataset.Label{{Len: info.Target, Sequence: info.Sequence}}
-	}
-	for i, spec := range t.Job.Objectives() {
+	for i, spec := range t.Objectives() {
 		k, builtIn := kinds[spec.Loss]
-		o := output{kind: k, index: i, metric: "accuracy", rule: "most frequent class", hi: t.Model.OutputLen(), at: at, len: labels[i].Len}
-		at += o.len
+		o := output{kind: k, index: i, metric: "accuracy", rule: "most frequent class", decision: t.Decision(i)}
+		o.hi, o.at, o.len = t.Model.OutputLen(), spec.At, spec.Label.Len
 		if lo, hi, ok := t.Model.OutputOf(spec.Layer); ok {
 			o.prefix, o.lo, o.hi = spec.Layer+"_", lo, hi
 		}
 		switch {
 		case k == numbers:
-			o.metric, o.rule, o.scales = "root_mean_squared_error", "mean", scalesOf(info, labels[i])
+			o.metric, o.rule, o.scales = "root_mean_squared_error", "mean", spec.Scales(t.Train.Info())
 		case len(spec.ClassWeight)+len(spec.ClassWeightByName) > 0 || t.Job.BalanceClasses: // such a model gives up accuracy on purpose
 			o.metric = balancedAccuracy
-		case labels[i].Sequence && o.len == t.Model.InputLen():
+		case spec.Label.Sequence && o.len == t.Model.InputLen():
 			o.padding = t.Model.Paddings()
 		}
 		if dataset.Weights(t.Train) != nil { // unlike the job's metrics, which are therefore never reused
@@ -74,23 +71,17 @@ func outputsOf(t *task.Task) (all []output) {
 	return all
 }
 
-// answer converts the output's part of a label or of a prediction. The result does not share its memory.
-func (o output) answer(v []float32) (a []float32) {
+// answer converts the output's part of a prediction, or with the zero Decision that of a label. The result does not share its memory.
+func (o output) answer(v []float32, d nn.Decision) (a []float32) {
 	width := len(v)
-	if o.kind == classIDs {
+	if o.kind == classIDs || o.kind == binary {
 		width /= o.len
 	}
-	switch {
-	case o.kind == binary:
-		for _, p := range v {
-			a = append(a, float32(math.Ceil(float64(p)-0.5)))
-		}
-	case o.kind == numbers || width == 1:
-		a = slices.Clone(v)
-	default:
-		for p := range slices.Chunk(v, width) {
-			a = append(a, float32(slices.Index(p, slices.Max(p)))) // -1 for NaN
-		}
+	if o.kind == numbers || o.kind != binary && width == 1 {
+		return slices.Clone(v)
+	}
+	for p := range slices.Chunk(v, width) {
+		a = append(a, float32(d.Class(p)))
 	}
 	return a
 }
@@ -98,7 +89,7 @@ func (o output) answer(v []float32) (a []float32) {
 // truth returns the right answers for sample i, by position. It omits timesteps that are padding.
 func (o output) truth(s *sample, i int) iter.Seq2[int, float32] {
 	return func(yield func(int, float32) bool) {
-		for j, v := range o.answer(s.y(i)[o.at : o.at+o.len]) {
+		for j, v := range o.answer(s.y(i)[o.at:o.at+o.len], nn.Decision{}) {
 			if (o.padding == nil || !slices.Contains(o.padding, int(s.x(i)[j]))) && !yield(j, v) {
 				return
 			}
@@ -113,7 +104,7 @@ func (o output) constant(s *sample) []float32 {
 		w := s.weight(i)
 		total += w
 		for j, v := range o.truth(s, i) {
-			if sums[j] += w * float64(v); o.kind >= oneHot {
+			if sums[j] += float64(w * float64(v)); o.kind >= oneHot {
 				counts[int(v)] += w
 			}
 		}
@@ -125,7 +116,7 @@ func (o output) constant(s *sample) []float32 {
 	for j, sum := range sums {
 		means[j] = float32(sum / total)
 	}
-	return o.answer(means)
+	return o.answer(means, nn.Decision{})
 }
 
 // error returns the error of the answers that guess gives for the samples. As in scikit-learn, it is a mean over groups: the targets of a
@@ -141,7 +132,7 @@ func (o output) error(s *sample, guess func(i int) []float32) float64 {
 			}
 			if d := float64(a[j]) - float64(v); o.kind == numbers {
 				group = j
-				sums[j] += w * d * d
+				sums[j] += float64(w * d * d)
 			} else if d != 0 {
 				sums[group] += w
 			}
@@ -153,8 +144,10 @@ func (o output) error(s *sample, guess func(i int) []float32) float64 {
 		switch {
 		case n == 0:
 			continue
+		case o.scales != nil:
+			total += float64(math.Abs(o.scales[g].Scale) * math.Sqrt(sums[g]/n))
 		case o.kind == numbers:
-			total += o.scales[g] * math.Sqrt(sums[g]/n)
+			total += math.Sqrt(sums[g] / n)
 		default:
 			total += sums[g] / n
 		}
@@ -172,7 +165,7 @@ func (o output) lastValueError(ctx context.Context, s *sample, first []float32) 
 			return first
 		}
 		_, failure = dataset.ReadContext(ctx, s.from, s.indices[i]-1, x, y)
-		return o.answer(y[o.at : o.at+o.len])
+		return o.answer(y[o.at:o.at+o.len], nn.Decision{})
 	})
 	return e, failure
 }
@@ -200,19 +193,6 @@ func (o output) knownError(metrics []report.Value) (e float64, ok bool) {
 		}
 	}
 	return 0, false
-}
-
-// scalesOf returns the divisors that normalized the values of a label. A label without a name holds all targets.
-func scalesOf(info dataset.Info, l dataset.Label) (scales []float64) {
-	for _, c := range info.Preprocess.TargetColumns() {
-		if len(c.Names) == 0 && (c.Name == l.Name || l.Name == "") {
-			scales = append(scales, math.Abs(c.Scale))
-		}
-	}
-	if len(scales) != l.Len {
-		return slices.Repeat([]float64{1}, l.Len)
-	}
-	return scales
 }
 
 // inTimeOrder reports whether the samples of each split are sorted by time.

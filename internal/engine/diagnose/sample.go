@@ -101,7 +101,7 @@ func (s Subject) modelError(ctx context.Context, o output, of *sample, training 
 			return 0, context.Cause(ctx)
 		}
 		for p := range slices.Chunk(out, m.OutputLen()) {
-			answers = append(answers, o.answer(p[o.lo:o.hi]))
+			answers = append(answers, o.answer(p[o.lo:o.hi], o.decision))
 		}
 	}
 	return o.error(of, func(i int) []float32 { return answers[i] }), nil

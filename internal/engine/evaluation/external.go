@@ -83,9 +83,8 @@ func sampleInfo(snap *checkpoint.Snapshot, at string) (dataset.Info, error) {
 		info.Target, info.Classes, info.Sequence = t.Len, t.Classes, true
 		return info, nil
 	}
-	width := p.Model.OutputLen()
-	if info.Classes = len(p.Choices(make([]float32, width), width+1)); info.Classes == 0 {
-		info.Target, info.ClassNames = width, nil
+	if info.Classes = p.Whole().Classes(); info.Classes == 0 {
+		info.Target, info.ClassNames = p.Model.OutputLen(), nil
 	}
 	return info, nil
 }

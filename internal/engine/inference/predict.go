@@ -3,11 +3,9 @@
 package inference
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"runtime"
-	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -26,11 +24,9 @@ type Predictor struct {
 
 	params  []float32
 	micro   int
-	loss    string
 	target  nn.Target
-	outputs []PredictedOutput
-	whole   [1]PredictedOutput // the only output if outputs is nil
-	spaces  sync.Pool          // workspaces for a full microbatch, reused between calls
+	outputs []PredictedOutput // one for each objective of the job
+	spaces  sync.Pool         // workspaces for a full microbatch, reused between calls
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
 }
@@ -61,14 +57,16 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
-	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), loss: m.Loss, target: labels, params: make([]float32, model.NumParams())}
-	p.outputs = outputsOf(model, m.Outputs, info.Labels)
-	p.whole[0] = PredictedOutput{Label: dataset.Label{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}, hi: model.OutputLen(), loss: m.Loss}
-	for i, objective := range m.Objectives() {
-		o := &p.heads()[i]
-		if o.decision, err = objective.Decision(o.Label.ClassNames); err != nil {
+	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), target: labels, params: make([]float32, model.NumParams())}
+	if len(m.Outputs) == 0 {
+		info.Labels = []dataset.Label{{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}}
+	}
+	for i, o := range m.Objectives() {
+		decision, err := o.Decision(info.Labels[i].ClassNames)
+		if err != nil {
 			return nil, err
 		}
+		p.addOutput(o, info.Labels[i], decision)
 	}
 	if p.spec = spec; pre != nil && pre.Preprocess != nil {
 		p.text = pre.Preprocess.Windows
@@ -81,10 +79,12 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 
 // OfTask returns the model of a task with the given parameters of all layers, which it shares. It can't generate text.
 func OfTask(t *task.Task, params []float32) *Predictor {
-	return &Predictor{
-		Model: t.Model, params: params, micro: t.Plan.Micro, loss: t.Job.Loss,
-		outputs: outputsOf(t.Model, t.Job.Outputs, t.Train.Info().Labels),
+	info := t.Train.Info()
+	p := &Predictor{Model: t.Model, params: params, micro: t.Plan.Micro, target: nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}}
+	for i, o := range t.Objectives() {
+		p.addOutput(o.Output, o.Label, t.Decision(i))
 	}
+	return p
 }
 
 // labelsOf returns the shape of the labels that a model was trained with.
@@ -155,42 +155,20 @@ func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error)
 	return y, nil
 }
 
-// Choice is a class and its probability.
-type Choice struct {
-	Class       int
-	Probability float32
-}
-
-// Choices returns the k most probable classes of a sample, the most probable first. out is the
-// model's output for the sample. The result is nil if the model isn't a classifier, has several outputs (see Outputs), or labels
-// sequences (see Steps).
+// Choices is [PredictedOutput.Choices] for a model with a single output. It returns nil for any other model.
 func (p *Predictor) Choices(out []float32, k int) []Choice {
-	if p.target.Sequence {
+	if p.Outputs() != nil {
 		return nil
 	}
-	return choices(p.loss, out, k)
+	return p.Whole().Choices(out, k)
 }
 
-func choices(loss string, out []float32, k int) []Choice {
-	all := probabilities(loss, out)
-	// NaN compares less than any number, so it comes last.
-	slices.SortStableFunc(all, func(a, b Choice) int { return cmp.Compare(b.Probability, a.Probability) })
-	return all[:min(k, len(all))]
-}
-
-// probabilities returns all classes, ordered by id. out is the output of a model that was trained with loss.
-func probabilities(loss string, out []float32) (all []Choice) {
-	switch loss {
-	case "sparse_categorical_crossentropy", "categorical_crossentropy":
-		for i, v := range out {
-			all = append(all, Choice{i, v})
-		}
-	case "binary_crossentropy":
-		if len(out) == 1 { // several outputs are independent labels
-			all = []Choice{{0, 1 - out[0]}, {1, out[0]}}
-		}
+// Steps is [PredictedOutput.Steps] for a model with a single output. It returns nil for any other model.
+func (p *Predictor) Steps(out []float32) []Choice {
+	if p.Outputs() != nil {
+		return nil
 	}
-	return all
+	return p.Whole().Steps(out)
 }
 
 // checkPredict returns an error if params or x are invalid for a model.

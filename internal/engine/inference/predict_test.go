@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -26,10 +29,30 @@ func TestChoices(t *testing.T) {
 		{"binary_crossentropy", []float32{0.25, 0.75}, 1, nil},
 		{"mean_squared_error", []float32{3}, 1, nil},
 	} {
-		p := &Predictor{loss: c.loss}
+		p := &PredictedOutput{loss: c.loss, hi: len(c.out)}
 		if got := p.Choices(c.out, c.k); !slices.Equal(got, c.want) {
 			t.Errorf("%s, %v: got %v, want %v", c.loss, c.out, got, c.want)
 		}
+	}
+}
+
+func TestTheModelOfATaskLabelsEachTimeStep(t *testing.T) {
+	j, err := job.Parse("job.yaml", []byte("data: mnist\nmodel: [dense: {units: 2, activation: softmax}]\nloss: sparse_categorical_crossentropy"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	info := dataset.Info{Name: "steps", Input: []int{2, 1}, Target: 2, Classes: 2, Sequence: true}
+	data, err := dataset.NewMemory(info, nil, make([]float32, 4), []float32{0, 1, 1, 0})
+	if err != nil {
+		t.Fatal(err)
+	}
+	built, err := task.New(j, data, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, out := OfTask(built, nil), []float32{0.25, 0.75, 1, 0}
+	if steps, classes := p.Steps(out), p.Choices(out, 1); !slices.Equal(steps, []Choice{{1, 0.75}, {0, 1}}) || classes != nil {
+		t.Errorf("got the steps %v and the classes %v, want the steps 1 and 0 and no classes", steps, classes)
 	}
 }
 

@@ -94,8 +94,7 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 // npy reads the samples of a NumPy array. The model must have been trained on such arrays.
 func (r *Reader) npy(path string) error {
 	if r.isStdin(path) {
-		r.Skip(path, errors.New("standard input: NumPy arrays can only be read from files"))
-		return nil
+		return r.skip(path, errors.New("standard input: NumPy arrays can only be read from files"))
 	}
 	var stop error
 	err := r.Job.Data.(*dataset.NPZ).Inputs(path, func(n int, shape []int, values []float32, invalid error) error {
@@ -106,7 +105,7 @@ func (r *Reader) npy(path string) error {
 		return stop
 	})
 	if err != nil && stop == nil {
-		r.Skip(path, err)
+		return r.skip(path, err)
 	}
 	return stop
 }

@@ -25,8 +25,8 @@ import (
 // maxFile is the size limit, in bytes, of a file that holds a single sample.
 const maxFile = 256 << 20
 
-// A Sample is an input that has been found but not yet decoded, so that a batch can be decoded in parallel. A record that can't be
-// read and a blank line have no Decode function. They keep their place among the samples.
+// A Sample is an input that has been found but not yet decoded, so that a batch can be decoded in parallel. A record or a file that
+// can't be read and a blank line have no Decode function. They keep their place among the samples.
 type Sample struct {
 	File  string   // "" if the sample is not from a file
 	Index int      // in the file, from 0
@@ -36,7 +36,7 @@ type Sample struct {
 	Shape []int
 
 	Decode Decode
-	Err    error // why the record can't be read; includes the Prefix
+	Err    error // why the record or the file can't be read; includes its origin
 }
 
 // A Decode function writes the model's input to x. It is called once, from any goroutine.
@@ -84,9 +84,8 @@ type Reader struct {
 	Keep        []string  // columns of tables whose fields are copied to Sample.Kept
 	BlankLines  bool      // pass the lines that hold no record to Use
 
-	Use  func(Sample) error           // receives each sample; an error stops reading
-	Skip func(file string, err error) // receives each file that can't be read to its end
-	Note func(file, text string)      // receives notes on how a table was parsed
+	Use  func(Sample) error      // receives each sample, and each record or file that can't be read; an error stops reading
+	Note func(file, text string) // receives notes on how a table was parsed
 }
 
 // Read reads the samples of a file, of a directory tree, or of standard input. It returns the first error of Use, or an error
@@ -101,8 +100,7 @@ func (r *Reader) Read(ctx context.Context, path string) error {
 	case r.takesTables() && (strings.EqualFold(filepath.Ext(path), ".zip") || err != nil && isPattern(path)):
 		return r.tableFiles(ctx, path)
 	case err != nil:
-		r.Skip(path, err)
-		return nil
+		return r.skip(path, err)
 	}
 	return r.file(ctx, path)
 }
@@ -114,7 +112,7 @@ func isPattern(path string) bool { return strings.Contains(filepath.Base(path), 
 func (r *Reader) tableFiles(ctx context.Context, path string) error {
 	files, err := tabular.FindFiles(path)
 	if err != nil {
-		r.Skip(path, err)
+		return r.skip(path, err)
 	}
 	for _, file := range slices.Concat(files.All(), files.Unused) {
 		if err := r.file(ctx, file); err != nil {
@@ -126,10 +124,12 @@ func (r *Reader) tableFiles(ctx context.Context, path string) error {
 
 func (r *Reader) isStdin(path string) bool { return path == "-" && r.Stdin != nil }
 
-// skipf reports a read error, prefixed with the path. It returns nil, since reading continues with the next file.
+// skip reports a file that can't be read to its end. Reading continues with the next file, unless Use fails.
+func (r *Reader) skip(path string, err error) error { return r.Use(Sample{File: path, Err: err}) }
+
+// skipf is like skip, and prefixes the error with the path.
 func (r *Reader) skipf(path, format string, args ...any) error {
-	r.Skip(path, fmt.Errorf("%s: %w", path, fmt.Errorf(format, args...)))
-	return nil
+	return r.skip(path, fmt.Errorf("%s: %w", path, fmt.Errorf(format, args...)))
 }
 
 // directory reads the files below dir that are of the kind of the training data, in lexical order. Hidden files and the metadata
@@ -137,25 +137,20 @@ func (r *Reader) skipf(path, format string, args ...any) error {
 func (r *Reader) directory(ctx context.Context, dir string) error {
 	found := 0
 	kind := cmp.Or(r.Kind, trainedOn(r.Preprocessing))
-	wanted := directoryExtensions(kind)
-	matches := func(path string) bool { return slices.Contains(wanted, strings.ToLower(filepath.Ext(path))) }
-	switch {
-	case kind == imageKind && r.Preprocessing.TakesImages():
-		matches = r.isImage
-	case r.Kind == "" && kind == csvKind && r.Preprocessing.TakesImages(): // also the images that a table would refer to
-		isTable := matches
-		matches = func(path string) bool { return isTable(path) || r.isImage(path) }
-	}
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
-			r.Skip(path, err)
-			return nil
+			return r.skip(path, err)
 		}
 		ignored := dataset.Ignored(d.Name(), r.Job.Numerics) && filepath.Clean(path) != filepath.Clean(dir)
 		if d.IsDir() && ignored {
 			return fs.SkipDir
 		}
-		if d.IsDir() || ignored || !matches(path) {
+		if d.IsDir() || ignored {
+			return nil
+		}
+		if ok, err := r.selects(path, kind); err != nil {
+			return r.skipf(path, "%w", err)
+		} else if !ok {
 			return nil
 		}
 		found++
@@ -170,21 +165,25 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 	if _, err := tabular.FindFiles(dir); err == nil && r.Kind == "" && kind == textKind {
 		return r.tableFiles(ctx, dir)
 	}
-	return r.skipf(dir, "no files that end in %s", strings.Join(wanted, ", "))
+	return r.skipf(dir, "no files that end in %s", strings.Join(directoryExtensions(kind), ", "))
 }
 
-// isImage reports whether a file is an image that the model can read. Images in unsupported formats are reported as skipped.
-func (r *Reader) isImage(path string) bool {
+// selects reports whether a file in a directory is of the given kind. Images are recognized by their contents, and a model that
+// was trained on a table of images also reads the images themselves. An image in an unsupported format is an error.
+func (r *Reader) selects(path, kind string) (bool, error) {
+	listed := slices.Contains(directoryExtensions(kind), strings.ToLower(filepath.Ext(path)))
+	if mayBeImage := kind == imageKind || r.Kind == "" && kind == csvKind && !listed; !mayBeImage || !r.Preprocessing.TakesImages() {
+		return listed, nil
+	}
 	head, err := readFile(path, func(f io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(f, dataset.PictureHead)) })
 	if err != nil {
-		r.skipf(path, "%w", err)
-		return false
+		return false, err
 	}
 	ok, unsupported := r.Preprocessing.PredictionFile(path, head)
 	if unsupported != "" {
-		r.skipf(path, "one of the %s", unsupported)
+		return false, fmt.Errorf("one of the %s", unsupported)
 	}
-	return ok
+	return ok, nil
 }
 
 func (r *Reader) file(ctx context.Context, path string) error {
@@ -203,8 +202,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	if !stdin {
 		f, err := tabular.OpenFile(path)
 		if err != nil {
-			r.Skip(path, err)
-			return nil
+			return r.skip(path, err)
 		}
 		defer f.Close() // only read
 		in = f

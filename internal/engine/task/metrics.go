@@ -18,14 +18,14 @@ type Positive struct {
 
 // Positives returns the positive class of each output that has metrics such as recall or auc.
 func (t *Task) Positives() (all []Positive) {
-	for _, o := range t.objectives() {
+	for _, o := range t.Objectives() {
 		var p Positive
 		for _, m := range t.Model.Metrics() {
 			if m.Averaging == "" || !slices.ContainsFunc(o.Metrics, func(name string) bool { return o.Figure(name) == m.Name }) {
 				continue
 			}
 			if p.Metrics = append(p.Metrics, m.Name); m.Averaging == nn.BinaryAverage {
-				p.Class = cmp.Or(o.PositiveClass, dataset.Info{ClassNames: o.label.ClassNames}.ClassName(1))
+				p.Class = cmp.Or(o.PositiveClass, dataset.Info{ClassNames: o.Label.ClassNames}.ClassName(1))
 			}
 		}
 		if p.Metrics != nil {

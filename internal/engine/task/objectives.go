@@ -13,42 +13,48 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// objective is an output of the job with its part of the labels.
-type objective struct {
+// An Objective is an output of the job with its part of the labels.
+type Objective struct {
 	job.Output
-	label dataset.Label
-	at    int    // where its part begins in a label
-	path  string // prefix of its fields in the job file
+	Label dataset.Label
+	At    int // where its part begins in a label
+
+	path string // prefix of its fields in the job file
 }
 
-func (t *Task) objectives() (all []objective) {
+// Objectives returns one Objective for each output of the model.
+func (t *Task) Objectives() (all []Objective) {
 	info, at := t.Train.Info(), 0
 	if len(t.Job.Outputs) == 0 {
-		return []objective{{Output: t.Job.Objectives()[0], label: dataset.Label{Len: info.Target, Classes: info.Classes, ClassNames: info.ClassNames}}}
+		label := dataset.Label{Len: info.Target, Classes: info.Classes, ClassNames: info.ClassNames, Sequence: info.Sequence}
+		return []Objective{{Output: t.Job.Objectives()[0], Label: label}}
 	}
 	for i, o := range t.Job.Outputs {
-		all = append(all, objective{o, info.Labels[i], at, fmt.Sprintf("outputs[%d].", i)})
+		all = append(all, Objective{o, info.Labels[i], at, fmt.Sprintf("outputs[%d].", i)})
 		at += info.Labels[i].Len
 	}
 	return all
 }
 
+// Decision returns the rule by which output i predicts classes or labels.
+func (t *Task) Decision(i int) nn.Decision { return t.decisions[i] }
+
 // classNames returns the names of the classes, or their IDs if they have none. It returns nil unless a label is a single class.
-func (o *objective) classNames() (names []string) {
-	classes := o.label.Classes
-	if classes == 0 && o.label.Len == 1 && !nn.Regression(o.Loss) { // a probability
+func (o *Objective) classNames() (names []string) {
+	classes := o.Label.Classes
+	if classes == 0 && o.Label.Len == 1 && !nn.Regression(o.Loss) { // a probability
 		classes = 2
 	}
 	for c := range classes {
-		names = append(names, dataset.Info{ClassNames: o.label.ClassNames}.ClassName(c))
+		names = append(names, dataset.Info{ClassNames: o.Label.ClassNames}.ClassName(c))
 	}
 	return names
 }
 
 // fitObjectives sets what the losses and metrics of a spec need to know about the data. The error is a *job.Error.
 func (t *Task) fitObjectives(spec *nn.Spec) (err error) {
-	spec.PoolSteps = true
-	for i, o := range t.objectives() {
+	spec.PoolSteps, t.decisions = true, nil
+	for i, o := range t.Objectives() {
 		weights, decision, scales := &spec.ClassWeights, &spec.Decision, &spec.Scales
 		if len(spec.Outputs) > 0 {
 			weights, decision, scales = &spec.Outputs[i].ClassWeights, &spec.Outputs[i].Decision, &spec.Outputs[i].Scales
@@ -60,7 +66,8 @@ func (t *Task) fitObjectives(spec *nn.Spec) (err error) {
 			return t.Job.Blame(o.path+"positive_class", err)
 		}
 		decision.Threshold = t.threshold
-		if *scales, err = o.scales(t.Train); err != nil {
+		t.decisions = append(t.decisions, *decision)
+		if *scales, err = o.metricScales(t.Train); err != nil {
 			return t.Job.Blame("data", err)
 		}
 	}
@@ -73,7 +80,7 @@ func (t *Task) fitObjectives(spec *nn.Spec) (err error) {
 var errNoClasses = errors.New("requires single-label classification (remove it)")
 
 // classWeights returns the weight of each class, or nil.
-func (o *objective) classWeights() ([]float64, error) {
+func (o *Objective) classWeights() ([]float64, error) {
 	if len(o.ClassWeightByName) == 0 {
 		return o.ClassWeight, nil
 	}
@@ -114,7 +121,7 @@ func balancedWeights(d dataset.Dataset) ([]float64, error) {
 	return weights, nil
 }
 
-func (o *objective) decision() (nn.Decision, error) {
+func (o *Objective) decision() (nn.Decision, error) {
 	if o.PositiveClass == "" {
 		return nn.Decision{}, nil
 	}
@@ -129,23 +136,29 @@ func (o *objective) decision() (nn.Decision, error) {
 	return d, err
 }
 
-// scales describes the targets for the regression metrics. It returns nil if the metrics need no description.
-func (o *objective) scales(train dataset.Dataset) (all []nn.TargetScale, err error) {
-	for _, c := range train.Info().Preprocess.TargetColumns() {
-		if len(c.Names) == 0 && (o.Layer == "" || c.Name == o.label.Name) {
+// Scales returns how each numeric target was normalized, or nil if the targets are not columns of a table.
+func (o *Objective) Scales(info dataset.Info) (all []nn.TargetScale) {
+	for _, c := range info.Preprocess.TargetColumns() {
+		if len(c.Names) == 0 && (o.Layer == "" || c.Name == o.Label.Name) {
 			all = append(all, nn.TargetScale{Center: c.Center, Scale: c.Scale})
 		}
 	}
-	if len(all) != o.label.Len {
-		all = nil
+	if len(all) != o.Label.Len {
+		return nil
 	}
+	return all
+}
+
+// metricScales is like Scales, and adds the spread of the targets if a metric needs it.
+func (o *Objective) metricScales(train dataset.Dataset) ([]nn.TargetScale, error) {
+	all := o.Scales(train.Info())
 	if !slices.Contains(o.Metrics, "r2_score") {
 		return all, nil
 	}
 	if all == nil {
-		all = slices.Repeat([]nn.TargetScale{{Scale: 1}}, o.label.Len)
+		all = slices.Repeat([]nn.TargetScale{{Scale: 1}}, o.Label.Len)
 	}
-	return all, estimateSpread(all, train, o.at)
+	return all, estimateSpread(all, train, o.At)
 }
 
 // spreadSamples is the number of samples that estimateSpread reads.

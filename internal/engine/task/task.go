@@ -35,7 +35,8 @@ type Task struct {
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained
 
-	threshold float64 // of the metrics, as in nn.Decision
+	threshold float64       // of the metrics, as in nn.Decision
+	decisions []nn.Decision // by output
 }
 
 // New builds the model of a job and checks that it fits the data. test may be nil.
