@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,7 +91,7 @@ func trialOf(s *tune.Search, r tune.Result) observe.Trial {
 // addScore adds the objective after another epoch.
 func addScore(t *observe.Trial, o tune.Objective, score train.Number) {
 	t.Curve = append(t.Curve, score)
-	if t.Score == nil || o.Better(float64(score), float64(*t.Score)) {
+	if t.Score == nil || math.IsNaN(float64(*t.Score)) || o.Better(float64(score), float64(*t.Score)) {
 		t.Score = &score
 	}
 }

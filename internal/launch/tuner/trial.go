@@ -216,9 +216,12 @@ func (r *trial) epoch(epoch int, name string, value float64) {
 	}
 }
 
-// scored returns the score of a value of the objective. As in scikit-learn, an undefined precision or the like scores 0.
+// scored returns the score of a value of the objective. As in scikit-learn, an undefined precision or the like scores 0, its worst
+// value. A loss or R² has no worst value, so NaN fails the trial.
 func (r *trial) scored(value float64) float64 {
-	if math.IsNaN(value) && r.t.cfg.Search.Objective.Maximize && numerics.Of(r.job.Numerics) > numerics.Second {
+	o := r.t.cfg.Search.Objective
+	bounded := o.Maximize && job.Increases(o.Name) && !strings.HasSuffix(o.Name, "r2_score")
+	if math.IsNaN(value) && bounded && numerics.Of(r.job.Numerics) > numerics.Second {
 		return 0
 	}
 	return value

@@ -1,0 +1,34 @@
+package tuner
+
+import (
+	"math"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/tune"
+)
+
+func TestAnUndefinedObjectiveScoresZeroOnlyIfThatIsItsWorstValue(t *testing.T) {
+	for _, c := range []struct {
+		objective string
+		numerics  int
+		want      tune.State
+	}{
+		{"precision", 4, tune.Finished},
+		{"kind_auc", 4, tune.Finished},
+		{"precision", 3, tune.Failed},
+		{"r2_score", 4, tune.Failed},
+		{"loss", 4, tune.Failed},
+	} {
+		search := &tune.Search{Objective: tune.Objective{Name: c.objective, Maximize: true}}
+		r := newTrial(&Tuner{cfg: Config{Search: search}}, tune.Work{})
+		r.job = &job.Job{Maths: job.Maths{Numerics: c.numerics}}
+		history := []train.Epoch{{Train: []train.Number{0.5}}, {Train: []train.Number{train.Number(math.NaN())}}}
+		got := r.result(fleet.Outcome{Finished: true, Result: train.Result{Scalars: []string{c.objective}, History: history, SavedEpoch: 2}})
+		if got.State != c.want || got.Score != 0 {
+			t.Errorf("%s, numerics %d: got %+v, want the state %v and the score 0", c.objective, c.numerics, got, c.want)
+		}
+	}
+}
