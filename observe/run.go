@@ -35,6 +35,8 @@ type Run struct {
 	Layers   []Layer        `json:"layers,omitempty"`
 	Settings map[string]any `json:"settings,omitempty"` // hyperparameters: "batch", "optimizer.learning_rate"
 	Given    []string       `json:"given,omitempty"`    // paths of the fields that the job file sets, as job.Job.Given returns them
+
+	PositiveClass string `json:"positive_class,omitempty"` // as in train.Status
 }
 
 // Progress is the progress of a run. Times are in seconds since its start, excluding the pauses in which no node was running.

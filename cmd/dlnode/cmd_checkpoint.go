@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"text/tabwriter"
@@ -68,9 +67,7 @@ func (m *Main) listCheckpoints(dir string, quick, asJSON bool) error {
 		}
 	}
 	if asJSON {
-		enc := json.NewEncoder(m.Stdout)
-		enc.SetIndent("", "  ")
-		return enc.Encode(rows)
+		return m.printJSON(rows)
 	}
 	return m.printCheckpoints(rows)
 }

@@ -88,6 +88,11 @@ func (m *Main) history(dirs []string, f tableFlags) error {
 	if f.csv || f.json {
 		return f.write(m.Stdout, epochTable(epochs, names))
 	}
+	for _, r := range runs {
+		if r.PositiveClass != "" {
+			m.notef("%s: positive class: %s", r.Name, ui.Clean(r.PositiveClass))
+		}
+	}
 	return summaryTable(epochs, names, len(runs) > 1).WriteText(m.Stdout)
 }
 

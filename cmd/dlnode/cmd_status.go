@@ -84,9 +84,7 @@ func (m *Main) status(ctx context.Context, run string, f statusFlags) error {
 		return err
 	}
 	if f.json {
-		enc := json.NewEncoder(m.Stdout)
-		enc.SetIndent("", "  ")
-		return enc.Encode(s)
+		return m.printJSON(s)
 	}
 	var out bytes.Buffer
 	writeStatus(&out, s, f.events, time.Now())
@@ -184,6 +182,9 @@ func writeStatus(w io.Writer, s *train.Status, events int, now time.Time) {
 		fmt.Fprintf(w, "view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
 	fmt.Fprintf(w, "progress  epoch %d/%d, step %d/%d%s, %s samples/s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values(p.Values), ui.SI(s.Rate))
+	if s.PositiveClass != "" {
+		fmt.Fprintf(w, "metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
+	}
 	if r := s.Speedup; r != nil {
 		fmt.Fprintf(w, "speedup   %s\n", ui.Clean(r.Summary()))
 		if advice := r.Advice(); advice != "" {
@@ -211,7 +212,7 @@ func short(hash string) string { return hash[:min(16, len(hash))] }
 func values(all []train.Value) string {
 	var b strings.Builder
 	for _, v := range all {
-		fmt.Fprintf(&b, ", %s %s", v.Name, ui.Number(float64(v.Value)))
+		fmt.Fprintf(&b, ", %v", ui.Value{Name: v.Name, Value: float64(v.Value)})
 	}
 	return b.String()
 }

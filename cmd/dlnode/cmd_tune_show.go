@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -60,32 +60,27 @@ func (v value) cell() any {
 }
 
 func (m *Main) newTuneShowCommand() *cobra.Command {
-	var asJSON, asCSV bool
+	var f tableFlags
 	c := &cobra.Command{
 		Use:   "show RUN",
 		Short: "Print the trials of a search, the best first",
 		Args:  takes("RUN"),
 		RunE: func(c *cobra.Command, args []string) error {
 			s, results, err := loadSearch(args[0])
-			if err != nil {
+			if err := cmp.Or(err, f.check()); err != nil {
 				return err
 			}
 			rows := trialRows(s, results)
 			switch {
-			case asJSON && asCSV:
-				return usage("--json and --csv are mutually exclusive")
-			case asJSON:
-				enc := json.NewEncoder(m.Stdout)
-				enc.SetIndent("", "  ")
-				return enc.Encode(searchResult{s.Objective.Name, s.Objective.Maximize, s.Trials, tune.Digest(results), rows})
-			case asCSV:
+			case f.json:
+				return m.printJSON(searchResult{s.Objective.Name, s.Objective.Maximize, s.Trials, tune.Digest(results), rows})
+			case f.csv:
 				return trialTable(s, rows).WriteCSV(m.Stdout)
 			}
 			return writeTrials(m.Stdout, s, rows)
 		},
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	c.Flags().BoolVar(&asCSV, "csv", false, "print CSV, with one column per hyperparameter")
+	f.add(c, "print CSV, with one column per hyperparameter", "print JSON")
 	return c
 }
 
@@ -115,28 +110,18 @@ func trialRows(s *tune.Search, results []tune.Result) []trialResult {
 }
 
 func writeTrials(w io.Writer, s *tune.Search, rows []trialResult) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(tw, "trial\t%s\tepochs\t", s.Objective.Name)
-	for _, name := range s.ShortNames() {
-		fmt.Fprintf(tw, "%s\t", name)
-	}
-	fmt.Fprintln(tw, "state")
+	t := &ui.Table{Columns: slices.Concat([]string{"trial", s.Objective.Name, "epochs"}, s.ShortNames(), []string{"state"})}
 	for _, r := range rows {
-		score := "-"
+		row := []any{r.Trial, nil, r.Epochs}
 		if r.Score != nil {
-			score = ui.Number(*r.Score)
+			row[1] = *r.Score
 		}
-		fmt.Fprintf(tw, "%d\t%s\t%d\t", r.Trial, score, r.Epochs)
 		for _, p := range s.Params {
-			text := r.Values[p.Name]
-			if text == "" {
-				text = "-"
-			}
-			fmt.Fprintf(tw, "%s\t", text)
+			row = append(row, r.Values[p.Name].cell())
 		}
-		fmt.Fprintln(tw, strings.TrimSuffix(r.State+": "+r.Reason, ": "))
+		t.Rows = append(t.Rows, append(row, strings.TrimSuffix(r.State+": "+r.Reason, ": ")))
 	}
-	return tw.Flush()
+	return t.WriteText(w)
 }
 
 // trialTable has a column for each parameter.

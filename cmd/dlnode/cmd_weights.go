@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -76,9 +75,7 @@ func (m *Main) showWeights(ctx context.Context, path, jobFile string, asJSON boo
 	defer func() { err = errors.Join(err, f.Close()) }()
 	shown := describeWeights(path, f, plan)
 	if asJSON {
-		enc := json.NewEncoder(m.Stdout)
-		enc.SetIndent("", "  ")
-		err = enc.Encode(shown)
+		err = m.printJSON(shown)
 	} else {
 		err = m.printWeights(shown)
 	}

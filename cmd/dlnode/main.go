@@ -24,6 +24,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -161,6 +162,13 @@ func exit(code int, err error) error {
 // usage returns a usage error.
 func usage(format string, args ...any) error {
 	return exit(codeUsage, fmt.Errorf(format, args...))
+}
+
+// printJSON prints a value as indented JSON.
+func (m *Main) printJSON(v any) error {
+	enc := json.NewEncoder(m.Stdout)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
 }
 
 // fail prints an error and returns its exit code. On a terminal it starts with "error:". Elsewhere, errors in a job file start

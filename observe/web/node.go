@@ -113,7 +113,7 @@ func (n *Node) addSamples(r *observe.Run) {
 // describe updates r, which was read from the journal, with a status.
 func describe(r *observe.Run, s *train.Status) {
 	r.ID, r.Name, r.State, r.Waiting, r.Scalars, r.Classes = s.Trajectory, s.Job, s.State, s.Progress.Waiting, s.Scalars, s.ClassNames
-	r.Progress = progressOf(s, r.Progress)
+	r.Progress, r.PositiveClass = progressOf(s, r.Progress), s.PositiveClass
 	if r.Speedup = (&observe.Speedup{}); s.Speedup != nil {
 		r.Speedup.Summary, r.Speedup.Advice = s.Speedup.Summary(), s.Speedup.Advice()
 	}

@@ -30,6 +30,8 @@ type Status struct {
 	CopyError  string         `json:"copy_error,omitempty"`     // why checkpoints currently can't be uploaded to the bucket
 	Model      string         `json:"model_sha256,omitempty"`   // SHA-256 of the final model, once the run is finished and the model is saved
 	Goroutines int            `json:"goroutines"`               // number of goroutines in this process
+
+	PositiveClass string `json:"positive_class,omitempty"` // the class that metrics such as recall describe, as in "fraud (precision, recall)"
 }
 
 // MemberStatus describes one node of the cluster, as the reporting node sees it.

@@ -32,7 +32,7 @@ func (t *Table) WriteText(w io.Writer) error {
 			case json.RawMessage:
 				cells[i] = string(c)
 			case float64:
-				cells[i] = Number(c)
+				cells[i] = Value{t.Columns[i], c}.Text()
 			default:
 				cells[i] = Clean(fmt.Sprint(c))
 			}

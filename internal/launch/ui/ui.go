@@ -193,12 +193,15 @@ func Plural(n int, thing string) string {
 	return fmt.Sprintf("%d %ss", n, thing)
 }
 
-// String returns the name and the value. A metric is undefined if it has no samples, such as precision without a positive prediction.
-func (v Value) String() string {
+// String returns the name and the value.
+func (v Value) String() string { return v.Name + " " + v.Text() }
+
+// Text formats the value. A metric that is NaN is undefined, such as precision without a positive prediction. A loss that is NaN has diverged.
+func (v Value) Text() string {
 	if math.IsNaN(v.Value) && !strings.HasSuffix(v.Name, "loss") {
-		return v.Name + " undefined"
+		return "undefined"
 	}
-	return v.Name + " " + Number(v.Value)
+	return Number(v.Value)
 }
 
 // Number writes a metric with four digits after the point, or with an exponent if it is very small

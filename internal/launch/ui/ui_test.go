@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -428,5 +429,20 @@ func TestAnErrorOfTheWriterIsReturnedOnce(t *testing.T) {
 	d.Event("b")
 	if err := d.Close(); !errors.Is(err, os.ErrClosed) || strings.Count(err.Error(), "closed") != 1 {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
+	values := []Value{{"loss", math.NaN()}, {"precision", math.NaN()}}
+	if got := EpochText(Epoch{Values: values}, 0, 1, 200); !strings.Contains(got, "loss NaN") || !strings.Contains(got, "precision undefined") {
+		t.Errorf("the line of an epoch: %q", got)
+	}
+	if got := partsOf(Progress{Values: values}, 0, 0); !strings.Contains(fmt.Sprint(got), "precision undefined") {
+		t.Errorf("the progress line: %v", got)
+	}
+	var text strings.Builder
+	table := Table{Columns: []string{"loss", "recall"}, Rows: [][]any{{math.NaN(), math.NaN()}}}
+	if err := table.WriteText(&text); err != nil || text.String() != "loss  recall\nNaN   undefined\n" {
+		t.Errorf("a table: %q, %v", &text, err)
 	}
 }

@@ -40,7 +40,7 @@ func (a *agent) updateStatus(now time.Time) {
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
 		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
-		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(),
+		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(), PositiveClass: a.task.PositiveText(),
 	}
 	if n := a.host.Node(); n.Ended() && !n.Saving() {
 		model, _ := a.host.Digests()

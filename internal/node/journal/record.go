@@ -72,7 +72,8 @@ type Record struct {
 	Steps  uint64 `json:"steps,omitempty"`        // of the job, if it doesn't stop early
 	Model  string `json:"model_sha256,omitempty"` // SHA-256 of the final model.safetensors
 
-	Assessment *report.Assessment `json:"assessment,omitempty"`
+	PositiveClass string             `json:"positive_class,omitempty"` // see report.Status
+	Assessment    *report.Assessment `json:"assessment,omitempty"`
 
 	Number uint64 `json:"n,omitempty"`   // sequence number, starting at 1
 	Sum    string `json:"sum,omitempty"` // checksum, chained to that of the previous line; always the last field

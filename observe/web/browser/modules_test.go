@@ -42,6 +42,13 @@ func TestUpdatesOfTwoNodesAreMerged(t *testing.T) {
 	}
 }
 
+func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
+	got := evaluate(t, "format.js", `({ metric }) => [metric('val_precision', NaN), metric('val_loss', NaN), metric('recall', 0.5)]`)
+	if want := `["undefined","NaN","0.5000"]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // The page leads with the epoch whose weights are saved.
 func TestTheModelEpochIsTheOneThatIsSaved(t *testing.T) {
 	got := evaluate(t, "data.js", `({ Store }) => {

@@ -2,7 +2,7 @@
 import { h, write, list } from './dom.js';
 import { multiples, roundUp, timeStep } from './scale.js';
 import { nearest } from './reduce.js';
-import { value, si, clock, duration, integer, title } from './format.js';
+import { value, metric, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
 import { isLossLike } from './data.js';
 
@@ -166,7 +166,8 @@ export function placeText(x, run, { by }, marks, near) {
 
 const names = { step: 'steps', samples_per_second: '', world: '' };
 const nameOf = (line) => names[line.name] ?? (line.name.startsWith('val_') ? 'validation' : 'training');
-const textOf = (line, y) => (line.name === 'samples_per_second' ? si(y) : line.name === 'world' ? String(y) : value(y));
+const formats = { samples_per_second: si, world: String, step: value };
+const textOf = (line, y) => formats[line.name]?.(y) ?? metric(line.name, y);
 
 // writeKey writes the legend of a panel. For a single run it includes the values at x.
 export function writeKey(panel, x, single) {

@@ -1,6 +1,6 @@
 // The curves as a table, for screen readers and for copying values.
 import { byId, h, show, list, write } from './dom.js';
-import { value, clock, title, integer } from './format.js';
+import { value, metric, clock, title, integer } from './format.js';
 
 let run, box;
 
@@ -22,7 +22,7 @@ export function showEpochs(shown) {
 function fill() {
   if (!box.open) return;
   const names = [...new Set(run.epochs.flatMap((e) => Object.keys(e.values)))];
-  const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...names.map((n) => value(e.values[n])), value(e.learning_rate)];
+  const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...names.map((n) => metric(n, e.values[n])), value(e.learning_rate)];
   list(
     box.querySelector('thead tr'),
     ['epoch', 'step', 'time', ...names.map(title), 'learning rate'],

@@ -14,6 +14,9 @@ export function value(x) {
   return minus(x.toFixed(digits));
 }
 
+// metric is like value for the scalar with the given name. A metric that is NaN is undefined; a loss that is NaN has diverged.
+export const metric = (name, x) => (Number.isNaN(x) && !name.endsWith('loss') ? 'undefined' : value(x));
+
 // si writes a positive number with three digits: 15.8k.
 export function si(x) {
   if (!(x > 0)) return '0';

@@ -1,6 +1,6 @@
 // The page header: the progress of the run and the metrics of its model.
 import { byId, h, write, show, list } from './dom.js';
-import { value, si, duration, integer, title, capital, plural } from './format.js';
+import { value, metric, si, duration, integer, title, capital, plural } from './format.js';
 import { isFinished, isLossLike, number } from './data.js';
 
 // headline returns the name of a run's main metric: the first one, on the validation set if there is one.
@@ -23,7 +23,7 @@ function best(items, scalar, of) {
 
 export function showOverview(runs, run) {
   const place = byId('overview');
-  const [name, state, facts] = runs.length > 1 ? summary(runs) : [run.name || run.job || 'run', stateText(run), figuresOf(run)];
+  const [name, state, facts] = runs.length > 1 ? summary(runs) : [run.name || run.job || 'run', subtitle(run), figuresOf(run)];
   show(place, true);
   if (!place.firstChild) {
     place.append(
@@ -78,6 +78,8 @@ function summary(runs) {
   return [plural(runs.length, 'run'), training ? `${training} training` : 'All ended', facts.filter(Boolean)];
 }
 
+const subtitle = (run) => stateText(run) + (run.positive_class ? `  ·  positive class: ${run.positive_class}` : '');
+
 export function stateText(run) {
   const p = run.progress;
   const state = run.state === 'waiting' && run.waiting ? `waiting for ${run.waiting.replace(/^waiting for /, '')}` : run.state;
@@ -96,7 +98,7 @@ function figuresOf(run) {
     const scalars = leading(run);
     const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
     const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best so far, ';
-    for (const s of scalars) figures.push({ name: title(s), value: value(model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
+    for (const s of scalars) figures.push({ name: title(s), value: metric(s, model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
     const [main] = scalars;
     const top = best(run.epochs, main, (e) => (e.within_round ? NaN : e.values[main]));
     if (top && top.values[main] !== model.values[main])
