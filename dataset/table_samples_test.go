@@ -71,7 +71,8 @@ func TestGivenPreprocessingEncodesAnotherTable(t *testing.T) {
 	wantSamples(t, d, "[0.55 0 1]→[2]", "[85 0 0]→[0]",
 		"column floor is not used as a feature: the weights were trained without it",
 		`column area: "900" is far outside the range of the training rows, 40 to 60 (line 3; such rows: 1)`,
-		`column town: categories not seen in training (1, such as "Jena" in line 3) are encoded as all zeros`)
+		`column town: categories not seen in training (1, such as "Jena" in line 3) are encoded as all zeros; `+
+			"to learn them, use weights: {from: RUN, refit: true, skip_mismatch: true}, which initializes the first layer randomly")
 	if diff := m.Differences("given", "stored", stored(t, d)); diff != nil {
 		t.Error(diff)
 	}
@@ -338,5 +339,20 @@ func TestGroupsThatATestFileSharesAreReported(t *testing.T) {
 func TestATableMayBringItsValidationSet(t *testing.T) {
 	if !MayHoldOut(newCSV()) || !MayHoldOut(newTextCSV()) {
 		t.Error("a job cannot monitor the validation files of a table")
+	}
+}
+
+func TestImputingInAColumnThatWasCompleteIsAWarning(t *testing.T) {
+	spec := csvOf(t, "a,b,y\n5,,0\n7,4,1\n9,6,0\n", "y")
+	spec.Missing = "mean"
+	d, _ := openTable(t, spec, Env{Target: "class"})
+	encode, err := stored(t, d).RowEncoder([]string{"a", "b"}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var columns []string
+	x := make([]float32, 2)
+	if err := encode([]string{"", ""}, x, func(w Warning) { columns = append(columns, w.Column) }); err != nil || fmt.Sprint(x, columns) != "[7 5] [a]" {
+		t.Errorf("got %v with warnings on %q, and the error %v", x, columns, err)
 	}
 }

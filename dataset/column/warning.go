@@ -12,7 +12,7 @@ const (
 	TruncatedText                     // the text is longer than the model's sequences
 	UnknownWords                      // no word of the text is in the vocabulary
 	AmbiguousValue                    // the training rows did not show the decimal separator or the order of day and month
-	MissingValue                      // the field is missing and was imputed, although training imputed nothing
+	MissingValue                      // the field is missing and was imputed, although training imputed nothing in its column
 )
 
 // Warning describes a field that was encoded, but for which the model's prediction may be wrong.
@@ -36,6 +36,8 @@ type Range struct {
 	Low    float64 `json:"low"`
 	High   float64 `json:"high"`
 	Median float64 `json:"median"` // estimated from a subset of the rows if the table is large
+
+	Missing bool `json:"missing,omitempty"` // some values were missing and were imputed
 }
 
 // Far reports whether the distance of v from the range exceeds the width of the range.

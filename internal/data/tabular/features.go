@@ -360,7 +360,7 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	col.normalize(r.Normalize, stats)
 	mean, _ := stats.Moments()
 	if r.Numerics > numerics.Second {
-		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean} // see estimateMedians
+		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean, Missing: r.surveys[p.at].Missing.N > 0} // see estimateMedians
 	}
 	if read.Fill == nil {
 		return col, nil

@@ -147,8 +147,10 @@ func (c *Encoder) feature(k int, field []byte, x []float32) (doubt *column.Warni
 	case len(col.Names) > 0:
 		return c.oneHot(k, field, x)
 	}
-	v, _, err := col.Read.Number(field)
+	v, missing, err := col.Read.Number(field)
 	switch {
+	case err == nil && missing && col.Seen != nil && !col.Seen.Missing:
+		doubt = warning(column.MissingValue, "the value is missing and is imputed, but no training row lacked it")
 	case err == nil:
 		doubt = col.check(v, field)
 	case c.Impute && col.Seen != nil && errors.Is(err, column.ErrMissing):

@@ -30,10 +30,14 @@ func (all *warnings) add(w rowWarning) {
 // report logs the warnings in file order.
 func (r *Fitted) report(all warnings) {
 	slices.SortStableFunc(all, func(a, b rowWarning) int { return a.row - b.row })
+	remedy := ""
+	if r.Given.Features != nil && !r.Given.Evaluation {
+		remedy = "; to learn them, use weights: {from: RUN, refit: true, skip_mismatch: true}, which initializes the first layer randomly"
+	}
 	for _, w := range all {
 		switch f, _ := r.locate(w.row); {
 		case w.Kind == column.UnseenCategory:
-			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros", w.Column, w.n, w.Value, r.Where(w.row))
+			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros%s", w.Column, w.n, w.Value, r.Where(w.row), remedy)
 		case f == r.files[0]:
 			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
 		default:

@@ -256,3 +256,11 @@ outputs: [{layer: rent, loss: mean_squared_error}, {layer: kind, loss: categoric
 		w.wantSamples(w.task(first, "data: {csv: {path: b.csv, targets: ["+targets+"]}}", model), "[2] [7 0 1 0 3]", "[0] [3 0 0 1 5]")
 	}
 }
+
+func TestANewCategoryNeedsANewFirstLayer(t *testing.T) {
+	w := newWorkspace(t, map[string]string{"a.csv": "town,y\nAyr,0\nEly,2\n", "b.csv": "town,y\nAyr,0\nEly,0\nUlm,2\nUlm,2\n"})
+	const model, data = "model: [dense: {units: 2}, dense: {units: 1}]\nloss: mean_squared_error", "data: {csv: {path: b.csv, target: y}}"
+	first := w.trained("data: {csv: {path: a.csv, target: y}}", model)
+	w.wantError("{from: RUN, refit: true, skip_mismatch: true}", first, data, model, "weights: {refit: true}")
+	w.wantSamples(w.task(nil, data, model, "weights: {from: $/first, refit: true, skip_mismatch: true}"), "[1 0 0] [-1]", "[0 1 0] [-1]", "[0 0 1] [1]", "[0 0 1] [1]")
+}

@@ -85,7 +85,11 @@ func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkp
 	switch {
 	case err != nil:
 	case s == nil || j.Weights != nil && j.Weights.Refit:
-		t, _, err = l.build(ctx, j, from)
+		var own *dataset.Preprocessing
+		if t, own, err = l.build(ctx, j, from); err != nil && own != nil && s != nil && from != nil && !s.keepsInputs(own) {
+			err = fmt.Errorf("%w\nWith refit, the inputs differ from those of the checkpoint. Instead of --fork, use weights: {from: RUN, refit: true, skip_mismatch: true}, "+
+				"which initializes the layers of another shape randomly and starts with a new optimizer state", err)
+		}
 	default:
 		t, err = l.inherit(ctx, j, from, s)
 	}
