@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 )
@@ -114,10 +115,14 @@ func (b *batcher) decodeSample(s *samples.Sample, p *Prediction, x []float32) {
 	if *p = predictionOf(*s); s.Decode == nil {
 		return
 	}
+	var rejected error
 	err := s.Decode(x, func(w dataset.Warning) {
+		if w.Kind == dataset.MissingValue && b.model.options.Missing == "error" && rejected == nil {
+			rejected = fmt.Errorf("column %s: %w", w.Column, column.ErrMissing)
+		}
 		p.Causes, p.Warnings = append(p.Causes, w), append(p.Warnings, s.Prefix()+w.String())
 	})
-	if err == nil {
+	if err = cmp.Or(err, rejected); err == nil {
 		err = b.network.Model.CheckInput(x)
 	}
 	if err != nil {
@@ -144,7 +149,7 @@ func (b *batcher) postprocess(p *Prediction, y []float32, names []string) {
 
 // output returns the result of one output layer.
 func (b *batcher) output(o *inference.PredictedOutput, y []float32, names []string) Output {
-	classes, threshold := o.Label.ClassNames, b.model.threshold
+	classes, threshold := o.Label.ClassNames, b.model.options.Threshold
 	return Output{
 		Layer: o.Name, Values: o.Of(y), Names: names,
 		Classes: named(o.Decide(y, cmp.Or(b.topK, math.MaxInt), threshold), classes),

@@ -52,7 +52,7 @@ type Model struct {
 	job  *job.Maths
 	pre  *dataset.Preprocessing // nil if the checkpoint has none
 
-	threshold float64 // 0 if it is not set
+	options Options
 
 	mu       sync.Mutex
 	networks []network // the most recently built ones
@@ -120,7 +120,8 @@ type Options struct {
 	// Threshold is the probability, between 0 and 1, above which a binary classifier predicts its positive class and a multi-label
 	// classifier predicts a label. The positive class is the one that the job's metrics use. Other models reject a threshold.
 	Threshold float64
-	// Missing is "median" to impute a missing value in a column that had none in training. The default, "error", rejects the row.
+	// Missing is "median" to impute a missing value in a column that had none in training, or "error" to reject the row. By
+	// default, the value is imputed only if the job imputes missing values.
 	Missing string
 }
 
@@ -135,7 +136,7 @@ func (m *Model) With(o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	with.Step, with.Warnings, with.threshold = m.Step, m.Warnings, o.Threshold
+	with.Step, with.Warnings, with.options = m.Step, m.Warnings, o
 	if o.Missing == "median" {
 		if with.pre, err = with.pre.Imputing(); err != nil {
 			return nil, inference.Incompatible(fmt.Errorf("Options.Missing: %s: %w", m.name(), err))
@@ -172,7 +173,7 @@ func (m *Model) networkFor(shape []int) (*inference.Predictor, error) {
 	if err != nil {
 		return nil, inference.Incompatible(err)
 	}
-	if m.threshold != 0 && !p.TakesThreshold() {
+	if m.options.Threshold != 0 && !p.TakesThreshold() {
 		return nil, inference.Incompatible(fmt.Errorf("Options.Threshold requires a binary or multi-label classifier, but %s is neither", m.name()))
 	}
 	m.networks = append([]network{{shape, p}}, m.networks[:min(len(m.networks), maxNetworks-1)]...)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -85,6 +86,7 @@ type evalResult struct {
 	ClassNames []string       `json:"class_names,omitempty"`
 	PerClass   []classMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
 
+	Restored  int             `json:"restored_epoch,omitempty"` // the epoch of the weights, if it is not the last one
 	Positives []task.Positive `json:"positive_classes,omitempty"`
 	Threshold float64         `json:"threshold,omitempty"`  // the value of --threshold
 	PerTarget []targetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
@@ -122,7 +124,14 @@ func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 	if err != nil {
 		return err
 	}
-	r.Assessment = diagnose.Assess(ctx, diagnose.Subject{Task: &t.Task, Params: params, Data: data, Split: f.part, Known: values})
+	subject := diagnose.Subject{Task: &t.Task, Params: params, Data: data, Split: f.part, Known: values}
+	if subject.History, r.Restored, err = step.HistoryOf(snap); err != nil {
+		return exit(codeData, fmt.Errorf("%s: %w", at, err))
+	}
+	if f.on != "" { // the history says nothing about other data
+		subject.History = nil
+	}
+	r.Assessment = diagnose.Assess(ctx, subject)
 	r.Values, r.Confusion, r.Positives, r.Threshold = values, e.Confusion, t.Positives(), f.threshold
 	r.PerClass, r.PerTarget = metricsOf(e.Confusion, r.ClassNames, t.Job.Numerics), perTarget(t, e)
 	if f.worst > 0 || f.plotDir != "" {
@@ -158,6 +167,9 @@ func (m *Main) printEval(r evalResult, positiveClass string) error {
 	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(w, "checkpoint\t%s\n", r.Checkpoint)
 	fmt.Fprintf(w, "trained\t%d steps, %d epochs\n", r.Step, r.Epoch)
+	if r.Restored > 0 {
+		fmt.Fprintf(w, "weights\trestored from epoch %d\n", r.Restored)
+	}
 	fmt.Fprintf(w, "data\t%s, %d samples\n", cmp.Or(r.On, r.Data), r.Samples)
 	if positiveClass != "" {
 		fmt.Fprintf(w, "positive class\t%s\n", positiveClass)
@@ -170,7 +182,11 @@ func (m *Main) printEval(r evalResult, positiveClass string) error {
 		fmt.Fprintf(w, "%s\t%s\n", v.Name, metricText("%.6g", float64(v.Value)))
 	}
 	for _, c := range r.Assessment.Comparisons {
-		fmt.Fprintf(w, "baseline\t%s\n", c.BaselineText())
+		text := c.BaselineText()
+		if strings.Contains(c.Metric, "weighted_") {
+			text += " with sample weights, which the metrics above ignore"
+		}
+		fmt.Fprintf(w, "baseline\t%s\n", text)
 	}
 	if err := cmp.Or(w.Flush(), writeTargetMetrics(m.Stdout, r.PerTarget)); err != nil {
 		return err

@@ -56,7 +56,7 @@ func (m *Main) newPredictCommand() *cobra.Command {
 	fl.StringVar(&f.format, "format", "table", "output `format`: table, csv, or json for one object per line")
 	fl.StringSliceVar(&f.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
 	fl.Float64Var(&f.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
-	fl.StringVar(&f.Missing, "missing", "error", "`action` for a missing value in a column that had none in training: error, or median to impute it")
+	fl.StringVar(&f.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
 	fl.IntVar(&f.TopK, "top-k", 1, "`number` of most probable classes to print")
 	fl.StringVar(&f.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
 	fl.StringVar(&f.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
@@ -75,7 +75,7 @@ func (f predictFlags) validate(c *cobra.Command) error {
 		checkThreshold(c, f.Threshold),
 		field.OneOf("--format", f.format, "table", "csv", "json"),
 		field.AtLeast("--top-k", f.TopK, 1),
-		field.OneOf("--missing", f.Missing, "error", "median"),
+		field.OneOf("--missing", cmp.Or(f.Missing, "error"), "error", "median"),
 		field.OneOf("--decimal", f.Decimal, "auto", "point", "comma"),
 		field.Check(f.Kind == "" || slices.Contains(samples.Kinds, f.Kind), "--as", f.Kind, "%s", strings.Join(samples.Kinds, ", ")),
 	))

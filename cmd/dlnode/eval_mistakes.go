@@ -38,6 +38,9 @@ func (m *Main) findMistakes(ctx context.Context, params []float32, d *evalData, 
 	if data.Info().Sequence {
 		return usage("--worst and --plots require one class per sample, but this model predicts a class per time step")
 	}
+	if d.task.Job.Loss == "binary_crossentropy" && p.Whole().Classes() == 0 {
+		return usage("--worst and --plots require one class per sample, but this is a multi-label model")
+	}
 	if data.Info().Classes == 0 || p.Whole().Classes() == 0 {
 		return usage("--worst and --plots require a classifier, but this is a regression model")
 	}

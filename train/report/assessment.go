@@ -4,13 +4,13 @@ import "fmt"
 
 // Assessment compares a trained model with trivial baselines, and warns if the model is unlikely to be useful.
 type Assessment struct {
-	Comparisons []Comparison `json:"comparisons,omitempty"` // one for each output that has a built-in loss
+	Comparisons []Comparison `json:"comparisons,omitempty"` // one for each output that has a built-in loss, and an auc if only that beats the baseline
 	Warnings    []string     `json:"warnings,omitempty"`    // human-readable; the wording can change between releases
 }
 
 // Comparison holds a metric of a model, and the same metric of a baseline that ignores the inputs.
 type Comparison struct {
-	Metric   string `json:"metric"`   // [LAYER_][weighted_] and accuracy, balanced_accuracy or root_mean_squared_error
+	Metric   string `json:"metric"`   // [LAYER_][weighted_] and accuracy, balanced_accuracy, auc or root_mean_squared_error
 	Split    string `json:"split"`    // train, validation or test
 	Samples  int    `json:"samples"`  // number of samples in Model, which can be a random subset of the split
 	Model    Number `json:"model"`    // the metric of the model

@@ -22,11 +22,15 @@ type Subject struct {
 	Data   dataset.Dataset
 	Split  string         // the name of Data: train, validation or test
 	Known  []report.Value // metrics of Params on Data, which are not computed again
+
+	History []report.Epoch // of the run, if it trained on Task; may be nil
 }
 
 const (
 	// minGain is the fraction of the baseline's error that a model must remove to beat it.
 	minGain = 0.05
+	// tie is the relative difference of two errors that rounding can explain.
+	tie = 1e-4
 	// maxGap is the fraction of the baseline's error by which inference may be worse than training mode.
 	maxGap = 0.1
 )
@@ -55,16 +59,32 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 		if err != nil {
 			return err
 		}
+		a.Comparisons = append(a.Comparisons, c)
+		learned := c.Beats
+		if !learned && o.hasRareClass(c) {
+			auc, err := s.compareRanking(ctx, o, held)
+			if err != nil {
+				return err
+			}
+			if learned = auc.Beats; learned {
+				a.Comparisons, warning = append(a.Comparisons, auc), fmt.Sprintf(rareClassText, c.Metric, auc.Model)
+			}
+		}
 		gap, err := s.statisticsGap(ctx, o, train)
 		if err != nil {
 			return err
 		}
-		a.Comparisons, a.Warnings, failed = append(a.Comparisons, c), appendText(a.Warnings, warning, gap), failed || !c.Beats
+		a.Warnings, failed = appendText(a.Warnings, warning, gap), failed || !learned
 	}
-	if failed {
-		for _, cause := range causesIn(s.Task, train) {
-			a.Warnings = append(a.Warnings, "likely cause: "+cause)
-		}
+	if !failed {
+		return nil
+	}
+	causes := causesIn(s.Task, train)
+	if len(causes) == 0 { // any of them would explain the history too
+		causes = appendText(nil, causeInHistory(s.History))
+	}
+	for _, cause := range causes {
+		a.Warnings = append(a.Warnings, "likely cause: "+cause)
 	}
 	return nil
 }
@@ -94,7 +114,7 @@ func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c 
 	c.Model, c.Baseline, c.Beats = o.value(model), o.value(baseline), model < (1-minGain)*baseline
 	switch {
 	case c.Beats:
-	case model < baseline:
+	case model < (1-tie)*baseline:
 		warning = "the model barely beats the baseline: " + c.String()
 	default:
 		warning = "the model does not beat the baseline: " + c.String()

@@ -3,11 +3,13 @@ package diagnose
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // checks look for reasons why a model can't learn. Each receives some training samples, and returns the reason and its remedy, or "".
@@ -118,6 +120,23 @@ func unreachableTargets(t *task.Task, s *sample) string {
 			return fmt.Sprintf("the output activation %s can't reach %d %% of the targets: after preprocessing, which may normalize them, "+
 				"they lie outside [%g, %g] (remove the activation from the last layer)", activation, 100*outside/all, lo, hi)
 		}
+	}
+	return ""
+}
+
+// causeInHistory returns what the losses of the first and the last epoch say about a model that has not learned, or "".
+func causeInHistory(history []report.Epoch) string {
+	if len(history) < 2 {
+		return ""
+	}
+	first, last := history[0], history[len(history)-1]
+	switch from, to := first.Train[0], last.Train[0]; {
+	case math.Abs(float64(to/from)-1) < 0.01:
+		return fmt.Sprintf("the training loss hardly changed in %d epochs, from %.4g to %.4g (the learning rate may be too low, or the "+
+			"inputs may say nothing about the target)", len(history), from, to)
+	case to < 0.9*from && first.Validation != nil && last.Validation != nil && last.Validation[0] >= first.Validation[0]:
+		return fmt.Sprintf("the training loss fell from %.4g to %.4g, but the validation loss rose from %.4g to %.4g (the model overfits: it "+
+			"needs more samples or regularization, or the inputs say nothing about the target)", from, to, first.Validation[0], last.Validation[0])
 	}
 	return ""
 }

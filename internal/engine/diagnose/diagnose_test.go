@@ -174,7 +174,9 @@ func TestCausesAreFoundBeforeTraining(t *testing.T) {
 		return "data: {" + data + "}\nloss: binary_crossentropy\nmodel: [{embedding: {input_dim: 9, output_dim: 2" + embedding + "}}, " + pool +
 			", {dense: {units: 1, activation: sigmoid}}]"
 	}
-	text := func(options string) string { return "text_csv: {path: data.csv, text: text, label: y, " + options + "}" }
+	text := func(options string) string {
+		return "text_csv: {path: data.csv, text: text, label: y, " + options + "}"
+	}
 	const average, norm = "global_average_pooling1d", "model: [batch_normalization, {dense: {units: 1, activation: sigmoid}}]\nloss: binary_crossentropy\n"
 	regression := func(activation string) string {
 		return "data: {csv: {path: data.csv, target: y}}\nloss: huber\nmodel: [{dense: {units: 1, activation: " + activation + "}}]"
@@ -277,4 +279,37 @@ func TestAFailureIsOnlyAWarning(t *testing.T) {
 	wantTexts(t, diagnose.Assess(canceled, s).Warnings, "context canceled")
 	s.Params = nil
 	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "could not be compared with a baseline: panic")
+}
+
+func TestATieDoesNotBeatTheBaseline(t *testing.T) {
+	s := onTrain(taskOf(t, rare, raw+sigmoid))
+	s.Known = []report.Value{{Name: "accuracy", Value: 0.75 + 1e-8}}
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline")
+}
+
+func TestARareClassIsJudgedByItsRanking(t *testing.T) {
+	// The class is b for the x from 80 that are even, so 55 of the 900 pairs have the wrong order: x of a is odd and above x of b.
+	csv := table("x,y", 100, func(i int) string { return fmt.Sprintf("%d,%c", i, "ab"[i/80*(1-i%2)]) })
+	for model, params := range map[string][]float32{sigmoid: {0.01, -5}, softmax + "loss: categorical_crossentropy": {0, 0.01, 0, -5}} {
+		built := taskOf(t, csv, raw+model)
+		a := diagnose.Assess(t.Context(), onTrain(built, params...))
+		wantTexts(t, a.Warnings, "the model separates the classes (auc 0.939), but its accuracy is")
+		if len(a.Comparisons) != 2 || !a.Comparisons[1].Beats || math.Abs(float64(a.Comparisons[1].Model)-845.0/900) > 1e-9 {
+			t.Errorf("got %+v, want the auc 845/900", a.Comparisons)
+		}
+		wantTexts(t, diagnose.Assess(t.Context(), onTrain(built)).Warnings, "does not beat the baseline")
+	}
+}
+
+func TestTheHistoryShowsLikelyCauses(t *testing.T) {
+	s := onTrain(taskOf(t, rare, raw+sigmoid))
+	epoch := func(train, validation report.Number) report.Epoch {
+		return report.Epoch{Train: []report.Number{train}, Validation: []report.Number{validation}}
+	}
+	for want, last := range map[string]report.Epoch{"hardly changed in 2 epochs": epoch(0.999, 1), "the model overfits": epoch(0.5, 2)} {
+		s.History = []report.Epoch{epoch(1, 1), last}
+		wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline", want)
+	}
+	s.History[1] = epoch(0.5, 0.6)
+	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline")
 }

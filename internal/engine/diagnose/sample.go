@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -85,24 +84,32 @@ func affordable(t *task.Task) int {
 	return max(least, int(min(maxFLOPs/flops, maxSamples)))
 }
 
-// modelError runs the model on the samples, in microbatches as in training, and returns the error of an output.
+// modelError runs the model on the samples and returns the error of an output.
 func (s Subject) modelError(ctx context.Context, o output, of *sample, training bool) (float64, error) {
+	answers := make([][]float32, of.N)
+	if err := s.predict(ctx, of, training, func(i int, p []float32) { answers[i] = o.answer(p[o.lo:o.hi], o.decision) }); err != nil {
+		return 0, err
+	}
+	return o.error(of, func(i int) []float32 { return answers[i] }), nil
+}
+
+// predict runs the model on the samples, in microbatches as in training, and passes its output for each sample to use.
+func (s Subject) predict(ctx context.Context, of *sample, training bool, use func(i int, p []float32)) error {
 	m, micro, workspace := s.Task.Model, min(s.Task.Plan.Micro, of.N), (*nn.Model).NewPredictionWorkspace
 	if training {
 		workspace = (*nn.Model).NewWorkspace
 	}
 	w := workspace(m, micro)
 	w.Cancelled = func() bool { return ctx.Err() != nil }
-	var answers [][]float32
 	for lo := 0; lo < of.N; lo += micro {
 		hi := min(lo+micro, of.N)
 		out := w.Forward(s.Params, &nn.Batch{N: hi - lo, X: rows(of.X, len(of.IDs), lo, hi), IDs: of.IDs[lo:hi]}, nn.Key{}, training)
 		if out == nil {
-			return 0, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
-		for p := range slices.Chunk(out, m.OutputLen()) {
-			answers = append(answers, o.answer(p[o.lo:o.hi], o.decision))
+		for i := lo; i < hi; i++ {
+			use(i, rows(out, hi-lo, i-lo, i-lo+1))
 		}
 	}
-	return o.error(of, func(i int) []float32 { return answers[i] }), nil
+	return nil
 }

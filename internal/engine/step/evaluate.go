@@ -2,15 +2,18 @@ package step
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"runtime"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/shard"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Evaluate returns the loss and the metrics of the weights params (see LoadModel) on a dataset: Test, Validation, Train or any other with
@@ -51,6 +54,19 @@ func (t *Task) WithThreshold(threshold float64) (*Task, error) {
 	c.Task = *built
 	c.setMetrics()
 	return &c, nil
+}
+
+// HistoryOf returns the epochs of the run that wrote a checkpoint. restored is the epoch whose weights the checkpoint has, if the run
+// has restored an earlier one, and 0 otherwise.
+func HistoryOf(snap *checkpoint.Snapshot) (history []report.Epoch, restored int, err error) {
+	var s Meta
+	if err := json.Unmarshal(snap.Meta, &s); err != nil && len(snap.Meta) > 0 {
+		return nil, 0, fmt.Errorf("meta.json: %w", err)
+	}
+	if (s.Next == Finish || s.Next == Done) && s.HasBest && s.Stopping.BestEpoch != len(s.History) {
+		restored = s.Stopping.BestEpoch
+	}
+	return s.History, restored, nil
 }
 
 // checkShapes returns an error if a dataset is empty or its shapes don't match the model. Label values are checked when they are read.

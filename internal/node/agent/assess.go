@@ -62,7 +62,7 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 
 // savedModel returns the final model with its validation set and metrics, or else with the training set.
 func savedModel(t *step.Task, s *step.State) diagnose.Subject {
-	m := diagnose.Subject{Task: &t.Task, Params: t.WholeParams(s.Params()), Data: t.Train, Split: "train"}
+	m := diagnose.Subject{Task: &t.Task, Params: t.WholeParams(s.Params()), Data: t.Train, Split: "train", History: s.History}
 	if epoch := savedEpoch(s); t.Validation != nil && epoch > 0 {
 		m.Data, m.Split = t.Validation, "validation"
 		for i, v := range s.History[epoch-1].Validation {
