@@ -115,7 +115,8 @@ func (n *net) task(t *turn, w *watch, x, y []float32) (*train.Task, error) {
 	j := job.Default()
 	j.Model, j.Loss = n.layers(), n.loss
 	j.Batch = job.Batch{Global: t.Batch, Microbatch: t.Micro}
-	j.Epochs = math.MaxInt32 // w stops training
+	j.Checkpoint.EverySteps = 0 // the peers write none either
+	j.Epochs = math.MaxInt32    // w stops training
 	if n.recipe != nil {
 		n.recipe(j)
 	}

@@ -66,7 +66,7 @@ func (p *Pool) ParallelFor(n int, do func(i int)) { p.team.ParallelFor(n, do) }
 // Compute starts computing the microbatches in r. It calls ready as described at Engine.begin, and done once, from another goroutine. The
 // next computation must not start before that.
 func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) {
-	p.team.Linger(false) // the goroutine that waits for done needs a CPU, too
+	p.team.Linger(a.Alone) // otherwise the all-reduce needs a CPU, too
 	c, workers := p.begin(ctx, a, r, params, ready)
 	p.started <- func() { done(p.run(c, workers)) }
 }

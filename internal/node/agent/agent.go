@@ -179,6 +179,7 @@ type agent struct {
 	returns int // number of earlier incarnations of this node, all expelled
 
 	host   *replica.Host
+	turn   sync.Mutex // held by the goroutine that handles events: see finish
 	queue  *queue     // functions for the loop
 	group  *rpc.Group // of the running view; nil if there is none
 	engine *step.Engine
@@ -267,28 +268,52 @@ func (a *agent) loop(ctx context.Context) {
 	defer a.cfg.Health.loopEnded()
 	var events []func()
 	leave := ctx.Done()
+	a.turn.Lock() // and it stays locked after the loop
 	a.host.Begin()
 	for a.host.Exit() == nil {
+		a.turn.Unlock()
 		select {
 		case <-a.queue.filled:
+			a.turn.Lock()
 			events = a.queue.take(events)
 			for _, f := range events {
 				f()
 			}
 		case now := <-tick.C:
+			a.turn.Lock()
 			a.tick(now)
 			if a.endReported {
 				a.startAssessment(ctx)
 			}
 		case <-leave:
+			a.turn.Lock()
 			leave = nil
 			a.host.Leave()
 		}
-		a.server.setPong(a.host.Pong(), a.group)
-		a.cfg.Health.turn(a.host.Node())
-		if now := time.Now(); now.Sub(a.progressAt) >= progressInterval && !a.endReported {
-			a.sendProgress(now)
-		}
+		a.endTurn()
+	}
+}
+
+// endTurn publishes what the last events have changed.
+func (a *agent) endTurn() {
+	a.server.setPong(a.host.Pong(), a.group)
+	a.cfg.Health.turn(a.host.Node())
+	if now := time.Now(); now.Sub(a.progressAt) >= progressInterval && !a.endReported {
+		a.sendProgress(now)
+	}
+}
+
+// finish handles the end of a computation of a node that trains alone. If the loop is idle, the computing goroutine takes its turn, which
+// applies the step and starts the next. Waking the loop and then that goroutine again would take as long as a small step.
+func (a *agent) finish(computed func()) {
+	if !a.turn.TryLock() {
+		a.queue.post(computed)
+		return
+	}
+	defer a.turn.Unlock()
+	a.queue.drain(computed)
+	if a.endTurn(); a.host.Exit() != nil {
+		a.queue.post(func() {}) // so that the loop ends
 	}
 }
 

@@ -7,6 +7,7 @@ type queue struct {
 	mu     sync.Mutex
 	todo   []func()
 	closed bool
+	silent bool          // a goroutine is in drain, and needs no token
 	filled chan struct{} // holds a token while todo is not empty
 }
 
@@ -19,7 +20,9 @@ func (q *queue) post(f func()) {
 	if q.closed {
 		return
 	}
-	q.todo = append(q.todo, f)
+	if q.todo = append(q.todo, f); q.silent {
+		return
+	}
 	select {
 	case q.filled <- struct{}{}:
 	default:
@@ -34,6 +37,24 @@ func (q *queue) take(last []func()) []func() {
 	todo := q.todo
 	q.todo = last[:0]
 	return todo
+}
+
+// drain executes the queue's functions, then first, and then those that are posted meanwhile, without waking the queue's goroutine. The caller
+// must keep that goroutine from executing any.
+func (q *queue) drain(first func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.todo, q.silent = append(q.todo, first), true
+	for len(q.todo) > 0 {
+		todo := q.todo
+		q.todo = nil
+		q.mu.Unlock()
+		for _, f := range todo {
+			f()
+		}
+		q.mu.Lock()
+	}
+	q.silent = false
 }
 
 func (q *queue) len() int {

@@ -108,12 +108,17 @@ func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.G
 // Compute implements World.
 func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
+	alone := t.Alone
 	a.pool.Compute(ctx, t, r, params, ready, func(c step.Contribution, err error) {
 		if a.cfg.brake != nil {
 			a.cfg.brake(ctx, t.Step)
 		}
 		cancel()
-		a.queue.post(func() { done(c, err) })
+		if computed := func() { done(c, err) }; alone {
+			a.finish(computed)
+		} else {
+			a.queue.post(computed)
+		}
 	})
 	return cancel
 }
