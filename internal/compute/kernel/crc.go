@@ -35,3 +35,14 @@ func CRC32C(crc uint32, p []byte) uint32 {
 	crc = crc32.Update(^uint32(0), castagnoli, state[:])
 	return crc32.Update(crc, castagnoli, p[whole:])
 }
+
+// CRC32CFar is CRC32C for bytes that are probably in no cache. The standard library reads three short runs at a time, a pattern that the
+// hardware does not prefetch.
+func CRC32CFar(crc uint32, p []byte) uint32 {
+	const run = 1008 // twice the shortest length that the library splits in three
+	for ; foldCRCKernel.run == nil && len(p) > 3*run; p = p[run:] {
+		PrefetchNow(p[2*run : 3*run])
+		crc = crc32.Update(crc, castagnoli, p[:run])
+	}
+	return CRC32C(crc, p)
+}

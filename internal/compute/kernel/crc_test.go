@@ -18,8 +18,8 @@ func TestCRC32CIsThatOfTheStandardLibrary(t *testing.T) {
 		compare := func(p []byte) {
 			t.Helper()
 			before := random.Uint32() & -uint32(len(p)&1) // 0 half of the time
-			if got, want := CRC32C(before, p), crc32.Update(before, castagnoli, p); got != want {
-				t.Fatalf("%d bytes after %08x: %08x, want %08x", len(p), before, got, want)
+			if got, far, want := CRC32C(before, p), CRC32CFar(before, p), crc32.Update(before, castagnoli, p); got != want || far != want {
+				t.Fatalf("%d bytes after %08x: %08x and %08x, want %08x", len(p), before, got, far, want)
 			}
 		}
 		for n := range 3 * minFold {

@@ -53,20 +53,35 @@ func (w *prefetchLists) nextColumn(v *variant, b matrix, p, k, j, width, n int) 
 		p, j = p+k, 0
 	}
 	width = min(width, n-j)
-	at, list := uintptr(unsafe.Pointer(&b.x[0]))+4*uintptr(p*b.rs+j*b.cs), w.column[:0]
+	at := uintptr(unsafe.Pointer(&b.x[0])) + 4*uintptr(p*b.rs+j*b.cs)
 	lines, length, apart := k, width, b.rs
 	if b.cs == 1 {
 		at += lineBytes - 4 // a line that begins before the column has come with the one before
 	} else {
 		lines, length, apart = width, k, b.cs
 	}
-	for range lines {
-		for q := 0; q < length; q += v.cols {
-			list = append(list, at+4*uintptr(q))
+	list := w.column[:]
+	if length <= v.cols {
+		list = progression(list, lines, at, 4*uintptr(apart))
+	} else {
+		for i := range lines {
+			list = progression(list, (length+v.cols-1)/v.cols, at+4*uintptr(i*apart), 4*uintptr(v.cols))
 		}
-		at += 4 * uintptr(apart)
 	}
-	return &append(list, 0)[0]
+	list[0] = 0
+	return &w.column[0]
+}
+
+// progression writes n addresses that are step apart, and returns the rest of the list.
+func progression(list []uintptr, n int, at, step uintptr) []uintptr {
+	some := list[:n]
+	for ; len(some) >= 4; some, at = some[4:], at+4*step {
+		some[0], some[1], some[2], some[3] = at, at+step, at+2*step, at+3*step
+	}
+	for i := range some {
+		some[i] = at + uintptr(i)*step
+	}
+	return list[n:]
 }
 
 var prefetchKernel = define[func(at *byte, n int)]("prefetch", nil)

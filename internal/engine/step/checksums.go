@@ -94,7 +94,12 @@ func Checksum(parallel ParallelFor, vectors [][]float32) uint32 {
 		pieces = slices.AppendSeq(pieces, slices.Chunk(v, pieceLen))
 	}
 	crcs := make([]uint32, len(pieces))
-	parallel(len(pieces), func(i int) { crcs[i] = kernel.CRC32C(0, tensors.Bytes(pieces[i])) })
+	const cachedPieces = 32 // with more, a step displaces the state from the caches
+	sum := kernel.CRC32C
+	if len(pieces) > cachedPieces {
+		sum = kernel.CRC32CFar
+	}
+	parallel(len(pieces), func(i int) { crcs[i] = sum(0, tensors.Bytes(pieces[i])) })
 	return crc32.Checksum(tensors.Bytes(crcs), castagnoli)
 }
 
