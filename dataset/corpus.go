@@ -15,9 +15,9 @@ import (
 // Corpus reads text for training a language model by next-token prediction. Each sample is a window of consecutive tokens, and its
 // labels are the same tokens shifted by one position.
 //
-// The files of a corpus are concatenated in the order of their names. The validation set (for example, with validation: {split:
-// 0.1}) and the test set are taken from the end of the text. Alternatively, they are read from folders or files that are named
-// after a split, such as valid/ or wiki.test.tokens.
+// The corpus files are sorted by name and concatenated. The validation and test sets are taken from the end of the text. For
+// example, "validation: {split: 0.1}" holds out 10% for validation. Alternatively, these sets can be read from folders or files
+// that are named after the split, such as valid/ or wiki.test.tokens.
 //
 // In each epoch, the training text is divided into windows at different offsets, so that the model is trained on each token in
 // many contexts.

@@ -14,32 +14,32 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// CSV reads a table of numeric and categorical columns. It normalizes numeric columns with the statistics of the training rows,
-// one-hot encodes categorical columns, and converts boolean columns to 1 or 0. By default, every column is a feature, except for
-// the target and the columns listed in Ignore. The type of each feature is inferred from the training rows. To select the features
-// explicitly, set Numeric or Categorical. Uninformative columns, such as row IDs, are dropped with a warning.
+// CSV reads a table of numeric and categorical columns. It normalizes numeric columns using statistics computed on the training
+// set, one-hot encodes categorical columns, and converts boolean columns to 1 or 0. By default, every column is a feature, except
+// for the target and the columns listed in Ignore. The type of each feature is inferred from the training rows. To select the
+// features explicitly, set Numeric or Categorical. Uninformative columns, such as row IDs, are dropped with a warning.
 //
-// The values in a numeric column may include thousands separators, a currency symbol or a unit. A numeric column may also contain
-// a few non-numeric values. Markers for missing values (such as an empty field, ?, -, NA, NaN, NULL and #DIV/0!) are handled according
-// to the Missing field. Any other non-numeric value makes the row invalid.
+// The values in a numeric column may include thousands separators, a currency symbol or a unit. A numeric column may also contain a
+// small number of non-numeric values. Missing-value markers (such as an empty field, ?, -, NA, NaN, NULL and #DIV/0!) are handled
+// according to the Missing field. Any other non-numeric value makes the row invalid.
 //
-// The columns listed in Pictures contain paths of image files, and the columns listed in Texts contain free text. Each of these
-// columns is a separate model input, and the remaining columns together form an input named "table". To connect a layer to one of
-// these inputs, list the input's name in the layer's "inputs" field.
+// The columns listed in Pictures contain image file paths, and the columns listed in Texts contain free text. Each of these columns
+// is a separate model input, and the remaining columns together form an input named "table". To connect a layer to one of these
+// inputs, list the input's name in the layer's "inputs" field.
 type CSV struct {
 	Table           `yaml:",inline"`
 	RowOrder        `yaml:",inline"`
 	RowRoles        `yaml:",inline"`
 	Target          string   `yaml:"target" json:"target"`                                              // name of the target column
-	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of several target columns, instead of target; numeric targets form a single output, and class targets require outputs
-	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" for classification or "number" for regression; with a regression loss, such as mean_squared_error, a numeric target is always a number
+	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of multiple target columns, used instead of Target; numeric targets form a single output, and categorical targets require the "outputs" field
+	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" for classification or "number" for regression; with a regression loss, such as mean_squared_error, a numeric target is always treated as a regression target
 	Numeric         []string `yaml:"numeric" json:"numeric"`                                            // numeric feature columns; if this or categorical is set, only the listed columns are used
 	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // categorical feature columns; if this or numeric is set, only the listed columns are used
 	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
 	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
 	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1) or "none"
-	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the same options as normalize; predictions and mean errors are reported in the original units, the loss is not
-	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case a missing categorical value is its own category
+	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the same options as Normalize; predictions and mean errors are reported in the original units, but the loss is not
+	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case missing categorical values are treated as a separate category
 	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // additional missing-value markers, for all columns ([-999, unknown]) or per column ({age: [99], income: [-1, declined]})
 	Decimal         string   `yaml:"decimal,later=auto" json:"decimal,omitempty"`                       // decimal separator: "point", "comma", or "auto" to detect it
 	Indicator       bool     `yaml:"indicator,later" json:"indicator,omitempty"`                        // whether to add a missing-value indicator feature for each numeric column that has missing values

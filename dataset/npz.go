@@ -26,7 +26,7 @@ type NPZ struct {
 	Y       string  `yaml:"y" json:"y"`             // name of the target array, of shape [n], [n, 1] or [n, k]; with classes, [n, timesteps] holds one class ID per time step
 	XTest   string  `yaml:"x_test" json:"x_test"`   // name of the input array of the test set; by default there is no test set
 	YTest   string  `yaml:"y_test" json:"y_test"`   // name of the target array of the test set
-	Classes int     `yaml:"classes" json:"classes"` // number of classes, if the targets are class IDs; 0 for regression, which a regression loss implies
+	Classes int     `yaml:"classes" json:"classes"` // number of classes, if the targets are class IDs; 0 for regression (implied if the job uses a regression loss)
 	Scale   float64 `yaml:"scale" json:"scale"`     // divisor for the inputs, such as 255 for 8-bit images
 
 	RowOrder `yaml:",inline"`

@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Packed reads a dataset that was created with the command dlnode data pack. The dataset can be stored in a directory, on a web
+// Packed reads a dataset that was created with the "dlnode data pack" command. The dataset can be stored in a directory, on a web
 // server or in S3-compatible object storage.
 type Packed struct {
 	Path string `yaml:"path" json:"-"` // a directory, an http or https URL, or s3://BUCKET/PREFIX

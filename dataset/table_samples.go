@@ -15,10 +15,10 @@ import (
 
 // RowRoles holds the fields of a table that say how its rows are split, weighted and labeled.
 type RowRoles struct {
-	SplitByTime  string `yaml:"split_by_time,later,omitempty" json:"split_by_time,omitempty"`   // column of dates or numbers; the latest rows become the test set, and the rows before them the validation set
-	SplitByGroup string `yaml:"split_by_group,later,omitempty" json:"split_by_group,omitempty"` // column, such as a patient ID, whose equal values stay on one side of every split; it is a feature only if it is listed as one
-	SampleWeight string `yaml:"sample_weight,later,omitempty" json:"sample_weight,omitempty"`   // column with the weight of each row in the loss; it is a feature only if it is listed as one
-	MultiLabel   string `yaml:"multi_label,later,omitempty" json:"multi_label,omitempty"`       // separator, such as ";", between the labels of a target that holds any number of them; a field may also be a JSON array; the model needs one sigmoid unit per label
+	SplitByTime  string `yaml:"split_by_time,later,omitempty" json:"split_by_time,omitempty"`   // column of dates or numbers; the most recent rows are used as the test set, and the preceding rows as the validation set
+	SplitByGroup string `yaml:"split_by_group,later,omitempty" json:"split_by_group,omitempty"` // column that identifies groups, such as a patient ID; rows in the same group are always assigned to the same split; the column is not used as a feature unless it is explicitly listed as one
+	SampleWeight string `yaml:"sample_weight,later,omitempty" json:"sample_weight,omitempty"`   // column that contains the loss weight for each row; the column is not used as a feature unless it is explicitly listed as one
+	MultiLabel   string `yaml:"multi_label,later,omitempty" json:"multi_label,omitempty"`       // label separator for a multi-label target, such as ";"; a value may also be a JSON array; the model needs one sigmoid unit per label
 }
 
 func (r RowRoles) validate(targets []string) error {

@@ -16,8 +16,9 @@ import (
 )
 
 // TextCSV reads a table with a text column and a label column. Each text is converted to a sequence of token IDs, as in
-// [TextFolder]. The label follows the rules of the target of [CSV]: with a regression loss, a numeric label is a number, and otherwise
-// it is a class. For several texts, or for texts together with other columns, use [CSV].
+// [TextFolder]. The label column is handled like the target column in [CSV]: numeric labels are treated as regression targets if
+// the job uses a regression loss, and as class labels otherwise. To use multiple text columns, or to combine text with other
+// features, use [CSV].
 type TextCSV struct {
 	Table        `yaml:",inline"`
 	RowOrder     `yaml:",inline"`

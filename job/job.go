@@ -128,7 +128,7 @@ type Maths struct {
 	Seed uint64 `yaml:"seed"`
 	// The dataset to train and test on.
 	Data Section `yaml:"data"`
-	// Random augmentation of the training images, drawn again in each epoch.
+	// Random augmentation of the training images. New transformations are sampled in each epoch.
 	Augment *augment.Spec `yaml:"augment,later"`
 	// The layers, from input to output.
 	Model []Section `yaml:"model"`
@@ -140,20 +140,20 @@ type Maths struct {
 	Lora *nn.Lora `yaml:"lora,later,omitempty"`
 	// The loss function, one of [Registry.Losses].
 	Loss string `yaml:"loss"`
-	// The label smoothing of a cross-entropy loss, in [0, 1): the fraction of each label that is spread uniformly over all
+	// The label smoothing factor for cross-entropy losses, in [0, 1): the fraction of each label that is spread uniformly over all
 	// classes.
 	LabelSmoothing float64 `yaml:"label_smoothing,later"`
-	// A weight for each class, which multiplies the loss of its training samples. By default all are 1.
+	// Per-class weights. The loss of each training sample is multiplied by the weight of its class. By default, all weights are 1.
 	ClassWeight []float64 `yaml:"class_weight,later"`
-	// Class weights by class name. Other classes have the weight 1. A map in class_weight is equivalent.
+	// Class weights by class name. Unlisted classes have a weight of 1. This is equivalent to setting class_weight to a map.
 	ClassWeightByName map[string]float64 `yaml:"class_weight_by_name,later,omitempty"`
-	// Whether classes are weighted inversely to their frequency, like class_weight="balanced" in scikit-learn.
-	// class_weight: balanced is equivalent.
+	// Whether to use class weights that are inversely proportional to the class frequencies, like class_weight="balanced" in
+	// scikit-learn. This is equivalent to setting class_weight to "balanced".
 	BalanceClasses bool `yaml:"balance_classes,later"`
 	// The metrics to report in addition to the loss; see [Registry.Metrics].
 	Metrics []string `yaml:"metrics"`
-	// The name of the positive class of a binary classifier, for metrics such as recall and for thresholds. By default the
-	// second class.
+	// The name of the positive class of a binary classifier, used for decision thresholds and for metrics such as recall. Defaults to
+	// the second class.
 	PositiveClass string `yaml:"positive_class,later,omitempty"`
 	// The outputs of a multi-output model. Replaces loss and metrics.
 	Outputs []Output `yaml:"outputs,later,omitempty"`
@@ -168,7 +168,7 @@ type Maths struct {
 	Sync *Sync `yaml:"sync,later,omitempty"`
 	// The number of epochs, at least 1.
 	Epochs int `yaml:"epochs"`
-	// The number of steps in an epoch, which makes validation, schedules and early stopping independent of the dataset
+	// The number of steps per epoch. Setting this field makes validation, schedules and early stopping independent of the dataset
 	// size. Each epoch continues where the previous one ended. 0 means one pass over the training set.
 	StepsPerEpoch int `yaml:"steps_per_epoch,later,omitempty"`
 	// Training samples to hold out for validation.
@@ -180,14 +180,14 @@ type Maths struct {
 	// What to do if a gradient contains a NaN or an infinity: "stop" ends the run and reports the step and the tensor;
 	// "skip" skips the update of that step.
 	OnNonfinite string `yaml:"on_nonfinite"`
-	// The version of the rules for reading data and for arithmetic, 2 to 4. New runs use the latest; a resumed run keeps
-	// its own. Set an older version only to reproduce an old result.
+	// The version of the data parsing and arithmetic rules, from 2 to 4. New runs use the latest version, and resumed runs use the
+	// version they were started with. Set an older version only to reproduce an old result.
 	Numerics int `yaml:"numerics"`
 }
 
 // Batch sets the global batch size and the microbatch size. Both sizes are independent of the number of nodes.
 type Batch struct {
-	// The number of samples in one step, over all nodes (batch_size in Keras), 1 to 1048576.
+	// The number of samples per step across all nodes (batch_size in Keras), from 1 to 1048576.
 	Global int `yaml:"global"`
 	// The number of samples in one forward and backward pass, from 1 to Global. The default is capped at Global. With "sync", the
 	// default is reduced to a divisor of the number of samples per virtual worker. Microbatches are not split across nodes, so at
@@ -222,10 +222,10 @@ type EarlyStopping struct {
 	// Whether to minimize ("min") or maximize ("max") the monitored quantity. "auto" maximizes accuracies, precision,
 	// recall, F1 scores, AUCs and r2_score, and minimizes everything else.
 	Mode string `yaml:"mode"`
-	// Whether the final model has the weights of the best epoch instead of the last.
+	// Whether the final model uses the weights from the best epoch instead of the last epoch.
 	RestoreBest bool `yaml:"restore_best"`
-	// The number of initial epochs that are not monitored. They do not count against the patience, and none of them can be
-	// the best epoch.
+	// The number of initial epochs that are not monitored. These epochs do not count toward Patience and cannot be selected as the
+	// best epoch.
 	StartFromEpoch int `yaml:"start_from_epoch,later,omitempty"`
 }
 
@@ -263,7 +263,7 @@ func (r *ReduceOnPlateau) Maximizes() bool { return maximizes(r.Mode, r.Monitor)
 type Running struct {
 	// When and where checkpoints are written.
 	Checkpoint Checkpoint `yaml:"checkpoint"`
-	// The minimum number of nodes; with fewer, training waits. At least 1.
+	// The minimum number of nodes, at least 1. Training pauses while fewer nodes are available.
 	MinNodes int `yaml:"min_nodes"`
 }
 

@@ -12,9 +12,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Output configures a multi-output model, with one entry for each output. The loss and the metrics of an output are reported with
-// the name of the output layer as a prefix. For example, a layer named "price" produces price_loss and
-// val_price_mean_absolute_error.
+// Output configures a multi-output model, with one entry for each output. The names of each output's loss and metrics are prefixed
+// with the name of the output layer. For example, a layer named "price" produces price_loss and val_price_mean_absolute_error.
 type Output struct {
 	// The name of the output layer.
 	Layer string `yaml:"layer"`
@@ -24,16 +23,16 @@ type Output struct {
 	LossWeight float64 `yaml:"loss_weight"`
 	// The metrics to report in addition to the loss; see [Registry.Metrics].
 	Metrics []string `yaml:"metrics"`
-	// The label smoothing of a cross-entropy loss, in [0, 1).
+	// The label smoothing factor for cross-entropy losses, in [0, 1).
 	LabelSmoothing float64 `yaml:"label_smoothing,later,omitempty"`
-	// A weight for each class, which multiplies the loss of its training samples. By default all are 1.
+	// Per-class weights. The loss of each training sample is multiplied by the weight of its class. By default, all weights are 1.
 	ClassWeight []float64 `yaml:"class_weight,later,omitempty"`
-	// Class weights by class name. Other classes have the weight 1. A map in class_weight is equivalent.
+	// Class weights by class name. Unlisted classes have a weight of 1. This is equivalent to setting class_weight to a map.
 	ClassWeightByName map[string]float64 `yaml:"class_weight_by_name,later,omitempty"`
-	// The name of the positive class of a binary classifier. By default the second class.
+	// The name of the positive class of a binary classifier. Defaults to the second class.
 	PositiveClass string `yaml:"positive_class,later,omitempty"`
-	// The target column, one of the table's targets. By default the column named like the layer, where _ may stand for
-	// a space.
+	// The target column, one of the table's targets. Defaults to the column with the same name as the layer, where an underscore also
+	// matches a space.
 	Target string `yaml:"target"`
 }
 

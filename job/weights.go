@@ -21,12 +21,12 @@ type Weights struct {
 	From string `yaml:"from" json:"-"`
 	// The expected SHA-256 of the file.
 	SHA256 string `yaml:"sha256,omitempty" json:"-"`
-	// The layers to load, such as [conv1, block*]. By default all layers found in the file.
+	// The layers to load, such as [conv1, block*]. By default, all layers found in the file are loaded.
 	Layers []string `yaml:"layers,omitempty"`
 	// Maps layer names in the file to layer names in the model. A * matches any text, which replaces the * in the new name.
 	Rename Renames `yaml:"rename,omitempty"`
-	// Whether a layer whose shapes do not match the file is randomly initialized, such as a classifier head with a
-	// different number of classes. Otherwise a mismatch is an error.
+	// Whether to randomly initialize layers whose shapes do not match the file, such as a classifier head with a different number of
+	// classes. If false, a mismatch causes an error.
 	SkipMismatch bool `yaml:"skip_mismatch"`
 	// Whether the preprocessing (vocabulary, categories, scales and classes) is fitted to the job's data. By default the run keeps
 	// the preprocessing that the weights were trained with. This field also applies to --fork, and "from" may then be omitted.

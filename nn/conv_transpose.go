@@ -10,19 +10,18 @@ import (
 // Conv2DTranspose applies a transposed 2D convolution, which upsamples images. The operation is the gradient of [Conv2D] with
 // respect to its input. A layer named NAME has the tensors NAME/kernel [height, width, filters, channels] and NAME/bias [filters].
 //
-// The output size of a transposed convolution depends on Padding. With "same" padding, the output has height · stride rows. With
-// "valid" padding, the output has (kernel height - stride) additional rows if the windows overlap. The number of columns is
-// computed in the same way from the width.
+// The output size of a transposed convolution depends on Padding. With "same" padding, the output height is height · stride. With
+// "valid" padding, it is height · stride + max(kernel height - stride, 0). The output width is computed in the same way.
 //
-// If OutputPadding is set, the output size is computed as in Keras, starting from (height - 1) · stride + output_padding rows.
-// With "valid" padding, the kernel height is added to this number. With "same" padding, 1 is added if the kernel height is odd.
-// The number of columns is computed in the same way from the width.
+// If OutputPadding is set, the output size is computed as in Keras. Let n = (height - 1) · stride + output_padding. With "valid"
+// padding, the output height is n + kernel height. With "same" padding, it is n + 1 if the kernel height is odd, and n otherwise.
+// The output width is computed in the same way.
 type Conv2DTranspose struct {
 	Filters           int         `yaml:"filters" json:"filters"`                                                // number of output channels
 	KernelSize        Pair        `yaml:"kernel_size" json:"kernel_size"`                                        // height and width of the convolution window
 	Strides           Pair        `yaml:"strides" json:"strides"`                                                // strides along height and width
 	Padding           string      `yaml:"padding" json:"padding"`                                                // "valid" for no padding, or "same" to pad evenly with zeros
-	OutputPadding     *Pair       `yaml:"output_padding,later,omitempty" json:"output_padding,omitempty"`        // rows and columns added at the end of the output, less than the strides; by default inferred from the padding
+	OutputPadding     *Pair       `yaml:"output_padding,later,omitempty" json:"output_padding,omitempty"`        // number of rows and columns added at the end of the output, which must be less than the strides; by default, it is inferred from the padding
 	DilationRate      Pair        `yaml:"dilation_rate" json:"dilation_rate"`                                    // dilation rate along height and width, for a dilated convolution
 	Activation        string      `yaml:"activation" json:"activation"`                                          // activation function, one of [Activations]
 	UseBias           bool        `yaml:"use_bias" json:"use_bias"`                                              // whether the layer uses a bias vector

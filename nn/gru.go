@@ -14,7 +14,7 @@ import (
 //	h_t = z·h_(t-1) + (1-z)·g
 //
 // A GRU layer named NAME has the tensors NAME/kernel [features, 3 · units], NAME/recurrent_kernel [units, 3 · units] and NAME/bias
-// [2, 3 · units]. The layer handles its output, masking and dropout in the same way as [LSTM].
+// [2, 3 · units]. Outputs, masking and dropout are handled in the same way as in [LSTM].
 type GRU struct {
 	Units                int     `yaml:"units" json:"units"`                                 // size of the hidden state, and of the output
 	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether the layer uses a bias vector

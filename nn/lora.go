@@ -22,10 +22,11 @@ import (
 type Lora struct {
 	// The rank of the adapters, at least 1.
 	Rank int `yaml:"rank" json:"rank"`
-	// Scaling factor: the output of an adapter is multiplied by alpha/rank. 0 means the rank.
+	// Scaling factor: the output of an adapter is multiplied by alpha/rank. If 0, Alpha is set to Rank.
 	Alpha float64 `yaml:"alpha,omitempty" json:"alpha,omitempty"`
-	// The layers that get adapters, by full name or by the last part of the name; * is a wildcard. An attention layer has the parts query,
-	// key, value and attention_output. By default all query and value projections, as in Keras Hub.
+	// The layers to add adapters to, specified by their full name or its last component; * is a wildcard. The projections in an
+	// attention layer are named "query", "key", "value" and "attention_output". Defaults to all query and value projections, as in
+	// Keras Hub.
 	Layers []string `yaml:"layers,omitempty" json:"layers,omitempty"`
 	// Names of layers that stay fully trainable, such as a new classification head.
 	Trainable []string `yaml:"trainable,omitempty" json:"trainable,omitempty"`
@@ -110,7 +111,7 @@ func (b *builder) checkAdapters() error {
 // Adapted holds the fields of a layer that supports its own LoRA adapter: see [Lora].
 type Adapted struct {
 	LoraRank  int     `yaml:"lora_rank,later,omitempty" json:"lora_rank,omitempty"`   // rank of a LoRA adapter, which is trained while the layer's own weights stay frozen; 0 means no adapter
-	LoraAlpha float64 `yaml:"lora_alpha,later,omitempty" json:"lora_alpha,omitempty"` // scaling factor: the adapter's output is multiplied by lora_alpha/lora_rank; 0 means the rank
+	LoraAlpha float64 `yaml:"lora_alpha,later,omitempty" json:"lora_alpha,omitempty"` // scaling factor: the adapter's output is multiplied by lora_alpha/lora_rank; if 0, lora_alpha is set to lora_rank
 }
 
 func (a Adapted) adapted() bool { return a.LoraRank > 0 }

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// BatchNormalization normalizes each feature of the last axis (Ioffe and Szegedy 2015). It computes y = gamma·(x -
+// BatchNormalization normalizes each feature along the last axis (Ioffe and Szegedy 2015). It computes y = gamma·(x -
 // mean)/sqrt(variance + Epsilon) + beta. During training, the layer uses the mean and variance of the current microbatch. During
 // evaluation and inference, it uses the moving averages of the mean and variance. A layer named NAME has the trainable tensors
 // NAME/gamma and NAME/beta, and the non-trainable tensors NAME/moving_mean and NAME/moving_variance.

@@ -32,7 +32,7 @@ func (b *Borders) UnmarshalJSON(text []byte) error {
 
 // ZeroPadding2D pads images with rows and columns of zeros.
 type ZeroPadding2D struct {
-	Padding Borders `yaml:"padding" json:"padding"` // number of rows to add at the top and bottom, and of columns at the left and right
+	Padding Borders `yaml:"padding" json:"padding"` // number of rows to add at the top and bottom, and number of columns on the left and right
 	Place   `yaml:",inline"`
 }
 
@@ -42,9 +42,9 @@ type ZeroPadding1D struct {
 	Place   `yaml:",inline"`
 }
 
-// Cropping2D crops images along height and width.
+// Cropping2D crops images along the height and width dimensions.
 type Cropping2D struct {
-	Cropping Borders `yaml:"cropping" json:"cropping"` // number of rows to remove at the top and bottom, and of columns at the left and right
+	Cropping Borders `yaml:"cropping" json:"cropping"` // number of rows to remove at the top and bottom, and number of columns on the left and right
 	Place    `yaml:",inline"`
 }
 

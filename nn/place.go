@@ -9,10 +9,10 @@ import (
 // Place holds the name and the inputs of a layer in a model graph. A layer takes the output of the previous layer in the list,
 // unless Inputs names other layers, as in Keras' functional API.
 type Place struct {
-	// Names of the layers, or of the data's inputs, that feed this layer. By default the previous layer.
+	// Names of the layers or dataset inputs that this layer takes as input. By default the previous layer.
 	Inputs Names `yaml:"inputs,later,omitempty" json:"inputs,omitempty"`
-	// The name of the layer, used in summaries and in the inputs of other layers. By default derived from its kind: flatten, flatten_1,
-	// and so on.
+	// The name of the layer, used in summaries and in the inputs of other layers. The default name is derived from the layer's kind:
+	// flatten, flatten_1, and so on.
 	Name string `yaml:"name,later,omitempty" json:"name,omitempty"`
 }
 
@@ -67,7 +67,7 @@ type Maximum struct {
 	Place `yaml:",inline"`
 }
 
-// Shared applies an earlier layer to different inputs. Both applications of the layer share the same weights.
+// Shared applies an earlier layer to different inputs. The weights are shared with the original layer.
 type Shared struct {
 	Layer   string `yaml:"layer" json:"layer"`                               // name of the earlier layer
 	Reverse bool   `yaml:"reverse,later,omitempty" json:"reverse,omitempty"` // whether to use an embedding as a tied output projection: the input is multiplied by the transposed embedding matrix, which gives logits over the vocabulary

@@ -73,7 +73,7 @@ var layerKinds = map[string]func() LayerSpec{
 var activations = map[string]activation{
 	"elu":          byOutput(kernel.ELU, kernel.ELUGrad),                 // exponential linear unit: x if x > 0, else e^x - 1
 	"exponential":  byOutput(kernel.Exp, kernel.Multiply),                // e^x
-	"gelu":         byInput(kernel.GELU32, kernel.GELU32Grad),            // Gaussian error linear unit: x·Φ(x), by the error function, not the tanh approximation
+	"gelu":         byInput(kernel.GELU32, kernel.GELU32Grad),            // Gaussian error linear unit: x·Φ(x), computed with the error function rather than the tanh approximation
 	"hard_sigmoid": byOutput(kernel.HardSigmoid, kernel.HardSigmoidGrad), // (x + 3)/6, clipped to [0, 1]
 	"hard_swish":   byInput(kernel.HardSwish, kernel.HardSwishGrad),      // x·hard_sigmoid(x), called hard_silu in Keras
 	"leaky_relu":   leaky(0.2),                                           // x if x > 0, else 0.2·x
@@ -180,8 +180,8 @@ const (
 	binaryCE        = "binary_crossentropy"               // the cross-entropy for binary (0 or 1) labels; the last activation must be sigmoid
 	meanSquared     = "mean_squared_error"                // mean of the squared errors over the outputs
 	meanAbsolute    = "mean_absolute_error"               // mean of the absolute errors over the outputs
-	huber           = "huber"                             // Huber loss with δ = 1: half the squared error up to 1, and the absolute error minus 1/2 beyond
-	accuracy        = "accuracy"                          // fraction of correctly classified samples; the same as binary_accuracy for one output or binary_crossentropy
+	huber           = "huber"                             // Huber loss with δ = 1: half the squared error if the absolute error is at most 1, and the absolute error minus 1/2 otherwise
+	accuracy        = "accuracy"                          // fraction of correctly classified samples; equivalent to binary_accuracy if the model has one output unit or the loss is binary_crossentropy
 	binaryAccuracy  = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
 	topK            = "top_k_categorical_accuracy"        // the top-5 accuracy for one-hot labels
 	sparseTopK      = "sparse_top_k_categorical_accuracy" // the top-5 accuracy for integer class labels

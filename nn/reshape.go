@@ -6,7 +6,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Flatten flattens each sample to one axis.
+// Flatten flattens each sample into a one-dimensional vector.
 type Flatten struct {
 	Place `yaml:",inline"`
 }

@@ -68,12 +68,12 @@ type LayerSpec interface {
 
 // Common holds the fields of every layer with parameters.
 type Common struct {
-	// The name of the layer, used in summaries and as the prefix of its tensor names. By default derived from its kind: dense, dense_1,
-	// and so on.
+	// The name of the layer, used in summaries and as the prefix of its tensor names. The default name is derived from the layer's
+	// kind: dense, dense_1, and so on.
 	Name string `yaml:"name,omitempty" json:"name,omitempty"`
 	// Whether training updates the layer's parameters. A frozen batch normalization uses its moving statistics in training, too.
 	Trainable bool `yaml:"trainable,later=true,omitempty=true" json:"trainable"`
-	// Names of the layers, or of the data's inputs, that feed this layer. By default the previous layer.
+	// Names of the layers or dataset inputs that this layer takes as input. By default the previous layer.
 	Inputs Names `yaml:"inputs,later,omitempty" json:"inputs,omitempty"`
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017). The block consists of a self-attention sublayer
-// followed by a two-layer feed-forward network. Each sublayer has dropout, a residual connection and normalization. The input and
-// the output of the block are sequences.
+// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017). The block consists of a self-attention sublayer followed
+// by a two-layer feed-forward network. Each sublayer uses dropout, a residual connection and normalization. The block takes a
+// sequence as input and returns a sequence.
 //
 // The field names, defaults and tensor names of the encoder block follow Keras Hub. For example, a block named NAME has the
 // following tensors:

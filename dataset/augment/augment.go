@@ -31,7 +31,7 @@ import (
 )
 
 // Spec configures the augmentation of training images. Except for RandomCrop and Cutout, the fields match the arguments of Keras'
-// ImageDataGenerator. In every epoch, each image receives a new random transform within the configured ranges.
+// ImageDataGenerator. In every epoch, a new random transformation is sampled from the configured ranges and applied to each image.
 type Spec struct {
 	// The maximum rotation in either direction, in degrees.
 	RotationRange float64 `yaml:"rotation_range"`

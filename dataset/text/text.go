@@ -42,7 +42,7 @@ type Options struct {
 	Truncating string `yaml:"truncating" json:"truncating"`                 // where long sequences are truncated: "pre" or "post"
 	CharLevel  bool   `yaml:"char_level,later" json:"char_level,omitempty"` // whether every character is a token, including spaces and punctuation, for languages written without spaces; Filters and Split are then ignored
 
-	Tokenizer string `yaml:"tokenizer,later" json:"-"` // path of a tokenizer.json or vocab.txt, or of a model directory that contains one; its token ids, truncated to MaxLen, replace word ids and the other options
+	Tokenizer string `yaml:"tokenizer,later" json:"-"` // path of a tokenizer.json or vocab.txt, or of a model directory that contains one; texts are encoded with this tokenizer and truncated to MaxLen, and the other text options are ignored
 
 	Subwords *tokenizer.Tokenizer `yaml:"-" json:"tokenizer,omitempty"` // the tokenizer loaded from Tokenizer
 
