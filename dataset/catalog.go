@@ -206,7 +206,7 @@ func (e Entry) checkArchive(ctx context.Context, env Env, path string) (sum [sha
 	err = f.withFiles(ctx, Env{CacheDir: env.CacheDir}, func(files *archive.Files) error {
 		t, err := f.tree(ctx, files, kind, numerics.Newest)
 		if err == nil && len(t.Classes) != len(e.ClassNames) {
-			err = fmt.Errorf("%s: found the classes %q, expected %d classes", path, t.Classes, len(e.ClassNames))
+			err = fmt.Errorf("%s: expected %d classes, found %d: %q", path, len(e.ClassNames), len(t.Classes), t.Classes)
 		}
 		return err
 	})

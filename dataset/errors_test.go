@@ -117,7 +117,7 @@ func TestErrorsInTablesNameFileAndLine(t *testing.T) {
 				s := csv(nil)(at).(*CSV)
 				s.Test = at("t.csv")
 				return s
-			}, []string{"t.csv:1: columns are b, c, but those of"}},
+			}, []string{"t.csv:1: the columns are b, c, but "}},
 		{"gz cut off", map[string][]byte{"a.csv.gz": gz[:len(gz)-9]}, text("a.csv.gz"), []string{"DIR/a.csv.gz: offset", "(decompressed): the file is truncated"}},
 		{"gz checksum", map[string][]byte{"a.csv.gz": flipped}, text("a.csv.gz"), []string{"DIR/a.csv.gz: offset 19 (decompressed): gzip: invalid checksum"}},
 		{"no file", nil, text("none.csv"), []string{"none.csv: no such file or directory"}},
@@ -294,8 +294,8 @@ func TestErrorsInArraysNameFileAndOffset(t *testing.T) {
 		{"Fortran", set(npy(3, head("'<f4'", "True", "(2, 2)"))), spec, []string{"DIR/a.npz: x: offset", "the file is truncated"}},
 		{"version 4", set(npy(4, head("'<f4'", "False", "(2, 2)"))), spec, []string{"DIR/a.npz: x: offset 8: the file starts with", "a version from 1 to 3"}},
 		{"no shape", set(npy(2, "{'descr': '<f4', 'fortran_order': False}")), spec, []string{"'fortran_order' and 'shape'"}},
-		{"no axis", set(npy(2, head("'<f4'", "False", "()"))), spec, []string{"shape [], want sizes of at least 1"}},
-		{"zero samples", set(npy(2, head("'<f4'", "False", "(0, 1)"))), spec, []string{"shape [0 1], want sizes of at least 1"}},
+		{"no axis", set(npy(2, head("'<f4'", "False", "()"))), spec, []string{"invalid shape []: expected one or more dimensions"}},
+		{"zero samples", set(npy(2, head("'<f4'", "False", "(0, 1)"))), spec, []string{"invalid shape [0 1]: expected one or more dimensions, each at least 1"}},
 		{"overflow", set(npy(2, head("'<f4'", "False", "(2, 4294967296, 4294967296)"))), spec, []string{"a sample has more than 268435456 bytes"}},
 		{"larger than an int", set(npy(2, head("'<f4'", "False", "(99999999999999999999, 1)"))), spec, []string{"invalid shape"}},
 		{"many axes", set(npy(2, head("'<f4'", "False", "("+strings.Repeat("1,", 99)+")"))), spec, []string{"the array has 99 dimensions, want at most 32"}},

@@ -154,7 +154,7 @@ func (o *Other) fits(info Info) error {
 		return fmt.Errorf("the data has %d classes, but the model has %d", info.Classes, like.Classes)
 	}
 	if info.Sequence != like.Sequence {
-		return errors.New("the data and the model disagree on whether there is one label per time step or one per sample")
+		return errors.New("label mismatch between the data and the model: one has a label per time step, the other a label per sample")
 	}
 	if len(info.ClassNames) > 0 && len(like.ClassNames) > 0 && !slices.Equal(info.ClassNames, like.ClassNames) {
 		return fmt.Errorf("the data has the classes %s, but the model was trained on %s", diag.List(info.ClassNames), diag.List(like.ClassNames))

@@ -223,7 +223,7 @@ func TestFoldersThatAreNotADatasetAreErrors(t *testing.T) {
 	}{
 		"no images":      {map[string][]byte{"a/x.txt": nil}, nil, "none of its 1 files matches *.jpg, *.jpeg, *.png"},
 		"no folder":      {map[string][]byte{"x.png": good}, nil, `no class folders found: put the files of each class into a separate folder`},
-		"one class":      {map[string][]byte{"a/x.png": good}, nil, `classes ["a"], expected at least 2 class folders`},
+		"one class":      {map[string][]byte{"a/x.png": good}, nil, `expected at least 2 class folders, found only ["a"]`},
 		"an empty class": {map[string][]byte{"a/x.png": good, "b/x.txt": nil}, nil, "class folder b is empty, or has only files with other extensions"},
 		"no such class":  {map[string][]byte{"a/x.png": good, "b/x.png": good}, func(f *ImageFolder) { f.Classes = []string{"a", "c"} }, "class folder c is empty"},
 		"two splits":     {map[string][]byte{"train/a/x.png": good, "train/b/x.png": good, "test/a/x.png": good, "test/b/x.png": good}, func(f *ImageFolder) { f.TestSplit = 0.5 }, "already has a test set (set test_split: 0)"},

@@ -76,7 +76,7 @@ func checkParts(train, test Dataset, f *Files) error {
 	}
 	a, b := train.Info().Input, test.Info().Input
 	if !slices.Equal(a, b) {
-		return fmt.Errorf("%s: offset 8: images are %v, but those of %s are %v", f.TestImages, b, f.TrainImages, a)
+		return fmt.Errorf("%s: offset 8: image shape is %v, but %s has image shape %v", f.TestImages, b, f.TrainImages, a)
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func loadImages(name string, read func(path string) (*arrays.IDX, error), imageP
 		return nil, err
 	}
 	if len(pix.Dims) < 2 {
-		return nil, fmt.Errorf("%s: offset 3: %d dimension, want at least 2: images × their size", imagePath, len(pix.Dims))
+		return nil, fmt.Errorf("%s: offset 3: the file has %d dimension, want at least 2 (the number of images, then the image shape)", imagePath, len(pix.Dims))
 	}
 	if err := checkLabels(labelPath, lab, imagePath, pix.Dims[0], classes); err != nil {
 		return nil, err

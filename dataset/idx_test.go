@@ -237,8 +237,8 @@ func TestErrorsOfFilesThatDoNotFitNameFileAndRecord(t *testing.T) {
 		{Files{TrainImages: "i2", TrainLabels: "l1"}, "dataset idx: DIR/l1: offset 4: 1 labels, but DIR/i2 has 2 images"},
 		{Files{TrainImages: "i2", TrainLabels: "l2bad"}, "dataset idx: DIR/l2bad: record 1 (offset 9): label is 7, want 0 to 1"},
 		{Files{TrainImages: "i2", TrainLabels: "i1"}, "dataset idx: DIR/i1: offset 3: 3 dimensions, want 1: one label per image"},
-		{Files{TrainImages: "l2", TrainLabels: "l2"}, "dataset idx: DIR/l2: offset 3: 1 dimension, want at least 2: images × their size"},
-		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1", TestLabels: "l1"}, "dataset idx: DIR/i1: offset 8: images are [2 1], but those of DIR/i2 are [1 2]"},
+		{Files{TrainImages: "l2", TrainLabels: "l2"}, "dataset idx: DIR/l2: offset 3: the file has 1 dimension, want at least 2 (the number of images, then the image shape)"},
+		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1", TestLabels: "l1"}, "dataset idx: DIR/i1: offset 8: image shape is [2 1], but DIR/i2 has image shape [1 2]"},
 		{Files{TrainImages: "i2", TrainLabels: "corrupt"}, "dataset idx: DIR/corrupt: offset 9: the file is truncated after 1 of 2 bytes of data (dimensions [2])"},
 		{Files{TrainImages: "none", TrainLabels: "l2"}, "dataset idx: open DIR/none: no such file or directory"},
 		{Files{}, "dataset idx: train_images: missing (want the path of an IDX file)\n" +

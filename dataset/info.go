@@ -54,7 +54,7 @@ func (i Info) validate() error {
 	case i.Classes > 0 && i.Target != 1 && i.Target != i.Classes && !i.Sequence:
 		return fmt.Errorf("target length is %d, want 1 (a class id) or %d (one-hot)", i.Target, i.Classes)
 	case len(i.ClassNames) != 0 && len(i.ClassNames) != i.Classes:
-		return fmt.Errorf("%d class names for %d classes", len(i.ClassNames), i.Classes)
+		return fmt.Errorf("got %d class names for %d classes, expected one per class", len(i.ClassNames), i.Classes)
 	}
 	return i.validateParts()
 }
@@ -75,7 +75,7 @@ func (i Info) validateParts() error {
 		labels += l.Len
 	}
 	if len(i.Inputs) > 0 && inputs != i.InputLen() || len(i.Labels) > 0 && labels != i.Target {
-		return fmt.Errorf("the inputs have %d values and the labels %d, want %d and %d", inputs, labels, i.InputLen(), i.Target)
+		return fmt.Errorf("got %d input values and %d label values, want %d and %d", inputs, labels, i.InputLen(), i.Target)
 	}
 	return nil
 }

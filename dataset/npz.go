@@ -153,7 +153,7 @@ func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 	case x.Shape[0] != y.Shape[0]:
 		return fmt.Errorf("%s: %d samples, but %s has %d", y.Name, y.Shape[0], x.Name, x.Shape[0])
 	case !slices.Equal(x.Shape[1:], shape):
-		return fmt.Errorf("%s: samples are %v, but those of %s are %v", x.Name, x.Shape[1:], z.X, shape)
+		return fmt.Errorf("%s: sample shape is %v, but %s has sample shape %v", x.Name, x.Shape[1:], z.X, shape)
 	case info.Sequence && y.Width() != shape[0]:
 		return fmt.Errorf("%s: %d targets per sample, want one for each of the %d time steps", y.Name, y.Width(), shape[0])
 	case !info.Sequence && z.Classes > 0 && y.Width() != 1 && y.Width() != z.Classes:

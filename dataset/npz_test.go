@@ -98,7 +98,7 @@ func TestArraysThatAreNotADatasetAreErrors(t *testing.T) {
 		"huge": "golden.npz: huge: sample 0: value 1 is 1.6777217e+07, which float32 cannot represent exactly",
 		"nan":  "golden.npz: nan: sample 0: value 0 is NaN, expected a finite number in the range of float32",
 		"flat": "golden.npz: flat: shape [2], expected at least two axes",
-		"none": `there is no array "none" (set x and y to arrays among y, onehot, u1`,
+		"none": `there is no array "none" (choose x and y from the available arrays: y, onehot, u1`,
 	} {
 		if _, _, err := Open(t.Context(), npz(x, "y"), Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", x, err, want)

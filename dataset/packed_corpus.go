@@ -55,7 +55,7 @@ func (s *stream) validate(info Info, records int) error {
 		return fmt.Errorf("corpus windows have input shape %v and %d labels, expected one label per token", info.Input, info.Target)
 	}
 	if s.Held < 0 || s.Held > s.Tokens || s.Tokens <= (records-1)*recordTokens || s.Tokens > records*recordTokens {
-		return fmt.Errorf("inconsistent token counts: %d tokens, %d of them for validation, in %d records of %d", s.Tokens, s.Held, records, recordTokens)
+		return fmt.Errorf("inconsistent token counts: %d tokens, %d of them for validation, in %d records of %d tokens each", s.Tokens, s.Held, records, recordTokens)
 	}
 	if train, _ := s.samples(info.Input[0]); train < 1 {
 		return tooShort(s.Tokens-s.Held, info.Input[0])

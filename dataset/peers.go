@@ -109,7 +109,7 @@ func payloads(d Dataset) func(i int, dst []byte) error {
 		defer pool.Put(s)
 		id, err := d.Read(i, s.x, s.y)
 		if err == nil && id != d.ID(i) {
-			err = fmt.Errorf("sample %d has id %d, but the index says %d", i, id, d.ID(i))
+			err = fmt.Errorf("sample %d has id %d, but the index lists id %d", i, id, d.ID(i))
 		}
 		appendFloats(appendFloats(dst[:0], s.y...), s.x...)
 		return err

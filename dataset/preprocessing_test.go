@@ -251,7 +251,7 @@ func TestInconsistentPreprocessingIsRejected(t *testing.T) {
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"box"}}}`:                                                                     "produces 2 values, but samples of shape [3] have 3",
 		`{"input":[3],"preprocess":{"image":{"height":1,"width":2,"color":"gray","filter":"best"}}}`:                                                                    `filter: "best"`,
 		`{"input":[1],"preprocess":{"table":{"columns":[{"name":"a","scale":0}]}}}`:                                                                                     "scale 0",
-		`{"input":[4],"preprocess":{"text":{"num_words":0,"split":" ","maxlen":4,"padding":"pre","truncating":"pre","words":["a","a"]}}}`:                               `"a" has ids 1 and 2`,
+		`{"input":[4],"preprocess":{"text":{"num_words":0,"split":" ","maxlen":4,"padding":"pre","truncating":"pre","words":["a","a"]}}}`:                               `duplicate word "a" (IDs 1 and 2)`,
 	} {
 		if _, err := DecodePreprocessing([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)

@@ -267,7 +267,7 @@ func TestASplitByTimeHoldsOutTheLatestRows(t *testing.T) {
 	for table, want := range map[string]string{
 		"day,x,y\na,1,1\nb,2,2\n":                  "column day has neither dates nor numbers",
 		"day,x,y\n1/2/2024,1,1\n1/3/2024,2,2\n":    "is ambiguous (set date_order",
-		"day,x,y\n2020,1,1\n,2,2\n2021,3,3\n":      "a.csv:3: column day, which splits the rows: the value is missing",
+		"day,x,y\n2020,1,1\n,2,2\n2021,3,3\n":      "a.csv:3: split column day: the value is missing",
 		"day,x,y\n" + strings.Repeat("7,1,1\n", 5): "has the same value in every row",
 	} {
 		spec.Path = csvOf(t, table, "y").Path
@@ -281,7 +281,7 @@ func TestValidationFilesAreNotSortedByTime(t *testing.T) {
 	spec.SplitByTime, spec.TestSplit = "t", 0.25
 	train, test := openTable(t, spec, Env{Target: "number"})
 	wantSamples(t, train, "[3]→[3]", "[5]→[5]", "[7]→[7]", "[4]→[4]", "column t: 1 of 1 validation and test rows are earlier than the last row of the training files, "+
-		`such as "4" in validation.csv:2, so their metrics may be too good (put all rows in one table, and set test_split)`)
+		`such as "4" in validation.csv:2, so their metrics may be overly optimistic (put all rows in one table, and set test_split)`)
 	wantSamples(t, test, "[9]→[9]")
 	if HeldOut(train) != 1 {
 		t.Errorf("%d validation samples, want 1", HeldOut(train))
@@ -332,7 +332,7 @@ func TestGroupsThatATestFileSharesAreReported(t *testing.T) {
 	spec.Path, spec.Test, spec.SplitByGroup = at("a.csv"), at("b.csv"), "patient"
 	train, _ := openTable(t, spec, Env{Target: "number"})
 	wantSamples(t, train, "[5]→[1]", "[7]→[2]", "column patient: 2 of 3 validation and test rows belong to a group of the training files, "+
-		`such as "bob" in b.csv:3, so their metrics may be too good (put all rows in one table, and set test_split)`,
+		`such as "bob" in b.csv:3, so their metrics may be overly optimistic (put all rows in one table, and set test_split)`,
 		`column x: "99" is far outside the range of the training rows, 5 to 7 (b.csv:4; such rows: 1)`)
 }
 

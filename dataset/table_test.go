@@ -152,7 +152,7 @@ func TestTablesThatAreNotADatasetAreErrors(t *testing.T) {
 		"too large":       {"a,b\n1,x\n1e39,y\n", func(c *CSV) { c.Numeric = []string{"a"} }, `a.csv:3: column a: "1e39" is out of range for float32`},
 		"NaN":             {"a,b\n1,x\nNaN,y\n", func(c *CSV) { c.Numeric = []string{"a"} }, `a.csv:3: column a: "NaN" is not a number`},
 		"no number in y":  {"a,b\n1,2\n2,y\n", func(c *CSV) { c.TargetType = "number" }, `a.csv:3: column b: "y" is not a number`},
-		"one class":       {"a,b\n1,x\n2,x\n", nil, `column b: found the classes [x], expected at least 2`},
+		"one class":       {"a,b\n1,x\n2,x\n", nil, `column b: expected at least 2 classes, found only [x]`},
 		"an open quote":   {"a,b\n1,x\n2,y\n\"3,y\n", nil, `a.csv:4: parse error on line 4, column 6: extraneous or missing " in quoted-field`},
 		"an unknown name": {"a,b\nu,x\nv,y\nw,x\n", func(c *CSV) { c.TestSplit = 0.4 }, `a.csv:4: column a: "w" is not among the 2 categories of the training set`},
 		"all broken":      {"a,b\nu,x\n,y\n", func(c *CSV) { c.Numeric, c.OnBroken = []string{"a"}, "skip" }, "column a: no valid rows"},

@@ -142,7 +142,7 @@ func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
 	}
 	whole, err := io.ReadAll(io.LimitReader(b, limit+1))
 	if err == nil && int64(len(whole)) > limit {
-		err = fmt.Errorf("the text is in %s and exceeds %d bytes (convert it to UTF-8)", name, limit)
+		err = fmt.Errorf("the text is encoded in %s and exceeds %d bytes (convert it to UTF-8)", name, limit)
 	}
 	if err != nil {
 		return nil, err

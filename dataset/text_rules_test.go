@@ -59,10 +59,10 @@ func TestNotesSayWhatIsReadOfTexts(t *testing.T) {
 			t.Errorf("notes are %q, want %q", got, want)
 		}
 	}
-	const hint = "a smaller maxlen is faster"
+	const hint = "reduce maxlen to speed up training"
 	for length, want := range map[int]bool{2: false, 3: true} {
 		spec.MaxLen = length
-		if got := notes(); strings.Contains(got, "the longest training text has 2 words: "+hint) != want {
+		if got := notes(); strings.Contains(got, "the longest training text has 2 words; "+hint) != want {
 			t.Errorf("with maxlen %d the notes are %q", length, got)
 		}
 	}

@@ -140,7 +140,7 @@ func noteTexts(w *setWriter, s text.Stats, tok *text.Tokenizer) {
 			tok.MaxLen, unit, s.Cut, map[string]string{"pre": "beginning", "post": "end"}[tok.Truncating])
 	}
 	if spare := tok.MaxLen - s.Longest; s.Longest > 0 && 5*spare > tok.MaxLen {
-		w.Note("the longest training text has %d %s: a smaller maxlen is faster", s.Longest, unit)
+		w.Note("the longest training text has %d %s; reduce maxlen to speed up training", s.Longest, unit)
 	}
 	if s.Empty > 0 {
 		w.Warn("training texts without any words: %d", s.Empty)

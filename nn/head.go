@@ -191,7 +191,7 @@ func (h *head) fitLoss() error {
 	case kind == distribution && t.Len == 1:
 		return fmt.Errorf("expects one-hot labels, got integer class labels: use %s", sparseCE)
 	case kind == probabilities && t.Len == 1 && t.Classes > 2:
-		return fmt.Errorf("expects 2 classes, got %d: use %s for more", t.Classes, sparseCE)
+		return fmt.Errorf("expects 2 classes, got %d: use %s for more than 2 classes", t.Classes, sparseCE)
 	case len(h.shape) != 1:
 		return errors.New("expects outputs with one axis, got shape " + shapeString(h.shape) + ": add a flatten layer")
 	}

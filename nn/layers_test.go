@@ -172,7 +172,7 @@ func TestLayersRejectInputsThatDoNotFit(t *testing.T) {
 		{[]LayerSpec{&Permute{Dims: []int{2, 1}}}, []int{2, 2, 2}, "layer 1 (permute): dims: [2, 1] is not allowed (want a permutation of the 3 axes of input shape 2x2x2)"},
 		{[]LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{4}}}, []int{2, 2, 2}, "layer 1 (prelu): shared_axes: [4] is not allowed (want axes from 1 to 3 of input shape 2x2x2)"},
 		{[]LayerSpec{&PReLU{AlphaInitializer: "zeros", SharedAxes: []int{1, 3}}}, []int{2, 2, 2}, "layer 1 (prelu): shared_axes: [1, 3] is not allowed (want adjacent axes)"},
-		{[]LayerSpec{&Rescaling{Scale: Numbers{1, 2}, Offset: Numbers{0}}}, []int{2, 3}, "layer 1 (rescaling): got input shape 2x3 and 2 values in scale, expected 1 or 3"},
+		{[]LayerSpec{&Rescaling{Scale: Numbers{1, 2}, Offset: Numbers{0}}}, []int{2, 3}, "layer 1 (rescaling): scale must have 1 or 3 values for input shape 2x3, got 2"},
 		{[]LayerSpec{NewReshape(3, 4)}, []int{10}, "layer 1 (reshape): cannot reshape an input of shape 10 (10 values) to target_shape [3 4]"},
 		{[]LayerSpec{NewReshape(3, -1)}, []int{10}, "layer 1 (reshape): cannot reshape an input of shape 10 (10 values) to target_shape [3 -1]"},
 		{[]LayerSpec{NewLSTM(1)}, []int{10}, "layer 1 (lstm): expected an input of shape timesteps x features, got 10: add an embedding or reshape layer before it"},

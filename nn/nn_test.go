@@ -508,7 +508,7 @@ func TestBuildErrorsNameTheLayer(t *testing.T) {
 	}{
 		{nil, meanSquared, nil, []int{4}, Target{Len: 1}, "the model has no layers"},
 		{[]LayerSpec{NewFlatten(), nil}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 2 (?): the layer is missing"},
-		{[]LayerSpec{NewFlatten()}, meanSquared, nil, []int{4}, Target{Len: 4}, "layer 1 (flatten): the model ends here and has no parameters: add a layer with weights, such as dense"},
+		{[]LayerSpec{NewFlatten()}, meanSquared, nil, []int{4}, Target{Len: 4}, "layer 1 (flatten): this is the last layer, and the model has no parameters: add a layer with weights, such as dense"},
 		{[]LayerSpec{NewDense(0, "relu")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (dense): units: 0 is not allowed (want 1 to 16777216)"},
 		{[]LayerSpec{NewDense(3, "relu"), NewDense(3, "mish")}, meanSquared, nil, []int{4}, Target{Len: 3}, `layer 2 (dense_1): activation: "mish" is not allowed (want ` + field.Either(Activations()) + ")"},
 		{[]LayerSpec{NewDropout(1), NewDense(1, "linear")}, meanSquared, nil, []int{4}, Target{Len: 1}, "layer 1 (dropout): rate: 1 is not allowed (want at least 0 and less than 1)"},
@@ -524,7 +524,7 @@ func TestBuildErrorsNameTheLayer(t *testing.T) {
 		{[]LayerSpec{NewDense(10, "linear")}, sparseCE, nil, []int{4}, classes, "layer 1 (dense): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with dense without an activation"},
 		{[]LayerSpec{NewDense(10, "softmax"), NewDropout(0.1)}, sparseCE, nil, []int{4}, classes, "layer 2 (dropout): loss sparse_categorical_crossentropy is computed from logits and needs the model to end with softmax, but it ends with dropout"},
 		{[]LayerSpec{NewDense(1, "softmax")}, binaryCE, nil, []int{4}, Target{Len: 1, Classes: 2}, "layer 1 (dense): softmax needs at least 2 units, got 1: its output would always be 1 (use sigmoid for a single unit)"},
-		{[]LayerSpec{NewDense(1, "sigmoid")}, binaryCE, nil, []int{4}, classes, "layer 1 (dense): loss binary_crossentropy expects 2 classes, got 10: use sparse_categorical_crossentropy for more"},
+		{[]LayerSpec{NewDense(1, "sigmoid")}, binaryCE, nil, []int{4}, classes, "layer 1 (dense): loss binary_crossentropy expects 2 classes, got 10: use sparse_categorical_crossentropy for more than 2 classes"},
 		{[]LayerSpec{NewDense(10, "softmax")}, sparseCE, nil, []int{4}, Target{Len: 10}, "layer 1 (dense): loss sparse_categorical_crossentropy expects one integer class label, got labels of length 10: use categorical_crossentropy for one-hot labels"},
 		{[]LayerSpec{NewDense(10, "softmax")}, categoricalCE, nil, []int{4}, classes, "layer 1 (dense): loss categorical_crossentropy expects one-hot labels, got integer class labels: use sparse_categorical_crossentropy"},
 		{[]LayerSpec{NewDense(10, "softmax")}, meanSquared, nil, []int{4}, classes, "layer 1 (dense): loss mean_squared_error expects one label value per unit, got labels of length 1 and 10 units"},

@@ -103,7 +103,7 @@ func (n *Normalization) add(b *builder) error {
 func (b *builder) columns(name string, n Numbers) ([]float64, error) {
 	all := make([]float64, b.shape[len(b.shape)-1])
 	if len(n) != 1 && len(n) != len(all) {
-		return nil, fmt.Errorf("got input shape %s and %d values in %s, expected 1 or %d", shapeString(b.shape), len(n), name, len(all))
+		return nil, fmt.Errorf("%s must have 1 or %d values for input shape %s, got %d", name, len(all), shapeString(b.shape), len(n))
 	}
 	for i := range all {
 		all[i] = n[i%len(n)]

@@ -177,7 +177,7 @@ func (s *Spec) Validate() error {
 // validOutputs checks the losses of several outputs.
 func (s *Spec) validOutputs() error {
 	if s.Loss != "" || len(s.Metrics) > 0 || len(s.ClassWeights) > 0 || s.LabelSmoothing != 0 {
-		return errors.New("with outputs, loss, metrics, class_weight and label_smoothing must be set per output, not for the whole model")
+		return errors.New("loss, metrics, class_weight and label_smoothing must be set per output, not for the whole model, when outputs is set")
 	}
 	for _, o := range s.Outputs {
 		positive := field.Check(o.LossWeight >= 0 && float32(o.LossWeight) <= math.MaxFloat32, "loss_weight", o.LossWeight, "a number above 0")

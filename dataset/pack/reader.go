@@ -302,7 +302,7 @@ func (r *Reader) Each(ctx context.Context, lo, hi int, use func(i int, payload [
 // checkID returns an error if the id of record i does not match the index.
 func (r *Reader) checkID(i int, rec []byte) error {
 	if got, want := binary.LittleEndian.Uint64(rec), r.ID(i); got != want {
-		return fmt.Errorf("%s: record %d has id %d, but the index says %d", r.dir, i, got, want)
+		return fmt.Errorf("%s: record %d has id %d, but the index lists id %d", r.dir, i, got, want)
 	}
 	return nil
 }

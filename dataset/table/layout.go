@@ -224,7 +224,7 @@ func (l *layout) namesRows(text []byte) bool {
 // names returns the column names for a header.
 func names(head [][]byte, noHeader bool) ([]string, error) {
 	if len(head) > maxColumns {
-		return nil, fmt.Errorf("%d columns exceed the limit of %d", len(head), maxColumns)
+		return nil, fmt.Errorf("too many columns: %d, but the limit is %d", len(head), maxColumns)
 	}
 	columns := make([]string, len(head))
 	first := make(map[string]int, len(head))

@@ -69,7 +69,7 @@ var jsonKey = regexp.MustCompile(`\s*"[^"]*"\s*:\s*`)
 // enforced when the table is read.
 func (s Size) Check() error {
 	if s.Rows > 2*maxRows {
-		return fmt.Errorf("about %d million rows exceed the limit of %d million (split the file)", s.Rows/1e6, maxRows/1_000_000)
+		return fmt.Errorf("too many rows: about %d million, but the limit is %d million (split the file)", s.Rows/1e6, maxRows/1_000_000)
 	}
 	return nil
 }

@@ -251,7 +251,7 @@ func (t *Tokenizer) index() error {
 	t.ids = make(map[string]int32, len(t.Words))
 	for i, w := range t.Words {
 		if first, dup := t.ids[w]; dup {
-			return fmt.Errorf("words: %q has ids %d and %d", w, first, i+1)
+			return fmt.Errorf("words: duplicate word %q (IDs %d and %d)", w, first, i+1)
 		}
 		t.ids[w] = int32(i + 1)
 	}
@@ -269,9 +269,9 @@ func (t *Tokenizer) Ready() error {
 	case t.Subwords != nil:
 		return t.checkSubwords()
 	case len(t.Words) >= maxWords:
-		return fmt.Errorf("words: %d words are too many (must be fewer than %d)", len(t.Words), maxWords)
+		return fmt.Errorf("words: too many words: %d (must be fewer than %d)", len(t.Words), maxWords)
 	case t.NumWords > 0 && len(t.Words) >= t.NumWords:
-		return fmt.Errorf("words: %d words are too many (must be fewer than num_words, %d)", len(t.Words), t.NumWords)
+		return fmt.Errorf("words: too many words: %d (must be fewer than num_words, %d)", len(t.Words), t.NumWords)
 	case slices.Contains(t.Words, ""):
 		return fmt.Errorf("words: the word with id %d is empty", slices.Index(t.Words, "")+1)
 	}

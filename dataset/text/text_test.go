@@ -100,7 +100,7 @@ func TestErrorsOfATokenizerNameTheField(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		`{"split":" ","padding":"pre","truncating":"pre","maxlen":0}`:                       "maxlen: 0 is not allowed (want 1 or more)",
-		`{"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a","b","a"]}`: `words: "a" has ids 1 and 3`,
+		`{"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a","b","a"]}`: `words: duplicate word "a" (IDs 1 and 3)`,
 	} {
 		var tok Tokenizer
 		if err := json.Unmarshal([]byte(text), &tok); err != nil {
@@ -221,7 +221,7 @@ func TestErrorsInTextsNameTheOffset(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		`{"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a",""]}`:                "words: the word with id 2 is empty",
-		`{"num_words":2,"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a","b"]}`: "words: 2 words are too many",
+		`{"num_words":2,"split":" ","padding":"pre","truncating":"pre","maxlen":3,"words":["a","b"]}`: "words: too many words: 2",
 		`{"split":"` + strings.Repeat("x", 300) + `","padding":"pre","truncating":"pre","maxlen":3}`:  "(300 bytes) is not allowed (want 1 to 256 bytes)",
 	} {
 		var tok Tokenizer

@@ -115,7 +115,7 @@ func numbered(added []*addedToken, v vocabulary) ([]*addedToken, error) {
 			next++
 		}
 		if id != t.ID {
-			return nil, fmt.Errorf("added_tokens[%d]: %q has the id %d (want %d, the next after the vocabulary)", i, t.Content, t.ID, id)
+			return nil, fmt.Errorf("added_tokens[%d]: token %q has ID %d (want %d, the next ID after the vocabulary)", i, t.Content, t.ID, id)
 		}
 		known[t.Content] = id
 	}

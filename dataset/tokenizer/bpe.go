@@ -54,7 +54,7 @@ func (l *mergeList) UnmarshalJSON(raw []byte) error {
 		}
 		a, b, ok := strings.Cut(line, " ")
 		if !ok || strings.Contains(b, " ") {
-			return fmt.Errorf("merges[%d]: %q (expected two tokens separated by a space)", i, line)
+			return fmt.Errorf("merges[%d]: invalid merge %q (expected two tokens separated by a space)", i, line)
 		}
 		*l = append(*l, [2]string{a, b})
 	}

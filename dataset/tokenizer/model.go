@@ -26,7 +26,7 @@ func (v vocabulary) tokens() ([]string, error) {
 	size := 0
 	for token, id := range v {
 		if id < 0 || id >= maxTokens {
-			return nil, fmt.Errorf("vocab: %q has the id %d (want 0 to %d)", token, id, maxTokens-1)
+			return nil, fmt.Errorf("vocab: token %q has invalid ID %d (want 0 to %d)", token, id, maxTokens-1)
 		}
 		size = max(size, int(id)+1)
 	}

@@ -83,7 +83,7 @@ func (b behavior) check() error {
 	case "Removed", "Isolated", "MergedWithPrevious", "MergedWithNext", "Contiguous":
 		return nil
 	}
-	return fmt.Errorf("behavior: %q (want Removed, Isolated, MergedWithPrevious, MergedWithNext or Contiguous)", string(b))
+	return fmt.Errorf("behavior: invalid value %q (want Removed, Isolated, MergedWithPrevious, MergedWithNext or Contiguous)", string(b))
 }
 
 // cut emits the pieces of a text according to b. s.spans must cover the text.
@@ -202,7 +202,7 @@ func (d *delimiter) check() error { return checkCharacter("delimiter", d.Delimit
 
 func checkCharacter(field, value string) error {
 	if utf8.RuneCountInString(value) != 1 {
-		return fmt.Errorf("%s: %q (want one character)", field, value)
+		return fmt.Errorf("%s: invalid value %q (want one character)", field, value)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (m *metaspace) check() error {
 	}
 	m.AddPrefixSpace, m.Text = nil, ""
 	if m.Scheme != "always" && m.Scheme != "first" && m.Scheme != "never" {
-		return fmt.Errorf("prepend_scheme: %q (want always, first or never)", m.Scheme)
+		return fmt.Errorf("prepend_scheme: invalid value %q (want always, first or never)", m.Scheme)
 	}
 	return checkCharacter("replacement", m.Replacement)
 }

@@ -40,7 +40,7 @@ func (m *unigram) check() error {
 	m.ids = make(vocabulary, len(m.Vocab))
 	for id, t := range m.Vocab {
 		if other, twice := m.ids[t.token]; twice {
-			return fmt.Errorf("vocab: %q has the ids %d and %d", t.token, other, id)
+			return fmt.Errorf("vocab: duplicate token %q (IDs %d and %d)", t.token, other, id)
 		}
 		m.ids[t.token] = int32(id)
 		if t.token != "" {

@@ -19,7 +19,7 @@ type wordPiece struct {
 
 func (m *wordPiece) check() (err error) {
 	if m.MaxWord < 0 {
-		return fmt.Errorf("max_input_chars_per_word: %d (want 0 or more)", m.MaxWord)
+		return fmt.Errorf("max_input_chars_per_word: must be at least 0, got %d", m.MaxWord)
 	}
 	for token := range m.Vocab {
 		m.longest = max(m.longest, len(token))

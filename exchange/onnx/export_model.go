@@ -27,7 +27,7 @@ type Model struct {
 // Encode returns the content of the file. It is deterministic: the same checkpoint gives the same bytes.
 func (m *Model) Encode() ([]byte, error) {
 	if size := proto.Size(m.file); size > onnxpb.MaxFile {
-		return nil, fmt.Errorf("the model needs %d bytes, but an ONNX file has at most %d", size, onnxpb.MaxFile)
+		return nil, fmt.Errorf("the model needs %d bytes, but the ONNX size limit is %d bytes", size, onnxpb.MaxFile)
 	}
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m.file)
 }

@@ -69,11 +69,11 @@ func TestUnsupportedGraphsAreRejectedWithTheCause(t *testing.T) {
 		"kernel size [3 3] is larger than the input of shape":              {op("Conv", "a", "x w", integers("dilations", 2, 2)), pooled},
 		"unsupported padding [1 0 1 0]":                                    {op("MaxPool", "a", "x", integers("kernel_shape", 2, 2), integers("pads", 1, 0, 1, 0)), pooled},
 		"target shape [3 5] does not match input shape [2 4 4]":            {op("Reshape", "y", "x sizes")},
-		"unsupported parameters [0.2 0.5]: expected those of hard_sigmoid": {op("HardSigmoid", "a", "x"), pooled},
+		"unsupported parameters [0.2 0.5]: hard_sigmoid requires":          {op("HardSigmoid", "a", "x"), pooled},
 		"unsupported range [0.5, 3.4028235e+38]":                           {op("Clip", "a", "x half"), pooled},
 		"the output must be a vector per sample, got shape [2 4 4]":        {op("Relu", "y", "x")},
 		"unsupported scales for input shape [2 4 4]: [0.5]":                {op("Resize", "a", "x half"), pooled},
-		"expected nearest that repeats pixels, or linear with half_pixel":  {op("Resize", "a", "x half half twice", str("mode", "cubic")), pooled},
+		"nearest with pixel repetition, or mode linear with half_pixel":    {op("Resize", "a", "x half half twice", str("mode", "cubic")), pooled},
 		"output_padding is [-1 0], expected 2 integers between 0 and 4096": {op("ConvTranspose", "a", "x w", integers("output_padding", -1, 0)), pooled},
 		"output_padding: [0, 1]":                                           {op("ConvTranspose", "a", "x w", integers("output_padding", 0, 1)), pooled},
 		"sample shape [-4 -4 2] is empty or too large":                     {op("ConvTranspose", "a", "x w", integers("pads", 5, 5, 5, 5)), pooled},
@@ -128,7 +128,7 @@ func TestSmallFilesDontBecomeLargeModels(t *testing.T) {
 func TestHugeFilesAreRejectedUnread(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
 	path := filepath.Join(t.TempDir(), "huge.onnx")
-	for size, want := range map[int64]string{10 << 30: "an ONNX file has at most 2147483647", 2 << 29: "not an ONNX file"} {
+	for size, want := range map[int64]string{10 << 30: "the ONNX size limit is 2147483647 bytes", 2 << 29: "not an ONNX file"} {
 		for _, start := range []string{"", "\x08\x08\x3a\xff\xff\xff\xff\x07"} {
 			if err := os.WriteFile(path, []byte(start), 0o644); err != nil {
 				t.Fatal(err)

@@ -105,7 +105,7 @@ func function(name string) operator {
 func (r *importer) withParameters(n *node, name string, got, want []float32) (*term, error) {
 	for i := range got {
 		if math.Abs(float64(got[i]-want[i])) > 1e-6 {
-			return nil, fmt.Errorf("unsupported parameters %v: expected those of %s, %v", got, name, want)
+			return nil, fmt.Errorf("unsupported parameters %v: %s requires %v", got, name, want)
 		}
 	}
 	return function(name)(r, n)

@@ -160,5 +160,5 @@ func (n *node) interpolation(limit int) (string, error) {
 		mode == "nearest" && coordinates == "asymmetric" && (rounding == "floor" || rounding == "round_prefer_floor" && limit <= 2):
 		return "nearest", nil
 	}
-	return "", fmt.Errorf("unsupported mode %s with coordinate transformation %s and rounding %s (expected nearest that repeats pixels, or linear with half_pixel)", mode, coordinates, rounding)
+	return "", fmt.Errorf("unsupported mode %s with coordinate transformation %s and rounding %s (expected mode nearest with pixel repetition, or mode linear with half_pixel)", mode, coordinates, rounding)
 }

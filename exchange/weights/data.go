@@ -100,7 +100,7 @@ const maxElements = math.MaxInt32
 // checkShape returns the number of elements of a shape. It fails if a dimension is negative or the shape is too large.
 func checkShape(shape []int) (int, error) {
 	if len(shape) > maxAxes {
-		return 0, fmt.Errorf("%d dimensions, at most %d are supported", len(shape), maxAxes)
+		return 0, fmt.Errorf("the tensor has %d dimensions, but at most %d are supported", len(shape), maxAxes)
 	}
 	n := 1
 	for _, d := range shape {

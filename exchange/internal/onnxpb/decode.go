@@ -77,7 +77,7 @@ func (s *scanner) each(parent field, visit func(field) error) error {
 // Check scans the top-level fields of a file of size bytes, and returns an error if it can't be an ONNX file.
 func Check(r io.ReaderAt, size int64) error {
 	if size > MaxFile {
-		return fmt.Errorf("the file has %d bytes, but an ONNX file has at most %d", size, MaxFile)
+		return fmt.Errorf("the file has %d bytes, but the ONNX size limit is %d bytes", size, MaxFile)
 	}
 	fields, result := 0, errNoGraph
 	err := (&scanner{r: r}).each(root(size), func(f field) error {
@@ -107,7 +107,7 @@ func Decode(file []byte) (*ModelProto, error) {
 	count = func(f field) error {
 		if f.message != nil {
 			if messages++; messages > maxMessages {
-				return fmt.Errorf("more than %d nodes, tensors and attributes", maxMessages)
+				return fmt.Errorf("the file has more than %d nodes, tensors and attributes", maxMessages)
 			}
 		}
 		return s.each(f, count)

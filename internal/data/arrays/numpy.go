@@ -66,7 +66,7 @@ func (a *Reader) header() error {
 	case len(h.Shape) > maxNPYAxes:
 		return fmt.Errorf("the array has %d dimensions, want at most %d", len(h.Shape), maxNPYAxes)
 	case len(h.Shape) == 0 || slices.Min(h.Shape) < 1:
-		return fmt.Errorf("shape %v, want sizes of at least 1", h.Shape)
+		return fmt.Errorf("invalid shape %v: expected one or more dimensions, each at least 1", h.Shape)
 	}
 	size := a.element.Size
 	for _, d := range h.Shape[1:] {
@@ -249,7 +249,7 @@ func (a *Reader) open(path, name string) (fs.File, error) {
 	f, err := z.Open(name + ".npy")
 	if errors.Is(err, fs.ErrNotExist) {
 		have, err := List(path)
-		return nil, errors.Join(err, fmt.Errorf("%s: there is no array %q (set x and y to arrays among %s)", path, name, diag.List(have)))
+		return nil, errors.Join(err, fmt.Errorf("%s: there is no array %q (choose x and y from the available arrays: %s)", path, name, diag.List(have)))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", a.Name, err)

@@ -24,7 +24,7 @@ func (f *Options) scanNumerics2(files *archive.Files, extensions []string) (*Tre
 		t.Classes = folders(files, members, trainAt)
 	}
 	if len(t.Classes) < 2 {
-		return nil, fmt.Errorf("%s: found the classes %q, expected at least 2 class folders", files.Path, t.Classes)
+		return nil, fmt.Errorf("%s: expected at least 2 class folders, found only %q", files.Path, t.Classes)
 	}
 	if t.Train, err = t.leaves(members, trainAt, 0); err != nil {
 		return nil, err

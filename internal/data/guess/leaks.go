@@ -38,7 +38,7 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 			}
 			if sorted && l.SplitByTime == "" {
 				l.SplitByTime = name
-				l.note("The rows are in the order of column %s, so the latest are held out: shuffling would leak the future", name)
+				l.note("The rows are sorted by column %s, so the latest are held out: shuffling would leak future data into training", name)
 			}
 		} else if named := groupColumn.MatchString(plainName(name)); named || isID(name) && strings.HasSuffix(plainName(name), "id") {
 			groups, err := l.distinct(ctx, i)
@@ -56,7 +56,7 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 		l.SplitByGroup, l.Ignore, l.used[slices.Index(l.Header, id)] = "", append(l.Ignore, id), true
 		l.note("Column %s is an ID that repeats, so it is not a feature: the model would memorize it", id)
 	default:
-		l.note("Column %s repeats, so the model is validated and tested on other IDs than it is trained on", l.SplitByGroup)
+		l.note("Column %s has repeated IDs, so validation and testing use IDs that are not in the training set", l.SplitByGroup)
 	}
 	return nil
 }

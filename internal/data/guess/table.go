@@ -154,7 +154,7 @@ func (l *evidence) guessLosses(targets []int) {
 		case sep != "" && len(targets) == 1:
 			l.MultiLabel = sep
 		case sep != "":
-			l.note("Column %s seems to hold several labels in a row; beside other targets, each combination is one class", name)
+			l.note("Column %s appears to contain multiple labels per row; because there are other targets, each combination is treated as one class", name)
 		case l.OnlyText && !l.hasClasses(i):
 			l.Losses[name] = "number"
 		case len(targets) > 1 && (s.Kind() == column.Truth || l.hasClasses(i) && stats.High-stats.Low == 1):

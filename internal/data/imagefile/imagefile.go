@@ -108,6 +108,6 @@ func (r *Budget) Levels(ctx context.Context, log *diag.Log, images int, read fun
 		return 0, err
 	}
 	levels = picture.LevelsFor(most)
-	log.Note("16-bit grayscale images: %d, with values up to %d; full precision is kept, and white is %d", n, most, levels)
+	log.Note("16-bit grayscale images: %d, with values up to %d; full precision is kept, and the white level is %d", n, most, levels)
 	return levels, nil
 }

@@ -139,7 +139,7 @@ func (c *Classes) Report(log *diag.Log) error {
 		log.Warn("skipped samples of classes that the model was not trained on: %s", diag.List(list))
 	}
 	if len(present) == 0 {
-		return fmt.Errorf("no sample belongs to a class of the model (expected some of %s)", diag.List(c.Names))
+		return fmt.Errorf("no sample belongs to any of the model's classes (%s)", diag.List(c.Names))
 	}
 	if len(absent) > 0 {
 		log.Warn("the data has no samples of class %s", diag.List(absent))

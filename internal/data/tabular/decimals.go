@@ -26,7 +26,7 @@ func (g *Table) findDecimals(surveys []column.Survey, declared string) (comma, o
 			comma[i] = declared == "comma"
 		case s.Kind() != column.Number:
 		case point.N > 0 && withComma.N > 0:
-			errs = append(errs, fmt.Errorf("column %s has both decimal points (%s) and decimal commas (%s); set decimal: point or decimal: comma, and rows with the other separator are invalid",
+			errs = append(errs, fmt.Errorf("column %s has both decimal points (%s) and decimal commas (%s); set decimal: point or decimal: comma (rows with the other separator are then invalid)",
 				g.Header[i], g.example(point), g.example(withComma)))
 		case point.N+withComma.N > 0:
 			comma[i] = withComma.N > 0

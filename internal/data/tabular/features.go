@@ -76,7 +76,7 @@ func (r *Fitted) plan(ctx context.Context) (plans []featurePlan, err error) {
 				r.log.Warn("column %s is one-hot encoded, but seems to contain image paths, such as %s (set pictures: [%s] to load the images)", r.Header[p.at], r.example(s.Others), r.Header[p.at])
 			}
 			if n := len(s.Names()); n > manyCategories && rareCategory*n > s.Rows && !r.listed() && !slices.Contains(r.Names, r.Header[p.at]) {
-				r.log.Warn("column %s: %d categories in %d rows are one-hot encoded; if they say little about %s, add the column to ignore",
+				r.log.Warn("column %s: %d categories in %d rows are one-hot encoded; if they do not help to predict %s, add the column to ignore",
 					r.Header[p.at], n, s.Rows, diag.List(r.TargetNames()))
 			}
 		case p.kind == column.Number && codes.N > 0 && !r.listed() && s.Parts(p.read.Comma).N == 0:
@@ -136,7 +136,7 @@ func (r *Fitted) monthFirst(at int, s *column.Survey) (bool, error) {
 	case r.DateOrder != "auto":
 		return r.DateOrder == "month", nil
 	case day.N > 0 && month.N > 0:
-		return false, fmt.Errorf("column %s: the day comes first in %s, but the month in %s (set date_order: day or month; rows in the other order are invalid)",
+		return false, fmt.Errorf("column %s: mixed date formats: %s is day-first, but %s is month-first (set date_order: day or month; rows in the other order are invalid)",
 			r.Header[at], r.example(day), r.example(month))
 	case day.N+month.N == 0 && either.N > 0:
 		return false, fmt.Errorf("column %s: the date %s is ambiguous (set date_order: day or month)", r.Header[at], r.example(either))

@@ -176,7 +176,7 @@ func (g *Table) ClassesNumerics2(ctx context.Context, at int) ([]string, error) 
 		return nil
 	})
 	if err == nil && len(seen) < 2 {
-		err = fmt.Errorf("column %s: found the classes [%s], expected at least 2", g.Header[at], diag.List(classNames(seen)))
+		err = fmt.Errorf("column %s: expected at least 2 classes, found only [%s]", g.Header[at], diag.List(classNames(seen)))
 	}
 	return classNames(seen), err
 }

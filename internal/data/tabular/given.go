@@ -49,7 +49,7 @@ func (r *Fitted) adoptTargets() error {
 	case len(names) > 1 && len(reordered) == len(names):
 		names, r.Targets = reordered, reordered
 	case len(names) > 1:
-		r.log.Warn("the targets %s take the places of the model's targets %s", diag.List(names), diag.List(given))
+		r.log.Warn("the targets %s replace the model's targets %s, matched by position", diag.List(names), diag.List(given))
 	}
 	for k := range names {
 		r.Given.Targets[k].Name = names[k]

@@ -76,7 +76,7 @@ func (r *Fitted) warnOfLeaks(ctx context.Context, rows []int, at int, leaks leak
 		return nil
 	})
 	if found.N > 0 && !r.Given.Evaluation {
-		r.log.Warn("column %s: %d of %d validation and test rows %s, such as %q in %s, so their metrics may be too good (put all rows in one table, and set test_split)",
+		r.log.Warn("column %s: %d of %d validation and test rows %s, such as %q in %s, so their metrics may be overly optimistic (put all rows in one table, and set test_split)",
 			r.Header[at], found.N, len(rows), leaks.what, diag.Short(found.Field), r.Origin(found.Row))
 	}
 	return err
@@ -99,7 +99,7 @@ func (r *Fitted) readKeys(ctx context.Context, at int, key func(field []byte) (f
 	err := r.Each(ctx, inFile(r.Train), func(row int, fields [][]byte) (err error) {
 		if r.keys[row], err = key(fields[at]); err != nil {
 			invalid[row] = true
-			r.Failures.Add(r.Errorf(row, "column %s, which splits the rows: %w", r.Header[at], err))
+			r.Failures.Add(r.Errorf(row, "split column %s: %w", r.Header[at], err))
 		}
 		return nil
 	})
@@ -128,7 +128,7 @@ func (r *Fitted) groupKeys(ctx context.Context, at int) (leakTest, error) {
 	for _, row := range r.Train {
 		r.keys[row] = float64(rank[int(r.keys[row])-1])
 	}
-	r.log.Note("split by column %s: each of its %d groups stays on one side", r.Header[at], len(groups))
+	r.log.Note("split by column %s: each of its %d groups is assigned to a single split", r.Header[at], len(groups))
 	return leakTest{func(field []byte) bool { return groups[nameOf(field)] > 0 }, "belong to a group of the training files"}, nil
 }
 

@@ -196,7 +196,7 @@ func (g *Table) add(f *tableFile) error {
 			f.order = append(f.order, slices.Index(header, name))
 		}
 		if len(header) != len(g.Header) || slices.Contains(f.order, -1) {
-			return fmt.Errorf("%s:1: columns are %s, but those of %s are %s (%w)", f.path, diag.List(header), g.files[0].path, diag.List(g.Header), errOtherColumns)
+			return fmt.Errorf("%s:1: the columns are %s, but %s has the columns %s (%w)", f.path, diag.List(header), g.files[0].path, diag.List(g.Header), errOtherColumns)
 		}
 	}
 	g.files = append(g.files, f)

@@ -92,7 +92,7 @@ func TestATableMayConsistOfSeveralFiles(t *testing.T) {
 		{Source{Path: "contest"}, "the test files are not used: "},
 		{Source{Path: "hive"}, "partition directories such as year=2024 are not read as columns"},
 		{Source{Path: "broken"}, "broken/train/1.csv:4: 1 fields, want 2"},
-		{Source{Path: "mixed"}, "mixed/b.csv:1: columns are x, z, but those of "},
+		{Source{Path: "mixed"}, "mixed/b.csv:1: the columns are x, z, but "},
 		{Source{Path: "hub/*.parquet"}, "hub/*.parquet: no tables found"},
 		{Source{Path: "hub/data/[tv][ea]*"}, "but no training files"},
 	} {

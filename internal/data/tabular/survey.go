@@ -84,7 +84,7 @@ func (g *Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) 
 	}
 	column.Sort(names)
 	if len(names) < 2 {
-		return nil, nil, errors.Join(fmt.Errorf("column %s: found the classes [%s], expected at least 2", name, diag.List(names)), g.Failures.Err(0))
+		return nil, nil, errors.Join(fmt.Errorf("column %s: expected at least 2 classes, found only [%s]", name, diag.List(names)), g.Failures.Err(0))
 	}
 	place = match.Index(names)
 	for spelling, usual := range same {
