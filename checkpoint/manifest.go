@@ -146,7 +146,7 @@ func (m Manifest) checkFiles() error {
 		names = slices.Insert(names, 1, dataFile)
 	}
 	if len(m.Files) != len(names) || m.Epoch < 0 {
-		return fmt.Errorf("malformed: %d files and epoch %d", len(m.Files), m.Epoch)
+		return fmt.Errorf("malformed: invalid file count (%d) or epoch (%d)", len(m.Files), m.Epoch)
 	}
 	for i, f := range m.Files {
 		if f.Name == dataFile && f.Size == 0 {

@@ -222,7 +222,7 @@ func (g *Gossip) Joined(ctx context.Context) error {
 	case <-g.ctx.Done():
 		return errClosed
 	case <-ctx.Done():
-		return fmt.Errorf("cluster: joined, but not all events were handled in time: %w", context.Cause(ctx))
+		return fmt.Errorf("cluster: timed out processing membership events after joining: %w", context.Cause(ctx))
 	}
 }
 

@@ -268,8 +268,8 @@ func TestDifferentSecretsAreExplained(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, theirs, ours, words string }{
 		{"both", "right", "wrong", "the secrets differ)"},
-		{"theirs", "right", "", "that node has one, this node has none"},
-		{"ours", "", "wrong", "this node has one, that node has none"},
+		{"theirs", "right", "", "the peer has a secret, but this node has none"},
+		{"ours", "", "wrong", "this node has a secret, but the peer has none"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -182,9 +182,9 @@ func explain(err error) error {
 	case has("no installed keys could decrypt"):
 		return ErrSecret
 	case has("remote state is encrypted and encryption is not configured"):
-		return fmt.Errorf("%w: that node has one, this node has none", ErrSecret)
+		return fmt.Errorf("%w: the peer has a secret, but this node has none", ErrSecret)
 	case has("encryption is configured but remote state is not encrypted"):
-		return fmt.Errorf("%w: this node has one, that node has none, or it is not a gossip port", ErrSecret)
+		return fmt.Errorf("%w: this node has a secret, but the peer has none, or the address is not a gossip port", ErrSecret)
 	case has("connection refused"):
 		return errors.New("connection refused")
 	case has("i/o timeout"), has("deadline exceeded"):

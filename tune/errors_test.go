@@ -38,7 +38,7 @@ func TestAnInvalidSearchSpaceIsRejectedWithItsLineAndCause(t *testing.T) {
 		{units, rate, "", `{constraints: ["parameters < 9 and parameters > 3"]}`, "or several joined by && and ||"},
 		{"[16, 32]", rate, "", plain, "a list (want an integer); to try several values, write {choice: [...]}"},
 		{units, rate, "", `{constraints: [parameters]}`, `(want a comparison such as "parameters <= 1e6")`},
-		{units, rate, "", `{constraints: ["model[0].dense.units < 3"]}`, "none of 300 points sampled from the search space can be trained"},
+		{units, rate, "", `{constraints: ["model[0].dense.units < 3"]}`, "none of 300 points sampled from the search space is a valid configuration"},
 	} {
 		text := fmt.Sprintf(`data: {synthetic: {samples: 300, features: 8, classes: 3, seed: 5}}
 model:

@@ -126,7 +126,7 @@ func Digest(results []Result) string {
 func (r Result) Check() error {
 	switch {
 	case r.Trial < 0 || r.Trial >= maxTrials:
-		return fmt.Errorf("trial %d is not allowed (want 0 to %d)", r.Trial, maxTrials-1)
+		return fmt.Errorf("trial number %d is out of range (want 0 to %d)", r.Trial, maxTrials-1)
 	case r.State > Paused:
 		return fmt.Errorf("trial %d: unknown state %d", r.Trial, r.State)
 	case r.Epochs != len(r.Curve):

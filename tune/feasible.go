@@ -30,7 +30,7 @@ func (s *Search) Fit(shape Shape) error {
 		}
 		for _, c := range s.constraints {
 			if c.size {
-				return fmt.Errorf("%s:%d: %s: cannot be a range together with the constraint %q: the sample shape may differ between trials",
+				return fmt.Errorf("%s:%d: %s: a range here cannot be combined with the constraint %q: the sample shape may differ between trials",
 					s.File, s.Params[i].line, s.Params[i].path, c.text)
 			}
 		}
@@ -95,5 +95,5 @@ func (s *Search) anyAllowed() error {
 			often = err
 		}
 	}
-	return fmt.Errorf("%w\n%s: none of %d points sampled from the search space can be trained; the error above was the most frequent", often, s.File, tries)
+	return fmt.Errorf("%w\n%s: none of %d points sampled from the search space is a valid configuration; the error above was the most frequent", often, s.File, tries)
 }

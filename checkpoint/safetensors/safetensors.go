@@ -90,7 +90,7 @@ func NewEncoderWithMetadata(tensors []Tensor, metadata map[string]string) (*Enco
 
 	prefix := appendHeader(make([]byte, 8), sorted, metadata)
 	if len(prefix)-8 > MaxHeader {
-		return nil, fmt.Errorf("%d tensors and their metadata need a header of %d bytes, more than %d", len(sorted), len(prefix)-8, MaxHeader)
+		return nil, fmt.Errorf("header too large: %d tensors and their metadata require %d bytes, but the limit is %d", len(sorted), len(prefix)-8, MaxHeader)
 	}
 	binary.LittleEndian.PutUint64(prefix, uint64(len(prefix)-8))
 

@@ -69,7 +69,7 @@ func (m *Main) pull(ctx context.Context, addr string, access accessFlags, dir st
 	case ctx.Err() != nil:
 		return errInterrupted
 	case errors.Is(err, checkpoint.ErrNone):
-		return fmt.Errorf("%s has no checkpoint yet: during training, only the first nodes write them (checkpoint.replicas in the job)", s.Node)
+		return fmt.Errorf("%s has no checkpoint yet: during training, only the lowest-ranked nodes write checkpoints (see checkpoint.replicas in the job)", s.Node)
 	case err != nil:
 		return err
 	}

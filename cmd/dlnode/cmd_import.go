@@ -102,7 +102,7 @@ func (m *Main) importModel(file, dir string, o onnx.ImportOptions) error {
 	for _, note := range model.Notes {
 		fmt.Fprintf(m.Stdout, "note: %s\n", note)
 	}
-	_, err = fmt.Fprintf(m.Stdout, "Set its data to your own, then train it:\n  dlnode launch -n 1 --dir runs/%s %s\n", name, text)
+	_, err = fmt.Fprintf(m.Stdout, "Set the job's data field to your dataset, then start training:\n  dlnode launch -n 1 --dir runs/%s %s\n", name, text)
 	return err
 }
 

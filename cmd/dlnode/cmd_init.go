@@ -122,7 +122,7 @@ func (m *Main) init(ctx context.Context, data string, f initFlags) error {
 	}
 	_, err = fmt.Fprintf(m.Stdout, "wrote %s: check its comments, then train it:\n  dlnode launch -n 1 --dir runs/%s %[1]s\n", f.output, runName(data))
 	if err == nil && f.machines > 1 {
-		_, err = fmt.Fprintf(m.Stdout, "or on the %d machines: see 'dlnode run --help' and 'dlnode service --help'\n", f.machines)
+		_, err = fmt.Fprintf(m.Stdout, "to train on %d machines, see 'dlnode run --help' and 'dlnode service --help'\n", f.machines)
 	}
 	return err
 }

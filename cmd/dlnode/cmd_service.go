@@ -84,7 +84,7 @@ func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagS
 	if f := flags.Lookup("grpc"); f.Changed {
 		calls = f.Value.String()
 	}
-	_, err = fmt.Fprintf(m.Stdout, "%s runs now and after each boot\n", unit)
+	_, err = fmt.Fprintf(m.Stdout, "%s is running and enabled at boot\n", unit)
 	table := tabwriter.NewWriter(m.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(table, "  dlnode status --addr %s\tprogress and the other nodes\n", calls)
 	fmt.Fprintf(table, "  journalctl -fu %s\tthe log\n", unit)
@@ -230,7 +230,7 @@ func (m *Main) watchService(ctx context.Context, unit string) error {
 			return err
 		case state["ActiveState"] != "active":
 			code, _ := strconv.Atoi(state["ExecMainStatus"])
-			return exit(max(code, codeFailed), fmt.Errorf("%s ended with %d (%s):\n%s", unit, code, state["Result"], serviceLog(ctx, state["InvocationID"])))
+			return exit(max(code, codeFailed), fmt.Errorf("%s exited with code %d (%s):\n%s", unit, code, state["Result"], serviceLog(ctx, state["InvocationID"])))
 		}
 		select {
 		case <-ctx.Done():

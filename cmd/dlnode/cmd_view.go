@@ -90,7 +90,7 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 		search, err := openSearchView(tuner.Dir(dir))
 		switch {
 		case err == nil && source.Search != nil:
-			return nil, usage("view: %s is a second search, but only one can be shown", dir)
+			return nil, usage("view: cannot show %s: only one search can be shown at a time", dir)
 		case err == nil:
 			source.Search = search.read
 			continue

@@ -69,7 +69,7 @@ func (m *Main) importFolder(folder, dir string) error {
 	if err := writeNew(text, []byte(content)); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(m.Stdout, "%s: %d layers, for texts of up to %d tokens\nSet its data to your own, then train it:\n  %s\n",
+	_, err = fmt.Fprintf(m.Stdout, "%s: %d layers, for texts of up to %d tokens\nSet the job's data field to your dataset, then start training:\n  %s\n",
 		text, len(model.Layers), model.Length, command)
 	return err
 }

@@ -47,7 +47,7 @@ func (w *csvWriter) write(p *infer.Prediction) error {
 	case w.started:
 		w.addEmptyRow(w.appendOrigin(nil, p))
 	case len(w.held) == maxHeld:
-		return exit(codeData, fmt.Errorf("none of the first %d lines could be predicted; see the errors above", maxHeld))
+		return exit(codeData, fmt.Errorf("prediction failed for all of the first %d lines; see the errors above", maxHeld))
 	default:
 		w.held = append(w.held, w.appendOrigin(nil, p))
 	}

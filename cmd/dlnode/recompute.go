@@ -121,7 +121,7 @@ func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.S
 			"the data, the numerics version or the initial state (--fork) differ", at, snap.Trajectory[:8], r.task.Trajectory[:8]))
 	}
 	if here := fmt.Sprintf("%x", r.task.Trajectory[:]); r.log.Fingerprint != "" && r.log.Fingerprint != here {
-		return exit(codeForeign, fmt.Errorf("the journals in %s belong to the run with fingerprint %.16s, but the checkpoints to %.16s: specify the run directory with --run",
+		return exit(codeForeign, fmt.Errorf("the journals in %s belong to the run with fingerprint %.16s, but the checkpoints have fingerprint %.16s: specify the run directory with --run",
 			r.log.Dir, r.log.Fingerprint, here))
 	}
 	return nil

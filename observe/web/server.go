@@ -38,7 +38,7 @@ type Config struct {
 }
 
 // ErrNoSecret means that remote clients could read the page without a token.
-var ErrNoSecret = errors.New("anyone who can reach this address could read the run")
+var ErrNoSecret = errors.New("anyone who can reach this address could view the run's data")
 
 // Server serves a page until Close.
 type Server struct {

@@ -80,7 +80,7 @@ func ReadElements(v []float32, b []byte, packed bool) error {
 		return packing.DecodeFloats(v, b)
 	}
 	if len(b) != 4*len(v) {
-		return fmt.Errorf("got %d bytes for %d float32 elements", len(b), len(v))
+		return fmt.Errorf("size mismatch: got %d bytes for %d float32 elements", len(b), len(v))
 	}
 	copy(tensors.Bytes(v), b)
 	return nil
@@ -99,7 +99,7 @@ func (h *StateHead) Check(t *step.Task, s *step.State, parallel step.ParallelFor
 		return [...]int{len(s.GradExps), len(s.Running), len(s.TrainExps), len(s.EvalExps)}
 	}
 	if got, want := lengths(s.Meta), lengths(t.StartMeta()); got != want {
-		return fmt.Errorf("the copied state has %v exponents and sums, expected %v", got, want)
+		return fmt.Errorf("length mismatch in the copied state: the exponent and sum vectors have lengths %v, expected %v", got, want)
 	}
 	if step.ChecksumsOf(s, parallel) != (step.Checksums{Watch: h.Watch, Audit: h.Audit}) {
 		return errWrongCopy

@@ -79,11 +79,11 @@ func (c costs) append(b []byte) []byte {
 // parseCosts copies the costs at the start of b to their places in all, and returns the rest of b.
 func parseCosts(b []byte, all []uint16) ([]byte, error) {
 	if len(b) < 8 {
-		return nil, fmt.Errorf("invalid step header: %d bytes of costs", len(b))
+		return nil, fmt.Errorf("invalid step header: truncated cost section (%d bytes)", len(b))
 	}
 	first, n := uint64(binary.LittleEndian.Uint32(b)), uint64(binary.LittleEndian.Uint32(b[4:]))
 	if b = b[8:]; first+n > uint64(len(all)) || 2*n > uint64(len(b)) {
-		return nil, fmt.Errorf("invalid step header: costs of microbatches %d to %d, of %d", first, first+n, len(all))
+		return nil, fmt.Errorf("invalid step header: the costs for microbatches [%d, %d) are truncated or out of range for %d microbatches", first, first+n, len(all))
 	}
 	for i := range n {
 		all[first+i] = binary.LittleEndian.Uint16(b[2*i:])

@@ -134,7 +134,7 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		}
 	}
 	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > 1 && t.Job.StepsPerEpoch == 0 {
-		warn("few steps per epoch: %d, with a batch size of %d (reduce batch.global for more)", n, t.Plan.Global)
+		warn("few steps per epoch: %d, with a batch size of %d (reduce batch.global to increase the number of steps)", n, t.Plan.Global)
 	}
 	for _, l := range t.BatchNorms() {
 		if initial := math.Pow(l.Momentum, float64(t.TotalSteps())); initial > maxInitial && t.Job.Weights == nil && !forked {

@@ -212,7 +212,7 @@ func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomp
 	}
 	part, err := p.Run.Part(ctx, r.Lo, r.Hi)
 	if err != nil {
-		return fmt.Errorf("recomputing the part of %s: %w", r.Node, err)
+		return fmt.Errorf("recomputing the microbatches assigned to %s: %w", r.Node, err)
 	}
 	if part == r.Own {
 		d.add("%s: correct, %s", where, r.Own)

@@ -73,7 +73,7 @@ func (p *peers) meet(ctx context.Context) error {
 		if errors.Is(err, cluster.ErrSecret) || errors.Is(err, cluster.ErrLoopback) {
 			return err
 		}
-		p.t.cfg.Warn(fmt.Errorf("searching alone until a worker with the same search file, data and release of dlnode answers: %w", err))
+		p.t.cfg.Warn(fmt.Errorf("running the search locally until a worker with the same search file, data and dlnode release responds: %w", err))
 		return nil
 	}
 	select {

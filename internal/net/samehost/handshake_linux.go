@@ -46,7 +46,7 @@ func ClientHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err erro
 	switch {
 	case err != nil:
 	case !yes:
-		noMemory = errors.New("the other end has no shared memory")
+		noMemory = errors.New("shared memory is not available on the peer")
 	default:
 		if noMemory = errDropped; len(fds) > 0 {
 			m.Other, noMemory = mapRegion(fds[0])
@@ -91,7 +91,7 @@ func ServerHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err erro
 	case err != nil:
 		return nil, nil, err
 	case !yes:
-		return nil, errors.New("the caller has no shared memory"), writeGreeting(c, false)
+		return nil, errors.New("shared memory is not available on the client"), writeGreeting(c, false)
 	case len(fds) == 0:
 		return nil, errDropped, writeGreeting(c, false)
 	}

@@ -44,7 +44,7 @@ func (l Loader) inherit(ctx context.Context, j *job.Job, from *checkpoint.Snapsh
 		return nil, err
 	case !s.keepsInputs(own) || keepHead && !s.keepsTargets(own):
 		closeData(t)
-		return nil, DataError{j.Blame("data", fmt.Errorf("the preprocessing of %s can't be applied: the data is of another kind, has another tokenizer, "+
+		return nil, DataError{j.Blame("data", fmt.Errorf("the preprocessing of %s can't be applied: the data is of a different kind, uses a different tokenizer, "+
 			"or is already preprocessed (pack it again from a job file with weights.from; %s)", s.name, refitHint))}
 	}
 	if fields := s.overridden(j, own); len(fields) > 0 {

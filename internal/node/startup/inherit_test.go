@@ -228,7 +228,7 @@ func TestACorpusKeepsItsCharacters(t *testing.T) {
 	first := w.trained("data: {corpus: {path: a.txt, sequence_length: 3}}", model)
 	fork := w.task(first, "data: {corpus: {path: b.txt, sequence_length: 2}}", model)
 	w.wantSamples(fork, "[2 1] [1 2]")
-	w.wantError("another tokenizer", first, "data: {corpus: {path: b.txt, sequence_length: 2, tokenizer: bytes}}", model)
+	w.wantError("a different tokenizer", first, "data: {corpus: {path: b.txt, sequence_length: 2, tokenizer: bytes}}", model)
 }
 
 func TestImageClassesKeepTheirIDs(t *testing.T) {

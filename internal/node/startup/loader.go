@@ -87,8 +87,8 @@ func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkp
 	case s == nil || j.Weights != nil && j.Weights.Refit:
 		var own *dataset.Preprocessing
 		if t, own, err = l.build(ctx, j, from); err != nil && own != nil && s != nil && from != nil && !s.keepsInputs(own) {
-			err = fmt.Errorf("%w\nWith refit, the inputs differ from those of the checkpoint. Instead of --fork, use weights: {from: RUN, refit: true, skip_mismatch: true}, "+
-				"which initializes the layers of another shape randomly and starts with a new optimizer state", err)
+			err = fmt.Errorf("%w\nWith refit, the inputs no longer match the checkpoint. Instead of --fork, use weights: {from: RUN, refit: true, skip_mismatch: true}, "+
+				"which randomly initializes layers with mismatched shapes and starts with a new optimizer state", err)
 		}
 	default:
 		t, err = l.inherit(ctx, j, from, s)

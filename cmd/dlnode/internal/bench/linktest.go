@@ -140,7 +140,7 @@ func (f *farEnd) close() {
 // measureLink measures the link from a far end to this worker.
 func measureLink(ctx context.Context, r *linkRequest, protection *tls.Config) (*linkReply, error) {
 	if r.During <= 0 || r.During > time.Hour {
-		return nil, fmt.Errorf("the time for a link must be above 0 and at most 1h, got %s", r.During)
+		return nil, fmt.Errorf("the link test duration must be greater than 0 and at most 1h, got %s", r.During)
 	}
 	var reply linkReply
 	var err error

@@ -80,7 +80,7 @@ func Local(ctx context.Context, cfg LocalConfig, f func(ctx context.Context, wor
 		case h := <-ready:
 			var r Ready
 			if err := json.Unmarshal(h.line, &r); err != nil {
-				return fmt.Errorf("the output of %s is %q: %w", h.name, h.line, err)
+				return fmt.Errorf("unexpected output from %s: %q: %w", h.name, h.line, err)
 			}
 			at[h.name] = r.Addr
 		case <-ctx.Done():

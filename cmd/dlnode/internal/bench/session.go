@@ -85,7 +85,7 @@ func (s *session) addresses() addresses {
 // join connects to the other ranks.
 func (s *session) join(ctx context.Context, ranks []addresses) error {
 	if len(ranks) != s.open.World || s.group != nil {
-		return fmt.Errorf("invalid request: %d addresses for a world of %d, or joined before", len(ranks), s.open.World)
+		return fmt.Errorf("invalid request: wrong number of addresses (%d for world size %d), or this worker has already joined", len(ranks), s.open.World)
 	}
 	right := ranks[(s.open.Rank+1)%s.open.World]
 	for _, e := range s.rings {
@@ -108,7 +108,7 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 		return nil, errNoWorld
 	}
 	if m.Elements < 1 || m.Elements > allreduce.DefaultMaxElements || m.Ops < 1 || m.Warm < 0 {
-		return nil, fmt.Errorf("invalid request: %d ops of %d elements, 1 to %d elements allowed", m.Ops, m.Elements, allreduce.DefaultMaxElements)
+		return nil, fmt.Errorf("invalid request: got %d operations on %d elements, expected at least 1 operation on 1 to %d elements", m.Ops, m.Elements, allreduce.DefaultMaxElements)
 	}
 	op, sent, err := s.exchange(ctx, m)
 	if err != nil {
@@ -163,7 +163,7 @@ func (s *session) exchange(ctx context.Context, m *measureRequest) (op func() (t
 			}, func() uint64 { return total }, nil
 		}
 	}
-	return nil, nil, fmt.Errorf("this world has no socket ring of kind %q", m.Kind)
+	return nil, nil, fmt.Errorf("this process group has no socket ring of kind %q", m.Kind)
 }
 
 // prepare makes a drill for a size.

@@ -52,7 +52,7 @@ func openRaw(ctx context.Context, l net.Listener, o *openRequest, rightAddr stri
 				c.Close()
 			}
 		}
-		return nil, fmt.Errorf("connecting %s to its neighbors, %s on the right: %w", rankName(rank), rankName((rank+1)%world), errors.Join(e, err))
+		return nil, fmt.Errorf("connecting %s to its ring neighbors (next: %s): %w", rankName(rank), rankName((rank+1)%world), errors.Join(e, err))
 	}
 	r.left = left
 	go r.send()

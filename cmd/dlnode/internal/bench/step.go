@@ -115,7 +115,7 @@ func takeSnapshot(ctx context.Context, cfg StepConfig) (*snapshot, error) {
 		s.all = append(s.all, status)
 	}
 	if len(s.all) != cfg.Fleet.Nodes {
-		return nil, fmt.Errorf("%d of %d nodes are running", len(s.all), cfg.Fleet.Nodes)
+		return nil, fmt.Errorf("only %d of %d nodes are running", len(s.all), cfg.Fleet.Nodes)
 	}
 	return s, nil
 }
@@ -130,7 +130,7 @@ func stepRow(cfg StepConfig, a, b *snapshot) (StepRow, error) {
 	for i := range b.all {
 		was, is := a.all[i], b.all[i]
 		if was.Incarnation != is.Incarnation || is.Counters.Views != was.Counters.Views || is.Progress.Step <= was.Progress.Step {
-			return row, fmt.Errorf("the membership changed or %s made no step during the measurement", is.Node)
+			return row, fmt.Errorf("the membership changed or %s completed no steps during the measurement", is.Node)
 		}
 		from, to := float64(was.Progress.Step), float64(is.Progress.Step)
 		mean := func(phase func(*train.PhaseMillis) float64) float64 {

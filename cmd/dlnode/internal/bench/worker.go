@@ -61,7 +61,7 @@ type worker struct {
 func (w *worker) deliver(ctx context.Context, e wire.Envelope) ([]byte, error) {
 	var r request
 	if err := json.Unmarshal(e.Payload, &r); err != nil {
-		return nil, fmt.Errorf("reading a conductor's request: %w", err)
+		return nil, fmt.Errorf("reading a benchmark request: %w", err)
 	}
 	select {
 	case w.turn <- struct{}{}:
@@ -77,7 +77,7 @@ func (w *worker) deliver(ctx context.Context, e wire.Envelope) ([]byte, error) {
 	return json.Marshal(reply)
 }
 
-var errNoWorld = errors.New("invalid request: this worker has no world")
+var errNoWorld = errors.New("invalid request: this worker has not joined a process group")
 
 func (w *worker) answer(ctx context.Context, r request) (any, error) {
 	switch {
@@ -103,7 +103,7 @@ func (w *worker) answer(ctx context.Context, r request) (any, error) {
 		w.leave()
 		return struct{}{}, nil
 	}
-	return nil, errors.New("invalid request: it is empty")
+	return nil, errors.New("empty request")
 }
 
 // leave closes the current world, if there is one.
