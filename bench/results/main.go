@@ -1,6 +1,6 @@
 // Command results measures the speed tables of docs/results.md on this machine, and writes them into that page.
 //
-//	cd bench && sudo go run ./results -python PYTHON    # an interpreter with torch, torchvision, torchft, jax and optax
+//	cd bench && sudo go run ./results -python PYTHON    # an interpreter with torch, torchvision, torchft, transformers, jax and optax
 //
 // That takes about 40 minutes. The output of each benchmark is kept in the directory of -dir, and a benchmark whose output is there is
 // not run again: so the command resumes after an interruption. Delete a file to repeat its measurement.

@@ -19,9 +19,8 @@ var tables = []struct {
 		return firstTable(r.output("two-nodes", "run", "./cluster", "-table", "-links", "100mbit"))
 	}},
 	{"one-process", func(r *runner) table {
-		const rows = `^(MLP 784-128-10, batch 32|MLP 784-1024|MNIST CNN|LSTM|character transformer, batch)`
-		out := r.output("one-process", "run", "./training", "-python", r.python, "-jax", r.python, "-threads", "2", "-rounds", "1", "-rows", rows)
-		return firstTable(out).without("threads", "microbatch", "CPUs used", "switches")
+		out := r.output("one-process", "run", "./training", "-python", r.python, "-jax", r.python, "-beside", "fit", "-rounds", "1", "-seconds", "3")
+		return firstTable(out).without("microbatch", "middle half", "CPUs used", "switches")
 	}},
 	{"threads", func(r *runner) table {
 		return firstTable(r.output("threads", "run", "./training", "-sharing", "2", "-rounds", "1", "-seconds", "3", "-rows", "^(wide|mnist|cats|resnet|char)"))

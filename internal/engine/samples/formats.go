@@ -74,7 +74,7 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 		return r.skipf(path, "%w", err)
 	}
 	if len(idx.Dims) < 2 {
-		return r.skipf(path, "offset 3: %d dimension, expected at least 2: samples × their shape (is this a label file?)", len(idx.Dims))
+		return r.skipf(path, "offset 3: the file has %d dimension, but needs one for the samples and at least one for their shape (is this a label file?)", len(idx.Dims))
 	}
 	width := idx.RecordLen()
 	for n := range idx.Len() {
