@@ -242,7 +242,7 @@ func TestNewMemoryChecksLengthsAndValues(t *testing.T) {
 		{"dataset d: target length is 0, want at least 1", Info{Name: "d", Input: []int{1}}, nil, nil, nil},
 		{"dataset d: classes is -1, want at least 0", Info{Name: "d", Input: []int{1}, Target: 1, Classes: -1}, nil, nil, nil},
 		{"dataset d: target length is 2, want 1 (a class id) or 3 (one-hot)", Info{Name: "d", Input: []int{1}, Target: 2, Classes: 3}, nil, nil, nil},
-		{"dataset d: got 1 class names for 3 classes", Info{Name: "d", Input: []int{1}, Target: 1, Classes: 3, ClassNames: []string{"a"}}, nil, nil, nil},
+		{"dataset d: got 1 class names for 3 classes, expected one per class", Info{Name: "d", Input: []int{1}, Target: 1, Classes: 3, ClassNames: []string{"a"}}, nil, nil, nil},
 	} {
 		_, err := NewMemory(c.info, c.ids, c.x, c.y)
 		if err == nil || err.Error() != c.want {

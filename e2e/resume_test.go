@@ -173,6 +173,7 @@ func checkpointFiles(t *testing.T, dir string) (names []string) {
 
 // Training continues when the disk of the checkpoints is full, and no checkpoint is half written.
 func TestTrainingContinuesOnAFullDisk(t *testing.T) {
+	longtest.Only(t)
 	j := small()
 	want := j.oracle(t)
 	f := newFleet(t, j)

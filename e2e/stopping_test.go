@@ -14,6 +14,7 @@ import (
 // All nodes stop early at the same step and restore the best weights, also when they are killed while waiting for a better
 // epoch.
 func TestEarlyStoppingContinuesAfterARestart(t *testing.T) {
+	longtest.Only(t)
 	j := stopping(40)
 	want := j.oracle(t)
 	t.Run("together", func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 // Invariant I9: replicas compare digests. The faulty node is identified, restarts without its state, and finishes with
 // the others. With two nodes, neither can be identified.
 func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
+	longtest.Only(t)
 	for what, flip := range map[string]func(s *step.State){
 		"parameter": func(s *step.State) { s.Params()[5] += 1e-3 },
 		"slot":      func(s *step.State) { s.Slots()[1][40] += 1e-3 },
@@ -152,6 +153,7 @@ func (c *Cluster) flipAndFinish(p *process, kind int) {
 // The state of a donor changes right before a joining node copies it, in a view or in the background. The copy is rejected
 // or the donor is identified; no node trains with the corrupt state.
 func TestABitFlipInADonorReachesNoOtherNode(t *testing.T) {
+	longtest.Only(t)
 	for _, inView := range []bool{true, false} {
 		for kind := range flipKinds {
 			t.Run(fmt.Sprintf("in-view=%v/kind=%d", inView, kind), func(t *testing.T) {

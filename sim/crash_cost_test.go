@@ -41,6 +41,7 @@ var crashMoments = flag.Int("crashes", longtest.Or(1, 3), "crashes of the coordi
 //
 //	DLNODE_LONG_TESTS=1 go test ./sim -count=1 -v -run '^TestCrashCost$' -crashes 20
 func TestCrashCost(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	t.Run("at a random moment", func(t *testing.T) {
 		var seed uint64

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/optim"
 )
@@ -179,6 +180,7 @@ func TestANonFiniteGradientStopsEveryNodeAtTheSameStep(t *testing.T) {
 }
 
 func TestANonFiniteGradientIsSkippedEverywhere(t *testing.T) {
+	longtest.Only(t)
 	w := sharedWorkload(exploding("skip"))(t)
 	c := mustStop(t, quietOptions(77, w, 3), (*Cluster).startNodes)
 	if n, skipped := c.finishedNodes(), c.processes[0].state().Skipped; n != 3 || skipped == 0 {

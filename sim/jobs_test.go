@@ -43,6 +43,7 @@ func finishesOn(t *testing.T, w *Workload, n int) {
 // Package internal/engine/step compares the result of one process with recorded values, for each instruction set and number of
 // threads.
 func TestEveryTestJobEndsTheSameOnAnyNumberOfNodes(t *testing.T) {
+	longtest.Only(t)
 	for _, f := range testjobs.Layers() {
 		w := workloadOfTestJob(t, f)
 		finishesOn(t, w, 2)

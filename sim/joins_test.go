@@ -51,6 +51,7 @@ func (c *Cluster) countServed() *served {
 // Copying the state takes as long as dozens of steps, and a log entry up to half a step. The others continue meanwhile,
 // and wait for less than a step when they admit the node. A node that copies in its first view stops them for the whole copy.
 func TestAJoinCostsTheOthersAtMostOneStep(t *testing.T) {
+	longtest.Only(t)
 	forSeeds(t, 8, func(t *testing.T, seed uint64) {
 		o := joinOptions(t, seed)
 		o.Faults.StatePiece = 3 * stepTime    // for each of some 25 pieces
@@ -119,6 +120,7 @@ func TestTheFirstStepAfterAJoinIsNotRepeated(t *testing.T) {
 // The donor is killed while it sends its state, a log entry, or the state to a member of its view. The joining node
 // continues with another donor or trains alone.
 func TestAJoinSurvivesTheDeathOfItsDonor(t *testing.T) {
+	longtest.Only(t)
 	for what, sends := range map[string]func(e any) bool{
 		"state":         func(e any) bool { s, is := e.(pieceServed); return is && s.state },
 		"log entry":     func(e any) bool { s, is := e.(pieceServed); return is && !s.state },
@@ -166,6 +168,7 @@ func (c *Cluster) killDonor(sends func(e any) bool, how killMode) {
 
 // If a learner can't catch up, the others admit it anyway after some attempts or seconds, and wait for its copy.
 func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
+	longtest.Only(t)
 	for name, limit := range map[string]func(f *Faults){
 		"donors drop log entries": func(f *Faults) { f.StatePiece, f.Donors.EntryBytes = stepTime, 40_000 },
 		"log entries are slow":    func(f *Faults) { f.StatePiece, f.Transfer = stepTime/20, 40*stepTime },

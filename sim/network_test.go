@@ -137,6 +137,7 @@ func (c *Cluster) observeTwoProposals() *string {
 // Packets between two nodes are lost for a minute, in one direction or both, while both nodes reach the others. Training
 // pauses for 15 seconds at most.
 func TestTrainingContinuesWithABrokenLink(t *testing.T) {
+	longtest.Only(t)
 	type link struct{ from, to int }
 	test := func(name string, nodes int, seed uint64, cut func(*Cluster)) {
 		t.Run(fmt.Sprintf("%s/nodes=%d/seed=%d", name, nodes, seed), func(t *testing.T) {

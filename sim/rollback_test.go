@@ -63,6 +63,7 @@ func (c *Cluster) isolateDuringDispute() *process {
 
 // A node that missed a rollback copies the state after it, and its donor dies. It must not offer its own state to others.
 func TestANodeThatMissedARollbackOffersNoOldState(t *testing.T) {
+	longtest.Only(t)
 	inSomeSeed(t, 8, func(seed uint64) bool {
 		donorDied := false
 		o := quietOptions(seed, longWorkload(t), 5)
@@ -86,6 +87,7 @@ func TestANodeThatMissedARollbackOffersNoOldState(t *testing.T) {
 // A node has trained alone with a gradient that the others rolled back. When it is with them again, it must not roll back to
 // the states that it kept alone.
 func TestANodeDoesNotRollBackToStatesItKeptAlone(t *testing.T) {
+	longtest.Only(t)
 	inSomeSeed(t, 6, func(seed uint64) bool {
 		again := false
 		o := quietOptions(seed, longWorkload(t), 5)

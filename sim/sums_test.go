@@ -144,6 +144,7 @@ func TestANodeWhoseSumsFlipEveryTimeStopsTheRun(t *testing.T) {
 // A bit flips in the checksum that one rank has of the totals. It repeats the step alone, while the others are a version
 // ahead and expect another retry or another kind of op.
 func TestARankThatAloneRepeatsAStepRejoins(t *testing.T) {
+	longtest.Only(t)
 	for _, w := range workloads(t) {
 		perEpoch := w.Task.StepsPerEpoch()
 		steps := []uint64{1 + step.UpdateSteps(w.Task, 0), perEpoch - 1, perEpoch, 3*perEpoch - 1}

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // mixed has a parameter of each kind, and conditional ones.
@@ -144,6 +145,7 @@ func TestASpaceEnds(t *testing.T) {
 }
 
 func TestModelsLearnFromResults(t *testing.T) {
+	longtest.Only(t)
 	best := func(method string, seeds int) (mean float64) {
 		for seed := range seeds {
 			s := mixed(method)

@@ -8,10 +8,12 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // Nobody calls Progress here, which would make up for a lost wake-up.
 func TestMembersAtTheirOwnPaceNeverMissAMessage(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	const ops = 400
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

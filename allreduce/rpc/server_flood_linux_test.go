@@ -6,10 +6,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // Unauthenticated peers at another address open 3000 connections a second, if the machine is fast enough.
 func TestMembersGetThroughAFlood(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	pings := 0
 	s := Serve(ServerConfig{Listener: listen(t), Local: TCP, TLS: withSecret(t, "a"), Handlers: answers(&pings)})
 	defer s.Close()

@@ -223,6 +223,7 @@ func TestNoPeerBlocksACallerBeyondItsDeadline(t *testing.T) {
 }
 
 func TestSilentConnectionsAreClosed(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	s := Serve(ServerConfig{Listener: listen(t), Local: TCP, ConnectTimeout: 100 * time.Millisecond, PingIdle: time.Second})
 	t.Cleanup(s.Close)

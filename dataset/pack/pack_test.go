@@ -21,6 +21,8 @@ import (
 
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -93,6 +95,7 @@ func same(t interface{ Fatalf(string, ...any) }, r *Reader, ids []uint64) {
 var cut = Layout{Payload: 13, BlockBytes: 3 * 21, ShardBytes: 6 * 21}
 
 func TestRecordsAreReadAsTheyWereWritten(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		dir, err := os.MkdirTemp(t.TempDir(), "")
 		if err != nil {

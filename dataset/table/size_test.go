@@ -22,7 +22,7 @@ func TestTooManyRowsAreSeenAtOnce(t *testing.T) {
 	if s, err = Estimate(path); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "the limit of 2147 million") {
+	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "the limit is 2147 million") {
 		t.Errorf("%+v: %v", s, err)
 	}
 }

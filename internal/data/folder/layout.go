@@ -170,7 +170,7 @@ func (l *layout) arrangeSplits(root *dir, p *splitDirs) error {
 	case 0:
 		return l.fail("no class folders found: put the files of each class into a separate folder, such as cats and dogs")
 	case 1:
-		return l.fail("found the classes %q, expected at least 2 class folders", l.classes)
+		return l.fail("expected at least 2 class folders, found only %q", l.classes)
 	}
 	for i, name := range l.classes {
 		d := train.byName[name]

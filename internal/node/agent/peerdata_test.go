@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
@@ -141,6 +142,7 @@ func TestNodeWithoutUsableDataIsSkipped(t *testing.T) {
 }
 
 func TestNodeThatDoesNotAnswerIsSkippedAfterATimeout(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	silent := dataServer(t, "silent", func(ctx context.Context, _ rpc.PartRequest) ([]byte, error) {
 		<-ctx.Done()

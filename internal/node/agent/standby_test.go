@@ -16,6 +16,7 @@ import (
 
 // With one microbatch a step, a second node gains nothing on any network.
 func TestAUselessNodeIsReadyOnStandbyAndGetsTheFinalState(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	j, train, test, err := testjobs.Small()
 	if err != nil {

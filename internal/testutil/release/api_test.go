@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 const module = "github.com/dlnode/dlnode/"
@@ -24,6 +26,7 @@ const module = "github.com/dlnode/dlnode/"
 var record = flag.String("record", "", "write the exported names of this version to a `file`")
 
 func TestExportedNamesOfReleasesRemain(t *testing.T) {
+	longtest.Only(t)
 	packages, err := load("../../..")
 	if err != nil {
 		t.Fatal(err)
