@@ -34,7 +34,7 @@ var layers = map[string]string{
 	"internal/data": bottom + "dataset",
 
 	"job":       bottom + "nn optim dataset",
-	"exchange":  bottom + "nn checkpoint dataset job",
+	"exchange":  bottom + "nn checkpoint dataset job internal/data/hub",
 	"tune":      bottom + "nn job",
 	"gonumblas": bottom + "allreduce/packing",
 	"examples":  "",
@@ -263,6 +263,9 @@ func exactlyRounded(s source, name string) bool {
 	return constant || slices.Contains(exactMath, name) || name == "FMA" && s.dir() == "internal/compute/fmath"
 }
 
+// hubSettings reads the HF_* variables, which apply to every program that uses the Hugging Face cache.
+const hubSettings = "internal/data/hub/settings.go"
+
 // processProblems checks that only the command ends the process or reads the environment.
 func processProblems(s source) (bad []string) {
 	if s.test || top(s.path) == "cmd" || s.dir() == "internal/testutil/longtest" {
@@ -275,7 +278,7 @@ func processProblems(s source) (bad []string) {
 	}
 	for pkg, names := range never {
 		s.uses(pkg, func(pos token.Pos, name string) {
-			if slices.Contains(names, name) {
+			if slices.Contains(names, name) && (s.path != hubSettings || name != "Getenv") {
 				bad = append(bad, s.at(pos, "only the command uses %s.%s", pkg, name))
 			}
 		})

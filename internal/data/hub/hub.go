@@ -1,0 +1,167 @@
+// Package hub finds a published model: in a local directory, or on the Hugging Face Hub.
+//
+// Downloads follow the conventions of the huggingface_hub library: its environment variables, and the layout and locks of its
+// cache. Python programs and dlnode therefore use each other's downloads. Every download is verified against the checksum in the
+// repository's file list. Only settings, tokenizers and weights are downloaded, and nothing in a repository is executed.
+package hub
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+)
+
+// Model is a directory with the files of a published model.
+type Model struct {
+	Dir string // contains the configuration, the tokenizer and the preprocessing settings
+	// Name identifies exactly these files: OWNER/NAME@COMMIT for a model from the Hub, or the directory as it was given to Open.
+	Name string
+
+	repo *repository // nil for a local directory
+}
+
+const configFile = "config.json"
+
+// settingsFiles are the patterns of the files that Open downloads.
+var settingsFiles = []string{
+	configFile, "generation_config.json", "preprocessor_config.json", "processor_config.json",
+	"tokenizer.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json", "chat_template.jinja",
+	"vocab.txt", "vocab.json", "merges.txt", "tokenizer.model", "sentencepiece.bpe.model",
+	"modules.json", "sentence_bert_config.json", "config_sentence_transformers.json", "[0-9]*_*/config.json",
+}
+
+// weightsFiles lists the names of a model's weights in order of preference. An index lists the shards of a large model.
+var weightsFiles = []string{"model.safetensors", "model.safetensors.index.json", "pytorch_model.bin", "pytorch_model.bin.index.json"}
+
+var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*)*)?$`)
+
+// IsName reports whether s names a model on the Hub: OWNER/NAME, optionally followed by @ and a branch, tag or commit. If dir
+// contains a file or directory OWNER, s is a path, so a mistyped path is never sent to the Hub.
+func IsName(s, dir string) bool {
+	parts := modelName.FindStringSubmatch(s)
+	return parts != nil && !exists(filepath.Join(dir, parts[1]))
+}
+
+// Open returns the model that name refers to: a directory, which is relative to env.Dir, or a name on the Hub (see [IsName]). It
+// downloads everything but the weights. A name with a commit needs no network once its files are in the cache. Open also uses
+// env.Offline, env.Progress and env.Log.
+func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
+	if !IsName(name, env.Dir) {
+		return openLocal(name, env.Dir)
+	}
+	if env.Log == nil {
+		env.Log = slog.New(slog.DiscardHandler)
+	}
+	s, err := readSettings()
+	if err != nil {
+		return nil, err
+	}
+	id, revision, _ := strings.Cut(name, "@")
+	r := newRepository(id, s, env)
+	if err := r.open(ctx, revision); err != nil {
+		return nil, fmt.Errorf("model %s: %w", name, err)
+	}
+	return &Model{Dir: r.snapshot(""), Name: id + "@" + r.commit, repo: r}, nil
+}
+
+func openLocal(name, base string) (*Model, error) {
+	dir := name
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(base, dir)
+	}
+	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil {
+		return nil, fmt.Errorf("model %s: expected a directory with %s, or OWNER/NAME on the Hugging Face Hub: %w", name, configFile, err)
+	}
+	return &Model{Dir: dir, Name: name}, nil
+}
+
+// Weights downloads the weights if necessary. It returns the path of their file or of the index of their shards, for weights.Open.
+func (m *Model) Weights(ctx context.Context) (string, error) {
+	at := slices.IndexFunc(weightsFiles, m.has)
+	if at < 0 {
+		return "", fmt.Errorf("model %s: no weights found in %s (expected one of %s)", m.Name, m.Dir, strings.Join(weightsFiles, ", "))
+	}
+	if m.repo != nil {
+		if err := m.repo.fetchWeights(ctx, weightsFiles[at]); err != nil {
+			return "", fmt.Errorf("model %s: %w", m.Name, err)
+		}
+	}
+	return filepath.Join(m.Dir, weightsFiles[at]), nil
+}
+
+// has reports whether a file is in the directory, or can be downloaded to it.
+func (m *Model) has(name string) bool {
+	return exists(filepath.Join(m.Dir, name)) || m.repo != nil && m.repo.lists(name)
+}
+
+// open selects the commit of a revision and downloads its settings.
+func (r *repository) open(ctx context.Context, revision string) error {
+	if err := r.resolve(ctx, revision); err != nil {
+		return err
+	}
+	if err := r.list(ctx); errors.As(err, new(unreachableError)) && exists(r.snapshot(configFile)) {
+		r.env.Log.Warn("cannot check that the cached model is complete", "model", r.id, "error", err)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if !r.lists(configFile) {
+		return fmt.Errorf("the repository has no %s; expected a model for Transformers, Sentence Transformers or timm", configFile)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.files)) {
+		needed := func(pattern string) bool { ok, _ := path.Match(pattern, name); return ok } // the patterns are valid
+		if slices.ContainsFunc(settingsFiles, needed) {
+			if err := r.fetch(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// fetchWeights downloads a weights file, or an index and its shards.
+func (r *repository) fetchWeights(ctx context.Context, name string) error {
+	if err := r.fetch(ctx, name); err != nil || path.Ext(name) != ".json" {
+		return err
+	}
+	var index struct {
+		Shards map[string]string `json:"weight_map"`
+	}
+	if err := readJSON(r.snapshot(name), &index); err != nil {
+		return err
+	}
+	for _, shard := range slices.Compact(slices.Sorted(maps.Values(index.Shards))) {
+		if err := r.fetch(ctx, shard); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readJSON(path string, v any) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(text, v); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}

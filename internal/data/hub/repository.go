@@ -1,0 +1,204 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// repository is one commit of a model's repository, and its directory in the cache:
+//
+//	models--OWNER--NAME/
+//	    refs/BRANCH            the commit that the branch pointed to when it was last resolved
+//	    trees/COMMIT.json      the file list
+//	    blobs/CHECKSUM         the content of a file
+//	    snapshots/COMMIT/PATH  a link to the blob
+//	.locks/models--OWNER--NAME/CHECKSUM.lock
+type repository struct {
+	settings
+	env    dataset.Env
+	id     string // OWNER/NAME
+	dir    string
+	commit string
+	files  map[string]file // by path; nil if the list is neither cached nor available
+}
+
+// tree is the file list of a commit, in the format of the cache.
+type tree struct {
+	Version int             `json:"format_version"`
+	Files   map[string]file `json:"files"`
+}
+
+// file describes a file of a commit. A large file is verified by its SHA-256 hash, and a small file by its Git object ID.
+type file struct {
+	Size    int64  `json:"size"`
+	GitID   string `json:"blob_id"`
+	SHA256  string `json:"lfs_sha256,omitempty"`
+	LFSSize int64  `json:"lfs_size,omitempty"` // for Python
+	XetHash string `json:"xet_hash,omitempty"` // for Python
+}
+
+func (f file) checksum() string { return cmp.Or(f.SHA256, f.GitID) }
+
+var (
+	commitPattern   = regexp.MustCompile(`^[0-9a-f]{40}$`)
+	checksumPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+)
+
+func newRepository(id string, s settings, env dataset.Env) *repository {
+	return &repository{settings: s, env: env, id: id, dir: filepath.Join(s.cache, "models--"+strings.ReplaceAll(id, "/", "--"))}
+}
+
+// snapshot returns the path of a file of the commit.
+func (r *repository) snapshot(name string) string {
+	return filepath.Join(r.dir, "snapshots", r.commit, name)
+}
+
+func (r *repository) lists(name string) bool {
+	_, ok := r.files[name]
+	return ok
+}
+
+// resolve sets the commit. If the Hub is unreachable, a branch keeps the commit that is recorded in the cache.
+func (r *repository) resolve(ctx context.Context, revision string) error {
+	if r.commit = revision; commitPattern.MatchString(revision) {
+		return nil
+	}
+	revision = cmp.Or(revision, "main")
+	ref := filepath.Join(r.dir, "refs", revision)
+	text, missing := os.ReadFile(ref)
+	cached := strings.TrimSpace(string(text))
+	var info struct{ SHA string }
+	_, err := r.getJSON(ctx, r.endpoint.JoinPath("api/models", r.id, "revision", url.PathEscape(revision)).String(), &info)
+	if errors.As(err, new(unreachableError)) && missing == nil {
+		r.env.Log.Info("using the cached model", "model", r.id, "reason", err)
+		info.SHA, err = cached, nil
+	}
+	switch r.commit = info.SHA; {
+	case err != nil:
+		return err
+	case !commitPattern.MatchString(r.commit):
+		return fmt.Errorf("revision %s resolves to %q, which is not a commit", revision, r.commit)
+	case r.commit != cached:
+		r.record(ref, []byte(r.commit))
+	}
+	return nil
+}
+
+// list sets the file list. The list of a commit never changes, so it is requested only once.
+func (r *repository) list(ctx context.Context) error {
+	path := filepath.Join(r.dir, "trees", r.commit+".json")
+	var t tree
+	if readJSON(path, &t) == nil && t.Version == 1 {
+		r.files = t.Files
+		return nil
+	}
+	t = tree{Version: 1, Files: map[string]file{}}
+	next := r.endpoint.JoinPath("api/models", r.id, "tree", r.commit).String() + "?recursive=true"
+	for pages := 0; next != ""; pages++ {
+		if pages == maxPages {
+			return fmt.Errorf("the file list has more than %d pages", maxPages)
+		}
+		var page []struct {
+			Type, Path, OID, XetHash string
+			Size                     int64
+			LFS                      struct {
+				OID  string
+				Size int64
+			}
+		}
+		var err error
+		if next, err = r.getJSON(ctx, next, &page); err != nil {
+			return err
+		}
+		for _, e := range page {
+			if e.Type == "file" {
+				t.Files[e.Path] = file{Size: e.Size, GitID: e.OID, SHA256: e.LFS.OID, LFSSize: e.LFS.Size, XetHash: e.XetHash}
+			}
+		}
+	}
+	r.files = t.Files
+	text, err := json.Marshal(t)
+	if err == nil {
+		r.record(path, text)
+	}
+	return err
+}
+
+const maxPages = 100 // of 1000 files each
+
+// record stores an answer of the Hub. A failure is only a warning, so that a read-only cache can be used.
+func (r *repository) record(path string, text []byte) {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), files.Replace(path, text)); err != nil {
+		r.env.Log.Warn("cannot write to the Hugging Face cache", "error", err)
+	}
+}
+
+// fetch adds a file to the snapshot, unless it is there already. The name and the checksum come from the server and become paths.
+func (r *repository) fetch(ctx context.Context, name string) error {
+	if !fs.ValidPath(name) || !filepath.IsLocal(name) {
+		return fmt.Errorf("invalid file name %q in the repository", name)
+	}
+	f, listed := r.files[name]
+	link := r.snapshot(name)
+	switch info, err := os.Stat(link); {
+	case err == nil && (!listed || info.Size() == f.Size):
+		return nil
+	case !listed:
+		return fmt.Errorf("%s is missing", name)
+	case !checksumPattern.MatchString(f.checksum()):
+		return fmt.Errorf("%s has the invalid checksum %q", name, f.checksum())
+	}
+	blob := filepath.Join(r.dir, "blobs", f.checksum())
+	lockFile := filepath.Join(r.cache, ".locks", filepath.Base(r.dir), f.checksum()+".lock")
+	for _, path := range []string{link, blob, lockFile} {
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return err
+		}
+	}
+	lock, err := r.lock(ctx, lockFile, name)
+	if err != nil {
+		return err
+	}
+	defer lock.Close() // the lock file is empty
+	if hasSize(link, f.Size) {
+		return nil // another process has downloaded it
+	}
+	if !hasSize(blob, f.Size) {
+		if err := r.download(ctx, name, f, blob); err != nil {
+			return fmt.Errorf("downloading %s: %w", name, err)
+		}
+	}
+	return linkTo(blob, link)
+}
+
+func hasSize(path string, size int64) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() == size
+}
+
+// linkTo creates a relative symbolic link to a blob. On a file system without symbolic links, it moves the blob, as Python does.
+func linkTo(blob, link string) error {
+	target, err := filepath.Rel(filepath.Dir(link), blob)
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.Symlink(target, link); err == nil || errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return os.Rename(blob, link)
+}
