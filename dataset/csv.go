@@ -51,6 +51,7 @@ type CSV struct {
 	Size      []int    `yaml:"size,later=[256 256]" json:"size,omitempty"`    // height and width to resize the images to, in pixels
 	Filter    string   `yaml:"filter,later=bilinear" json:"filter,omitempty"` // resampling filter for resizing the images, as in image_folder
 	Color     string   `yaml:"color,later=rgb" json:"color,omitempty"`        // color mode of the images: "rgb" or "gray"
+	Resizing  `yaml:",inline"`
 
 	Texts       []string      `yaml:"texts,later,omitempty" json:"texts,omitempty"`               // columns that contain free text; each becomes a model input named after the column, and all share one vocabulary
 	TextOptions *text.Options `yaml:"text_options,later,omitempty" json:"text_options,omitempty"` // how the texts are tokenized, with the fields and defaults of text_csv, such as num_words and maxlen
@@ -115,7 +116,7 @@ func (c *CSV) options(env Env) tabular.Options {
 		Normalize: c.Normalize, NormalizeTarget: cmp.Or(c.NormalizeTarget, "standard"), Decimal: cmp.Or(c.Decimal, "auto"),
 		Missing: cmp.Or(c.Missing, "error"), Indicator: c.Indicator, NAValues: mapped(c.NAValues, func(v NAValue) tabular.NaValue { return tabular.NaValue(v) }),
 		Dates: cmp.Or(c.Dates, "ignore"), DateOrder: cmp.Or(c.DateOrder, "auto"),
-		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, Numerics: numerics.NewestReading},
+		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, CropPct: c.CropPct, Rounding: c.Rounding, Numerics: numerics.NewestReading},
 		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
 		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
 		Numerics: numerics.Of(env.Numerics),

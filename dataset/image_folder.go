@@ -24,6 +24,31 @@ type ImageFolder struct {
 	Size   []int  `yaml:"size" json:"size"`     // height and width to resize the images to, in pixels
 	Filter string `yaml:"filter" json:"filter"` // resampling filter, as in Pillow: "nearest", "box", "bilinear" or "bicubic"
 	Color  string `yaml:"color" json:"color"`   // color mode: "rgb" or "gray"
+
+	Resizing `yaml:",inline"`
+}
+
+// Resizing holds the fields that make images be resized as a pretrained model expects.
+type Resizing struct {
+	CropPct  float64 `yaml:"crop_pct,later,omitempty" json:"crop_pct,omitempty"` // if set, the aspect ratio is preserved: the shorter side of an image is resized to size/crop_pct, and the center is cropped to size; 1 keeps the whole shorter side
+	Rounding string  `yaml:"rounding,later,omitempty" json:"rounding,omitempty"` // "transformers" to resize and crop with the arithmetic of that library; by default the pixels are those of Pillow and timm
+}
+
+// SetImageSteps sets the fields of a spec that describe how its images are resized. It reports whether the kind of the spec has
+// such fields.
+func SetImageSteps(spec Spec, s picture.Steps) bool {
+	size, resizing := []int{s.Height, s.Width}, Resizing{s.CropPct, s.Rounding}
+	switch d := spec.(type) {
+	case *CatsVsDogs:
+		return SetImageSteps(&d.ImageFolder, s)
+	case *ImageFolder:
+		d.Size, d.Filter, d.Color, d.Resizing = size, s.Filter, s.Color, resizing
+	case *CSV:
+		d.Size, d.Filter, d.Color, d.Resizing = size, s.Filter, s.Color, resizing
+	default:
+		return false
+	}
+	return true
 }
 
 // Kind returns "image_folder".
@@ -46,7 +71,7 @@ func (f *ImageFolder) check() error {
 }
 
 func (f *ImageFolder) steps() picture.Steps {
-	return picture.Steps{Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter}
+	return picture.Steps{Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter, CropPct: f.CropPct, Rounding: f.Rounding}
 }
 
 func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {

@@ -12,8 +12,9 @@ func (s Steps) decodeNumerics2(file, dst []byte) error {
 		return fmt.Errorf("offset 0: neither JPEG nor PNG: it starts with % x", file[:min(len(file), 4)])
 	}
 	img, err := decoders[format].decode(file)
-	if err == nil {
-		copy(dst, resize(rowsOf(img, s.Channels()), s.Width, s.Height, s.Filter))
+	if err != nil {
+		return err
 	}
-	return err
+	src := rowsOf(img, s.Channels())
+	return transform(s, dst, src.w, src.h, upright, func(w, h int) []byte { return s.resize(src, w, h) })
 }

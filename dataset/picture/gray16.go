@@ -50,7 +50,6 @@ func (s Steps) DecodeDeep(file []byte, dst []uint16) error {
 	if err != nil {
 		return err
 	}
-	w, h := exif.size(s.Width, s.Height)
 	b, ch := img.Bounds(), s.Channels()
 	pix := make([]uint16, 0, b.Dx()*b.Dy()*ch)
 	if g, ok := img.(*image.Gray16); ok {
@@ -69,13 +68,13 @@ func (s Steps) DecodeDeep(file []byte, dst []uint16) error {
 			}
 		}
 	}
-	orient(exif, dst, resizeDeep(pix, b.Dx(), b.Dy(), w, h, ch, s.Filter), s.Width, s.Height, ch)
-	return nil
+	return transform(s, dst, b.Dx(), b.Dy(), exif, func(w, h int) []uint16 { return s.resizeDeep(pix, b.Dx(), b.Dy(), w, h) })
 }
 
 // resizeDeep resizes pix [fromH, fromW, ch] as resize does.
-func resizeDeep(pix []uint16, fromW, fromH, w, h, ch int, name string) []uint16 {
-	if name == "nearest" {
+func (s Steps) resizeDeep(pix []uint16, fromW, fromH, w, h int) []uint16 {
+	ch := s.Channels()
+	if s.Filter == "nearest" {
 		out := make([]uint16, 0, w*h*ch)
 		for y := range h {
 			for x := range w {
@@ -86,10 +85,10 @@ func resizeDeep(pix []uint16, fromW, fromH, w, h, ch int, name string) []uint16 
 		return out
 	}
 	if w != fromW {
-		pix = alongDeep(pix, fromH, fromW, ch, taps(fromW, w, filters[name]))
+		pix = alongDeep(pix, fromH, fromW, ch, s.taps(fromW, w))
 	}
 	if h != fromH {
-		pix = alongDeep(pix, 1, fromH, w*ch, taps(fromH, h, filters[name]))
+		pix = alongDeep(pix, 1, fromH, w*ch, s.taps(fromH, h))
 	}
 	return pix
 }

@@ -59,10 +59,6 @@ func (o orientation) size(w, h int) (int, int) {
 
 // orient writes src to dst [h, w, ch], rotated and flipped according to o.
 func orient[T any](o orientation, dst, src []T, w, h, ch int) {
-	if o == upright {
-		copy(dst, src)
-		return
-	}
 	sw, sh := o.size(w, h)
 	for y := range h {
 		for x := range w {

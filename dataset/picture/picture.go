@@ -2,11 +2,11 @@
 // image files to RGB or grayscale pixels of a fixed size.
 //
 // Decoding is deterministic: the same file gives the same bytes on every machine. The decoders use integer arithmetic. Resizing
-// uses 22-bit fixed point and is bit-identical to Pillow's Image.resize. Package jpeg decodes typical photographs and libraries
-// decode all other files; package pixel holds the inner loops.
+// uses 22-bit fixed point and is bit-identical to Pillow's Image.resize, or to PyTorch's resizing of bytes. Package jpeg decodes
+// typical photographs and libraries decode all other files; package pixel holds the inner loops.
 //
-//	file ─► Look: format ─► decoder ─► rows of pixels ─► resize ─► EXIF orientation  ─► Decode: bytes
-//	                                                                                 └► DecodeDeep: 16 bits
+//	file ─► Look: format ─► decoder ─► rows of pixels ─► resize ─► EXIF orientation ─► crop ─► Decode: bytes
+//	                                                                                         └► DecodeDeep: 16 bits
 package picture
 
 import (
@@ -30,6 +30,12 @@ type Steps struct {
 	Numerics int `json:"numerics,omitempty"`
 	// Levels is the value of white in 16-bit grayscale images, such as 4095 for 12-bit data. 0 means 8-bit data.
 	Levels int `json:"levels,omitempty"`
+	// CropPct, if not 0, preserves the aspect ratio: the image is resized until its shorter side is ShortestEdge, and its center is
+	// cropped to Height × Width.
+	CropPct float64 `json:"crop_pct,omitempty"`
+	// Rounding is empty for the arithmetic of Pillow and timm, or Transformers. The two round the weights of the filter and the
+	// position of the crop differently.
+	Rounding string `json:"rounding,omitempty"`
 }
 
 // Colors returns the valid values of Steps.Color.
@@ -53,6 +59,8 @@ func (s Steps) Validate() error {
 		field.Check(min(s.Height, s.Width) >= 1 && max(s.Height, s.Width) <= most, "size", []int{s.Height, s.Width}, "height and width from 1 to %d", most),
 		field.OneOf("color", s.Color, Colors()...),
 		field.OneOf("filter", s.Filter, Filters()...),
+		field.Check(s.CropPct == 0 || s.CropPct >= 0.1 && s.CropPct <= 1, "crop_pct", s.CropPct, "a fraction from 0.1 to 1, or 0 for no crop"),
+		field.Check(s.Rounding == "" || s.Rounding == Transformers, "rounding", s.Rounding, "%s, or no value for the rounding of Pillow", Transformers),
 		field.Between("levels", s.Levels, 0, 1<<16-1))
 }
 
@@ -70,7 +78,6 @@ func (s Steps) Decode(file, dst []byte) error {
 	if err != nil {
 		return err
 	}
-	w, h := exif.size(s.Width, s.Height)
-	orient(exif, dst, resize(rowsOf(img, s.Channels()), w, h, s.Filter), s.Width, s.Height, s.Channels())
-	return nil
+	src := rowsOf(img, s.Channels())
+	return transform(s, dst, src.w, src.h, exif, func(w, h int) []byte { return s.resize(src, w, h) })
 }

@@ -1,6 +1,11 @@
 package picture
 
-import "github.com/dlnode/dlnode/dataset/picture/pixel"
+import (
+	"cmp"
+	"math"
+
+	"github.com/dlnode/dlnode/dataset/picture/pixel"
+)
 
 // Filters returns the names of the resampling filters. When downscaling, all but nearest use every source pixel.
 func Filters() []string { return []string{"nearest", "box", "bilinear", "bicubic"} }
@@ -34,13 +39,13 @@ var filters = map[string]filter{
 }
 
 // resize returns the resized pixels [h, w, ch] of an image. It resizes horizontally, rounds to bytes, then resizes vertically.
-func resize(src rows, w, h int, name string) []byte {
-	if name == "nearest" {
+func (s Steps) resize(src rows, w, h int) []byte {
+	if s.Filter == "nearest" {
 		return nearest(src, w, h)
 	}
-	f, line := filters[name], make([]byte, src.w*src.ch, src.w*src.ch+pixel.Spare)
+	line := make([]byte, src.w*src.ch, src.w*src.ch+pixel.Spare)
 	narrow := make([]byte, src.h*w*src.ch, src.h*w*src.ch+pixel.Spare)
-	across := taps(src.w, w, f)
+	across := s.taps(src.w, w)
 	for y := range src.h {
 		dst := narrow[y*w*src.ch:][:w*src.ch]
 		switch {
@@ -57,7 +62,7 @@ func resize(src rows, w, h int, name string) []byte {
 	if h == src.h {
 		return narrow
 	}
-	return taps(src.h, h, f).Rows(narrow, w*src.ch)
+	return s.taps(src.h, h).Rows(narrow, w*src.ch)
 }
 
 // nearest resizes by nearest neighbor. Ties go to the right.
@@ -74,36 +79,49 @@ func nearest(src rows, w, h int) []byte {
 }
 
 // taps returns the weights for resizing m elements to n, as Pillow computes them.
-func taps(m, n int, f filter) *pixel.Weights {
-	scale := float64(m) / float64(n)
+func (s Steps) taps(m, n int) *pixel.Weights {
+	f, scale := filters[s.Filter], float64(m)/float64(n)
 	wide := max(scale, 1)
 	reach, narrow := float64(f.support*wide), 1/wide
-	first, weights := make([]int, n), make([][]int32, n)
-	w := make([]float64, 0, int(2*reach)+3)
-	for i := range weights {
+	first, exact, largest := make([]int, n), make([][]float64, n), 0.0
+	for i := range exact {
 		centre := float64((float64(i) + 0.5) * scale)
 		lo, hi := max(0, int(centre-reach+0.5)), min(m, int(centre+reach+0.5))
-		w, first[i] = w[:0], lo
+		w := make([]float64, hi-lo)
 		var sum float64
-		for j := lo; j < hi; j++ {
-			v := f.weight(float64((float64(j) - centre + 0.5) * narrow))
-			w = append(w, v)
-			sum += v
+		for j := range w {
+			w[j] = f.weight(float64((float64(lo+j) - centre + 0.5) * narrow))
+			sum += w[j]
 		}
+		for j := range w {
+			w[j] /= cmp.Or(sum, 1)
+			largest = max(largest, w[j])
+		}
+		first[i], exact[i] = lo, w
+	}
+	weights, bits := make([][]int32, n), s.precision(largest)
+	for i, w := range exact {
 		weights[i] = make([]int32, len(w))
 		for j, v := range w {
-			if sum != 0 {
-				v /= sum
-			}
-			weights[i][j] = fixed(v)
+			weights[i][j] = fixed(v, bits) << (pixel.Precision - bits)
 		}
 	}
 	return pixel.NewWeights(m, first, weights)
 }
 
+// precision returns the number of fractional bits to which weights are rounded. PyTorch, with which Transformers resizes, keeps only
+// as many as let the largest weight fit into an int16.
+func (s Steps) precision(largest float64) int {
+	bits := pixel.Precision
+	for s.Rounding == Transformers && fixed(largest, bits) > math.MaxInt16 {
+		bits--
+	}
+	return bits
+}
+
 // fixed converts a weight to fixed point, rounding half away from zero.
-func fixed(v float64) int32 {
-	v = float64(v * (1 << pixel.Precision)) // exact
+func fixed(v float64, bits int) int32 {
+	v = float64(v * float64(int32(1)<<bits)) // exact
 	if v < 0 {
 		return int32(v - 0.5)
 	}
