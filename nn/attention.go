@@ -36,6 +36,8 @@ type MultiHeadAttention struct {
 	BiasInitializer   string  `yaml:"bias_initializer" json:"bias_initializer"`       // initializer of the biases, one of [Initializers]
 
 	KernelRegularizer Regularizer      `yaml:"kernel_regularizer,omitempty" json:"kernel_regularizer,omitzero"` // regularizer of all kernels, see [Regularizer]
+	RotaryScaling     RotaryScaling    `yaml:"rotary_scaling,later,omitempty" json:"rotary_scaling,omitzero"`   // scaling of the rotary position embeddings, see [RotaryScaling]
+	QKVBias           bool             `yaml:"qkv_bias,later,omitempty" json:"qkv_bias,omitempty"`              // whether the query, key and value projections use bias vectors even if use_bias is false, as in Qwen 2
 	Adapted           `yaml:",inline"` // applies to the query and value projections
 	Common            `yaml:",inline"`
 }
@@ -61,6 +63,7 @@ func (a *MultiHeadAttention) Validate() error {
 		checkFraction("dropout", a.Dropout),
 		field.Check(a.Rotary == 0 || a.Rotary >= 1 && a.Rotary <= 1e12, "rotary", a.Rotary, "0, or a wavelength from 1 to 1e12"),
 		field.Check(a.Rotary == 0 || a.KeyDim%2 == 0, "key_dim", a.KeyDim, "an even number when rotary is set"),
+		a.RotaryScaling.validate(a.Rotary),
 		checkInitializer("kernel_initializer", a.KernelInitializer),
 		checkInitializer("bias_initializer", a.BiasInitializer),
 		a.KernelRegularizer.validate("kernel_regularizer"),
@@ -174,7 +177,7 @@ func (b *builder) attendToItself(a *MultiHeadAttention) error {
 func (b *builder) attention(a *MultiHeadAttention, queries, keys timeAxis) attention {
 	c := attention{
 		Attention: kernel.Attention{Heads: a.NumHeads, Groups: a.groups(), Dim: a.KeyDim, ValueDim: a.valueDim(), Causal: a.UseCausalMask},
-		queries:   queries, keys: keys, wavelength: a.Rotary,
+		queries:   queries, keys: keys, rotary: rotary{a.Rotary, a.RotaryScaling},
 	}
 	if draw := b.draw(); a.Dropout > 0 {
 		c.drop = newDropout(a.Dropout, 1, draw)
@@ -190,7 +193,7 @@ type attention struct {
 	kernel.Attention
 	queries, keys timeAxis
 	drop          dropout // of the attention weights; width 0: none
-	wavelength    float64 // of rotary embeddings; 0: none
+	rotary
 
 	y, stats []float32
 	turns    []float32 // [steps, dim]: cosines and sines of rotary embeddings
@@ -211,8 +214,7 @@ func (a *attention) bindTo(mem *arena, maxBatch int) {
 		a.drop.streams = mem.streams(maxBatch)
 	}
 	if a.wavelength > 0 {
-		a.turns = mem.take(max(a.queries.steps, a.keys.steps) * a.Dim)
-		kernel.RotaryTable(a.turns, a.Dim, a.wavelength)
+		a.turns = mem.rotaryTable(a.rotary, max(a.queries.steps, a.keys.steps), a.Dim)
 	}
 }
 

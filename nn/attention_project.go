@@ -10,13 +10,17 @@ import (
 type projection struct {
 	name   string
 	kernel []int // shape of W
-	bias   []int // shape of b, and of a row of the result
+	bias   []int // shape of b; nil if there is none
 }
 
 // projections returns the query, key and value projections for the given number of input features.
 func (a *MultiHeadAttention) projections(values int) [3]projection {
 	heads := func(name string, heads, dim int) projection {
-		return projection{name, []int{values, heads, dim}, []int{heads, dim}}
+		p := projection{name: name, kernel: []int{values, heads, dim}}
+		if a.UseBias || a.QKVBias {
+			p.bias = []int{heads, dim}
+		}
+		return p
 	}
 	return [3]projection{
 		heads("query", a.NumHeads, a.KeyDim), heads("key", a.groups(), a.KeyDim), heads("value", a.groups(), a.valueDim()),
@@ -25,7 +29,11 @@ func (a *MultiHeadAttention) projections(values int) [3]projection {
 
 // output returns the projection of the heads' results to the given number of features.
 func (a *MultiHeadAttention) output(values int) projection {
-	return projection{"attention_output", []int{a.NumHeads, a.valueDim(), values}, []int{values}}
+	p := projection{name: "attention_output", kernel: []int{a.NumHeads, a.valueDim(), values}}
+	if a.UseBias {
+		p.bias = []int{values}
+	}
+	return p
 }
 
 // project appends projections of the current sample and concatenates their results.
@@ -40,7 +48,7 @@ func (b *builder) project(a *MultiHeadAttention, parts ...projection) error {
 		}
 		b.regularize(a.KernelRegularizer)
 		c := columns{at: p.width, units: k.Len / p.in, kernel: k}
-		if a.UseBias {
+		if part.bias != nil {
 			if c.bias, err = b.tensor(part.name+"/bias", a.BiasInitializer, part.bias...); err != nil {
 				return err
 			}

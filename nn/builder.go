@@ -27,6 +27,7 @@ type builder struct {
 	numerics int                   // as in Spec
 	lora     *Lora                 // likewise
 	holds    bool                  // Spec.HoldFrozen
+	ragged   bool                  // Spec.Padded
 
 	adaptable []string // names of the layers that could have adapters
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
@@ -113,8 +114,8 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 // newBuilder returns a builder for some of a spec's layers and the given sample size.
 func newBuilder(spec Spec, input int, layers []namedLayer) *builder {
 	b := &builder{
-		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen,
-		m: &Model{input: input}, layerOf: map[string]namedLayer{}, stageOf: map[string]int{}, wanted: map[string]bool{}, deterministic: true,
+		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, ragged: spec.Padded,
+		m: &Model{input: input, recompute: spec.Recompute}, layerOf: map[string]namedLayer{}, stageOf: map[string]int{}, wanted: map[string]bool{}, deterministic: true,
 	}
 	b.want(layers)
 	for _, o := range spec.Outputs {

@@ -48,6 +48,10 @@ func checkPaddingID(id int, mask bool, rows int) error {
 }
 
 func (e *Embedding) add(b *builder) error {
+	if b.ragged {
+		masking := *e
+		masking.MaskZero, masking.PaddingID, e = true, padding, &masking
+	}
 	lo, ok := b.ofData()
 	if len(b.shape) != 1 || !ok {
 		return fmt.Errorf("an embedding must be applied directly to the data's integer indices, with one axis and no operation before it; got input shape %s", shapeString(b.shape))
@@ -116,6 +120,8 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 			e.prefetch(table, i, 0, e.d)
 			if r, ok := e.index(e.x[i]); ok {
 				copy(row(p.dst, i, e.d), row(table, r, e.d))
+			} else if e.x[i] == padding && e.padding == padding {
+				clear(row(p.dst, i, e.d))
 			} else {
 				fill(row(p.dst, i, e.d), float32(math.NaN()))
 			}
@@ -205,6 +211,9 @@ func (e *embedding) clearUsed(grads []float32) []int {
 func (m *Model) CheckInput(x []float32) error {
 	for _, e := range m.vocabularies {
 		for i, v := range x[e.lo:e.hi] {
+			if v == padding && e.padding == padding {
+				continue
+			}
 			if !(v >= 0 && v < float32(e.rows)) || float32(int(v)) != v {
 				return fmt.Errorf("value %d is %v, but must be an integer from 0 to %d: the model's embedding has input_dim %d", e.lo+i, v, e.rows-1, e.rows)
 			}

@@ -18,6 +18,8 @@ type Model struct {
 	widest int // maximum number of values per sample that Workspace.grad must hold at once
 	masks  []maskPlan
 
+	recompute bool // as in Spec
+
 	vocabularies []vocabulary   // of the embeddings that the model begins with
 	tables       []string       // the names of the tensors of embeddings
 	shared       []sharedTensor // tensors that several operations use

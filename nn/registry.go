@@ -74,6 +74,7 @@ var activations = map[string]activation{
 	"elu":          byOutput(kernel.ELU, kernel.ELUGrad),                 // exponential linear unit: x if x > 0, else e^x - 1
 	"exponential":  byOutput(kernel.Exp, kernel.Multiply),                // e^x
 	"gelu":         byInput(kernel.GELU32, kernel.GELU32Grad),            // Gaussian error linear unit: x·Φ(x), computed with the error function rather than the tanh approximation
+	"gelu_tanh":    byInput(kernel.GELUTanh, kernel.GELUTanhGrad),        // the tanh approximation of gelu, as in GPT-2: x/2·(1 + tanh(√(2/π)·(x + 0.044715·x³)))
 	"hard_sigmoid": byOutput(kernel.HardSigmoid, kernel.HardSigmoidGrad), // (x + 3)/6, clipped to [0, 1]
 	"hard_swish":   byInput(kernel.HardSwish, kernel.HardSwishGrad),      // x·hard_sigmoid(x), called hard_silu in Keras
 	"leaky_relu":   leaky(0.2),                                           // x if x > 0, else 0.2·x

@@ -42,6 +42,12 @@ type Spec struct {
 	// PoolSteps makes metrics such as accuracy a mean over the unmasked timesteps of all samples, instead of a mean of per-sample
 	// means. It has no effect before numerics version 4.
 	PoolSteps bool
+	// Padded says that -1 marks the padding of sequences. Every embedding masks it, and losses and metrics ignore timesteps with this
+	// label.
+	Padded bool
+	// Recompute makes Backward recompute the activations inside residual blocks, so that Forward need not store them (gradient
+	// checkpointing). It does not affect results.
+	Recompute bool
 
 	// Numerics is the numerics version of the layers, as in a job. 0 means the newest.
 	Numerics int

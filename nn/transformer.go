@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -44,7 +45,12 @@ type TransformerBlock struct {
 	Rotary            float64 `yaml:"rotary" json:"rotary"`                           // maximum wavelength of rotary position embeddings, as in [MultiHeadAttention]
 	KernelInitializer string  `yaml:"kernel_initializer" json:"kernel_initializer"`   // initializer of the kernels, one of [Initializers]
 	BiasInitializer   string  `yaml:"bias_initializer" json:"bias_initializer"`       // initializer of the biases, one of [Initializers]
-	Common            `yaml:",inline"`
+
+	Gated         bool          `yaml:"gated,later,omitempty" json:"gated,omitempty"`                  // whether the feed-forward network is a gated linear unit, as in Llama: the activation applies to a third layer, feedforward_gate_dense, whose output multiplies that of the intermediate layer
+	KeyDim        int           `yaml:"key_dim,later,omitempty" json:"key_dim,omitempty"`              // size of each attention head; 0 means the number of input features divided by num_heads
+	QKVBias       bool          `yaml:"qkv_bias,later,omitempty" json:"qkv_bias,omitempty"`            // as in [MultiHeadAttention]
+	RotaryScaling RotaryScaling `yaml:"rotary_scaling,later,omitempty" json:"rotary_scaling,omitzero"` // scaling of the rotary position embeddings, see [RotaryScaling]
+	Common        `yaml:",inline"`
 }
 
 // NewTransformerEncoder returns an encoder with Keras Hub's defaults.
@@ -78,7 +84,7 @@ func (t *TransformerDecoder) Validate() error {
 func (t *TransformerBlock) validate() error {
 	return errors.Join(
 		checkUnits("intermediate_dim", t.IntermediateDim),
-		t.attention(2).Validate(), // the head size depends on the input
+		t.attention(cmp.Or(t.KeyDim, 2)).Validate(), // the default head size depends on the input
 		checkActivation("activation", t.Activation),
 		field.Check(float32(t.LayerNormEpsilon) > 0 && t.LayerNormEpsilon <= 1, "layer_norm_epsilon", t.LayerNormEpsilon, "above 0 and at most 1"),
 		field.OneOf("normalization", t.Normalization, "layer_normalization", "rms_normalization"),
@@ -103,7 +109,7 @@ func (t *TransformerDecoder) add(b *builder) error {
 	}
 	if len(sources) == 2 {
 		a := t.attention(t.keyDim(b))
-		a.Rotary = 0 // the positions of the two sequences are unrelated
+		a.Rotary, a.RotaryScaling = 0, RotaryScaling{} // the positions of the two sequences are unrelated
 		if err := t.part(b, "cross_attention", func() error { return b.inside("cross_attention", &crossLayer{a, sources[1]}) }); err != nil {
 			return err
 		}
@@ -135,12 +141,13 @@ func (t *TransformerBlock) attend(b *builder, name string, causal bool) error {
 	return t.part(b, "self_attention", func() error { return b.inside(name, a) })
 }
 
-func (t *TransformerBlock) keyDim(b *builder) int { return b.shape[1] / t.NumHeads }
+func (t *TransformerBlock) keyDim(b *builder) int { return cmp.Or(t.KeyDim, b.shape[1]/t.NumHeads) }
 
 func (t *TransformerBlock) attention(keyDim int) *MultiHeadAttention {
 	a := NewMultiHeadAttention(t.NumHeads, keyDim)
 	a.NumKeyValueHeads, a.Rotary, a.Dropout, a.UseBias = t.NumKeyValueHeads, t.Rotary, t.Dropout, t.UseBias
 	a.KernelInitializer, a.BiasInitializer = t.KernelInitializer, t.BiasInitializer
+	a.QKVBias, a.RotaryScaling = t.QKVBias, t.RotaryScaling
 	return a
 }
 
@@ -148,19 +155,36 @@ func (t *TransformerBlock) attention(keyDim int) *MultiHeadAttention {
 func (t *TransformerBlock) feedForward(b *builder) error {
 	values := b.shape[1]
 	return t.part(b, "feedforward", func() error {
-		for _, l := range []struct {
-			name       string
-			units      int
-			activation string
-		}{{"feedforward_intermediate_dense", t.IntermediateDim, t.Activation}, {"feedforward_output_dense", values, "linear"}} {
-			d := NewDense(l.units, l.activation)
-			d.UseBias, d.KernelInitializer, d.BiasInitializer = t.UseBias, t.KernelInitializer, t.BiasInitializer
-			if err := b.inside(l.name, d); err != nil {
-				return err
-			}
+		if err := t.intermediate(b); err != nil {
+			return err
 		}
-		return nil
+		return t.dense(b, "feedforward_output_dense", values, "linear")
 	})
+}
+
+// intermediate appends the hidden layer of the feed-forward network, with its gate if it has one (Shazeer 2020).
+func (t *TransformerBlock) intermediate(b *builder) error {
+	const name = "feedforward_intermediate_dense"
+	if !t.Gated {
+		return t.dense(b, name, t.IntermediateDim, t.Activation)
+	}
+	from := b.seal()
+	b.begin(nil, from)
+	if err := t.dense(b, "feedforward_gate_dense", t.IntermediateDim, t.Activation); err != nil {
+		return err
+	}
+	gate := b.seal()
+	b.begin(nil, from)
+	if err := t.dense(b, name, t.IntermediateDim, "linear"); err != nil {
+		return err
+	}
+	return b.combine(multiplying, []int{gate, b.seal()})
+}
+
+func (t *TransformerBlock) dense(b *builder, name string, units int, activation string) error {
+	d := NewDense(units, activation)
+	d.UseBias, d.KernelInitializer, d.BiasInitializer = t.UseBias, t.KernelInitializer, t.BiasInitializer
+	return b.inside(name, d)
 }
 
 // part appends a sublayer: its layers, dropout, a residual connection, and a normalization before or after them.

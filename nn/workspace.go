@@ -83,6 +83,8 @@ type arena struct {
 	read   int // the largest chunk that a convolution reads from a batch normalization
 	wide   int // float64s in allocations of their own
 
+	turns map[rotaryTable][]float32 // tables that attention layers share
+
 	pooled  bool // outputs get their memory from the outputPool
 	maxSize int  // floats of the largest output
 }

@@ -1,15 +1,43 @@
 package kernel
 
-import "github.com/dlnode/dlnode/internal/compute/fmath"
+import (
+	"math"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+)
+
+// RotaryScaling lowers the frequencies of rotary position embeddings. The zero value changes none. See nn.RotaryScaling.
+type RotaryScaling struct {
+	Factor, LowFrequencyFactor, HighFrequencyFactor float64
+	OriginalLength                                  int
+}
+
+// apply returns the scaled frequency, in radians per timestep.
+func (s RotaryScaling) apply(f float64) float64 {
+	if s.Factor == 0 {
+		return f
+	}
+	kept := 0.0
+	if s.OriginalLength > 0 {
+		turns := float64(float64(s.OriginalLength)*f) / (2 * math.Pi)
+		kept = min(max((turns-s.LowFrequencyFactor)/(s.HighFrequencyFactor-s.LowFrequencyFactor), 0), 1)
+	}
+	return float64((1-kept)*f)/s.Factor + float64(kept*f)
+}
 
 // RotaryTable sets the angles of rotary position embeddings (Su et al. 2021) for vectors of dim elements, dim even: for position t
 // and i below dim/2,
 //
 //	turns[t,i], turns[t,dim/2+i] = cos(t*f), sin(t*f)    with f = wavelength^(-2i/dim)
 func RotaryTable(turns []float32, dim int, wavelength float64) {
+	RotaryScaling{}.Table(turns, dim, wavelength)
+}
+
+// Table is [RotaryTable] with scaled frequencies.
+func (s RotaryScaling) Table(turns []float32, dim int, wavelength float64) {
 	half := dim / 2
 	for i := range half {
-		f := fmath.Pow(wavelength, -float64(2*i)/float64(dim))
+		f := s.apply(fmath.Pow(wavelength, -float64(2*i)/float64(dim)))
 		for t := 0; t*dim < len(turns); t++ {
 			angle := float64(float64(t) * f)
 			turns[t*dim+i], turns[t*dim+half+i] = float32(fmath.Cos(angle)), float32(fmath.Sin(angle))

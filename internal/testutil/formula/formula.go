@@ -10,6 +10,9 @@ var Functions = map[string]func(x float64) float64{
 	"gelu": func(x float64) float64 {
 		return limited(x, x*math.Erfc(-x/math.Sqrt2)/2)
 	},
+	"gelu_tanh": func(x float64) float64 {
+		return limited(x, x/(1+math.Exp(-2*math.Sqrt(2/math.Pi)*(x+0.044715*x*x*x))))
+	},
 	"exponential":  math.Exp,
 	"hard_sigmoid": hardSigmoid,
 	"hard_swish":   func(x float64) float64 { return limited(x, x*hardSigmoid(x)) },
