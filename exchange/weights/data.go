@@ -37,45 +37,44 @@ func (s section) open(offset, n int64) (io.ReadCloser, error) {
 // chunkBytes is the number of bytes that are read and converted at a time.
 const chunkBytes = 64 << 10
 
-// read returns the elements of a tensor, row-major.
-func (d data) read(shape []int) ([]float32, error) {
-	if d.kind.convert == nil {
-		return nil, fmt.Errorf("can't read %s data in this encoding (supported: float16, bfloat16, float32, float64 and fixed-width integers)", d.kind.name)
-	}
-	switch n := elements(shape); {
-	case n == 0:
-		return nil, nil
+// read stores the elements of a tensor in dst, row-major.
+func (d data) read(dst []float32, shape []int) error {
+	switch {
+	case d.kind.convert == nil:
+		return fmt.Errorf("can't read %s data in this encoding (supported: float16, bfloat16, float32, float64 and fixed-width integers)", d.kind.name)
+	case len(dst) == 0:
+		return nil
 	case d.strides == nil:
-		return d.row(n)
+		return d.row(dst)
 	}
-	all, err := d.row(span(shape, d.strides))
-	if err != nil {
-		return nil, err
+	all := make([]float32, span(shape, d.strides))
+	if err := d.row(all); err != nil {
+		return err
 	}
-	return ndarray.Contiguous(all, shape, d.strides), nil
+	copy(dst, ndarray.Contiguous(all, shape, d.strides))
+	return nil
 }
 
-// row returns n consecutive elements of the source.
-func (d data) row(n int) (x []float32, err error) {
-	size := d.kind.size
+// row fills x with consecutive elements of the source.
+func (d data) row(x []float32) (err error) {
+	n, size := len(x), d.kind.size
 	r, err := d.source.open(d.offset, int64(n)*int64(size))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	x = make([]float32, n)
 	buf := make([]byte, min(chunkBytes, n*size))
 	for done := 0; done < n; {
 		k := min(n-done, len(buf)/size)
 		if _, err := io.ReadFull(r, buf[:k*size]); err != nil {
-			return nil, fmt.Errorf("the file is corrupt: %w", ended(err))
+			return fmt.Errorf("the file is corrupt: %w", ended(err))
 		}
 		if i := d.kind.fill(x[done:done+k], buf, d.big); i < k {
-			return nil, fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.kind.value(buf[i*size:], d.big))
+			return fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.kind.value(buf[i*size:], d.big))
 		}
 		done += k
 	}
-	return x, checkEnd(r)
+	return checkEnd(r)
 }
 
 // checkEnd reads past the end of r, which makes a zip reader verify its checksum.

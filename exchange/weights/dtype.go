@@ -1,6 +1,7 @@
 package weights
 
 import (
+	"encoding/binary"
 	"math"
 	"math/bits"
 
@@ -35,6 +36,9 @@ func (k kind) value(b []byte, big bool) float64 {
 // fill decodes len(dst) elements. It stops at the first one that is not finite as a float32, or is an integer that float32 can't
 // represent exactly, and returns its index; len(dst) if there is none.
 func (k kind) fill(dst []float32, b []byte, big bool) int {
+	if !big && (k.name == float32s.name || k.name == bfloat16.name) {
+		return fillBits(dst, b, k.size)
+	}
 	limit := math.MaxFloat32
 	if k.name[0] == 'i' || k.name[0] == 'u' {
 		limit = 1 << 24
@@ -45,6 +49,25 @@ func (k kind) fill(dst []float32, b []byte, big bool) int {
 			return i
 		}
 		dst[i] = float32(v)
+	}
+	return len(dst)
+}
+
+// fillBits is fill for the types of most published models, which need no conversion: little-endian float32, and bfloat16, which is
+// its upper half.
+func fillBits(dst []float32, b []byte, size int) int {
+	const exponent = 0xff << 23
+	for i := range dst {
+		var v uint32
+		if size == 2 {
+			v = uint32(binary.LittleEndian.Uint16(b[2*i:])) << 16
+		} else {
+			v = binary.LittleEndian.Uint32(b[4*i:])
+		}
+		if v&exponent == exponent {
+			return i
+		}
+		dst[i] = math.Float32frombits(v)
 	}
 	return len(dst)
 }

@@ -63,7 +63,7 @@ func diagnose(head []byte) string {
 	case strings.HasPrefix(text, "<!doctype html"), strings.HasPrefix(text, "<html"):
 		return "this is a web page, not a weights file: download the file again"
 	case strings.HasPrefix(text, "{"):
-		return "this is a JSON file, such as the index of a sharded model: specify one of the shards"
+		return "this is a JSON file, not a weights file (the name of the index of a sharded model must end in " + indexSuffix + ")"
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
 		return "the file is gzip-compressed: decompress it first"
 	case bytes.HasPrefix(head, []byte("\x80")):

@@ -15,14 +15,15 @@ const (
 
 // Metadata reads the text entries of a safetensors or ONNX file. It returns nil for the other formats.
 func (f *File) Metadata() (map[string]string, error) {
-	info, err := f.file.Stat()
+	file := f.files[0]
+	info, err := file.Stat()
 	switch {
 	case err != nil:
 		return nil, err
 	case f.format == "safetensors":
-		return safetensors.ReadMetadata(io.NewSectionReader(f.file, 0, info.Size()), info.Size())
+		return safetensors.ReadMetadata(io.NewSectionReader(file, 0, info.Size()), info.Size())
 	case f.format == "ONNX":
-		return onnxpb.Metadata(f.file, info.Size())
+		return onnxpb.Metadata(file, info.Size())
 	}
 	return nil, nil
 }

@@ -132,8 +132,9 @@ func callTorch(function global, args tuple) (any, error) {
 		if len(args) > 0 {
 			return args[0], nil
 		}
-	case "torch.Size":
-		return ignored{}, nil
+	case "torch.Size", "torch.device", "collections.Counter", "__builtin__.set", "builtins.set", "__builtin__.complex", "builtins.complex",
+		"__builtin__.bytearray", "builtins.bytearray":
+		return ignored{}, nil // what torch.load accepts with weights_only, for example in the state of a scheduler
 	case "numpy.core.multiarray.scalar", "numpy._core.multiarray.scalar", "numpy.dtype", "_codecs.encode":
 		return ignored{}, nil // for example the best score
 	}

@@ -15,13 +15,14 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 )
 
 // File is an open tensor file. Its methods, except Close, are safe for concurrent use.
 type File struct {
 	format  string
 	tensors []Tensor
-	file    *os.File
+	files   []*os.File // one, or the shards of a model
 }
 
 // Tensor describes a tensor in a file.
@@ -36,8 +37,16 @@ type Tensor struct {
 // Elements returns the number of elements: the product of the dimensions.
 func (t Tensor) Elements() int { return elements(t.Shape) }
 
-// Open opens a file and lists its tensors. If the format is not supported, the error says what the file appears to be.
+// Open opens a file and lists its tensors. If the format is not supported, the error says what the file appears to be. The index of
+// a sharded model, such as model.safetensors.index.json, is opened as one file with the tensors of all shards.
 func Open(path string) (*File, error) {
+	if strings.HasSuffix(path, indexSuffix) {
+		return openShards(path)
+	}
+	return openFile(path)
+}
+
+func openFile(path string) (*File, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -46,7 +55,7 @@ func Open(path string) (*File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), file.Close())
 	}
-	f.file = file
+	f.files = []*os.File{file}
 	return f, nil
 }
 
@@ -111,15 +120,29 @@ func (f *File) Find(name string) (Tensor, bool) {
 // Read returns the elements of one of the file's tensors, row-major. It fails if the file is corrupt, or if an element is not finite
 // or float32 can't represent it; float64 values are rounded.
 func (f *File) Read(t Tensor) ([]float32, error) {
-	if t.data.source == nil {
-		panic("weights: the tensor does not come from a file")
-	}
-	x, err := t.data.read(t.Shape)
-	if err != nil {
-		return nil, fmt.Errorf("tensor %s: %w", t.Name, err)
+	x := make([]float32, t.Elements())
+	if err := f.ReadInto(x, t); err != nil {
+		return nil, err
 	}
 	return x, nil
 }
 
+// ReadInto is like [File.Read], but stores the elements in dst, whose length must be t.Elements(). It needs no memory in
+// proportion to the tensor's size, unless the tensor is stored with strides.
+func (f *File) ReadInto(dst []float32, t Tensor) error {
+	if t.data.source == nil || len(dst) != t.Elements() {
+		panic("weights: the tensor does not come from a file, or dst has the wrong length")
+	}
+	if err := t.data.read(dst, t.Shape); err != nil {
+		return fmt.Errorf("tensor %s: %w", t.Name, err)
+	}
+	return nil
+}
+
 // Close closes the file.
-func (f *File) Close() error { return f.file.Close() }
+func (f *File) Close() (err error) {
+	for _, file := range f.files {
+		err = errors.Join(err, file.Close())
+	}
+	return err
+}

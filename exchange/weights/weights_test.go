@@ -36,6 +36,7 @@ func TestTheSameTensorsComeFromAllFormats(t *testing.T) {
 		"bfloat16.pt":          {"PyTorch", "bfloat16", 0, ""},
 		"training.pt":          {"PyTorch", "float32", 1, ""},
 		"parameters_old.pt":    {"PyTorch (older than 1.6)", "float32", 1, ""},
+		"scheduler.pt":         {"PyTorch", "float32", 0, ""},
 		"views.pt":             {"PyTorch", "float32", 1, ""},
 		"model.onnx":           {"ONNX", "float32", 0, ""},
 	} {

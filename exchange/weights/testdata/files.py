@@ -50,6 +50,8 @@ torch.save({"epoch": 3, "model": dict(linear.named_parameters(prefix="fc")), "em
 flat = torch.cat([torch.zeros(5), state["fc.weight"].T.flatten(), state["fc.bias"]])
 torch.save({"fc.weight": flat[5:17].view(4, 3).T, "fc.bias": flat[17:]}, "views.pt")
 torch.save(linear, "module.pt")
+scheduler = torch.optim.lr_scheduler.MultiStepLR(torch.optim.SGD(linear.parameters()), [3])
+torch.save({"model": state, "lr_scheduler": scheduler.state_dict(), "seen": {1, 2}, "device": torch.device("cpu")}, "scheduler.pt")
 
 graph = helper.make_graph(
     [helper.make_node("Gemm", ["x", "fc.weight", "fc.bias"], ["y"], transB=1)], "g",

@@ -1,0 +1,64 @@
+package weights
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// indexSuffix ends the name of the file in which Transformers lists the shard of each tensor.
+const indexSuffix = ".index.json"
+
+// readIndex returns the file name of each tensor.
+func readIndex(path string) (map[string]string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var index struct {
+		ShardOf map[string]string `json:"weight_map"`
+	}
+	if err := json.Unmarshal(text, &index); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if len(index.ShardOf) == 0 {
+		return nil, fmt.Errorf("%s: weight_map lists no tensors", path)
+	}
+	for tensor, shard := range index.ShardOf {
+		if !filepath.IsLocal(shard) {
+			return nil, fmt.Errorf("%s: tensor %s: the shard %q is outside the model's directory", path, tensor, shard)
+		}
+	}
+	return index.ShardOf, nil
+}
+
+// openShards opens the shards of an index as one file. It has the tensors that the index lists.
+func openShards(path string) (*File, error) {
+	shardOf, err := readIndex(path)
+	if err != nil {
+		return nil, err
+	}
+	all := &File{}
+	for _, name := range slices.Compact(slices.Sorted(maps.Values(shardOf))) {
+		shard, err := openFile(filepath.Join(filepath.Dir(path), name))
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("a shard of %s: %w", path, err), all.Close())
+		}
+		all.format, all.files = shard.format, append(all.files, shard.files...)
+		for _, t := range shard.tensors {
+			if shardOf[t.Name] == name {
+				all.tensors = append(all.tensors, t)
+				delete(shardOf, t.Name)
+			}
+		}
+	}
+	if len(shardOf) > 0 {
+		tensor := slices.Min(slices.Collect(maps.Keys(shardOf)))
+		return nil, errors.Join(fmt.Errorf("%s: tensor %s is missing from its shard %s", path, tensor, shardOf[tensor]), all.Close())
+	}
+	return all, nil
+}
