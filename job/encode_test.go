@@ -119,7 +119,7 @@ func TestRunningFieldsAreNotCanonical(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := anyJob(t)
 		b := *a
-		b.Running = Running{Checkpoint{"elsewhere", 1, 1, 1}, 99}
+		b.Running = Running{Checkpoint: Checkpoint{"elsewhere", 1, 1, 1}, MinNodes: 99}
 		if f, ok := a.Data.(*files_); ok {
 			b.Data = &files_{Path: "elsewhere", Classes: f.Classes}
 		}

@@ -130,6 +130,8 @@ type Maths struct {
 	Data Section `yaml:"data"`
 	// Random augmentation of the training images. New transformations are sampled in each epoch.
 	Augment *augment.Spec `yaml:"augment,later"`
+	// A published model to fine-tune, which replaces model and weights.
+	Pretrained *Pretrained `yaml:"pretrained,later,omitempty"`
 	// The layers, from input to output.
 	Model []Section `yaml:"model"`
 	// Pretrained weights, from another framework or another run. By default the model is randomly initialized.
@@ -265,6 +267,9 @@ type Running struct {
 	Checkpoint Checkpoint `yaml:"checkpoint"`
 	// The minimum number of nodes, at least 1. Training pauses while fewer nodes are available.
 	MinNodes int `yaml:"min_nodes"`
+	// Whether to recompute most activations in the backward pass instead of storing them. This saves memory, takes up to 50 % more time,
+	// and does not affect the result.
+	GradientCheckpointing bool `yaml:"gradient_checkpointing,omitempty"`
 }
 
 // Checkpoint specifies when and where the training state is saved.

@@ -177,7 +177,7 @@ func single(v reflect.Value, fields []entry, n *yaml.Node) *entry {
 		return find(fields, "split")
 	case EarlyStopping:
 		return find(fields, "patience")
-	case Weights:
+	case Weights, Pretrained:
 		return find(fields, "from")
 	case nn.Lora:
 		return find(fields, "rank")

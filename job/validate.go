@@ -63,13 +63,16 @@ func (c *checker) job(j *Job) {
 	if j.Augment != nil {
 		c.check("augment", j.Augment.Validate())
 	}
-	if len(j.Model) == 0 {
+	if j.Pretrained != nil {
+		c.pretrained(j)
+	}
+	if len(j.Model) == 0 && !j.NeedsExpansion() {
 		c.check("", field.Missing("model", "a list of %s", field.Either(c.reg.Layers.Kinds())))
 	}
 	for i, layer := range j.Model {
 		c.section(layerPath(i), layer, c.reg.Layers)
 	}
-	if j.Weights != nil {
+	if j.Weights != nil && j.Pretrained == nil {
 		c.check("weights", j.Weights.validate())
 	}
 	if j.Lora != nil {

@@ -15,6 +15,8 @@ type PositionEmbedding struct {
 	SequenceLength int    `yaml:"sequence_length" json:"sequence_length"` // maximum sequence length
 	Initializer    string `yaml:"initializer" json:"initializer"`         // initializer of the embeddings, one of [Initializers]
 	Common         `yaml:",inline"`
+
+	offset int // see TokenAndPositionEmbedding.PositionOffset
 }
 
 // SinePositionEncoding adds a sinusoidal position encoding to each timestep of a sequence (Vaswani et al. 2017). The wavelengths
@@ -34,7 +36,12 @@ type TokenAndPositionEmbedding struct {
 	EmbeddingsInitializer string `yaml:"embeddings_initializer" json:"embeddings_initializer"` // initializer of both embeddings, one of [Initializers]
 	MaskZero              bool   `yaml:"mask_zero" json:"mask_zero"`                           // whether token 0 is padding to be masked, as in [Embedding]
 	PaddingID             int    `yaml:"padding_id,later" json:"padding_id,omitempty"`         // with mask_zero, the padding token to use instead of 0
-	Common                `yaml:",inline"`
+	// The number of segment embeddings (token types), such as 2 for BERT; 0 means none. A token of segment s is input as its ID plus
+	// s·vocabulary_size. The embeddings are stored in NAME/token_embedding/segment_embeddings.
+	NumSegments int `yaml:"num_segments,later,omitempty" json:"num_segments,omitempty"`
+	// The number of unused position embeddings before that of the first timestep, such as 2 for RoBERTa.
+	PositionOffset int `yaml:"position_offset,later,omitempty" json:"position_offset,omitempty"`
+	Common         `yaml:",inline"`
 }
 
 // NewPositionEmbedding returns a position embedding with Keras Hub's defaults.
@@ -69,6 +76,8 @@ func (e *TokenAndPositionEmbedding) Validate() error {
 		checkUnits("vocabulary_size", e.VocabularySize),
 		checkUnits("sequence_length", e.SequenceLength),
 		checkUnits("embedding_dim", e.EmbeddingDim),
+		field.Between("num_segments", e.NumSegments, 0, maxUnits/max(1, e.VocabularySize)),
+		field.Between("position_offset", e.PositionOffset, 0, maxUnits),
 		checkPaddingID(e.PaddingID, e.MaskZero, e.VocabularySize),
 		checkInitializer("embeddings_initializer", e.EmbeddingsInitializer),
 		checkName(e.Name),
@@ -83,11 +92,11 @@ func (p *PositionEmbedding) add(b *builder) error {
 		return fmt.Errorf("input sequences of %d timesteps are longer than sequence_length (%d)", n, p.SequenceLength)
 	}
 	inner := b.inner()
-	t, err := b.tensor("embeddings", p.Initializer, p.SequenceLength, b.shape[1])
+	t, err := b.tensor("embeddings", p.Initializer, p.offset+p.SequenceLength, b.shape[1])
 	if err != nil {
 		return err
 	}
-	o := positions{timeAxis: timeAxis{b.mask, b.shape[0]}, d: b.shape[1], inPlace: b.reusable, table: t, inner: inner, frozen: b.frozen}
+	o := positions{timeAxis: timeAxis{b.mask, b.shape[0]}, d: b.shape[1], inPlace: b.reusable, table: t, offset: p.offset, inner: inner, frozen: b.frozen}
 	return b.push(operation{plan: o, name: p.Kind(), reusable: true, packed: true, flops: int64(b.width)})
 }
 
@@ -102,11 +111,15 @@ func (p *SinePositionEncoding) add(b *builder) error {
 func (e *TokenAndPositionEmbedding) add(b *builder) error {
 	tokens := NewEmbedding(e.VocabularySize, e.EmbeddingDim)
 	tokens.EmbeddingsInitializer, tokens.MaskZero, tokens.PaddingID = e.EmbeddingsInitializer, e.MaskZero, e.PaddingID
-	if err := b.inside("token_embedding", tokens); err != nil {
+	first := LayerSpec(tokens)
+	if e.NumSegments > 0 {
+		first = &segmentEmbedding{tokens, e.NumSegments}
+	}
+	if err := b.inside("token_embedding", first); err != nil {
 		return err
 	}
 	places := NewPositionEmbedding(e.SequenceLength)
-	places.Initializer = e.EmbeddingsInitializer
+	places.Initializer, places.offset = e.EmbeddingsInitializer, e.PositionOffset
 	return b.inside("position_embedding", places)
 }
 
@@ -118,6 +131,7 @@ type positions struct {
 	d             int
 	inPlace       bool   // y takes the place of x
 	table         Tensor // Len 0: sines and cosines
+	offset        int    // rows of the table before that of position 0
 	inner, frozen bool
 
 	wavelength float64 // of sines and cosines
@@ -147,7 +161,7 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 	if p.table.Len > 0 {
 		table = p.table.of(w.params)
 	}
-	table = table[w.past*p.d:][:max(p.steps, w.fresh)*p.d]
+	table = table[(p.offset+w.past)*p.d:][:max(p.steps, w.fresh)*p.d]
 	if p.slot >= 0 && w.fresh == 0 {
 		pass(w, w.n, p, y, table, func(o *positions, p part) {
 			for i := p.lo; i < p.hi; i++ {
@@ -165,7 +179,8 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 func (p *positions) backward(w *Workspace, dy []float32) []float32 {
 	if p.table.Len > 0 && !p.frozen {
 		grads, used := p.table.of(w.grads), p.steps*p.d
-		if len(dy) == w.n*used {
+		clear(grads[:p.offset*p.d])
+		if grads = grads[p.offset*p.d:]; len(dy) == w.n*used {
 			w.scratch.SumRows(grads[:used], dy, false)
 			clear(grads[used:])
 		} else {

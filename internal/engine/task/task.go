@@ -107,6 +107,7 @@ func (t *Task) buildModel() error {
 	if err != nil {
 		return err
 	}
+	spec.Recompute = j.GradientCheckpointing
 	if err := t.fitObjectives(&spec); err != nil {
 		return err
 	}

@@ -1,0 +1,93 @@
+package family
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+func init() { register("bert", bert) }
+
+// bert describes BERT (Devlin et al. 2019) and the models with its architecture, such as MiniLM and E5.
+func bert(d *directory, n *network) {
+	base := n.base("bert.")
+	bertBackbone(d, n, base, 0)
+	if n.Head == Embedding {
+		n.exportAs("BertModel")
+		n.unused("pooler.dense.weight", "pooler.dense.bias")
+		n.pool(d)
+		return
+	}
+	n.exportAs("BertForSequenceClassification")
+	n.add(nn.NewTokenPooling("first"))
+	n.headDense(base+"pooler.dense", "pooler", n.Width, "tanh")
+	n.classifier("classifier")
+}
+
+// bertBackbone adds the embeddings and the blocks of BERT or RoBERTa. offset is the number of position embeddings that no token uses.
+func bertBackbone(d *directory, n *network, base string, offset int) {
+	c := d.config
+	c.harmless("hidden_dropout_prob", "attention_probs_dropout_prob", "classifier_dropout", "tie_word_embeddings", "directionality",
+		"pooler_fc_size", "pooler_num_attention_heads", "pooler_num_fc_layers", "pooler_size_per_head", "pooler_type")
+	c.only("position_embedding_type", "absolute")
+	c.only("is_decoder", false)
+	c.only("add_cross_attention", false)
+	n.encoder(d, encoder{
+		vocabulary: c.size("vocab_size", 0), width: c.size("hidden_size", 768), segments: c.size("type_vocab_size", 2),
+		positions: c.between("max_position_embeddings", 512, offset+1, maxSize), offset: offset,
+		blocks: c.count("num_hidden_layers", 12), heads: c.size("num_attention_heads", 12), intermediate: c.size("intermediate_size", 3072),
+		activation: c.activation("hidden_act", "gelu"), epsilon: get(c, "layer_norm_eps", 1e-12),
+		base: base, block: "encoder.layer.%d.",
+		query: "attention.self.query", key: "attention.self.key", value: "attention.self.value", output: "attention.output.dense",
+		attentionNorm: "attention.output.LayerNorm", up: "intermediate.dense", down: "output.dense", outputNorm: "output.LayerNorm",
+	})
+}
+
+// encoder describes a post-norm transformer encoder with learned position embeddings.
+type encoder struct {
+	vocabulary, width, segments, positions, offset int
+	blocks, heads, intermediate                    int
+	activation                                     string
+	epsilon                                        float64
+
+	// The published names: the prefix of all tensors, the format of a block's prefix, and the modules in a block.
+	base, block                                                    string
+	query, key, value, output, attentionNorm, up, down, outputNorm string
+}
+
+// encoder adds the text input, the embeddings and the blocks of an encoder.
+func (n *network) encoder(d *directory, e encoder) {
+	if n.Length, n.Width = e.positions-e.offset, e.width; e.width%e.heads != 0 {
+		d.fail(fmt.Errorf("%s: the hidden size (%d) must be divisible by the number of heads (%d)", ConfigFile, e.width, e.heads))
+	}
+	tokens := nn.NewTokenAndPositionEmbedding(e.vocabulary, n.Length, e.width)
+	tokens.Name, tokens.NumSegments, tokens.PositionOffset = "embeddings", e.segments, e.offset
+	tokens.MaskZero, tokens.PaddingID = true, n.textInput(d, tokens)
+	norm := nn.NewLayerNormalization()
+	norm.Name, norm.Epsilon = "embeddings_norm", e.epsilon
+	if n.add(tokens, norm); n.dropout > 0 {
+		n.add(nn.NewDropout(n.dropout))
+	}
+	n.ignore("embeddings.position_ids", "embeddings.token_type_ids")
+	n.tensor(e.base+"embeddings.word_embeddings.weight", nil, "embeddings/token_embedding/embeddings")
+	n.tensor(e.base+"embeddings.position_embeddings.weight", nil, "embeddings/position_embedding/embeddings")
+	if e.segments > 0 {
+		n.tensor(e.base+"embeddings.token_type_embeddings.weight", nil, "embeddings/token_embedding/segment_embeddings")
+	}
+	n.norm(e.base+"embeddings.LayerNorm", norm.Name)
+
+	for i := range e.blocks {
+		b := nn.NewTransformerEncoder(e.intermediate, e.heads)
+		b.Name, b.Activation, b.LayerNormEpsilon, b.Dropout = blockName(i), e.activation, e.epsilon, n.dropout
+		n.add(b)
+		theirs := e.base + fmt.Sprintf(e.block, i)
+		n.linear(theirs+e.query, b.Name+"/self_attention_layer/query")
+		n.linear(theirs+e.key, b.Name+"/self_attention_layer/key")
+		n.linear(theirs+e.value, b.Name+"/self_attention_layer/value")
+		n.linear(theirs+e.output, b.Name+"/self_attention_layer/attention_output")
+		n.norm(theirs+e.attentionNorm, b.Name+"/self_attention_layer_norm")
+		n.linear(theirs+e.up, b.Name+"/feedforward_intermediate_dense")
+		n.linear(theirs+e.down, b.Name+"/feedforward_output_dense")
+		n.norm(theirs+e.outputNorm, b.Name+"/feedforward_layer_norm")
+	}
+}

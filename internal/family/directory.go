@@ -1,0 +1,123 @@
+package family
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// ConfigFile is the name of a model's configuration in its directory.
+const ConfigFile = "config.json"
+
+// maxSettings is the largest size of a file of settings, in bytes. The labels of ImageNet-21k take 1.6 MB.
+const maxSettings = 16 << 20
+
+// directory is a model directory while it is read.
+type directory struct {
+	path   string // "" if there is only a configuration
+	config *settings
+	opened []*settings
+	kept   map[string][]byte // the files that an export writes again, by their relative paths with slashes
+	errs   []error
+}
+
+func openDirectory(path string) *directory {
+	d := &directory{path: path, kept: map[string][]byte{}}
+	if d.config = d.settings(ConfigFile); d.kept[ConfigFile] == nil && d.errs == nil {
+		d.fail(fmt.Errorf("%s: %w", ConfigFile, fs.ErrNotExist))
+	}
+	return d
+}
+
+// settings reads a JSON object from a file, and keeps the file for the export. A missing file has no settings.
+func (d *directory) settings(name string) *settings { return d.parse(name+": ", d.keep(name)) }
+
+// keep returns the content of a file, or nil if it is missing, and keeps it for the export.
+func (d *directory) keep(name string) []byte {
+	if d.path == "" {
+		return nil
+	}
+	if !filepath.IsLocal(name) {
+		d.fail(fmt.Errorf("%s: the path leads out of the directory", name))
+		return nil
+	}
+	path := filepath.Join(d.path, name)
+	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxSettings) {
+		d.fail(fmt.Errorf("%s: expected a file of at most %d bytes", name, maxSettings))
+		return nil
+	}
+	content, err := os.ReadFile(path)
+	if err == nil {
+		d.kept[name] = content
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		d.fail(err)
+	}
+	return content
+}
+
+// fail records an error, unless it is nil.
+func (d *directory) fail(err error) {
+	for _, e := range field.List(err) {
+		if d.path != "" {
+			e = fmt.Errorf("%s: %w", d.path, e)
+		}
+		if !slices.ContainsFunc(d.errs, func(other error) bool { return other.Error() == e.Error() }) {
+			d.errs = append(d.errs, e)
+		}
+	}
+}
+
+// failed returns the errors so far.
+func (d *directory) failed() error { return errors.Join(d.errs...) }
+
+// check returns all errors, including those for the settings that nothing has read.
+func (d *directory) check() error {
+	for _, s := range d.opened {
+		d.fail(s.unknown())
+	}
+	return d.failed()
+}
+
+// files returns the kept files without whitespace, with edits applied to config.json.
+func (d *directory) files(edits map[string]any) (_ map[string]string, err error) {
+	all := map[string]string{}
+	for name, content := range d.kept {
+		var compact bytes.Buffer
+		if strings.HasSuffix(name, ".json") && json.Compact(&compact, content) == nil {
+			content = compact.Bytes()
+		}
+		all[name] = string(content)
+	}
+	all[ConfigFile], err = edited(all[ConfigFile], edits)
+	return all, err
+}
+
+// edited returns a JSON object with some values replaced. A nil value removes its key.
+func edited(object string, edits map[string]any) (string, error) {
+	var raw map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(object), &raw); err != nil {
+		return "", err
+	}
+	values := make(map[string]any, len(raw))
+	for key, v := range raw {
+		values[key] = v
+	}
+	for key, v := range edits {
+		if values[key] = v; v == nil {
+			delete(values, key)
+		}
+	}
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	err := enc.Encode(values)
+	return strings.TrimSpace(b.String()), err
+}

@@ -1,0 +1,108 @@
+package family
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+// timmType stands for the model_type of timm's models, whose config.json has none.
+const timmType = "timm"
+
+// The losses of published heads.
+const (
+	classLoss      = "sparse_categorical_crossentropy"
+	multiLabelLoss = "binary_crossentropy"
+	regressionLoss = "mean_squared_error"
+)
+
+// readHead reads the settings that all configurations share, and returns the head that the model was published with. A head that dlnode
+// doesn't have, such as that of a masked language model, counts as none.
+func (n *network) readHead(c *settings) Head {
+	n.loss = classLoss
+	if n.Type == timmType {
+		n.Outputs, n.Labels = c.between("num_classes", 0, 0, maxSize), get[[]string](c, "label_names", nil)
+		if n.Labels != nil && len(n.Labels) != n.Outputs {
+			c.reject("label_names", "%d names", n.Outputs)
+		}
+		if n.Outputs == 0 {
+			return Embedding
+		}
+		return Classifier
+	}
+	c.harmless(metadata...)
+	c.only("pruned_heads", struct{}{})
+	n.edits["torch_dtype"], n.edits["dtype"], n.edits["_name_or_path"] = nil, "float32", nil
+	architecture := strings.Join(get[[]string](c, "architectures", nil), " ")
+	if !strings.HasSuffix(architecture, "ForSequenceClassification") && !strings.HasSuffix(architecture, "ForImageClassification") {
+		return Embedding
+	}
+	n.readLabels(c)
+	switch problem := c.oneOf("problem_type", "", "", "single_label_classification", "multi_label_classification", "regression"); {
+	case problem == "multi_label_classification":
+		n.loss = multiLabelLoss
+	case problem == "regression" || n.Outputs == 1:
+		n.loss = regressionLoss
+	}
+	return Classifier
+}
+
+// metadata lists the keys that any config.json of transformers may have, and that change no output of a forward pass in float32.
+var metadata = strings.Fields(`transformers_version transformers.js_config torch_dtype dtype name_or_path finetuning_task task_specific_params
+	id2label label2id num_labels problem_type initializer_range use_cache gradient_checkpointing chunk_size_feed_forward return_dict
+	output_past output_attentions output_hidden_states torchscript use_bfloat16 tf_legacy_loss attn_implementation
+	bos_token_id eos_token_id eos_token_ids pad_token_id sep_token_id`)
+
+// readLabels reads the labels of a classifier of transformers. By default it has two outputs.
+func (n *network) readLabels(c *settings) {
+	names := get[map[string]string](c, "id2label", nil)
+	if n.Outputs = len(names); n.Outputs == 0 {
+		n.Outputs = c.size("num_labels", 2)
+	}
+	for id := range len(names) {
+		name, ok := names[strconv.Itoa(id)]
+		if n.Labels = append(n.Labels, name); !ok {
+			c.reject("id2label", "the ids from 0 to %d", len(names)-1)
+		}
+	}
+}
+
+// nameOutputs gives the preprocessing the labels of the published classifier.
+func (n *network) nameOutputs() { n.Preprocessing.ClassNames = n.Labels }
+
+// headDense appends a dense layer between the backbone and the output layer of a classifier. published is its name in the files,
+// which may lack it.
+func (n *network) headDense(published, name string, units int, activation string) {
+	d := nn.NewDense(units, activation)
+	d.Name = name
+	n.add(d)
+	n.HeadLayers = append(n.HeadLayers, name)
+	n.linear(published, name)
+	for i := len(n.Tensors) - 2; i < len(n.Tensors); i++ {
+		n.Tensors[i].Head = true
+	}
+}
+
+// classifier appends the output layer of a classifier. published is its name in the files, such as "fc".
+func (n *network) classifier(published string) {
+	if n.dropout > 0 {
+		n.add(nn.NewDropout(n.dropout))
+	}
+	n.headDense(published, OutputLayer, max(1, n.Outputs), outputActivation(n.loss))
+}
+
+// outputActivation returns the activation of an output layer that is trained with a loss.
+func outputActivation(loss string) string {
+	switch {
+	case nn.Regression(loss):
+		return "linear"
+	case strings.HasPrefix(loss, "binary_"):
+		return "sigmoid"
+	}
+	return "softmax"
+}
+
+// blockName returns the name of the i-th transformer block, from 0.
+func blockName(i int) string { return fmt.Sprintf("block_%d", i) }

@@ -1,0 +1,97 @@
+package family
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Snapshot returns the model with the weights in a file as a checkpoint, for inference. It sets Dropped.
+func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
+	net, params, err := m.Load(weightsPath)
+	if err != nil {
+		return nil, err
+	}
+	j := job.Default()
+	j.Model, j.Loss, j.Batch = sections(m.Layers), m.loss, job.Batch{Global: 8, Microbatch: 8}
+	if m.Head == Embedding {
+		j.Loss = regressionLoss
+	}
+	return &checkpoint.Snapshot{Job: j.Canonical(), Data: m.Preprocessing.Encode(), Model: tensorsOf(net, params)}, nil
+}
+
+// Load returns the model's network for a short input, and its parameters from a weights file. They are the same for every input size.
+func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err error) {
+	input := m.Preprocessing.Input
+	if m.Length > 0 {
+		input = []int{1}
+	}
+	if net, err = Build(m.Layers, input); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", ConfigFile, err)
+	}
+	err = withFile(weightsPath, func(f *weights.File) error {
+		if err := m.match(f); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(m.Tensors, func(t Tensor) bool { return t.Shape == nil }); i >= 0 {
+			return fmt.Errorf("the tensor %s of the head is missing", m.Tensors[i].Name)
+		}
+		params = make([]float32, net.NumParams())
+		return read(f, m.Tensors, tensorsOf(net, params))
+	})
+	return net, params, err
+}
+
+// Build returns the network of some layers for inference.
+func Build(layers []nn.LayerSpec, input []int) (*nn.Model, error) {
+	width, err := nn.Outputs(layers, input)
+	if err != nil {
+		return nil, err
+	}
+	return nn.Build(nn.Spec{Layers: layers, Loss: regressionLoss}, input, nn.Target{Len: width})
+}
+
+// read copies the tensors of a table from a file to those of a model.
+func read(f *weights.File, table []Tensor, model []checkpoint.Tensor) error {
+	for _, t := range table {
+		if len(t.Ours) == 0 {
+			continue
+		}
+		if err := t.read(f, model); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withFile calls use with an open weights file.
+func withFile(path string, use func(*weights.File) error) error {
+	f, err := weights.Open(path)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(use(f), f.Close()); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// tensorsOf returns the tensors of a network as parts of its parameters.
+func tensorsOf(net *nn.Model, params []float32) (all []checkpoint.Tensor) {
+	for _, t := range net.Tensors() {
+		all = append(all, checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: params[t.Off : t.Off+t.Len]})
+	}
+	return all
+}
+
+func sections(layers []nn.LayerSpec) (all []job.Section) {
+	for _, l := range layers {
+		all = append(all, l)
+	}
+	return all
+}

@@ -1,0 +1,256 @@
+package family
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+)
+
+// Tensor is a row of the table that maps the tensors of a published model to dlnode's. The published tensor is transposed by Axes, cut
+// along its last axis into equal parts, one for each of Ours, and reshaped.
+type Tensor struct {
+	Name string   `json:"name"`           // in an exported file
+	Ours []string `json:"ours,omitempty"` // empty for a tensor that no layer uses; an export fills it with zeros
+	Axes []int    `json:"axes,omitempty"` // as for numpy.transpose; empty keeps the order of the elements
+	Head bool     `json:"head,omitempty"` // it belongs to a dense layer of the head, which may be new
+
+	Shape []int  `json:"shape"`          // in the published file; nil until the table is matched, and for a tensor that the file lacks
+	From  string `json:"from,omitempty"` // its name in the published file, if that is not Name
+}
+
+// The layouts of PyTorch, as values of Tensor.Axes.
+var (
+	linearAxes = []int{1, 0}       // [out, in] to [in, out]
+	convAxes   = []int{2, 3, 1, 0} // [out, in, height, width] to [height, width, in, out]
+)
+
+// tensor adds a row to the table.
+func (n *network) tensor(published string, axes []int, ours ...string) {
+	n.Tensors = append(n.Tensors, Tensor{Name: published, Ours: ours, Axes: axes})
+}
+
+// linear adds the weight and the bias of a torch.nn.Linear.
+func (n *network) linear(published, ours string) {
+	n.tensor(published+".weight", linearAxes, ours+"/kernel")
+	n.tensor(published+".bias", nil, ours+"/bias")
+}
+
+// norm adds the weight and the bias of a normalization layer.
+func (n *network) norm(published, ours string) {
+	n.tensor(published+".weight", nil, ours+"/gamma")
+	n.tensor(published+".bias", nil, ours+"/beta")
+}
+
+// unused adds tensors that no layer uses, but that the other framework expects if the published file has them.
+func (n *network) unused(published ...string) {
+	for _, name := range published {
+		n.tensor(name, nil)
+	}
+}
+
+// oldNames replaces the names that TensorFlow gave to the tensors of a normalization.
+var oldNames = strings.NewReplacer(".gamma", ".weight", ".beta", ".bias")
+
+// match finds the tensors of the table in a file, and records those of the file that the table lacks.
+func (m *Model) match(f *weights.File) error {
+	plain := func(name string) string { return strings.TrimPrefix(oldNames.Replace(name), m.prefix) }
+	left := map[string]weights.Tensor{}
+	for _, t := range f.Tensors() {
+		left[plain(t.Name)] = t
+	}
+	var table []Tensor
+	var missing []string
+	for _, t := range m.Tensors {
+		found, ok := left[plain(t.Name)]
+		delete(left, plain(t.Name))
+		switch {
+		case ok:
+			if t.Shape = append([]int{}, found.Shape...); found.Name != t.Name {
+				t.From = found.Name
+			}
+		case len(t.Ours) == 0:
+			continue
+		case !t.Head:
+			missing = append(missing, t.Name)
+		}
+		table = append(table, t)
+	}
+	if missing != nil {
+		return fmt.Errorf("tensors that %s requires are missing: %s", ConfigFile, abbreviate(missing))
+	}
+	m.Tensors, m.Dropped = table, nil
+	for _, t := range f.Tensors() {
+		if _, unused := left[plain(t.Name)]; unused && !slices.ContainsFunc(m.ignored, func(end string) bool { return strings.HasSuffix(t.Name, end) }) {
+			m.Dropped = append(m.Dropped, t.Name)
+		}
+	}
+	return nil
+}
+
+// abbreviate lists the first few names.
+func abbreviate(names []string) string {
+	const limit = 6
+	if len(names) > limit {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
+	}
+	return strings.Join(names, ", ")
+}
+
+// parts returns the tensors of a model that the row consists of.
+func (t Tensor) parts(model []checkpoint.Tensor) (parts []checkpoint.Tensor, err error) {
+	for _, name := range t.Ours {
+		part, ok := checkpoint.Find(model, name)
+		if !ok {
+			return nil, fmt.Errorf("%s: the model has no tensor %s", t.Name, name)
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
+
+// columns returns the length of the last axis of a part, before it is reshaped. It fails unless the published shape fits the parts.
+func (t Tensor) columns(parts []checkpoint.Tensor) (int, error) {
+	if len(t.Shape) == 0 || len(t.Axes) > 0 && !isPermutation(t.Axes, len(t.Shape)) {
+		return 0, fmt.Errorf("%s has the shape %v (want %d axes)", t.Name, t.Shape, max(1, len(t.Axes)))
+	}
+	shape := reorder(t.Shape, t.Axes)
+	last := &shape[len(shape)-1]
+	whole := *last%len(parts) == 0
+	*last /= len(parts)
+	for _, p := range parts {
+		if !whole || !regroups(shape, p.Shape) {
+			return 0, fmt.Errorf("%s has the shape %v, which does not fit %s of shape %v (do the weights belong to this %s?)", t.Name, t.Shape, p.Name, p.Shape, ConfigFile)
+		}
+	}
+	return *last, nil
+}
+
+// read copies the row's tensor from a file to the tensors of a model.
+func (t Tensor) read(f *weights.File, model []checkpoint.Tensor) error {
+	name := t.Name
+	if t.From != "" {
+		name = t.From
+	}
+	source, ok := f.Find(name)
+	if !ok || !slices.Equal(source.Shape, t.Shape) {
+		return errors.New("the file has changed since its settings were read")
+	}
+	parts, err := t.parts(model)
+	if err != nil {
+		return err
+	}
+	columns, err := t.columns(parts)
+	if err != nil {
+		return err
+	}
+	x, err := f.Read(source)
+	if err != nil {
+		return err
+	}
+	x = transpose(x, t.Shape, t.Axes)
+	for i := range len(x) / columns {
+		copy(parts[i%len(parts)].Data[i/len(parts)*columns:], x[i*columns:][:columns])
+	}
+	return nil
+}
+
+// published is the inverse of read: it returns the row's tensor from the tensors of a model.
+func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) {
+	parts, err := t.parts(model)
+	if err != nil || len(parts) == 0 {
+		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, elements(t.Shape))}, err
+	}
+	back := inverse(t.Axes)
+	if t.Head {
+		t.Shape = reorder(parts[0].Shape, back)
+	}
+	columns, err := t.columns(parts)
+	if err != nil {
+		return checkpoint.Tensor{}, err
+	}
+	x := parts[0].Data
+	if len(parts) > 1 {
+		x = make([]float32, 0, elements(t.Shape))
+		for i := range cap(x) / columns {
+			x = append(x, parts[i%len(parts)].Data[i/len(parts)*columns:][:columns]...)
+		}
+	}
+	return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: transpose(x, reorder(t.Shape, t.Axes), back)}, nil
+}
+
+func elements(shape []int) int {
+	n := 1
+	for _, d := range shape {
+		n *= d
+	}
+	return n
+}
+
+// regroups reports whether one shape results from the other by merging adjacent axes.
+func regroups(a, b []int) bool {
+	merges := func(coarse, fine []int) bool {
+		for i, j := 0, 0; i < len(coarse); i++ {
+			for j < len(fine) && elements(fine[:j]) < elements(coarse[:i+1]) {
+				j++
+			}
+			if elements(fine[:j]) != elements(coarse[:i+1]) {
+				return false
+			}
+		}
+		return true
+	}
+	return elements(a) == elements(b) && (merges(a, b) || merges(b, a))
+}
+
+func isPermutation(axes []int, n int) bool {
+	sorted := slices.Compact(slices.Sorted(slices.Values(axes)))
+	return len(axes) == n && len(sorted) == n && sorted[0] == 0 && sorted[n-1] == n-1
+}
+
+// reorder returns a copy of values in the order of axes, or in their own order if there are no axes.
+func reorder(values, axes []int) []int {
+	out := slices.Clone(values)
+	for i, axis := range axes {
+		out[i] = values[axis]
+	}
+	return out
+}
+
+// inverse returns the permutation that undoes axes.
+func inverse(axes []int) []int {
+	back := make([]int, len(axes))
+	for i := range back {
+		back[i] = slices.Index(axes, i)
+	}
+	return back
+}
+
+// transpose is numpy.transpose for a row-major array. Without axes it returns x.
+func transpose(x []float32, shape, axes []int) []float32 {
+	if len(axes) == 0 {
+		return x
+	}
+	out := make([]float32, len(x))
+	if slices.Equal(axes, linearAxes) {
+		kernel.Transpose(out, x, shape[1])
+		return out
+	}
+	strides := make([]int, len(shape))
+	for i := range shape {
+		strides[i] = elements(shape[i+1:])
+	}
+	shape, strides = reorder(shape, axes), reorder(strides, axes)
+	for i := range out {
+		at := 0
+		for axis, rest := len(shape)-1, i; axis >= 0; axis-- {
+			at, rest = at+rest%shape[axis]*strides[axis], rest/shape[axis]
+		}
+		out[i] = x[at]
+	}
+	return out
+}
