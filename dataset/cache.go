@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // decoderVersions maps each numerics version to a version in the cache key. Increase it when a decoder's output changes
@@ -42,6 +42,9 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := files.SweepDir(decoded); err != nil {
+		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
+	}
 	dirOf := func(fitted *Preprocessing) string {
 		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s%s\n%x", decoderVersions[numerics.Of(env.Numerics)], spec.Kind(), fields, fitted.Encode(), sources))
 		return filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
@@ -58,9 +61,6 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 		if err := os.RemoveAll(dir); err != nil {
 			return nil, nil, err
 		}
-	}
-	if err := cachefs.Sweep(filepath.Dir(dir), os.RemoveAll); err != nil {
-		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted

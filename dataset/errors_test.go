@@ -19,7 +19,6 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -375,8 +374,10 @@ func TestFilesOfAKilledDecoderAreRemoved(t *testing.T) {
 		"decoded/.image_folder-1.7.part/train/00000.shard": nil,
 		"decoded/.image_folder-2.7.part/train/00000.shard": nil,
 		"decoded/.image_folder-3.7.part/train/00000.shard": nil,
+		"decoded/.image_folder-4.7.part/train/00000.shard": nil, // killed a moment ago
+		"decoded/.image_folder-4.7.part.lock":              nil,
 	})
-	past := time.Now().Add(-2 * cachefs.StaleAfter)
+	past := time.Now().Add(-48 * time.Hour)
 	age := func(names ...string) {
 		for _, name := range names {
 			if err := os.Chtimes(filepath.Join(cache, "decoded", name), past, past); err != nil {

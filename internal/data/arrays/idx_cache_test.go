@@ -75,12 +75,12 @@ func TestAPartlyDecompressedFileIsRemovedOnceNobodyWritesIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	half := filepath.Join(dir, ".images.123.part") // as a killed process leaves it
-	for _, path := range []string{path, half} {
+	for _, path := range []string{path, half, half + ".lock"} {
 		if err := os.WriteFile(path, b.Bytes(), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	writer, err := files.LockTemp(half)
+	writer, err := files.LockTemp(half + ".lock")
 	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skip("no locks here")
 	} else if err != nil {

@@ -10,55 +10,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"strings"
 	"syscall"
-	"time"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 )
 
 // TempPattern returns the pattern for the temporary files and directories of name: .NAME.RANDOM.part.
 func TempPattern(name string) string { return "." + name + ".*.part" }
-
-// StaleAfter is the age at which a temporary file is stale. It is far longer than any download takes.
-const StaleAfter = 24 * time.Hour
-
-// Sweep removes the stale temporary entries that killed processes left in a directory. remove is os.Remove, or os.RemoveAll
-// where the caller creates temporary directories.
-func Sweep(above string, remove func(path string) error) (failed error) {
-	entries, err := os.ReadDir(above)
-	if IgnoreMissing(err) != nil {
-		return err
-	}
-	for _, d := range entries {
-		if !strings.HasPrefix(d.Name(), ".") || !strings.HasSuffix(d.Name(), ".part") {
-			continue
-		}
-		at := filepath.Join(above, d.Name())
-		last, err := lastWritten(at)
-		if err == nil && time.Since(last) > StaleAfter {
-			err = remove(at)
-		}
-		failed = errors.Join(failed, IgnoreMissing(err)) // another process may remove it, too
-	}
-	return failed
-}
-
-// lastWritten returns the latest modification time at or below a path.
-func lastWritten(dir string) (last time.Time, err error) {
-	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		info, err := d.Info()
-		if err == nil && info.ModTime().After(last) {
-			last = info.ModTime()
-		}
-		return err
-	})
-	return last, err
-}
 
 // IgnoreMissing returns err, or nil if the file does not exist, since another process may have removed it.
 func IgnoreMissing(err error) error {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // File is a file to download, with its expected size and checksum.
@@ -75,26 +76,22 @@ func newDownloader(c Config) *downloader {
 }
 
 // run downloads the files that are missing or corrupt.
-func (f *downloader) run(ctx context.Context, files []File) error {
+func (f *downloader) run(ctx context.Context, wanted []File) error {
 	defer func() {
 		for _, s := range f.sources {
 			s.close()
 		}
 	}()
-	swept := false
-	for _, file := range files {
+	for _, file := range wanted {
 		cached := file.Verify(filepath.Join(f.Dir, file.Name))
 		if cached == nil {
+			if err := files.Sweep(filepath.Join(f.Dir, file.Name)); err != nil {
+				f.Log.Warn("cannot remove the temporary file of a killed process", "error", err)
+			}
 			continue
 		}
 		if !errors.Is(cached, fs.ErrNotExist) {
 			f.Log.Warn("a cached file is corrupt; downloading it again", "error", cached)
-		}
-		if !swept {
-			if err := cachefs.Sweep(f.Dir, os.Remove); err != nil {
-				f.Log.Warn("cannot remove a stale temporary file", "error", err)
-			}
-			swept = true
 		}
 		if err := f.download(ctx, file, cached); err != nil {
 			return err
@@ -144,8 +141,8 @@ func (f *downloader) partial(file File) string {
 	return filepath.Join(f.Dir, "."+file.Name+".partial")
 }
 
-// takeOver resumes from the temporary file of a killed process, if that is longer than the current partial download. If the
-// process is still running, verification fails.
+// takeOver resumes from the temporary file of a killed or idle process, if that is longer than the current partial download. If
+// the process is still running, verification fails.
 func (f *downloader) takeOver(file File) {
 	var most int64
 	if info, err := os.Stat(f.partial(file)); err == nil {
@@ -154,7 +151,7 @@ func (f *downloader) takeOver(file File) {
 	best := ""
 	for _, path := range f.temporaries(file.Name) {
 		info, err := os.Stat(path)
-		if err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > f.idle &&
+		if err == nil && info.Mode().IsRegular() && (files.Abandoned(path) || time.Since(info.ModTime()) > f.idle) &&
 			info.Size() >= f.keep && info.Size() > most && info.Size() < file.Size {
 			best, most = path, info.Size()
 		}
@@ -185,14 +182,22 @@ func (f *downloader) storeFrom(ctx context.Context, s source, file File, from in
 		return err
 	}
 	defer in.Close() // only read from
-	tmp, err := f.temporary(file, from)
+	if err := os.MkdirAll(f.Dir, 0o755); err != nil {
+		return err
+	}
+	name, release, err := files.Temp(filepath.Join(f.Dir, file.Name))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, release()) }()
+	tmp, err := f.temporary(name, file, from)
 	if err != nil {
 		return err
 	}
 	have := from
 	defer func() {
-		if err != nil {
-			err = errors.Join(err, f.drop(tmp.Name(), file, have, err))
+		if err != nil && have >= f.keep && !errors.As(err, new(corruptError)) {
+			err = errors.Join(err, os.Rename(name, f.partial(file)))
 		}
 	}()
 	have, err = f.copy(ctx, tmp, in, s.String(), file, from)
@@ -204,40 +209,17 @@ func (f *downloader) storeFrom(ctx context.Context, s source, file File, from in
 
 // temporary creates the file to download to. If from is positive, it claims the interrupted download, which only one process can
 // do.
-func (f *downloader) temporary(file File, from int64) (*os.File, error) {
-	if err := os.MkdirAll(f.Dir, 0o755); err != nil {
-		return nil, err
+func (f *downloader) temporary(name string, file File, from int64) (*os.File, error) {
+	if from == 0 {
+		return os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	}
-	tmp, err := os.CreateTemp(f.Dir, cachefs.TempPattern(file.Name))
-	if err != nil || from == 0 {
-		return tmp, err
+	if err := os.Rename(f.partial(file), name); err != nil {
+		return nil, corruptError{err}
 	}
-	taken := os.Rename(f.partial(file), tmp.Name())
-	left, err := os.OpenFile(tmp.Name(), os.O_RDWR, 0)
-	if err = errors.Join(err, tmp.Close()); err == nil {
-		var info fs.FileInfo
-		if info, err = left.Stat(); err == nil && info.Size() != from {
-			err = corruptError{fmt.Errorf("%s: another process is resuming this download", f.partial(file))}
-		}
+	if info, err := os.Stat(name); err == nil && info.Size() != from {
+		return nil, corruptError{fmt.Errorf("%s: another process is resuming this download", f.partial(file))}
 	}
-	if taken != nil {
-		err = errors.Join(err, corruptError{taken})
-	}
-	if err != nil {
-		if left != nil {
-			err = errors.Join(err, left.Close())
-		}
-		return nil, errors.Join(err, os.Remove(tmp.Name()))
-	}
-	return left, nil
-}
-
-// drop removes a temporary file, or keeps it for resuming.
-func (f *downloader) drop(tmp string, file File, have int64, why error) error {
-	if have >= f.keep && !errors.As(why, new(corruptError)) {
-		return os.Rename(tmp, f.partial(file))
-	}
-	return cachefs.IgnoreMissing(os.Remove(tmp))
+	return os.OpenFile(name, os.O_RDWR, 0)
 }
 
 // copy appends in to tmp, which holds from bytes, and verifies size and checksum. It reads at most one byte more than expected.
@@ -306,12 +288,12 @@ func (f File) Verify(path string) error {
 
 // temporaries returns the temporary files of the downloads of a file.
 func (f *downloader) temporaries(name string) []string {
-	files, err := os.ReadDir(f.Dir)
+	entries, err := os.ReadDir(f.Dir)
 	if cachefs.IgnoreMissing(err) != nil {
 		f.Log.Warn("cannot look for interrupted downloads", "error", err)
 	}
 	var paths []string
-	for _, d := range files {
+	for _, d := range entries {
 		if strings.HasPrefix(d.Name(), "."+name+".") && strings.HasSuffix(d.Name(), ".part") {
 			paths = append(paths, filepath.Join(f.Dir, d.Name()))
 		}

@@ -22,8 +22,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
 // content is what the files of the datasets in these tests hold.
@@ -269,7 +267,7 @@ func TestOldTemporaryFilesAreRemovedAndNewOnesKept(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	past := time.Now().Add(-2 * cachefs.StaleAfter)
+	past := time.Now().Add(-48 * time.Hour)
 	if err := os.Chtimes(old, past, past); err != nil {
 		t.Fatal(err)
 	}
@@ -567,12 +565,18 @@ func TestTheDownloadOfAKilledProcessResumes(t *testing.T) {
 	}{
 		"long still":    {time.Hour, big[:300_000], "bytes=300000-"},
 		"being written": {0, big[:300_000], ""},
+		"just killed":   {0, big[:300_000], "bytes=300000-"},
 		"too little":    {time.Hour, big[:1000], ""},
 		"rotten":        {time.Hour, bytes.Repeat([]byte("x"), 300_000), "bytes=300000-, "},
 		"all of it":     {time.Hour, append(bytes.Clone(big), 1), ""},
 	} {
 		dir := tempTree(t, map[string][]byte{"toy/.big.gz.123.part": c.left, "toy/.other.gz.9.part": nil})
 		part := filepath.Join(dir, "toy", ".big.gz.123.part")
+		if name == "just killed" {
+			if err := os.WriteFile(part+".lock", nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
 		then := time.Now().Add(-c.age)
 		if err := os.Chtimes(part, then, then); err != nil {
 			t.Fatal(err)

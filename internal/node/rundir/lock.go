@@ -56,6 +56,7 @@ func Acquire(dir, what string) (*Lock, error) {
 	if err := writeHolder(path, what); err != nil {
 		return nil, fmt.Errorf("run directory: %w", errors.Join(err, l.Release()))
 	}
+	_ = files.SweepDir(dir) // leftovers of killed processes only cost space
 	return l, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Writers and sweepers of one file don't disturb each other.
@@ -30,24 +31,39 @@ func TestNoWriterLosesItsFileToASweep(t *testing.T) {
 	}
 }
 
-func TestSweepRemovesOnlyWhatReplaceLeaves(t *testing.T) {
-	dir := t.TempDir()
-	for _, name := range []string{".a.12.part", ".a.gz.12.part", ".a.part", ".b.12.part", "a"} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+func TestOnlyAbandonedTemporaryFilesAreRemoved(t *testing.T) {
+	if !advisoryLocks {
+		t.Skip("no locks on this system")
 	}
-	if err := Sweep(filepath.Join(dir, "a")); err != nil {
+	dir := t.TempDir()
+	in := func(name string) string { return filepath.Join(dir, name) }
+	live, release, err := Temp(in("a"))
+	if err != nil {
 		t.Fatal(err)
 	}
-	var left []string
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		left = append(left, e.Name())
+	// 1 and 2 are of killed processes. 3 and 4 have no lock file, as those of earlier releases, and 4 is old.
+	err = errors.Join(os.Mkdir(live, 0o700), os.Mkdir(in(".a.1.part"), 0o700))
+	for _, name := range strings.Fields(".a.1.part/x .a.1.part.lock .a.2.part.lock .a.3.part .a.4.part .a.part .a.gz.5.part .a.gz.5.part.lock") {
+		err = errors.Join(err, os.WriteFile(in(name), nil, 0o600))
 	}
-	if want := []string{".a.gz.12.part", ".a.part", ".b.12.part", "a"}; err != nil || advisoryLocks && !slices.Equal(left, want) {
-		t.Errorf("%v are left (%v), want %v", left, err, want)
+	old := time.Now().Add(-2 * staleAfter)
+	if err := errors.Join(err, os.Chtimes(in(".a.4.part"), old, old), os.Chtimes(live, old, old)); err != nil {
+		t.Fatal(err)
 	}
+	if Abandoned(live) || !Abandoned(in(".a.1.part")) {
+		t.Error("Abandoned does not tell a running process from a killed one")
+	}
+	expect := func(err error, want ...string) {
+		t.Helper()
+		left, _ := fs.Glob(os.DirFS(dir), "*")
+		if slices.Sort(want); err != nil || !slices.Equal(left, want) {
+			t.Errorf("%v are left (%v), want %v", left, err, want)
+		}
+	}
+	name := filepath.Base(live)
+	expect(Replace(in("a"), nil), "a", ".a.3.part", ".a.part", ".a.gz.5.part", ".a.gz.5.part.lock", name, name+lockSuffix)
+	expect(SweepDir(dir), "a", ".a.3.part", ".a.part", name, name+lockSuffix)
+	expect(release(), "a", ".a.3.part", ".a.part")
 }
 
 func TestAFileIsReplacedOrStays(t *testing.T) {

@@ -1,0 +1,105 @@
+package files
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// The temporary file or directory for NAME is .NAME.DIGITS.part. Its owner holds a lock on the empty file .NAME.DIGITS.part.lock,
+// which the system releases when the process ends. The lock has a file of its own since directories can't be locked over NFS, and
+// since SMB doesn't allow writes to a locked file.
+var tempName = regexp.MustCompile(`^(\.(.+)\.[0-9]+\.part)(\.lock)?$`)
+
+const lockSuffix = ".lock"
+
+// staleAfter is the age at which a temporary file without a lock is abandoned. The file system may have no locks, and earlier
+// releases don't create the lock file.
+const staleAfter = 24 * time.Hour
+
+// Temp reserves an unused name next to path, for a file or directory that the caller creates and usually renames to path. release
+// removes whatever still has that name. If the process is killed before, the next Temp or Sweep for path removes it.
+func Temp(path string) (name string, release func() error, err error) {
+	_ = Sweep(path) // leftovers only cost space, and may belong to another user
+	for {
+		f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.part"+lockSuffix)
+		if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
+			failed.Path = path // the temporary name means nothing to users
+		}
+		if err != nil {
+			return "", nil, err
+		}
+		_ = f.Close() // nothing was written
+		lock, err := LockTemp(f.Name())
+		if err == nil {
+			_, err = os.Lstat(f.Name())
+		}
+		if !errors.Is(err, ErrLocked) && !errors.Is(err, fs.ErrNotExist) { // if the file can't be locked, Sweep can't lock it either
+			name := strings.TrimSuffix(f.Name(), lockSuffix)
+			return name, func() error { return errors.Join(lock.Close(), remove(name)) }, nil
+		}
+		_ = lock.Close() // a Sweep got to the file before it was locked
+	}
+}
+
+// remove removes a temporary name. The lock file goes last, so that a later Sweep can complete the removal.
+func remove(name string) error {
+	if err := os.RemoveAll(name); err != nil {
+		return err
+	}
+	return ignoreMissing(os.Remove(name + lockSuffix))
+}
+
+// Sweep removes the abandoned temporary files and directories of a path.
+func Sweep(path string) error {
+	return sweep(filepath.Dir(path), func(of string) bool { return of == filepath.Base(path) })
+}
+
+// SweepDir is Sweep for all paths in a directory that belongs to this program.
+func SweepDir(dir string) error { return sweep(dir, func(string) bool { return true }) }
+
+func sweep(dir string, match func(of string) bool) error {
+	entries, err := os.ReadDir(dir)
+	err = ignoreMissing(err)
+	for _, d := range entries {
+		if part := tempName.FindStringSubmatch(d.Name()); part != nil && match(part[2]) {
+			name := filepath.Join(dir, part[1])
+			lock, abandoned := claim(name)
+			if abandoned {
+				err = errors.Join(err, remove(name))
+			}
+			err = errors.Join(err, lock.Close())
+		}
+	}
+	return err
+}
+
+// Abandoned reports whether the process that got a name from Temp has ended.
+func Abandoned(name string) bool {
+	lock, abandoned := claim(name)
+	return lock.Close() == nil && abandoned
+}
+
+// claim tries to take the lock of a temporary name, and reports whether the name is abandoned. The caller closes the lock.
+func claim(name string) (lock io.Closer, abandoned bool) {
+	lock, err := LockTemp(name + lockSuffix)
+	if err == nil || errors.Is(err, ErrLocked) {
+		return lock, err == nil
+	}
+	return lock, isStale(name) && isStale(name+lockSuffix)
+}
+
+// isStale reports whether nothing at or below a path was written recently.
+func isStale(path string) bool {
+	stale := true
+	err := filepath.Walk(path, func(_ string, info fs.FileInfo, err error) error {
+		stale = stale && (err != nil || time.Since(info.ModTime()) > staleAfter)
+		return ignoreMissing(err)
+	})
+	return stale && err == nil
+}
