@@ -11,7 +11,7 @@ import (
 const (
 	bottom      = "internal/sys internal/compute internal/format "
 	middleLayer = bottom + "cluster allreduce shard nn optim checkpoint dataset internal/net internal/data "
-	belowEngine = middleLayer + "job exchange tune train/report "
+	belowEngine = middleLayer + "job exchange internal/family tune train/report "
 	belowTrain  = belowEngine + "internal/engine internal/node "
 )
 
@@ -33,11 +33,12 @@ var layers = map[string]string{
 	"internal/net":  bottom + "allreduce checkpoint",
 	"internal/data": bottom + "dataset",
 
-	"job":       bottom + "nn optim dataset",
-	"exchange":  bottom + "nn checkpoint dataset job internal/data/hub",
-	"tune":      bottom + "nn job",
-	"gonumblas": bottom + "allreduce/packing",
-	"examples":  "",
+	"job":             bottom + "nn optim dataset",
+	"exchange":        bottom + "nn checkpoint dataset job internal/data/hub internal/family",
+	"internal/family": bottom + "nn checkpoint dataset job exchange/weights internal/data",
+	"tune":            bottom + "nn job",
+	"gonumblas":       bottom + "allreduce/packing",
+	"examples":        "",
 
 	"train/report":    bottom,
 	"internal/engine": belowEngine,
@@ -83,7 +84,7 @@ var libraries = map[string][]string{
 	"golang.org/x/sync":                {"dataset/", "exchange/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
 	"github.com/klauspost/compress":    {"allreduce/packing/"},
 	"github.com/minio/minio-go/v7":     {"internal/net/bucket/"},
-	"gopkg.in/ini.v1":                  {"internal/net/bucket/"},
+	"github.com/aws/aws-sdk-go-v2":     {"internal/net/bucket/"},
 	"github.com/parquet-go/jsonlite":   {"dataset/table/json.go", "dataset/table/parquet*.go"},
 	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go"},
 	"github.com/prometheus":            {"observe/metrics/"},
@@ -162,11 +163,11 @@ var withoutLibraries = map[string][]string{
 	"cluster/view":          networkLibraries,
 	"infer":                 networkLibraries,
 	"internal/engine/step":  networkLibraries,
-	"train":                 {"github.com/minio"},
+	"train":                 {"github.com/minio", "github.com/aws"},
 	"internal/node/replica": networkLibraries,
 }
 
-var networkLibraries = []string{"google.golang.org/grpc", "github.com/hashicorp/memberlist", "github.com/minio"}
+var networkLibraries = []string{"google.golang.org/grpc", "github.com/hashicorp/memberlist", "github.com/minio", "github.com/aws"}
 
 // linkProblems returns each chain of imports by which a package links one of some libraries.
 func linkProblems(all []source, dir string, libraries []string) (bad []string) {
