@@ -1,0 +1,81 @@
+package chat
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
+)
+
+// Chat is a conversation.
+type Chat struct {
+	messages []value.Value // maps with the keys role and content, and any others
+	answers  int           // the assistant's messages from this index on are answers to train on
+	tools    value.Value   // a list, or none
+	order    keyOrder
+}
+
+// Row holds the JSON text of each field of a sample. A missing field is empty.
+type Row struct{ Messages, Prompt, Completion, Tools []byte }
+
+// The roles of messages.
+const (
+	user      = "user"
+	assistant = "assistant"
+)
+
+var roles = []string{"system", user, assistant, "tool", "developer", "ipython"}
+
+// Parse returns the chat of a row that has either messages, or a prompt and a completion.
+func Parse(r Row) (c *Chat, err error) {
+	c = &Chat{order: keyOrder{}}
+	if c.tools, err = c.order.decode(r.Tools); err != nil || !c.tools.IsNone() && c.tools.Kind() != value.KindSeq {
+		return nil, fmt.Errorf("tools: got %s, want a list", diag.Short(string(r.Tools)))
+	}
+	switch {
+	case len(r.Messages) > 0:
+		return c, c.add("messages", r.Messages, "")
+	case len(r.Prompt) == 0 || len(r.Completion) == 0:
+		return nil, errors.New(`want either "messages", or both "prompt" and "completion"`)
+	}
+	err = c.add("prompt", r.Prompt, user)
+	c.answers = len(c.messages)
+	return c, cmp.Or(err, c.add("completion", r.Completion, assistant))
+}
+
+// add appends the messages of a field. If role is set, the field may also be a string, which is one message with that role.
+func (c *Chat) add(field string, text []byte, role string) error {
+	v, err := c.order.decode(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", field, err)
+	}
+	if v.Kind() == value.KindString && role != "" {
+		c.messages = append(c.messages, value.FromMap(map[string]value.Value{"role": value.FromString(role), "content": v}))
+		return nil
+	}
+	list, _ := v.AsSlice()
+	if len(list) == 0 {
+		return fmt.Errorf(`%s: got %s, want a list of objects with "role" and "content"`, field, diag.Short(string(text)))
+	}
+	for i, m := range list {
+		if !slices.Contains(roles, m.GetAttr("role").String()) {
+			return fmt.Errorf(`%s[%d]: got %s, want an object whose "role" is one of %s`, field, i, diag.Short(c.order.encode(m)), strings.Join(roles, ", "))
+		}
+		if content := m.GetAttr("content"); content.Kind() != value.KindString && !m.GetAttr("tool_calls").IsTrue() {
+			return fmt.Errorf("%s[%d].content: got %s, want a string", field, i, diag.Short(c.order.encode(content)))
+		}
+	}
+	c.messages = append(c.messages, list...)
+	return nil
+}
+
+func (c *Chat) role(i int) string    { return c.messages[i].GetAttr("role").String() }
+func (c *Chat) content(i int) string { return c.messages[i].GetAttr("content").String() }
+
+// isAnswer reports whether message i is one to train on. A greeting at the start of a chat answers nothing.
+func (c *Chat) isAnswer(i int) bool { return i >= max(1, c.answers) && c.role(i) == assistant }

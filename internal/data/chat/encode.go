@@ -1,0 +1,95 @@
+package chat
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/tokenizer"
+)
+
+// Encoder converts chats to tokens. It is safe for concurrent use.
+type Encoder struct {
+	Tokenizer *tokenizer.Tokenizer
+	Template  *Template // nil if the model has none: a chat is then a prompt and a completion in plain text
+	EndToken  string    // follows a completion in plain text
+}
+
+// Span is the range [Lo, Hi) of the tokens of an answer, including the token that ends the turn.
+type Span struct{ Lo, Hi int }
+
+// Prompt returns the tokens from which a model generates the answer to a chat.
+func (e Encoder) Prompt(c *Chat) ([]int32, error) {
+	text, err := e.text(c, len(c.messages), true)
+	return e.tokens(text), err
+}
+
+// Encode returns the tokens of a chat and its answers. It omits the answers after the first that extends beyond limit tokens.
+//
+// An answer starts after the prompt from which it would be generated, and ends where the chat would end without the later messages,
+// apart from whitespace. A token that spans the start belongs to the answer.
+func (e Encoder) Encode(c *Chat, limit int) (ids []int32, answers []Span, err error) {
+	whole, err := e.text(c, len(c.messages), false)
+	if err != nil {
+		return nil, nil, err
+	}
+	ids = e.tokens(whole)
+	for i := range c.messages {
+		if !c.isAnswer(i) {
+			continue
+		}
+		var a Span
+		if a.Lo, err = e.boundary(c, i, true, whole, ids); err == nil {
+			a.Hi, err = e.boundary(c, i+1, false, whole, ids)
+		}
+		if err == nil && a.Hi <= a.Lo {
+			err = errors.New("the answer has no tokens")
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("message %d: %w", i+1, err)
+		}
+		if answers = append(answers, a); a.Hi > limit {
+			break
+		}
+	}
+	if answers == nil {
+		return nil, nil, errors.New(`the chat has no answer to train on (want a message with the role "assistant" after the first message)`)
+	}
+	return ids, answers, nil
+}
+
+// boundary returns how many tokens of the whole chat belong to its first n messages.
+func (e Encoder) boundary(c *Chat, n int, prompt bool, whole string, ids []int32) (int, error) {
+	text, err := e.text(c, n, prompt)
+	if err != nil {
+		return 0, err
+	}
+	if !prompt {
+		text = strings.TrimRight(text, " \n")
+	}
+	part, same := e.tokens(text), 0
+	for same < min(len(part), len(ids)) && part[same] == ids[same] {
+		same++
+	}
+	// Some templates add a special token only at the end of a chat.
+	if rest := e.Tokenizer.Decode(part[same:]); !strings.HasPrefix(whole, text) && strings.TrimSpace(rest) != "" {
+		return 0, errors.New("cannot find the answer, because the chat template changes the text of a chat when a message is added")
+	}
+	return same, nil
+}
+
+// text is like Template.Render, but also for a model without a template.
+func (e Encoder) text(c *Chat, n int, prompt bool) (string, error) {
+	switch {
+	case e.Template != nil:
+		return e.Template.Render(c, n, prompt)
+	case n == 1 && c.role(0) == user:
+		return c.content(0), nil
+	case len(c.messages) == 2 && n == 2 && c.role(0) == user && c.role(1) == assistant:
+		return c.content(0) + c.content(1) + e.EndToken, nil
+	}
+	return "", errors.New("the model has no chat template, so it accepts only a prompt and its completion, without other messages")
+}
+
+// tokens tokenizes a text. A template writes special tokens such as the start of the text itself.
+func (e Encoder) tokens(text string) []int32 { return e.Tokenizer.Encode(nil, text, e.Template == nil) }
