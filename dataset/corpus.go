@@ -5,9 +5,11 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/corpus"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -71,19 +73,18 @@ func (c *Corpus) open(ctx context.Context, env Env) (train, test Dataset, err er
 
 // openAs opens the corpus on behalf of a spec that embeds it.
 func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Dataset, err error) {
-	tok, err := c.tokenizer(env)
+	model, err := c.model(env)
 	if err != nil {
 		return nil, nil, err
 	}
-	if tok == nil && env.Fitted != nil {
-		tok = env.Fitted.Preprocess.Windows.Tokenizer
-	}
 	env.Fitted = nil // the tokenizer is part of the cache key
-	return c.decode(ctx, env, spec, tok)
+	return c.decode(ctx, env, spec, model)
 }
 
-// decode tokenizes and packs the text, unless it is cached. A nil tok selects a character-level vocabulary.
-func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.Tokenizer) (train, test Dataset, err error) {
+// decode tokenizes and packs the text, unless it is cached. It uses the tokenizer and the settings of model. A nil tokenizer selects a
+// character-level vocabulary.
+func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows) (train, test Dataset, err error) {
+	tok := model.Tokenizer
 	var texts []*corpus.Source
 	defer func() {
 		for _, l := range texts {
@@ -115,6 +116,9 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.
 		}
 		h.Write(file)
 	}
+	if model.Model != nil {
+		fmt.Fprint(h, *model.Model)
+	}
 	tmp, err := env.decodedDir()
 	if err != nil {
 		return nil, nil, err
@@ -131,7 +135,7 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.
 				w.Note("files skipped because they do not match *%s: %d, such as %s", strings.Join(corpus.Extensions, ", *"), n, l.Skipped[0])
 			}
 		}
-		err := c.write(ctx, w, f)
+		err := c.write(ctx, w, f, model.Model)
 		if errors.Is(err, ErrEncoding) { // the error counts chunks, not files
 			path := c.Path
 			if c.Test != "" {
@@ -143,23 +147,30 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, tok *tokenizer.
 	})
 }
 
-// tokenizer returns the tokenizer of the spec, or nil for a character-level vocabulary.
-func (c *Corpus) tokenizer(env Env) (*tokenizer.Tokenizer, error) {
-	switch c.Tokenizer {
-	case byCharacter:
-		return nil, nil
-	case byByte:
-		return tokenizer.Bytes(), nil
+// model returns the tokenizer of the spec, which is nil for a character-level vocabulary, and the settings of its model, if any.
+func (c *Corpus) model(env Env) (*Windows, error) {
+	switch {
+	case c.Tokenizer == byCharacter && env.Fitted != nil:
+		return env.Fitted.Preprocess.Windows, nil
+	case c.Tokenizer == byCharacter:
+		return &Windows{}, nil
+	case c.Tokenizer == byByte:
+		return &Windows{Tokenizer: tokenizer.Bytes()}, nil
 	}
-	return tokenizer.Open(env.at(c.Tokenizer))
+	path := env.at(c.Tokenizer)
+	if info, err := os.Stat(path); err == nil && info.IsDir() && numerics.Of(env.Numerics) > numerics.Second {
+		return OpenWindows(path, c.SequenceLength)
+	}
+	tok, err := tokenizer.Open(path)
+	return &Windows{Tokenizer: tok}, err
 }
 
 // write packs the tokens of the training and test sets.
-func (c *Corpus) write(ctx context.Context, w *setWriter, f *corpus.Encoder) error {
+func (c *Corpus) write(ctx context.Context, w *setWriter, f *corpus.Encoder, settings *LanguageSettings) error {
 	if err := f.Prepare(ctx); err != nil {
 		return err
 	}
-	text := &Windows{Tokenizer: f.Tokenizer, Length: c.SequenceLength, EndToken: c.EndToken}
+	text := &Windows{Tokenizer: f.Tokenizer, Length: c.SequenceLength, EndToken: c.EndToken, Model: settings}
 	if err := text.validate(); err != nil {
 		return err
 	}
@@ -207,6 +218,7 @@ type Windows struct {
 	Tokenizer *tokenizer.Tokenizer `json:"tokenizer"`
 	Length    int                  `json:"length"`              // tokens per sample
 	EndToken  string               `json:"end_token,omitempty"` // appended to each file; may be empty
+	Model     *LanguageSettings    `json:"model,omitempty"`     // nil unless the tokenizer comes from a model's directory
 }
 
 // End returns the end-of-text token, if there is one.
@@ -221,11 +233,16 @@ func (w *Windows) End() (id int32, ok bool) {
 func (w *Windows) MayHave(id int32) bool {
 	padding, ok := w.Tokenizer.PaddingID()
 	end, ends := w.End()
-	return !ok || id != padding || ends && id == end
+	return id != Padding && (!ok || id != padding || ends && id == end)
 }
 
 // Read returns a text as the model sees it: tokenized and decoded again, which drops out-of-vocabulary characters.
 func (w *Windows) Read(text string) string {
+	for _, special := range w.Tokenizer.Special() { // which Decode omits
+		if parts := strings.Split(text, special); len(parts) > 1 {
+			return strings.Join(mapped(parts, w.Read), special)
+		}
+	}
 	return w.Tokenizer.Decode(w.Tokenizer.Encode(nil, text, false))
 }
 

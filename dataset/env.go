@@ -27,6 +27,7 @@ type Env struct {
 	Log       *slog.Logger                         // nil discards log messages
 
 	lenient     bool // a table's encoding, sheet and delimiter were set for another file, and apply only if they match
+	jsonFields  bool // a table must be JSON, and its fields are JSON texts
 	bufferBytes int  // for tests: size in bytes of the buffer of encoded rows
 }
 

@@ -42,6 +42,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	if info, err := os.Stat(path); err == nil && steps.Text != nil { // any file that is not an archive is a table of texts
 		table = table || info.Mode().IsRegular() && !folder.IsArchive(path)
 	}
+	_, chats := job.(*Chats)
 	switch {
 	case steps.Table != nil:
 		of, ok := job.(*CSV)
@@ -62,6 +63,8 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		spec := newTextFolder()
 		spec.Path, spec.OnBroken = path, "skip"
 		o.Spec = &spec
+	case steps.Windows != nil && chats:
+		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.Length, OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
 	case steps.Windows != nil:
 		o.Spec = &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Image != nil && !table:
@@ -101,7 +104,12 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		}
 		same := *s
 		same.SequenceLength, same.EndToken = steps.Windows.Length, steps.Windows.EndToken
-		return same.decode(ctx, env, o, steps.Windows.Tokenizer)
+		return same.decode(ctx, env, o, steps.Windows)
+	case *Chats:
+		if steps.Windows == nil {
+			return nil, nil, o.wrongKind("chats")
+		}
+		return s.decode(ctx, env, o, steps.Windows, o.Part)
 	case *TextCSV:
 		if steps.Text == nil {
 			return nil, nil, o.wrongKind("texts")

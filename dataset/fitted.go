@@ -38,7 +38,7 @@ func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
 		if steps.Table != nil {
 			return m
 		}
-	case *Corpus, *TinyShakespeare:
+	case *Corpus, *TinyShakespeare, *Chats:
 		if steps.Windows != nil {
 			return m
 		}

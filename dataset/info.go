@@ -20,10 +20,16 @@ type Info struct {
 
 	// Sequence reports that y holds one class ID per time step: Target IDs, each less than Classes.
 	Sequence bool `json:"sequence,omitempty"`
+	// Padded reports that sequences of tokens are filled with [Padding], which the model's embeddings mask. If Sequence is set, time steps
+	// with this label are ignored, and the loss of a batch is the weighted mean of its samples' losses.
+	Padded bool `json:"padded,omitempty"`
 
 	Inputs []Part  `json:"inputs,omitempty"` // consecutive parts of x, which layers select by name; nil if x is a single input
 	Labels []Label `json:"labels,omitempty"` // consecutive parts of y, if it mixes class and regression targets; Classes is then 0
 }
+
+// Padding is the value of x and y where a padded sequence has no token or no label.
+const Padding = -1
 
 // InputLen returns the length of one sample's x, the product of Input.
 func (i Info) InputLen() int {
@@ -86,7 +92,7 @@ func (i *Info) checkTarget(y []float32) error {
 		return err
 	}
 	for _, c := range y {
-		if !isClass(c, i.Classes) {
+		if !isClass(c, i.Classes) && !(c == Padding && i.Padded && i.Sequence) {
 			return fmt.Errorf("class id is %v, want an integer from 0 to %d", c, i.Classes-1)
 		}
 	}

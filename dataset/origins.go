@@ -21,6 +21,9 @@ func Origins(ctx context.Context, spec Spec, env Env) (names map[uint64]string, 
 		return names, s.origins(ctx, env, names)
 	case *TextCSV:
 		return names, s.origins(ctx, env, names)
+	case *Chats:
+		env.jsonFields = true
+		return names, s.table().origins(ctx, env, names)
 	}
 	f, kind := folderOf(spec)
 	if f == nil {

@@ -45,6 +45,7 @@ var all = []func() Spec{
 	func() Spec { return newTextCSV() },
 	func() Spec { return newCorpus() },
 	func() Spec { return &TinyShakespeare{*newCorpus()} },
+	func() Spec { return newChats() },
 	func() Spec { return newCSV() },
 	func() Spec { return &NPZ{X: "x_train", Y: "y_train", Classes: 10, Scale: 1} },
 	func() Spec { return &Packed{} },
@@ -105,7 +106,7 @@ func HeldOut(train Dataset) int {
 // MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
 func MayHoldOut(s Spec) bool {
 	switch s.(type) {
-	case *ImageFolder, *TextFolder, *CSV, *TextCSV, *Corpus, *TinyShakespeare, *Packed:
+	case *ImageFolder, *TextFolder, *CSV, *TextCSV, *Corpus, *TinyShakespeare, *Chats, *Packed:
 		return true
 	}
 	return false

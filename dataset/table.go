@@ -86,7 +86,7 @@ func (t *Table) with(ctx context.Context, env Env, use func(*tabular.Table) erro
 func (t *Table) source(env Env) (tabular.Source, error) {
 	tmp, err := env.decodedDir()
 	o := t.options(env.Numerics)
-	o.Lenient = env.lenient
+	o.Lenient, o.JSONFields = env.lenient, env.jsonFields
 	return tabular.Source{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: o, Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
 	}, err

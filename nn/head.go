@@ -40,6 +40,7 @@ type head struct {
 	steps      int    // timesteps, if each has a label; else 1
 	units      int    // values for one label: output/steps
 	mask       int    // of these steps, as in builder
+	padded     bool   // labels may be padding, as in Spec.Padded
 
 	inLogits  bool      // the gradient of the loss overwrites the logits, since outputs may be wide
 	smoothing float64   // label smoothing
@@ -61,7 +62,7 @@ func (h *head) step(p, y []float32, t int) (pt, yt []float32) {
 }
 
 // skips reports whether a timestep with this label is ignored.
-func (h *head) skips(y []float32) bool { return h.mask >= 0 && y[0] == padding }
+func (h *head) skips(y []float32) bool { return h.target.Sequence && y[0] == padding }
 
 // meanOf returns the mean of a value over the timesteps that are not ignored.
 func (h *head) meanOf(number func(p, y []float32) float64, p, y []float32) float64 {
@@ -109,7 +110,7 @@ func (b *builder) addHead(h *head, stage int) error {
 	h.lossKind, h.steps, h.units, h.mask = losses[h.loss], 1, s.width, -1
 	if h.target.Sequence {
 		h.units = s.shape[len(s.shape)-1]
-		h.steps = s.width / h.units
+		h.steps, h.padded = s.width/h.units, b.ragged
 		if len(s.shape) == 2 { // whose first axis is time
 			h.mask = s.mask
 		}
@@ -303,6 +304,9 @@ func (h *head) checkTarget(y []float32) error {
 	switch h.lossKind.labels {
 	case classIndex:
 		for _, c := range y {
+			if h.padded && c == padding {
+				continue
+			}
 			if err := h.checkClass(c); err != nil {
 				return err
 			}

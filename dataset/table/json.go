@@ -23,6 +23,8 @@ var (
 	jsonNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
 )
 
+var errNotJSON = errors.New(`the file is not JSON Lines, expected one object per line (in pandas, use to_json(orient="records", lines=True))`)
+
 // maxKeys is the maximum number of distinct keys.
 const maxKeys = 1 << 14
 
@@ -34,6 +36,7 @@ type jsonRows struct {
 	keys   [][]byte
 	places map[string]int // index of each key in keys
 	fixed  bool           // other keys are ignored
+	raw    bool           // as Options.JSONFields
 	lines  int            // number of lines written
 	errs   map[int]error  // for the lines that are not objects
 
@@ -43,7 +46,7 @@ type jsonRows struct {
 
 // parseJSON finds the rows of t.text. If t has columns already, other keys are ignored.
 func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
-	j := &jsonRows{places: map[string]int{}, fixed: t.columns != nil, errs: map[int]error{}}
+	j := &jsonRows{places: map[string]int{}, fixed: t.columns != nil, raw: o.JSONFields, errs: map[int]error{}}
 	for i, name := range t.columns {
 		j.places[name] = i
 	}
@@ -70,7 +73,7 @@ func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case !o.Lenient && !j.fixed && t.Len()+len(t.gaps) == 1 && bytes.ContainsAny(t.text, "[{"):
+	case !o.Lenient && !j.fixed && !j.raw && t.Len()+len(t.gaps) == 1 && bytes.ContainsAny(t.text, "[{"):
 		return errors.New(`the file is a single JSON object, expected one object per row (in pandas, use to_json(orient="records", lines=True))`)
 	case !j.fixed:
 		t.warnGarbled()
@@ -158,19 +161,21 @@ func (j *jsonRows) setRow(text []byte) error {
 		for len(j.row) <= at {
 			j.row = append(j.row, nil)
 		}
-		if j.row[at], err = jsonField(value); err != nil {
+		if j.row[at], err = j.field(value); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// jsonField returns the text of a value.
-func jsonField(v *jsonlite.Value) ([]byte, error) {
+// field returns the text of a value.
+func (j *jsonRows) field(v *jsonlite.Value) ([]byte, error) {
 	text := []byte(v.JSON())
 	switch kind := v.Kind(); {
 	case kind == jsonlite.Null:
 		return nil, nil
+	case j.raw:
+		return text, nil
 	case kind == jsonlite.Number && !bytes.ContainsAny(text, "eE"):
 		return markDecimals(text, 0), nil
 	case kind != jsonlite.String:

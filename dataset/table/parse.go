@@ -49,6 +49,8 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 	var l *layout
 	candidates := []format{cellFormat}
 	switch {
+	case o.JSONFields && (bytes.HasPrefix(b, []byte("PAR1")) || isWorkbook(b)):
+		return errNotJSON
 	case bytes.HasPrefix(b, []byte("PAR1")):
 		return t.parseParquet(ctx, b, o)
 	case isWorkbook(b):
@@ -66,6 +68,9 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 		}
 		if err == nil && isJSON(t.text) {
 			return t.parseJSON(ctx, o)
+		}
+		if err == nil && o.JSONFields {
+			return errNotJSON
 		}
 		if err == nil {
 			l, candidates, err = t.separate(o)

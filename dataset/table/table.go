@@ -25,6 +25,9 @@ type Options struct {
 	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files; 0 means the newest
 
+	// JSONFields accepts only JSON, and returns each field as its JSON text, which preserves types and line breaks.
+	JSONFields bool
+
 	listAll bool // list every malformed row, not only the first maxBroken
 }
 

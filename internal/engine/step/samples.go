@@ -43,6 +43,7 @@ type samples struct {
 	places  [][]byte        // their memory; empty unless the dataset is in memory
 	x, y    []float32       // buffers for Plan.Micro samples
 	weights []float32       // likewise; used if the dataset has sample weights
+	mean    weightMean
 	ids     []uint64
 	raw     []float32        // a sample before augmentation; nil without augmentation
 	frozen  *backbone.Reader // nil without a frozen backbone
@@ -111,6 +112,9 @@ func (s *samples) load(mb microbatch) error {
 	}
 	if err := s.loadAll(mb); err != nil {
 		return err
+	}
+	if s.batch.W != nil && info.Padded && info.Sequence {
+		s.mean.normalize(s.task, mb, s.batch.W)
 	}
 	s.idSum = 0
 	for _, id := range s.batch.IDs {

@@ -53,7 +53,7 @@ func (o *Objective) classNames() (names []string) {
 
 // fitObjectives sets what the losses and metrics of a spec need to know about the data. The error is a *job.Error.
 func (t *Task) fitObjectives(spec *nn.Spec) (err error) {
-	spec.PoolSteps, t.decisions = true, nil
+	spec.PoolSteps, spec.Padded, t.decisions = true, t.Train.Info().Padded, nil
 	for i, o := range t.Objectives() {
 		weights, decision, scales := &spec.ClassWeights, &spec.Decision, &spec.Scales
 		if len(spec.Outputs) > 0 {

@@ -1,0 +1,167 @@
+package dataset
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/data/chat"
+)
+
+// LanguageSettings holds what the directory of a language model says about its texts, besides the tokenizer.
+type LanguageSettings struct {
+	Template   string            `json:"template,omitempty"`   // the chat template, in Jinja; empty if the model has none
+	Tokens     map[string]string `json:"tokens,omitempty"`     // special tokens by name, such as bos_token
+	EndIDs     []int32           `json:"end_ids,omitempty"`    // the tokens that end a generated text
+	Generation map[string]any    `json:"generation,omitempty"` // the contents of generation_config.json
+}
+
+// The files of a model's directory, as Hugging Face Transformers writes them.
+const (
+	tokenizerConfigFile  = "tokenizer_config.json"
+	templateFile         = "chat_template.jinja"
+	generationConfigFile = "generation_config.json"
+)
+
+// OpenWindows returns the preprocessing of a language model for sequences of the given length. path is the model's directory, or the
+// tokenizer file in it. Only the tokenizer must exist.
+func OpenWindows(path string, length int) (*Windows, error) {
+	tok, err := tokenizer.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(path); err == nil && !info.IsDir() {
+		path = filepath.Dir(path)
+	}
+	w := &Windows{Tokenizer: tok, Length: length, Model: &LanguageSettings{Tokens: map[string]string{}}}
+	if err := cmp.Or(w.Model.readTokens(path), w.Model.readGeneration(path)); err != nil {
+		return nil, err
+	}
+	if w.EndToken = w.Model.Tokens["eos_token"]; w.EndToken == "" && len(w.Model.EndIDs) > 0 {
+		w.EndToken, _ = tok.Token(w.Model.EndIDs[0])
+	}
+	if err := w.validate(); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return w, nil
+}
+
+// readTokens reads the special tokens and the chat template.
+func (s *LanguageSettings) readTokens(dir string) error {
+	var config map[string]any
+	if err := cmp.Or(readSettings(dir, "special_tokens_map.json", &config), readSettings(dir, tokenizerConfigFile, &config)); err != nil {
+		return err
+	}
+	for _, name := range []string{"bos_token", "eos_token", "unk_token", "sep_token", "pad_token", "cls_token", "mask_token"} {
+		if added, ok := config[name].(map[string]any); ok {
+			config[name] = added["content"]
+		}
+		if token, ok := config[name].(string); ok {
+			s.Tokens[name] = token
+		}
+	}
+	s.Template, _ = config["chat_template"].(string)
+	named, _ := config["chat_template"].([]any)
+	for _, entry := range named {
+		if t, _ := entry.(map[string]any); t["name"] == "default" {
+			s.Template, _ = t["template"].(string)
+		}
+	}
+	text, err := cachefs.ReadFile(filepath.Join(dir, templateFile), tokenizer.MaxFile)
+	s.Template = cmp.Or(string(text), s.Template)
+	return cachefs.IgnoreMissing(err)
+}
+
+// readGeneration reads the generation settings. Without them, the end tokens are those of the model's configuration.
+func (s *LanguageSettings) readGeneration(dir string) error {
+	var config map[string]any
+	if err := cmp.Or(readSettings(dir, "config.json", &config), readSettings(dir, generationConfigFile, &config), readSettings(dir, generationConfigFile, &s.Generation)); err != nil {
+		return err
+	}
+	ends, several := config["eos_token_id"].([]any)
+	if !several && config["eos_token_id"] != nil {
+		ends = []any{config["eos_token_id"]}
+	}
+	for _, end := range ends {
+		id, ok := end.(float64)
+		if !ok || !isClass(float32(id), maxToken) {
+			return fmt.Errorf("%s: eos_token_id is %v, want a token ID or a list of them", dir, config["eos_token_id"])
+		}
+		s.EndIDs = append(s.EndIDs, int32(id))
+	}
+	return nil
+}
+
+// readSettings adds the fields of a JSON file to settings, if the file exists.
+func readSettings(dir, name string, settings *map[string]any) error {
+	path := filepath.Join(dir, name)
+	text, err := cachefs.ReadFile(path, tokenizer.MaxFile)
+	if err == nil {
+		err = json.Unmarshal(text, settings)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// Files returns the files from which [OpenWindows] and Hugging Face Transformers read w, by name.
+func (w *Windows) Files() (map[string][]byte, error) {
+	s, files := cmp.Or(w.Model, &LanguageSettings{}), map[string][]byte{}
+	config, generation := map[string]any{"tokenizer_class": "PreTrainedTokenizerFast"}, map[string]any{}
+	maps.Copy(generation, s.Generation)
+	if ends := w.Ends(); len(ends) > 0 {
+		config["eos_token"], _ = w.Tokenizer.Token(ends[0])
+		generation["eos_token_id"] = ends
+	}
+	for name, token := range s.Tokens {
+		config[name] = token
+	}
+	if s.Template != "" {
+		files[templateFile] = []byte(s.Template)
+	}
+	var errs [3]error
+	files["tokenizer.json"], errs[0] = w.Tokenizer.MarshalJSON()
+	files[tokenizerConfigFile], errs[1] = json.MarshalIndent(config, "", "  ")
+	files[generationConfigFile], errs[2] = json.MarshalIndent(generation, "", "  ")
+	return files, errors.Join(errs[:]...)
+}
+
+// Ends returns the tokens that end a generated text.
+func (w *Windows) Ends() []int32 {
+	ids := slices.Clone(cmp.Or(w.Model, &LanguageSettings{}).EndIDs)
+	if id, ok := w.End(); ok && !slices.Contains(ids, id) {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// Ask returns the tokens from which the model generates its answer. messages is a JSON list of objects with a role and a content.
+func (w *Windows) Ask(messages []byte) ([]int32, error) {
+	e, err := w.chatEncoder()
+	if err != nil {
+		return nil, err
+	}
+	c, err := chat.Parse(chat.Row{Messages: messages})
+	if err != nil {
+		return nil, err
+	}
+	return e.Prompt(c)
+}
+
+// chatEncoder compiles the chat template, if there is one.
+func (w *Windows) chatEncoder() (e chat.Encoder, err error) {
+	e = chat.Encoder{Tokenizer: w.Tokenizer, EndToken: w.EndToken}
+	if w.Model != nil && w.Model.Template != "" {
+		e.Template, err = chat.Compile(w.Model.Template, w.Model.Tokens)
+	}
+	return e, err
+}
