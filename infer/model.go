@@ -10,7 +10,8 @@
 // A checkpoint stores the architecture, the weights, the preprocessing and the class names, so neither the job file nor the
 // training data are needed. [Model.Predict], [Model.PredictBatch] and [Model.PredictFiles] serve classifiers and regression
 // models, [Model.Generate] and [Model.Stream] language models, and [Model.Evaluate] computes metrics on labeled data.
-// [LoadEncoder] loads a Hugging Face text encoder, whose [Encoder.Embed] computes embeddings.
+// [Load] also loads published classifiers and language models. [LoadEncoder] loads a Hugging Face text encoder, whose
+// [Encoder.Embed] computes embeddings.
 //
 // Models and encoders are safe for concurrent use. The package prints nothing, since warnings are returned with the results,
 // and it links none of the networking code of distributed training. To use a checkpoint in object storage, copy it to a
@@ -19,6 +20,7 @@ package infer
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,14 +40,14 @@ var ErrIncompatible = inference.ErrIncompatible
 
 // A Model is a trained network with its preprocessing. Its fields are informational and must not be modified.
 type Model struct {
-	// Checkpoint is the path of the checkpoint that was loaded.
+	// Checkpoint is the path of the checkpoint that was loaded, or the name of the published model with its commit.
 	Checkpoint string
 	// Step is the number of optimizer steps that the model was trained for.
 	Step uint64
 	// ClassNames holds the name of each class, indexed by [Class.ID]. It is nil for a regression model, for a model with several
 	// outputs, and if the training data didn't name their classes.
 	ClassNames []string
-	// Warnings describes each newer checkpoint that [Load] skipped because it is corrupt.
+	// Warnings describes each newer checkpoint that [Load] skipped because it is corrupt, and the unused tensors of a published model.
 	Warnings []string
 
 	snap *checkpoint.Snapshot // without optimizer state
@@ -67,14 +69,38 @@ type network struct {
 // maxNetworks limits the number of input shapes that are cached, since each network has its own copy of the weights.
 const maxNetworks = 2
 
-// Load loads a trained model from a local path, which is one of:
+// Load loads a trained model. path is one of:
 //
 //   - a run directory or a directory of checkpoints, whose newest intact checkpoint is used
 //   - a single checkpoint
 //   - the directory of a hyperparameter search, whose best trial is used
+//   - the directory of a published model, with config.json and weights, which is used with its own head and labels
+//   - OWNER/NAME or OWNER/NAME@REVISION, if there is no directory OWNER: a published model on the Hugging Face Hub
 //
-// It fails if there is no intact checkpoint, or if the path holds checkpoints of several unrelated runs.
-func Load(path string) (*Model, error) {
+// A model from the Hub is downloaded into the cache of huggingface_hub, and the HF_* environment variables apply. An absolute path,
+// or one that starts with "./", never refers to the Hub.
+//
+// Load fails if there is no intact checkpoint, or if the path holds checkpoints of several unrelated runs.
+func Load(path string) (*Model, error) { return LoadContext(context.Background(), path) }
+
+// LoadContext is like [Load], but stops a download when ctx is done.
+func LoadContext(ctx context.Context, path string) (*Model, error) {
+	if !locate.IsPublished(path) {
+		return loadCheckpoint(path)
+	}
+	p, err := locate.LoadPublished(ctx, path, dataset.Env{})
+	if err != nil {
+		return nil, err
+	}
+	m, err := FromSnapshot(p.Snapshot, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	m.Warnings = p.Warnings
+	return m, nil
+}
+
+func loadCheckpoint(path string) (*Model, error) {
 	found, err := locate.Find(path)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -29,7 +30,7 @@ func (m *Main) newEvalCommand() *cobra.Command {
 			"--on evaluates on other labeled data: a directory or an archive with one folder per class, a table\n" +
 			"with the columns of the training table, or a dataset as written in a job file. The data is preprocessed\n" +
 			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
-			checkpointHelp,
+			modelHelp + " This requires --on.",
 		Args: takes("CHECKPOINT"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.validate(c); err != nil {
@@ -97,7 +98,10 @@ type evalResult struct {
 func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	snap, at, err := m.loadCheckpoint(path)
+	if f.on == "" && locate.IsPublished(path) {
+		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", path)
+	}
+	snap, at, err := m.loadForInference(path)
 	if err != nil {
 		return err
 	}
@@ -166,7 +170,9 @@ func evaluate(ctx context.Context, t *step.Task, params []float32, data dataset.
 func (m *Main) printEval(r evalResult, positiveClass string) error {
 	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(w, "checkpoint\t%s\n", r.Checkpoint)
-	fmt.Fprintf(w, "trained\t%d steps, %d epochs\n", r.Step, r.Epoch)
+	if !locate.IsPublished(r.Checkpoint) {
+		fmt.Fprintf(w, "trained\t%d steps, %d epochs\n", r.Step, r.Epoch)
+	}
 	if r.Restored > 0 {
 		fmt.Fprintf(w, "weights\trestored from epoch %d\n", r.Restored)
 	}

@@ -43,7 +43,7 @@ func (m *Main) newPredictCommand() *cobra.Command {
 			"  json   one array of numbers per sample, nested to match the input shape; or one object per table row\n\n" +
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
 			"output, they and blank lines keep their place as rows without a prediction.\n" +
-			checkpointHelp,
+			modelHelp,
 		Args: takes("CHECKPOINT", "FILE..."),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.validate(c); err != nil {

@@ -48,10 +48,10 @@ var weightsFiles = []string{"model.safetensors", "model.safetensors.index.json",
 var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*)*)?$`)
 
 // IsName reports whether s names a model on the Hub: OWNER/NAME, optionally followed by @ and a branch, tag or commit. If dir
-// contains a file or directory OWNER, s is a path, so a mistyped path is never sent to the Hub.
+// contains a file or directory OWNER, or if OWNER is the default directory of runs, s is a path. A mistyped path is thus not sent to the Hub.
 func IsName(s, dir string) bool {
 	parts := modelName.FindStringSubmatch(s)
-	return parts != nil && !exists(filepath.Join(dir, parts[1]))
+	return parts != nil && parts[1] != "runs" && !exists(filepath.Join(dir, parts[1]))
 }
 
 // Open returns the model that name refers to: a directory, which is relative to env.Dir, or a name on the Hub (see [IsName]). It

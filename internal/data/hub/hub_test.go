@@ -378,11 +378,11 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 func TestAPathIsNeverSentToTheHub(t *testing.T) {
 	m := newMock(t)
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "runs", "model", "config.json"), "{}")
-	if model, err := Open(t.Context(), "runs/model", dataset.Env{Dir: dir}); err != nil || model.Dir != filepath.Join(dir, "runs", "model") {
+	write(t, filepath.Join(dir, "ours", "model", "config.json"), "{}")
+	if model, err := Open(t.Context(), "ours/model", dataset.Env{Dir: dir}); err != nil || model.Dir != filepath.Join(dir, "ours", "model") {
 		t.Errorf("got %v, %v", model, err)
 	}
-	for _, path := range []string{"runs/typo", "model", "a/b/c", "../a", "./a", "a/..", "a/b@../c"} {
+	for _, path := range []string{"ours/typo", "runs/typo", "model", "a/b/c", "../a", "./a", "a/..", "a/b@../c"} {
 		if _, err := Open(t.Context(), path, dataset.Env{Dir: dir}); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s: %v", path, err)
 		}

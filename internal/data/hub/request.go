@@ -29,9 +29,9 @@ func (s settings) RoundTrip(req *http.Request) (*http.Response, error) {
 // get requests an address from byte offset from, and returns a successful response. The server may ignore the offset.
 func (r *repository) get(ctx context.Context, address string, from int64) (*http.Response, error) {
 	if r.offline {
-		return nil, unreachableError{fmt.Errorf("not in the cache %s, and HF_HUB_OFFLINE prevents downloads", r.cache)}
+		return nil, unreachableError{fmt.Errorf("not found locally or in the cache %s, and HF_HUB_OFFLINE prevents downloads", r.cache)}
 	} else if r.env.Offline {
-		return nil, unreachableError{fmt.Errorf("not in the cache %s, and offline mode prevents downloads", r.cache)}
+		return nil, unreachableError{fmt.Errorf("not found locally or in the cache %s, and offline mode prevents downloads", r.cache)}
 	}
 	req, err := http.NewRequest(http.MethodGet, address, nil)
 	if err != nil {
@@ -50,7 +50,7 @@ func (r *repository) get(ctx context.Context, address string, from int64) (*http
 			return nil, context.Cause(ctx)
 		}
 		// The address in err may be a signed redirect.
-		return nil, unreachableError{fmt.Errorf("not in the cache, and %s is unreachable: %w", r.endpoint.Redacted(), errors.Unwrap(err))}
+		return nil, unreachableError{fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.endpoint.Redacted(), errors.Unwrap(err))}
 	}
 	resp.Body = watchedBody{resp.Body, func() { watchdog.Reset(r.timeout) }, stop}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
@@ -88,7 +88,7 @@ func (r *repository) explain(resp *http.Response) error {
 	case code == "RevisionNotFound":
 		return fmt.Errorf("%s has no such branch, tag or commit", page)
 	case status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusNotFound:
-		return fmt.Errorf("no such directory, and not found at %s (%s); check the name, and for a private model %s", page, resp.Status, login)
+		return fmt.Errorf("not found locally or at %s (%s); check the name, and for a private model %s", page, resp.Status, login)
 	}
 	return unreachableError{fmt.Errorf("%s returned %s; try again later", r.endpoint.Redacted(), resp.Status)}
 }
