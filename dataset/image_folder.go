@@ -34,23 +34,6 @@ type Resizing struct {
 	Rounding string  `yaml:"rounding,later,omitempty" json:"rounding,omitempty"` // "transformers" to resize and crop with the arithmetic of that library; by default the pixels are those of Pillow and timm
 }
 
-// SetImageSteps sets the fields of a spec that describe how its images are resized. It reports whether the kind of the spec has
-// such fields.
-func SetImageSteps(spec Spec, s picture.Steps) bool {
-	size, resizing := []int{s.Height, s.Width}, Resizing{s.CropPct, s.Rounding}
-	switch d := spec.(type) {
-	case *CatsVsDogs:
-		return SetImageSteps(&d.ImageFolder, s)
-	case *ImageFolder:
-		d.Size, d.Filter, d.Color, d.Resizing = size, s.Filter, s.Color, resizing
-	case *CSV:
-		d.Size, d.Filter, d.Color, d.Resizing = size, s.Filter, s.Color, resizing
-	default:
-		return false
-	}
-	return true
-}
-
 // Kind returns "image_folder".
 func (*ImageFolder) Kind() string { return "image_folder" }
 
