@@ -102,21 +102,17 @@ type pointwise struct {
 
 func (p pointwise) bind(mem *arena, maxBatch int) op {
 	if !p.inPlace {
-		p.y = mem.output(maxBatch * p.width)
+		mem.output(maxBatch * p.width)
 	}
 	return &p
 }
 
 func (p *pointwise) forward(w *Workspace, x []float32) []float32 {
-	y := x
-	if p.inPlace {
-		p.y = x
-	} else {
-		y = w.output(p.y, len(x))
+	if p.x, p.y = x, x; !p.inPlace {
+		p.y = w.output(len(x))
 	}
-	p.x = x
-	w.apply(p.apply, y, x)
-	return y
+	w.apply(p.apply, p.y, x)
+	return p.y
 }
 
 func (p *pointwise) backward(w *Workspace, dy []float32) []float32 {

@@ -195,8 +195,8 @@ type attention struct {
 	drop          dropout // of the attention weights; width 0: none
 	rotary
 
-	y, stats []float32
-	turns    []float32 // [steps, dim]: cosines and sines of rotary embeddings
+	stats []float32
+	turns []float32 // [steps, dim]: cosines and sines of rotary embeddings
 }
 
 // width is that of a row of y.
@@ -207,7 +207,7 @@ func (a *attention) flops() int64 {
 }
 
 func (a *attention) bindTo(mem *arena, maxBatch int) {
-	a.y = mem.take(maxBatch * a.queries.steps * a.width())
+	mem.output(maxBatch * a.queries.steps * a.width())
 	a.stats = mem.take(maxBatch * a.queries.steps * a.Heads * kernel.AttentionStats)
 	mem.share(a.Room(a.keys.steps))
 	if a.drop.width > 0 {
@@ -276,7 +276,7 @@ func (a *attention) forward(w *Workspace, q, k, v vectors) []float32 {
 	for i := 0; i < w.n && a.drop.active; i++ {
 		a.drop.streams[i] = a.drop.stream(w, i)
 	}
-	y := a.y[:a.queries.rows(w)*a.width()]
+	y := w.output(a.queries.rows(w) * a.width())
 	attentionArgs{attention: a, q: q, k: k, v: v}.divide(w, y, func(a attentionArgs, p part) {
 		var drop kernel.WeightDrop
 		y := vectors{x: p.dst, time: a.queries, stride: a.width()}

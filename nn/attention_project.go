@@ -76,7 +76,7 @@ type projections struct {
 	parts           []columns
 	inner, frozen   bool
 
-	x, y []float32
+	x []float32
 }
 
 type columns struct {
@@ -86,7 +86,7 @@ type columns struct {
 }
 
 func (p projections) bind(mem *arena, maxBatch int) op {
-	p.y = mem.take(maxBatch * p.rows * p.width)
+	mem.output(maxBatch * p.rows * p.width)
 	mem.share(p.width)
 	p.parts = slices.Clone(p.parts) // a model is shared, memory is not
 	for i := range p.parts {
@@ -98,7 +98,7 @@ func (p projections) bind(mem *arena, maxBatch int) op {
 func (p *projections) forward(w *Workspace, x []float32) []float32 {
 	p.x = x
 	rows := len(x) / p.in
-	y := p.y[:rows*p.width]
+	y := w.output(rows * p.width)
 	for _, c := range p.parts {
 		kernel.AffineColumns(&w.scratch, rows, c.units, p.in, x, c.kernel.of(w.params), c.bias.orNil(w.params), y[c.at:], p.width)
 		c.adapter.forward(w, rows, x, y[c.at:], p.width)

@@ -25,8 +25,8 @@ func (tw *batchTwin) attend(a *MultiHeadAttention, x [][]float64, shape []int, s
 	k := tw.projected(a, key, groups, a.KeyDim)
 	v := tw.projected(a, value, groups, a.valueDim())
 	if a.Rotary > 0 {
-		turned(q, a.NumHeads, a.KeyDim, a.Rotary)
-		turned(k, groups, a.KeyDim, a.Rotary)
+		turned(q, a.NumHeads, a.KeyDim, a.Rotary, a.RotaryScaling)
+		turned(k, groups, a.KeyDim, a.Rotary, a.RotaryScaling)
 	}
 	queries, keys := query.shape[0], key.shape[0]
 	drops := tw.weightDrops(a, queries, keys)
@@ -63,7 +63,7 @@ func (tw *batchTwin) attend(a *MultiHeadAttention, x [][]float64, shape []int, s
 	tw.mask = query.mask
 	values := query.shape[1]
 	y := make([][]float64, len(x))
-	for i, steps := range tw.affine(a, mean, a.NumHeads*a.valueDim(), values) {
+	for i, steps := range tw.affine(a.UseBias, mean, a.NumHeads*a.valueDim(), values) {
 		y[i] = slices.Concat(steps...)
 	}
 	return y, []int{queries, values}
@@ -77,12 +77,12 @@ func (tw *batchTwin) projected(a *MultiHeadAttention, of twinOutput, heads, dim 
 			x[i] = append(x[i], row64(v, t, of.shape[1]))
 		}
 	}
-	return tw.affine(a, x, of.shape[1], heads*dim)
+	return tw.affine(a.UseBias || a.QKVBias, x, of.shape[1], heads*dim)
 }
 
-func (tw *batchTwin) affine(a *MultiHeadAttention, x [][][]float64, in, out int) [][][]float64 {
+func (tw *batchTwin) affine(biased bool, x [][][]float64, in, out int) [][][]float64 {
 	w, bias := tw.cut(in*out), make([]float64, out)
-	if a.UseBias {
+	if biased {
 		bias = tw.cut(out)
 	}
 	y := make([][][]float64, len(x))
@@ -101,18 +101,31 @@ func (tw *batchTwin) affine(a *MultiHeadAttention, x [][][]float64, in, out int)
 }
 
 // turned applies rotary embeddings: elements c and dim/2+c of a head are a point in a plane.
-func turned(x [][][]float64, heads, dim int, wavelength float64) {
+func turned(x [][][]float64, heads, dim int, wavelength float64, s RotaryScaling) {
 	for i := range x {
 		for t, v := range x[i] {
 			for h := range heads {
 				for c := range dim / 2 {
-					sin, cos := math.Sincos(float64(t) * math.Pow(wavelength, -2*float64(c)/float64(dim)))
+					sin, cos := math.Sincos(float64(t) * scaledFrequency(math.Pow(wavelength, -2*float64(c)/float64(dim)), s))
 					a, b := &v[h*dim+c], &v[h*dim+dim/2+c]
 					*a, *b = *a*cos-*b*sin, *b*cos+*a*sin
 				}
 			}
 		}
 	}
+}
+
+// scaledFrequency is the frequency of Llama 3.1's reference implementation.
+func scaledFrequency(f float64, s RotaryScaling) float64 {
+	wavelength, length := 2*math.Pi/f, float64(s.OriginalLength)
+	switch {
+	case s.Factor == 0 || wavelength < length/s.HighFrequencyFactor:
+		return f
+	case length == 0 || wavelength > length/s.LowFrequencyFactor:
+		return f / s.Factor
+	}
+	smooth := (length/wavelength - s.LowFrequencyFactor) / (s.HighFrequencyFactor - s.LowFrequencyFactor)
+	return (1-smooth)*f/s.Factor + smooth*f
 }
 
 // weightDrops returns the factor that dropout has for a weight.

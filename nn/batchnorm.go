@@ -60,7 +60,7 @@ func (b *batchNorm) endWith(function string, a activation) bool {
 
 func (b batchNorm) bind(mem *arena, maxBatch int) op {
 	if !b.read {
-		b.y = mem.output(maxBatch * b.width)
+		mem.output(maxBatch * b.width)
 	}
 	b.at, b.inv = mem.wider(b.c), mem.wider(b.c)
 	b.sum, b.gradients, b.factors = mem.wider(2*b.c), mem.wider(2*b.c), mem.wider(3*b.c)
@@ -92,17 +92,17 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 	case b.own:
 		b.accumulate(&w.scratch, x)
 		b.finishStats(w)
-	case b.fed && w.outputBuffers.size > 0:
+	case b.fed && w.predicts:
 		return x // observe has overwritten it
 	case b.fed && !b.read:
-		return b.y[:len(x)]
+		return b.y
 	}
 	if b.read {
 		return x
 	}
-	y := w.output(b.y, len(x))
-	pass(w, len(x)/b.c, b, y, x, func(b *batchNorm, p part) { b.apply(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
-	return y
+	b.y = w.output(len(x))
+	pass(w, len(x)/b.c, b, b.y, x, func(b *batchNorm, p part) { b.apply(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
+	return b.y
 }
 
 // begin is called before the first chunk of a batch.
@@ -115,6 +115,9 @@ func (b *batchNorm) begin(w *Workspace) {
 	if b.own {
 		clear(b.sum)
 		return
+	}
+	if b.fed && !b.read && !w.predicts { // observe writes the output
+		b.y = w.output(w.n * b.width)
 	}
 	for j, v := range b.mean.of(w.params) {
 		b.at[j] = float64(v)
@@ -133,7 +136,7 @@ func (b *batchNorm) observe(p part, x []float32, lo, hi int) {
 		if p.leads() {
 			b.accumulate(p.s, x[:hi])
 		}
-	case p.w.outputBuffers.size > 0:
+	case p.w.predicts:
 		b.apply(x[lo:hi], x[lo:hi])
 	case !b.read:
 		b.apply(b.y[lo:hi], x[lo:hi])

@@ -229,7 +229,7 @@ func (b *builder) memory(lo, hi position) int64 {
 		s.bindTo(&few, 16, first, end)
 		s.bindTo(&more, 32, first, end)
 	}
-	return int64(4*(more.used-few.used)+8*(more.wide-few.wide)) / 16
+	return int64(4*(more.used+more.outputs-few.used-few.outputs)+8*(more.wide-few.wide)) / 16
 }
 
 // tensor appends a tensor of the layer to the parameter vector.

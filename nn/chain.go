@@ -43,8 +43,8 @@ func (c *chain) learn() {
 // learnsBefore reports whether anything before plan i is trainable.
 func (c *chain) learnsBefore(i int) bool { return c.inside || c.first >= 0 && c.first < i }
 
-// widest returns the maximum number of values per sample that a plan needs in Workspace.grad.
-func (c *chain) widest() int { return slices.Max(append(c.gradients, 0)) }
+// widest returns the maximum number of values per sample that one of the first n plans needs in Workspace.grad.
+func (c *chain) widest(n int) int { return slices.Max(append(c.gradients[:n:n], 0)) }
 
 // bindTo gives operations lo to hi their memory.
 func (c *chain) bindTo(mem *arena, maxBatch, lo, hi int) *chainOp {
@@ -74,7 +74,7 @@ func (c *chainOp) forward(w *Workspace, x []float32) []float32 {
 		if w.cancelled() {
 			return nil
 		}
-		w.outputBuffers.input = x
+		w.pool.input = x
 		x = op.forward(w, x)
 	}
 	if w.aborted {

@@ -155,7 +155,7 @@ func convIn(g kernel.Conv) int  { return g.H * g.W * g.C }
 func convOut(g kernel.Conv) int { return g.OH * g.OW * g.F }
 
 func (c conv) bind(mem *arena, maxBatch int) op {
-	c.y = mem.output(maxBatch * convOut(c.shape))
+	mem.output(maxBatch * convOut(c.shape))
 	mem.share(c.weightsRoom())
 	return &c
 }
@@ -170,17 +170,16 @@ func (c *conv) division(w *Workspace, n int) kernel.Division {
 }
 
 func (c *conv) forward(w *Workspace, x []float32) []float32 {
-	c.x = x
-	y := w.output(c.y, w.n*convOut(c.shape))
+	c.x, c.y = x, w.output(w.n*convOut(c.shape))
 	c.after.begin(w)
 	c.prepareForward(w, w.work)
-	divide(w, c.division(w, w.n), w.n, c, y, x, func(c *conv, p part) {
+	divide(w, c.division(w, w.n), w.n, c, c.y, x, func(c *conv, p part) {
 		c.pieces(p.lo, p.hi, func(g kernel.Convs, x0, x1, y0, y1 int) {
 			c.convolve(p, g, c.input(p, p.src[x0:x1]), p.dst[y0:y1])
 			c.after.observe(p, p.dst, y0, y1)
 		})
 	})
-	return y
+	return c.y
 }
 
 // pieces calls do for a few small samples at a time, or for one sample, or for bands of one if a normalization is fused.

@@ -63,7 +63,7 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 		return nil, err
 	}
 	b.seal()
-	b.m.output = b.width
+	b.m.output, b.m.recompute = b.width, true // without a backward pass, this only makes the blocks share their memory
 	b.measure()
 	return &Decoder{w: b.m.NewWorkspace(batch * min(input[0], DecoderSteps)), sequences: batch, steps: input[0]}, nil
 }
@@ -84,6 +84,9 @@ func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 	d.w.past += steps
 	return out
 }
+
+// ShareWith is like [Workspace.ShareWith].
+func (d *Decoder) ShareWith(t kernel.Team) { d.w.ShareWith(t) }
 
 // Len returns the current length of the sequences.
 func (d *Decoder) Len() int { return d.w.past }
@@ -122,7 +125,7 @@ type cachedAttention struct {
 
 type growingAttentionOp struct {
 	attention
-	kept   []float32 // [sequences, steps, stride]: rows like those of x
+	kept   []float32 // [sequences, steps, groups·(dim+valueDim)]: the keys and values of each timestep
 	mask   []float32 // [sequences, steps], of keys
 	newest int       // slot of the mask of x; -1: none
 }
@@ -131,31 +134,48 @@ func (a cachedAttention) bind(mem *arena, maxBatch int) op {
 	o := &growingAttentionOp{attention: a.attention, newest: a.keys.slot}
 	o.keys = timeAxis{-1, a.steps}
 	o.bindTo(mem, maxBatch)
-	_, _, v := o.parts(nil, o.keys)
-	o.kept, o.mask = mem.take(a.sequences*a.steps*v.stride), mem.take(a.sequences*a.steps)
+	o.kept, o.mask = mem.take(a.sequences*a.steps*a.Groups*(a.Dim+a.ValueDim)), mem.take(a.sequences*a.steps)
 	return o
 }
 
+// forward distributes the head groups of all sequences among threads.
 func (a *growingAttentionOp) forward(w *Workspace, x []float32) []float32 {
-	steps, past, fresh := a.keys.steps, w.past, w.fresh
-	q, k, v := a.parts(a.kept, a.keys)
-	for i := range w.n / fresh {
-		copy(row(a.kept, i, steps*v.stride)[past*v.stride:], row(x, i, fresh*v.stride))
-		at := kernel.Span{Queries: fresh, Keys: past + fresh, Past: past}
-		if a.newest >= 0 {
-			at.Mask = row(a.mask, i, steps)
-			copy(at.Mask[past:], row(w.masks[a.newest].values, i, fresh))
-		}
-		queries := q.of(w, i).After(past)
-		if a.wavelength > 0 {
-			turns := a.turns[past*a.Dim:]
-			kernel.Rotate(queries, turns, fresh, a.Heads, a.Dim, false)
-			kernel.Rotate(k.of(w, i).After(past), turns, fresh, a.Groups, a.Dim, false)
-		}
-		y := kernel.Steps{X: row(a.y, i, fresh*a.width()), Stride: a.width()}
-		a.Forward(&w.scratch, at, queries, k.of(w, i), v.of(w, i), y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), w.work)
+	const transposing = 8 // the keys costs as much as this many queries
+	sequences, y := w.n/w.fresh, w.output(w.n*a.width())
+	for i := 0; i < sequences && a.newest >= 0; i++ {
+		copy(row(a.mask, i, a.keys.steps)[w.past:], row(w.masks[a.newest].values, i, w.fresh))
 	}
-	return a.y[:w.n*a.width()]
+	cost := kernel.ProductCost(w.n+transposing*sequences, w.past+w.fresh, a.Heads*(a.Dim+a.ValueDim))
+	divide(w, w.scratch.Finely(cost), sequences*a.Groups, a, y, x, func(a *growingAttentionOp, p part) {
+		for item := p.lo; item < p.hi; item++ {
+			a.attend(p, item/a.Groups, item%a.Groups)
+		}
+	})
+	return y
+}
+
+// attend caches the new keys and values of head group g of sequence i, and computes the output of its heads.
+func (a *growingAttentionOp) attend(p part, i, g int) {
+	past, fresh, heads, cached := p.w.past, p.w.fresh, a.Heads/a.Groups, a.Groups*(a.Dim+a.ValueDim)
+	stride := a.Heads*a.Dim + cached
+	q := kernel.Steps{X: row(p.src, i, fresh*stride), Stride: stride}
+	k := kernel.Steps{X: row(a.kept, i, a.keys.steps*cached), Stride: cached}
+	for t := range fresh {
+		to, from := k.After(past+t).X, q.After(t).Right(a.Heads*a.Dim).X
+		copy(row(to, g, a.Dim), row(from, g, a.Dim))
+		copy(row(to[a.Groups*a.Dim:], g, a.ValueDim), row(from[a.Groups*a.Dim:], g, a.ValueDim))
+	}
+	if a.wavelength > 0 {
+		turns := a.turns[past*a.Dim:]
+		kernel.Rotate(q.Right(g*heads*a.Dim), turns, fresh, heads, a.Dim, false)
+		kernel.Rotate(k.After(past).Right(g*a.Dim), turns, fresh, 1, a.Dim, false)
+	}
+	at := kernel.Span{Queries: fresh, Keys: past + fresh, Past: past, First: g, Groups: 1}
+	if a.newest >= 0 {
+		at.Mask = row(a.mask, i, a.keys.steps)
+	}
+	y := kernel.Steps{X: row(p.dst, i, fresh*a.width()), Stride: a.width()}
+	a.Forward(p.s, at, q, k, k.Right(a.Groups*a.Dim), y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), p.work(a.Room(at.Keys)))
 }
 
 func (a *growingAttentionOp) backward(*Workspace, []float32) []float32 {

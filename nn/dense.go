@@ -84,7 +84,7 @@ type affine struct {
 }
 
 func (a affine) bind(mem *arena, maxBatch int) op {
-	a.y = mem.take(maxBatch * a.rows * a.units)
+	mem.output(maxBatch * a.rows * a.units)
 	a.adapter.bind(mem, maxBatch*a.rows)
 	a.band = a.bandLen(maxBatch * a.rows)
 	return &a
@@ -93,10 +93,10 @@ func (a affine) bind(mem *arena, maxBatch int) op {
 func (a *affine) forward(w *Workspace, x []float32) []float32 {
 	a.x = x
 	rows := len(x) / a.in
-	y := a.y[:rows*a.units]
-	kernel.Affine(&w.scratch, rows, a.units, a.in, x, a.kernel.of(w.params), a.bias.orNil(w.params), y, a.relu)
-	a.adapter.forward(w, rows, x, y, a.units)
-	return y
+	a.y = w.output(rows * a.units)
+	kernel.Affine(&w.scratch, rows, a.units, a.in, x, a.kernel.of(w.params), a.bias.orNil(w.params), a.y, a.relu)
+	a.adapter.forward(w, rows, x, a.y, a.units)
+	return a.y
 }
 
 // backward: dW = xᵀ·dy, db = Σ dy over rows, dx = dy·Wᵀ.

@@ -189,15 +189,14 @@ func (d *depthwise) in() int  { return d.shape.H * d.shape.W * d.shape.C }
 func (d *depthwise) out() int { return d.shape.OH * d.shape.OW * d.shape.C * d.shape.M }
 
 func (d depthwise) bind(mem *arena, maxBatch int) op {
-	d.y = mem.output(maxBatch * d.out())
+	mem.output(maxBatch * d.out())
 	return &d
 }
 
 func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
-	d.x = x
-	y := w.output(d.y, w.n*d.out())
+	d.x, d.y = x, w.output(w.n*d.out())
 	d.after.begin(w)
-	divide(w, w.scratch.Finely(kernel.Cost(w.n)*d.shape.Cost()), w.n, d, y, x, func(d *depthwise, p part) {
+	divide(w, w.scratch.Finely(kernel.Cost(w.n)*d.shape.Cost()), w.n, d, d.y, x, func(d *depthwise, p part) {
 		in, out := d.in(), d.out()
 		W, bias, band := d.kernel.of(p.w.params), d.bias.orNil(p.w.params), out
 		if d.any() {
@@ -210,7 +209,7 @@ func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 			})
 		}
 	})
-	return y
+	return d.y
 }
 
 func (d depthwise) readsAtOnce(int) int { return d.in() }

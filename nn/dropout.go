@@ -64,7 +64,7 @@ type dropout struct {
 	scale     float32 // 1/(1-rate)
 
 	streams []rng.Stream // [n] of the samples of the last forward
-	mask, y []float32
+	mask    []float32
 	active  bool // the last forward pass was in training mode
 }
 
@@ -79,7 +79,8 @@ func newDropout(rate float64, width int, layer uint64) dropout {
 }
 
 func (d dropout) bind(mem *arena, maxBatch int) op {
-	d.y, d.streams = mem.take(maxBatch*d.width), mem.streams(maxBatch)
+	mem.output(maxBatch * d.width)
+	d.streams = mem.streams(maxBatch)
 	return &d
 }
 
@@ -91,7 +92,7 @@ func (d *dropout) forward(w *Workspace, x []float32) []float32 {
 	for i := range w.n {
 		d.streams[i] = d.stream(w, i)
 	}
-	y := d.y[:len(x)]
+	y := w.output(len(x))
 	d.drop(w, y, x)
 	return y
 }
@@ -139,7 +140,8 @@ type spatialDropout struct {
 }
 
 func (d spatialDropout) bind(mem *arena, maxBatch int) op {
-	d.mask, d.y = mem.take(maxBatch*d.dropout.width), mem.take(maxBatch*d.width)
+	mem.output(maxBatch * d.width)
+	d.mask = mem.take(maxBatch * d.dropout.width)
 	return &d
 }
 
@@ -149,7 +151,7 @@ func (d *spatialDropout) forward(w *Workspace, x []float32) []float32 {
 		return x
 	}
 	d.fillMask(w)
-	y := d.y[:len(x)]
+	y := w.output(len(x))
 	d.pixels(w, y, x)
 	return y
 }

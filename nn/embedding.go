@@ -82,13 +82,13 @@ type embedding struct {
 	frozen   bool
 	padding  float32
 
-	x, y []float32
+	x    []float32
 	ids  []float32 // x, packed
 	used []int     // rows of the table that have a gradient
 }
 
 func (e embedding) bind(mem *arena, maxBatch int) op {
-	e.y = mem.take(maxBatch * e.steps * e.d)
+	mem.output(maxBatch * e.steps * e.d)
 	if e.slot >= 0 {
 		e.ids = mem.take(maxBatch * e.steps)
 	}
@@ -113,7 +113,7 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 		x = e.pack(w, x)
 	}
 	e.x = x
-	y := e.y[:len(x)*e.d]
+	y := w.output(len(x) * e.d)
 	pass(w, len(x), e, y, nil, func(e *embedding, p part) {
 		table := e.table.of(p.w.params)
 		for i := p.lo; i < p.hi; i++ {

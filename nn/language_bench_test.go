@@ -2,6 +2,8 @@ package nn
 
 import (
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 // BenchmarkLanguageModel is forward and backward of the model of characters in examples/shakespeare.yaml: 12 samples of 64 steps.
@@ -31,5 +33,56 @@ func BenchmarkLanguageModel(b *testing.B) {
 	for b.Loop() {
 		w.Forward(params, batch, Key{}, true)
 		w.Backward(params, grads, nil)
+	}
+}
+
+// smolLM2 has the shape of SmolLM2-135M.
+func smolLM2() Spec {
+	return Spec{Layers: llamaLike(smolVocabulary, 576, 1536, 9, 3, 30, 0), Loss: sparseCE, Padded: true}
+}
+
+const smolVocabulary = 49152
+
+// smallWeights fills x with small numbers, faster than an initializer.
+func smallWeights(x []float32) []float32 {
+	for i := range x {
+		x[i] = float32(i*7919%1009-504) / 16384
+	}
+	return x
+}
+
+// BenchmarkAdapters is forward and backward of a microbatch of two chats, with adapters for all attention projections.
+func BenchmarkAdapters(b *testing.B) {
+	const steps = 1024
+	spec := smolLM2()
+	spec.Lora, spec.HoldFrozen = &Lora{Rank: 8, Layers: []string{"query", "key", "value", "attention_output"}}, true
+	m, err := Build(spec, []int{steps}, Target{Len: steps, Classes: smolVocabulary, Sequence: true})
+	if err != nil {
+		b.Fatal(err)
+	}
+	_, held := m.Held()
+	for _, x := range held {
+		smallWeights(x)
+	}
+	params, grads := smallWeights(make([]float32, m.NumParams())), make([]float32, m.NumParams())
+	w, batch := m.NewLossWorkspace(2), unevenBatch(smolVocabulary, steps, 60, 120)
+	for b.Loop() {
+		w.Forward(params, batch, Key{}, true)
+		w.Backward(params, grads, nil)
+	}
+}
+
+// BenchmarkDecoder generates one token. Its speed is that of reading the weights.
+func BenchmarkDecoder(b *testing.B) {
+	d, err := NewDecoder(smolLM2(), []int{128}, 1)
+	if err != nil {
+		b.Fatal(err)
+	}
+	params := smallWeights(pages.Float32s(d.w.m.params))
+	b.SetBytes(4 * int64(len(params)))
+	for b.Loop() {
+		if d.Next(params, []float32{1}); d.Len() == d.Cap() {
+			d.Truncate(0)
+		}
 	}
 }

@@ -241,6 +241,8 @@ func (tw *batchTwin) layer(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		return tw.rms(l, x, in), shape
 	case *TransformerEncoder:
 		return tw.transformer(&l.TransformerBlock, false, x, shape, nil)
+	case *gatedTwin:
+		return tw.gated(l, x, shape)
 	case *crossTwin:
 		return tw.cross(l, x, shape)
 	case *LSTM:
@@ -683,6 +685,7 @@ func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 		train := rapid.Bool().Draw(t, "train")
 
 		samePredictions(t, m, params, b)
+		sameWithRecomputation(t, m, params, b, key, train)
 		w := m.NewWorkspace(n)
 		out := w.Forward(params, b, key, train)
 		grads := make([]float32, m.NumParams())

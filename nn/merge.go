@@ -26,7 +26,7 @@ type concatenation struct {
 	widths []int // of a row, for each source
 	total  int
 
-	y, part []float32
+	part []float32
 }
 
 // concatenate returns the merger that concatenates outputs along the last axis, and the shape of the result.
@@ -58,14 +58,14 @@ func mismatch(a, b []int, want string) error {
 }
 
 func (c concatenation) bind(mem *arena, maxBatch int) mergeOp {
-	c.y = mem.take(maxBatch * c.rows * c.total)
+	mem.output(maxBatch * c.rows * c.total)
 	c.part = mem.take(maxBatch * c.rows * slices.Max(c.widths))
 	return &c
 }
 
 func (c *concatenation) forward(w *Workspace, sources []*stageOp) []float32 {
 	rows := len(sources[0].y) / c.widths[0]
-	y, left := c.y[:rows*c.total], 0
+	y, left := w.output(rows*c.total), 0
 	for i, s := range sources {
 		pass(w, rows, slot{left, c.total, c.widths[i]}, y, s.y, func(at slot, p part) {
 			place(p.rows(p.dst, at.total), p.rows(p.src, at.width), at.left, at.total, at.width)
@@ -228,7 +228,7 @@ type elementwise struct {
 	how      combine
 	padded   []timeAxis // of the operands; nil if it makes no difference
 
-	y []float32 // [maxBatch·width]
+	y []float32
 
 	// Scratch buffers of the same size, valid during a call.
 	d, part []float32
@@ -257,7 +257,7 @@ func combined(how combine, shapes [][]int, padded []timeAxis) (merger, []int, er
 }
 
 func (e elementwise) bind(mem *arena, maxBatch int) mergeOp {
-	e.y = mem.output(maxBatch * e.width)
+	mem.output(maxBatch * e.width)
 	mem.share(e.borrow(nil, maxBatch))
 	return &e
 }
@@ -288,7 +288,8 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	if e.operands[0].middle == 1 { // it may be packed
 		size = len(sources[0].y)
 	}
-	y := w.output(e.y, size)
+	y := w.output(size)
+	e.y = y
 	e.borrow(w.work, w.n)
 	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
 	for i, o := range e.operands[1:] {

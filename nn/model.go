@@ -15,7 +15,7 @@ type Model struct {
 	output int
 	stages []*stage // the last one returns the output, if there is one
 	heads  []*head
-	widest int // maximum number of values per sample that Workspace.grad must hold at once
+	widest int // values per sample that the gradients of the losses need in Workspace.grad
 	masks  []maskPlan
 
 	recompute bool // as in Spec
@@ -111,7 +111,7 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 	return b.m, nil
 }
 
-// measure sets how much memory gradients need, when all layers and outputs are there.
+// measure sets what the outputs of the model need, when all layers and outputs are there.
 func (b *builder) measure() {
 	for i, s := range b.m.stages {
 		if s.mask >= 0 && (i == len(b.m.stages)-1 || slices.ContainsFunc(b.m.heads, func(h *head) bool { return h.stage == i })) {
@@ -120,9 +120,6 @@ func (b *builder) measure() {
 	}
 	if !slices.ContainsFunc(b.m.heads, func(h *head) bool { return h.inLogits }) || len(b.m.heads) > 1 {
 		b.m.widest = b.m.output
-	}
-	for _, s := range b.m.stages {
-		b.m.widest = max(b.m.widest, s.chain.widest())
 	}
 }
 

@@ -164,7 +164,7 @@ type layerNorm struct {
 }
 
 func (l layerNorm) bind(mem *arena, maxBatch int) op {
-	l.y = mem.take(maxBatch * l.width)
+	mem.output(maxBatch * l.width)
 	rows := maxBatch * (l.width / l.c)
 	l.at, l.inv = mem.wider(rows), mem.wider(rows)
 	l.sum, l.factors = mem.wider(2*l.c), mem.wider(2*l.c)
@@ -181,7 +181,7 @@ func (l *layerNorm) forward(w *Workspace, x []float32) []float32 {
 	for j, v := range beta {
 		shifts[j] = float64(v)
 	}
-	y := l.y[:len(x)]
+	y := w.output(len(x))
 	divide(w, w.scratch.Finely(l.cost(len(x))), len(x)/l.c, l, y, x, func(l *layerNorm, p part) {
 		for i := p.lo; i < p.hi; i++ {
 			v := row(p.src, i, l.c)

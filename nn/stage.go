@@ -32,7 +32,7 @@ const beforeMerge = -1
 
 // bindTo gives the operations of a stage from place lo to hi their memory.
 func (s *stage) bindTo(mem *arena, maxBatch, lo, hi int) *stageOp {
-	o := &stageOp{stage: s}
+	o, before := &stageOp{stage: s}, mem.outputs
 	if lo == beforeMerge {
 		if s.merger != nil {
 			o.merger = s.merger.bind(mem, maxBatch)
@@ -43,6 +43,7 @@ func (s *stage) bindTo(mem *arena, maxBatch, lo, hi int) *stageOp {
 		lo = 0
 	}
 	o.chain = s.chain.bindTo(mem, maxBatch, lo, hi)
+	o.outputs = mem.outputs - before
 	return o
 }
 
@@ -52,6 +53,8 @@ type stageOp struct {
 	merger  mergeOp
 	chain   *chainOp
 	sources []*stageOp
+	outputs int      // floats that its operations have reserved with arena.output
+	segment interval // the stages that are recomputed with it; empty if it is not recomputed
 
 	y      []float32 // [n, width], what the last forward returned
 	buffer []float32 // for y, if it is a part of the samples
@@ -59,19 +62,18 @@ type stageOp struct {
 	given  bool      // grad holds at least one contribution
 }
 
-// forward returns the stage's output. x is the whole batch. It returns nil if that was cancelled.
-func (s *stageOp) forward(w *Workspace, x []float32) []float32 {
-	switch s.given = false; {
+// forward sets y to the stage's output, or to nil if that was cancelled.
+func (s *stageOp) forward(w *Workspace) {
+	switch {
 	case len(s.from) == 0:
-		s.y = s.input(w, x)
-		return s.y
+		s.y = s.input(w, w.x)
+		return
 	case s.merger != nil:
 		s.y = s.merger.forward(w, s.sources)
 	default:
 		s.y = s.sources[0].y
 	}
 	s.y = s.chain.forward(w, s.y)
-	return s.y
 }
 
 // input is the stage's part of every sample.

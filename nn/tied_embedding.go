@@ -84,19 +84,20 @@ type tiedProjection struct {
 	slot           int // in Workspace.written
 	inner, frozen  bool
 
-	x, y []float32
+	x []float32
 }
 
 func (r tiedProjection) bind(mem *arena, maxBatch int) op {
-	r.y = mem.take(maxBatch * r.rows * r.units)
+	mem.output(maxBatch * r.rows * r.units)
 	return &r
 }
 
 func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 	r.x = x
 	rows := len(x) / r.d
-	kernel.GemmNT(&w.scratch, rows, r.units, r.d, x, r.table.of(w.params), r.y, false)
-	return r.y[:rows*r.units]
+	y := w.output(rows * r.units)
+	kernel.GemmNT(&w.scratch, rows, r.units, r.d, x, r.table.of(w.params), y, false)
+	return y
 }
 
 // backward: dtable = dyᵀ·x, dx = dy·table. The embedding, whose backward comes later, adds its own gradient to that of the

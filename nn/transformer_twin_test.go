@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -29,7 +30,7 @@ func (tw *batchTwin) transformer(t *TransformerBlock, causal bool, x [][]float64
 		y, _ := tw.run(layers, x, shape)
 		return y
 	}
-	attention := t.attention(shape[1] / t.NumHeads)
+	attention := t.attention(cmp.Or(t.KeyDim, shape[1]/t.NumHeads))
 	attention.UseCausalMask = causal
 	x = part(x, attention)
 	if len(sources) == 2 {
@@ -37,7 +38,30 @@ func (tw *batchTwin) transformer(t *TransformerBlock, causal bool, x [][]float64
 		cross.UseCausalMask, cross.Rotary = false, 0
 		x = part(x, &crossTwin{&cross, sources[1]})
 	}
+	if t.Gated {
+		product := &gatedTwin{parts: [2]LayerSpec{dense(t.IntermediateDim, t.Activation), dense(t.IntermediateDim, "linear")}}
+		return part(x, product, dense(shape[1], "linear")), shape
+	}
 	return part(x, dense(t.IntermediateDim, t.Activation), dense(shape[1], "linear")), shape
+}
+
+// gatedTwin is the product of the outputs of two layers.
+type gatedTwin struct {
+	Multiply
+	parts [2]LayerSpec
+}
+
+func (tw *batchTwin) gated(g *gatedTwin, x [][]float64, shape []int) ([][]float64, []int) {
+	gate, _ := tw.run(g.parts[:1], x, shape)
+	y, shape := tw.run(g.parts[1:], x, shape)
+	for i := range y {
+		for j := range y[i] {
+			if y[i][j] *= gate[i][j]; tw.mask != nil && !tw.mask[i][j/shape[1]] {
+				y[i][j] = 0
+			}
+		}
+	}
+	return y, shape
 }
 
 // crossTwin is attention to an output of an earlier layer.
@@ -145,6 +169,10 @@ func drawnBlock(t *rapid.T, steps, at int) (layers []LayerSpec) {
 	b.NormalizeFirst, b.UseBias, b.Activation, b.LayerNormEpsilon = yes.Draw(t, "normalize first"), yes.Draw(t, "bias"), "tanh", 0.1
 	b.Dropout = rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "dropout")
 	b.Rotary = rapid.SampledFrom([]float64{0, 100}).Draw(t, "rotary")
+	b.Gated, b.QKVBias, b.KeyDim = yes.Draw(t, "gated"), yes.Draw(t, "qkv bias"), rapid.SampledFrom([]int{0, 6}).Draw(t, "key_dim")
+	if b.Rotary > 0 {
+		b.RotaryScaling = rapid.SampledFrom([]RotaryScaling{{}, {Factor: 2}, {4, 1, 4, 64}}).Draw(t, "scaling")
+	}
 	b.Normalization = rapid.SampledFrom([]string{"layer_normalization", "rms_normalization"}).Draw(t, "normalization")
 	switch rapid.IntRange(0, 5).Draw(t, "block") {
 	case 0:

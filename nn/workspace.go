@@ -33,31 +33,36 @@ type Workspace struct {
 	// ascend, are written to grads. The gradient of all other rows is zero.
 	Sparse func(table Tensor, rows []int)
 
-	m             *Model
-	maxBatch      int
-	stages        []*stageOp
-	heads         []*headOp
-	blocked       *blockedLoss // replaces the last operations and the head; nil if there is none
-	joined        []float32    // the outputs of several heads
-	counted       []float32    // labels without those of padding; nil if no head has a mask
-	others        []float32    // gradients of operations with shared weights
-	reusing       bool         // such an operation is running
-	outputBuffers outputPool   // output buffers, in an inference workspace
-	tallies       []*tally     // of the count-based metrics; nil for means
-	grad          []float32    // two gradients at a time, one at each end: see otherGrad
-	upper         bool         // whether the last one is at the upper end
-	last          int          // its length
-	losses        []float64    // [maxBatch]
-	values        []float64    // [metrics, maxBatch], of means
-	bytes         int
-	scratch       kernel.Scratch
-	work          []float32 // scratch memory of an op during a call
-	band          []float32 // of the gradient of a dense layer; grows on first use
-	read          []float32 // what a convolution reads of a batch normalization
-	written       []bool    // which embedding tables already have a gradient: see tiedProjection
-	masks         []packing
+	m        *Model
+	maxBatch int
+	stages   []*stageOp
+	heads    []*headOp
+	blocked  *blockedLoss // replaces the last operations and the head; nil if there is none
+	joined   []float32    // the outputs of several heads
+	counted  []float32    // labels without those of padding; nil if no head has a mask
+	others   []float32    // gradients of operations with shared weights
+	reusing  bool         // such an operation is running
+	tallies  []*tally     // of the count-based metrics; nil for means
+	grad     []float32    // two gradients at a time, one at each end: see otherGrad
+	upper    bool         // whether the last one is at the upper end
+	last     int          // its length
+	losses   []float64    // [maxBatch]
+	values   []float64    // [metrics, maxBatch], of means
+	bytes    int
+	scratch  kernel.Scratch
+	work     []float32 // scratch memory of an op during a call
+	band     []float32 // of the gradient of a dense layer; grows on first use
+	read     []float32 // what a convolution reads of a batch normalization
+	written  []bool    // which embedding tables already have a gradient: see tiedProjection
+	masks    []packing
 
-	// Of the current batch; params, grads, ids and ready only during a call.
+	// The outputs of operations: see output_memory.go.
+	predicts        bool // an inference workspace, which has only the pool
+	pool            outputPool
+	kept, transient outputStore
+	store           *outputStore // of the current stage
+
+	// Of the current batch; params, grads and ready only during a call.
 	n             int
 	past          int // steps of the sequences before this batch: see Decoder
 	fresh         int // steps of each sequence in this batch of a Decoder; else 0
@@ -68,7 +73,7 @@ type Workspace struct {
 	params, grads []float32
 	ready         gradSink
 	low           int // grads[low:] is final
-	out, y        []float32
+	x, out, y     []float32
 	weights       []float32 // of the samples; nil: none
 	scored        bool      // losses and metrics are those of this batch
 	consumed      bool      // Backward has run, and overwritten what operations had kept
@@ -86,7 +91,7 @@ type arena struct {
 	turns map[rotaryTable][]float32 // tables that attention layers share
 
 	pooled  bool // outputs get their memory from the outputPool
-	maxSize int  // floats of the largest output
+	outputs int  // floats that the outputs of a full batch need
 }
 
 // share reserves n floats of Workspace.work, which all ops use in turn.
@@ -123,15 +128,8 @@ func (a *arena) take(n int) []float32 {
 	return a.buf[lo : lo+n : lo+n]
 }
 
-// output is take for a result that forward writes completely. In an inference workspace it returns nil. In either case the
-// operation gets its buffer from Workspace.output.
-func (a *arena) output(n int) []float32 {
-	if a.pooled {
-		a.maxSize = max(a.maxSize, n)
-		return nil
-	}
-	return a.take(n)
-}
+// output reserves up to n floats for a result that forward gets from Workspace.output.
+func (a *arena) output(n int) { a.outputs += lines(n) }
 
 // NewWorkspace allocates a workspace for batches of up to maxBatch samples.
 func (m *Model) NewWorkspace(maxBatch int) *Workspace { return m.newWorkspace(maxBatch, false, nil) }
@@ -152,14 +150,12 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 	if maxBatch < 1 {
 		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
-	w := &Workspace{m: m, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
+	w := &Workspace{m: m, predicts: predicts, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
 	mem := arena{pooled: predicts}
 	w.bind(&mem)
-	if predicts {
-		w.outputBuffers = newOutputPool(mem.maxSize, m)
-	}
 	mem = arena{buf: pages.Float32s(mem.used), pooled: predicts}
 	w.bind(&mem)
+	w.reserveOutputs(mem.outputs)
 	for _, h := range m.heads {
 		if blocked != nil {
 			break
@@ -167,7 +163,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 		w.heads = append(w.heads, &headOp{head: h, of: h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)})
 	}
 	w.values = make([]float64, maxBatch*len(m.metrics))
-	w.bytes = 4*len(mem.buf) + 8*(mem.wide+len(w.losses)+len(w.values))
+	w.bytes += 4*len(mem.buf) + 8*(mem.wide+len(w.losses)+len(w.values))
 	w.tallies = make([]*tally, len(m.metrics))
 	for i, metric := range m.metrics {
 		if !metric.Mean {
@@ -178,9 +174,27 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 	return w
 }
 
+// reserveOutputs prepares the memory of the outputs, which need n floats for a full batch. It is allocated now, unless its size
+// depends on the padding in a batch.
+func (w *Workspace) reserveOutputs(n int) {
+	if w.predicts {
+		w.pool.last = w.m.lastConsumers()
+		return
+	}
+	if w.store, w.kept.left = &w.kept, n; w.m.recompute {
+		w.useSegments()
+	}
+	w.bytes = 4 * (w.kept.left + w.transient.left)
+	if len(w.masks) == 0 {
+		w.kept.grow(w.kept.left)
+		w.transient.grow(w.transient.left)
+	}
+}
+
 // bind gives every op its buffers, and reserves space for two gradients at a time.
 func (w *Workspace) bind(mem *arena) {
 	w.masks = nil
+	widest := w.m.widest
 	for _, m := range w.m.masks {
 		w.masks = append(w.masks, m.bind(mem, w.maxBatch, w.blocked == nil))
 	}
@@ -190,7 +204,9 @@ func (w *Workspace) bind(mem *arena) {
 		if w.blocked != nil && i == w.blocked.stage {
 			end -= blockedOps
 			w.blocked.bind(mem, w.maxBatch)
+			widest = max(widest, w.blocked.steps*w.blocked.in)
 		}
+		widest = max(widest, s.chain.widest(end))
 		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeMerge, end)
 		for _, from := range s.from {
 			w.stages[i].sources = append(w.stages[i].sources, w.stages[from])
@@ -210,12 +226,13 @@ func (w *Workspace) bind(mem *arena) {
 		w.joined = mem.take(w.maxBatch * w.m.output)
 	}
 	if !mem.pooled {
-		w.grad = mem.take(w.maxBatch*w.m.widest + 15)
+		w.grad = mem.take(w.maxBatch*widest + 15)
 	}
 	w.work, w.read = mem.take(mem.shared), mem.take(mem.read)
 }
 
-// Bytes returns the workspace's memory use in bytes. It excludes the packing and band buffers, which are allocated on first use.
+// Bytes returns the workspace's memory use in bytes for a full batch without padding; masked timesteps need almost none. It excludes
+// the packing and band buffers and the outputs of an inference workspace, which are allocated on first use.
 func (w *Workspace) Bytes() int { return w.bytes }
 
 // Forward computes the model's output for a batch, [N, OutputLen]. As with Keras' predict, outputs of softmax and sigmoid are
@@ -223,11 +240,9 @@ func (w *Workspace) Bytes() int { return w.bytes }
 // training mode. Forward returns nil if it was cancelled.
 func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (out []float32) {
 	w.begin(params, b, key, train)
-	for i, s := range w.stages {
-		w.outputBuffers.stage = i
-		if w.out = s.forward(w, b.X); w.aborted {
-			break
-		}
+	for i := 0; i < len(w.stages) && !w.aborted; i++ {
+		w.forwardStage(i)
+		w.out = w.stages[i].y
 	}
 	if len(w.heads) > 0 && !w.aborted {
 		w.out = w.outputs()
@@ -236,7 +251,7 @@ func (w *Workspace) Forward(params []float32, b *Batch, key Key, train bool) (ou
 		w.skipPadding()
 		w.score()
 	}
-	w.params, w.ids = nil, nil
+	w.params = nil
 	return w.out
 }
 
@@ -251,14 +266,15 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 		panic("nn: Forward: wrong length of the inputs")
 	case b.Y != nil && len(b.Y) != b.N*m.TargetLen():
 		panic("nn: Forward: wrong length of the labels")
-	case b.Y != nil && w.outputBuffers.size > 0:
+	case b.Y != nil && w.predicts:
 		panic("nn: Forward: an inference workspace does not accept labels")
 	case b.W != nil && len(b.W) != b.N:
 		panic("nn: Forward: wrong number of sample weights")
 	case train && len(b.IDs) != b.N:
 		panic("nn: Forward: training requires sample IDs")
 	}
-	w.labels = w.m.TargetLen()
+	w.labels, w.x = w.m.TargetLen(), b.X
+	w.kept.reset()
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
 	w.scored, w.consumed, w.aborted, w.last = false, false, false, 0
 }
@@ -421,7 +437,7 @@ func (w *Workspace) backward(params, grads []float32, ready gradSink) {
 	if w.aborted {
 		return
 	}
-	if w.outputBuffers.size > 0 {
+	if w.predicts {
 		panic("nn: Backward called on an inference workspace")
 	}
 	if !w.scored || len(params) != w.m.params || len(grads) != w.m.params {
@@ -446,6 +462,9 @@ func (w *Workspace) backward(params, grads []float32, ready gradSink) {
 // propagate runs backward from the losses to the first trainable op.
 func (w *Workspace) propagate() {
 	for i := len(w.stages) - 1; i >= 0 && !w.aborted; i-- {
+		if w.recompute(i); w.aborted {
+			return
+		}
 		s := w.stages[i]
 		last := len(s.chain.ops) - 1
 		var d []float32

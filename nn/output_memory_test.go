@@ -15,7 +15,7 @@ func samePredictions(t interface{ Fatalf(string, ...any) }, m *Model, params []f
 		if got := w.Forward(params, plain, Key{}, false); !sameBits(got, want) {
 			t.Fatalf("a workspace for predictions gives %v, want %v", got, want)
 		}
-		for _, buf := range w.outputBuffers.all {
+		for _, buf := range w.pool.all {
 			fill(buf, float32(math.NaN()))
 		}
 	}
@@ -35,7 +35,7 @@ func TestInferenceReusesFewBuffers(t *testing.T) {
 	}
 	w, params := m.NewPredictionWorkspace(4), make([]float32, m.NumParams())
 	w.Forward(params, &Batch{N: 4, X: make([]float32, 4*m.InputLen())}, Key{}, false)
-	if n := len(w.outputBuffers.all); n != 2 {
+	if n := len(w.pool.all); n != 2 {
 		t.Errorf("a chain has %d rooms, want 2", n)
 	}
 	if few, all := w.Bytes(), m.NewWorkspace(4).Bytes(); 10*few > all {

@@ -1,0 +1,102 @@
+package nn
+
+import "github.com/dlnode/dlnode/internal/compute/pages"
+
+// An operation asks for the memory of its output in each forward pass, when the number of rows of a packed sequence is known. The
+// workspace decides how long that memory stays valid:
+//
+//	training         conv ─► y1   norm ─► y2   activation ─► y3       until the next Forward: Workspace.kept
+//	recomputation    conv ─► y1   norm ─► y2   activation ─► y3       until the end of the segment: Workspace.transient
+//	inference        conv ─► A    norm ─► B    activation ─► A        until its last consumer has run: Workspace.pool
+
+// output returns a buffer of n floats, all of which the current operation must write. Its bind has reserved them with arena.output.
+func (w *Workspace) output(n int) []float32 {
+	if w.predicts {
+		return w.pooled(n)
+	}
+	return w.store.take(n)
+}
+
+// outputStore hands out buffers that all stay valid until it is reset. It grows in chunks, as far as the largest batch needs.
+type outputStore struct {
+	chunks [][]float32 // the length of each is the part in use
+	left   int         // floats that are reserved for a full batch, and not allocated yet
+}
+
+// take returns n floats that begin at a cache line.
+func (s *outputStore) take(n int) []float32 {
+	const leastChunk, buffersPerChunk = 8 << 20, 4
+	size := lines(n)
+	for i, c := range s.chunks {
+		if lo := len(c); lo+size <= cap(c) {
+			s.chunks[i] = c[:lo+size]
+			return c[lo : lo+n : lo+n]
+		}
+	}
+	s.grow(max(size, min(s.left, max(leastChunk, buffersPerChunk*size))))
+	return s.take(n)
+}
+
+func (s *outputStore) grow(n int) {
+	s.chunks, s.left = append(s.chunks, pages.Float32s(n)[:0]), s.left-n
+}
+
+func (s *outputStore) reset() {
+	for i, c := range s.chunks {
+		s.chunks[i] = c[:0]
+	}
+}
+
+// outputPool holds the output buffers of an inference workspace. A buffer is reused as soon as its contents are dead, so a few are
+// enough, and they stay in the cache.
+type outputPool struct {
+	all  [][]float32
+	last []int // see Model.lastConsumers
+
+	// Of the current operation.
+	stage int
+	input []float32
+}
+
+// lastConsumers returns the last stage that takes the output of each stage. For an output of the model it is the number of stages.
+func (m *Model) lastConsumers() []int {
+	last := make([]int, len(m.stages))
+	for i, s := range m.stages {
+		for _, from := range s.from {
+			last[from] = i
+		}
+	}
+	for _, h := range m.heads {
+		last[h.stage] = len(m.stages)
+	}
+	last[len(m.stages)-1] = len(m.stages)
+	return last
+}
+
+// pooled returns n floats of the first free buffer, which it enlarges if necessary.
+func (w *Workspace) pooled(n int) []float32 {
+	p, i := &w.pool, 0
+	for i < len(p.all) && w.needs(p.all[i]) {
+		i++
+	}
+	if i == len(p.all) {
+		p.all = append(p.all, nil)
+	}
+	if len(p.all[i]) < n {
+		p.all[i] = pages.Float32s(max(n, len(p.all[i])*3/2))
+	}
+	return p.all[i][:n]
+}
+
+// needs reports whether a buffer holds the input of the current operation, or an output that a later stage consumes.
+func (w *Workspace) needs(buf []float32) bool {
+	if pages.Overlap(buf, w.pool.input) {
+		return true
+	}
+	for i, s := range w.stages[:w.pool.stage+1] {
+		if w.pool.last[i] >= w.pool.stage && pages.Overlap(buf, s.y) {
+			return true
+		}
+	}
+	return false
+}
