@@ -80,14 +80,27 @@ func checkGroups(groups, filters int) error {
 func (c *Conv2D) add(b *builder) error { return c.over(b, 2) }
 
 // over appends the convolution for samples with the given number of spatial axes.
-func (c *Conv2D) over(b *builder, axes int) error {
-	g, err := b.windows(axes, dilated(c.KernelSize, c.DilationRate), c.Strides, c.Padding)
+func (c *Conv2D) over(b *builder, axes int) (err error) {
+	if c.Groups <= 1 && b.adaptsConv() {
+		err = c.withAdapter(b, axes)
+	} else {
+		_, err = c.linear(b, axes)
+	}
 	if err != nil {
 		return err
 	}
+	return b.activate(c.Activation)
+}
+
+// linear appends the convolution without its activation, and returns it.
+func (c *Conv2D) linear(b *builder, axes int) (conv, error) {
+	g, err := b.windows(axes, dilated(c.KernelSize, c.DilationRate), c.Strides, c.Padding)
+	if err != nil {
+		return conv{}, err
+	}
 	groups := max(c.Groups, 1)
 	if g.C%groups != 0 {
-		return fmt.Errorf("input channels must be divisible by groups (%d), got input shape %s", groups, shapeString(b.shape))
+		return conv{}, fmt.Errorf("input channels must be divisible by groups (%d), got input shape %s", groups, shapeString(b.shape))
 	}
 	p := conv{shape: convOf(g, c.KernelSize, c.Filters), inner: b.inner(), frozen: b.frozen}
 	p.shape.DH, p.shape.DW, p.shape.Groups = c.DilationRate[0], c.DilationRate[1], groups
@@ -96,12 +109,9 @@ func (c *Conv2D) over(b *builder, axes int) error {
 	weights := axesOf(axes, c.KernelSize[0], c.KernelSize[1], g.C/groups, c.Filters)
 	p.kernel, p.bias, err = b.kernelAndBias(c.KernelInitializer, c.KernelRegularizer, c.UseBias, c.BiasInitializer, weights...)
 	if err != nil {
-		return err
+		return conv{}, err
 	}
-	if err := b.convolve(p, axesOf(axes, g.OH, g.OW, c.Filters)); err != nil {
-		return err
-	}
-	return b.activate(c.Activation)
+	return p, b.convolve(p, axesOf(axes, g.OH, g.OW, c.Filters))
 }
 
 // convolve appends a convolution with the given output shape.

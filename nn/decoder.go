@@ -25,7 +25,7 @@ const DecoderSteps = 64
 
 // stepwise lists the layer kinds whose output at a timestep depends only on that timestep and earlier ones.
 var stepwise = []string{
-	"activation", "add", "average", "concat", "dense", "dropout", "embedding", "layer_normalization", "leaky_relu", "maximum", "multi_head_attention",
+	"activation", "add", "average", "concat", "dense", "dropout", "embedding", "layer_normalization", "layer_scale", "leaky_relu", "maximum", "multi_head_attention",
 	"multiply", "normalization", "position_embedding", "rescaling", "residual", "rms_normalization", "shared", "sine_position_encoding", "subtract",
 	"token_and_position_embedding", "transformer_decoder",
 }

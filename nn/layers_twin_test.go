@@ -648,7 +648,9 @@ func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 			layers = append(layers, norm())
 		}
 	}
-	switch rapid.IntRange(0, 2).Draw(t, "end") {
+	switch rapid.IntRange(0, 3).Draw(t, "end") {
+	case 3:
+		layers = append(layers, drawnPatches(t)...)
 	case 0:
 		layers = append(layers, &GlobalMaxPooling2D{})
 	case 1:

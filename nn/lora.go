@@ -102,7 +102,7 @@ func (b *builder) checkAdapters() error {
 				last = append(last, name[strings.LastIndexByte(name, '/')+1:])
 			}
 			slices.Sort(last)
-			return field.Check(false, "lora.layers", p, "names of dense layers or attention projections: %s", field.Either(slices.Compact(last)))
+			return field.Check(false, "lora.layers", p, "names of dense layers, convolutions or attention projections: %s", field.Either(slices.Compact(last)))
 		}
 	}
 	return nil

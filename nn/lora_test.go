@@ -147,7 +147,7 @@ func TestInvalidAdaptersAreExplained(t *testing.T) {
 		change func(l *Lora)
 		want   string
 	}{
-		{func(l *Lora) { l.Layers = []string{"query", "qery"} }, `lora.layers: "qery" is not allowed (want names of dense layers or attention projections: attention_output, dense, dense_1, key, query or value)`},
+		{func(l *Lora) { l.Layers = []string{"query", "qery"} }, `lora.layers: "qery" is not allowed (want names of dense layers, convolutions or attention projections: attention_output, dense, dense_1, key, query or value)`},
 		{func(l *Lora) { l.Trainable = []string{"head"} }, `lora.trainable: "head" is not allowed (want the name of a layer)`},
 		{func(l *Lora) { l.Layers, l.Trainable = []string{"dense_1"}, []string{"dense*"} }, "dense_1 is trainable, so it needs no adapter"},
 	} {

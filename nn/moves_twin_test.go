@@ -38,6 +38,11 @@ func (tw *batchTwin) moved(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		return each(shape, func(v []float64, i int) float64 {
 			return (v[i] - l.Mean[i%c%len(l.Mean)]) / math.Sqrt(l.Variance[i%c%len(l.Variance)])
 		})
+	case *LayerScale:
+		gamma := tw.cut(c)
+		return each(shape, func(v []float64, i int) float64 { return v[i] * gamma[i%c] })
+	case *PatchPositionEmbedding:
+		return tw.patchPositions(l, x, shape)
 	case *PReLU:
 		own := slices.Clone(shape)
 		for _, axis := range l.SharedAxes {

@@ -48,6 +48,7 @@ type TransformerBlock struct {
 
 	Gated         bool          `yaml:"gated,later,omitempty" json:"gated,omitempty"`                  // whether the feed-forward network is a gated linear unit, as in Llama: the activation applies to a third layer, feedforward_gate_dense, whose output multiplies that of the intermediate layer
 	KeyDim        int           `yaml:"key_dim,later,omitempty" json:"key_dim,omitempty"`              // size of each attention head; 0 means the number of input features divided by num_heads
+	LayerScale    bool          `yaml:"layer_scale,later,omitempty" json:"layer_scale,omitempty"`      // whether a [LayerScale] layer follows each sublayer, as in DINOv2
 	QKVBias       bool          `yaml:"qkv_bias,later,omitempty" json:"qkv_bias,omitempty"`            // as in [MultiHeadAttention]
 	RotaryScaling RotaryScaling `yaml:"rotary_scaling,later,omitempty" json:"rotary_scaling,omitzero"` // scaling of the rotary position embeddings, see [RotaryScaling]
 	Common        `yaml:",inline"`
@@ -199,6 +200,11 @@ func (t *TransformerBlock) part(b *builder, name string, layers func() error) er
 	}
 	if err := layers(); err != nil {
 		return err
+	}
+	if t.LayerScale {
+		if err := b.inside(name+"_layer_scale", NewLayerScale()); err != nil {
+			return err
+		}
 	}
 	if t.Dropout > 0 {
 		if err := b.inside(name+"_dropout", NewDropout(t.Dropout)); err != nil {

@@ -20,6 +20,9 @@ func (tw *batchTwin) transformer(t *TransformerBlock, causal bool, x [][]float64
 		if t.NormalizeFirst {
 			layers = append([]LayerSpec{norm}, layers...)
 		}
+		if t.LayerScale {
+			layers = append(layers, NewLayerScale())
+		}
 		if t.Dropout > 0 {
 			layers = append(layers, NewDropout(t.Dropout))
 		}
@@ -167,6 +170,7 @@ func drawnBlock(t *rapid.T, steps, at int) (layers []LayerSpec) {
 	layers = append(layers, width)
 	b := newTransformerBlock(rapid.IntRange(1, 4).Draw(t, "intermediate"), few.Draw(t, "heads"))
 	b.NormalizeFirst, b.UseBias, b.Activation, b.LayerNormEpsilon = yes.Draw(t, "normalize first"), yes.Draw(t, "bias"), "tanh", 0.1
+	b.LayerScale = yes.Draw(t, "layer scale")
 	b.Dropout = rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "dropout")
 	b.Rotary = rapid.SampledFrom([]float64{0, 100}).Draw(t, "rotary")
 	b.Gated, b.QKVBias, b.KeyDim = yes.Draw(t, "gated"), yes.Draw(t, "qkv bias"), rapid.SampledFrom([]int{0, 6}).Draw(t, "key_dim")
