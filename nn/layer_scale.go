@@ -40,13 +40,13 @@ type layerScale struct {
 	inPlace       bool // y takes the place of x, which only the gradient of gamma needs
 	inner, frozen bool
 
-	x, y []float32
+	x    []float32
 	sums []float64 // [3, d] for kernel.NormGradSums: of dy, of dy·x, and zeros
 }
 
 func (s layerScale) bind(mem *arena, maxBatch int) op {
 	if !s.inPlace {
-		s.y = mem.take(maxBatch * s.width)
+		mem.output(maxBatch * s.width)
 	}
 	s.sums = mem.wider(3 * s.gamma.Len)
 	return &s
@@ -57,7 +57,7 @@ func (s *layerScale) forward(w *Workspace, x []float32) []float32 {
 	if s.inPlace {
 		return s.scale(w, x, x)
 	}
-	return s.scale(w, s.y[:len(x)], x)
+	return s.scale(w, w.output(len(x)), x)
 }
 
 func (s *layerScale) backward(w *Workspace, dy []float32) []float32 {

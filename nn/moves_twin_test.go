@@ -88,6 +88,8 @@ func (tw *batchTwin) moved(l LayerSpec, x [][]float64, shape []int) ([][]float64
 			return y, shape[1:]
 		}
 		return tw.layer(&GlobalAveragePooling2D{}, x, []int{1, shape[0], c})
+	case *TokenPooling:
+		return tw.pooledTokens(l.Mode, x, c), shape[1:]
 	case *GlobalMaxPooling1D:
 		return tw.layer(&GlobalMaxPooling2D{}, x, []int{1, shape[0], c})
 	}
@@ -232,7 +234,9 @@ func drawnSteps(t *rapid.T) (layers []LayerSpec) {
 		}
 		layers = append(layers, l)
 	}
-	switch rapid.IntRange(0, 3).Draw(t, "end") {
+	switch rapid.IntRange(0, 4).Draw(t, "end") {
+	case 4:
+		layers = append(layers, NewTokenPooling(rapid.SampledFrom([]string{"first", "last", "max"}).Draw(t, "mode")))
 	case 0:
 		layers = append(layers, &GlobalMaxPooling1D{})
 	case 1:
@@ -241,4 +245,30 @@ func drawnSteps(t *rapid.T) (layers []LayerSpec) {
 		layers = append(layers, &GlobalAveragePooling1D{}, &RepeatVector{N: small.Draw(t, "n")})
 	}
 	return layers
+}
+
+// pooledTokens is [TokenPooling] for sequences of c features.
+func (tw *batchTwin) pooledTokens(mode string, x [][]float64, c int) (y [][]float64) {
+	mask := tw.mask
+	tw.mask = nil
+	for i, v := range x {
+		var steps []float64
+		for t := range len(v) / c {
+			if mask == nil || mask[i][t] {
+				steps = append(steps, row64(v, t, c)...)
+			}
+		}
+		switch {
+		case steps == nil:
+			y = append(y, make([]float64, c))
+		case mode == "first":
+			y = append(y, steps[:c])
+		case mode == "last":
+			y = append(y, steps[len(steps)-c:])
+		default:
+			greatest, _ := tw.layer(&GlobalMaxPooling2D{}, [][]float64{steps}, []int{1, len(steps) / c, c})
+			y = append(y, greatest[0])
+		}
+	}
+	return y
 }

@@ -11,10 +11,13 @@ import "github.com/dlnode/dlnode/internal/compute/pages"
 
 // output returns a buffer of n floats, all of which the current operation must write. Its bind has reserved them with arena.output.
 func (w *Workspace) output(n int) []float32 {
-	if w.predicts {
+	switch {
+	case w.predicts:
 		return w.pooled(n)
+	case w.inSegment:
+		return w.transient.take(n)
 	}
-	return w.store.take(n)
+	return w.kept.take(n)
 }
 
 // outputStore hands out buffers that all stay valid until it is reset. It grows in chunks, as far as the largest batch needs.

@@ -45,12 +45,9 @@ func (w *Workspace) useSegments() {
 // forwardStage runs stage i, and keeps what is needed after its segment.
 func (w *Workspace) forwardStage(i int) {
 	s := w.stages[i]
-	w.pool.stage, w.store, s.given = i, &w.kept, false
-	if s.segment.len() > 0 {
-		w.store = &w.transient
-		if i == s.segment.lo {
-			w.transient.reset()
-		}
+	w.pool.stage, w.inSegment, s.given = i, s.segment.len() > 0, false
+	if w.inSegment && i == s.segment.lo {
+		w.transient.reset()
 	}
 	s.forward(w)
 	if i == s.segment.hi-1 && !w.aborted {
@@ -66,7 +63,7 @@ func (w *Workspace) recompute(i int) {
 	if i != end.segment.hi-1 || !end.given {
 		return
 	}
-	w.store = &w.transient
+	w.inSegment = true
 	w.transient.reset()
 	for _, s := range w.stages[end.segment.lo:end.segment.hi] {
 		if s.forward(w); w.aborted {

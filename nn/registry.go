@@ -63,6 +63,7 @@ var layerKinds = map[string]func() LayerSpec{
 	"spatial_dropout2d":            func() LayerSpec { return &SpatialDropout2D{Rate: 0.5} },
 	"subtract":                     func() LayerSpec { return &Subtract{} },
 	"token_and_position_embedding": func() LayerSpec { return NewTokenAndPositionEmbedding(0, 0, 0) },
+	"token_pooling":                func() LayerSpec { return NewTokenPooling("first") },
 	"transformer_decoder":          func() LayerSpec { return NewTransformerDecoder(0, 0) },
 	"transformer_encoder":          func() LayerSpec { return NewTransformerEncoder(0, 0) },
 	"up_sampling1d":                func() LayerSpec { return &UpSampling1D{Size: 2} },

@@ -60,7 +60,7 @@ type Workspace struct {
 	predicts        bool // an inference workspace, which has only the pool
 	pool            outputPool
 	kept, transient outputStore
-	store           *outputStore // of the current stage
+	inSegment       bool // the current stage is recomputed, so its outputs are transient
 
 	// Of the current batch; params, grads and ready only during a call.
 	n             int
@@ -181,7 +181,7 @@ func (w *Workspace) reserveOutputs(n int) {
 		w.pool.last = w.m.lastConsumers()
 		return
 	}
-	if w.store, w.kept.left = &w.kept, n; w.m.recompute {
+	if w.kept.left = n; w.m.recompute {
 		w.useSegments()
 	}
 	w.bytes = 4 * (w.kept.left + w.transient.left)

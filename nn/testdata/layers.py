@@ -81,8 +81,13 @@ def keras_layer(kind, arg):
         "embedding": K.Embedding, "lstm": K.LSTM, "gru": K.GRU, "batch_normalization": K.BatchNormalization,
         "layer_normalization": K.LayerNormalization, "reshape": K.Reshape,
     }
+    function = lambda name: (lambda x: keras.activations.gelu(x, approximate=True)) if name == "gelu_tanh" else name
     if kind == "activation":
-        return K.Activation(arg["kind"])
+        return K.Activation(function(arg["kind"]))
+    if kind == "token_pooling":
+        return K.Lambda({"first": lambda x: x[:, 0], "last": lambda x: x[:, -1], "max": lambda x: keras.ops.max(x, 1)}[arg["mode"]])
+    if "activation" in arg:
+        arg["activation"] = function(arg["activation"])
     layer = names[kind](**arg)
     layer.trainable = trainable
     return layer
@@ -350,6 +355,8 @@ def keras_cases():
                L("multi_head_attention", num_heads=1, key_dim=2, use_causal_mask=True), L("global_average_pooling1d"), softmax], SPARSE, ids(4, 3), x=lambda: tokens(5, 6, 8)()[:4])
     yield case("grouped queries", (5, 4), [L("multi_head_attention", num_heads=4, num_key_value_heads=2, key_dim=3, use_causal_mask=True), L("flatten"), softmax], SPARSE, ids(3, 3))
 
+    for mode in ["first", "last", "max"]:
+        yield case("token_pooling " + mode, (4, 3), [L("dense", units=3), L("token_pooling", mode=mode), L("dense", units=2)], MSE, randn(3, 2))
     for f in activations():
         more = [L("dense", units=4, activation=f), L("activation", kind=f), L("dense", units=2)]
         yield case("activation " + f, (3,), [L("activation", kind=f), *more], MSE, randn(5, 2), x=lambda: torch.randn(5, 3) - 3 if f == "exponential" else torch.randn(5, 3) * 3)
