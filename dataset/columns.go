@@ -133,7 +133,7 @@ func (c *Columns) inputs() (shape []int, parts []Part) {
 	for _, p := range c.Pictures {
 		parts = append(parts, Part{tabular.InputName(p.Name), []int{p.Steps.Height, p.Steps.Width, p.Steps.Channels()}})
 	}
-	for _, name := range c.Texts {
+	for _, name := range c.sequences() {
 		parts = append(parts, Part{tabular.InputName(name), []int{c.Tokenizer.MaxLen}})
 	}
 	if len(parts) == 0 {
@@ -165,7 +165,12 @@ func (c *Columns) textsLen() int {
 	if c.Tokenizer == nil {
 		return 0
 	}
-	return len(c.Texts) * c.Tokenizer.MaxLen
+	return len(c.sequences()) * c.Tokenizer.MaxLen
+}
+
+// sequences returns the text columns that begin a sequence of token IDs. A published model reads two columns as one sequence.
+func (c *Columns) sequences() []string {
+	return (&tabular.Transform{Texts: c.Texts, Tokenizer: c.Tokenizer}).Sequences()
 }
 
 func (c *Column) multiLabel() bool { return (*tabular.Column)(c).MultiLabel() }
@@ -274,8 +279,13 @@ type Cell struct {
 // Cells is the inverse of [Columns.Encode]: it reconstructs the fields of a row from x. Image columns are omitted.
 func (c *Columns) Cells(x []float32) (all []Cell) {
 	x = x[c.imagesLen():]
-	for _, name := range c.Texts {
-		all = append(all, Cell{name, c.Tokenizer.Decode(tokenIDs(x[:c.Tokenizer.MaxLen]))})
+	for _, name := range c.sequences() {
+		if ids := tokenIDs(x[:c.Tokenizer.MaxLen]); c.Tokenizer.Joins(len(c.Texts)) {
+			first, second := c.Tokenizer.DecodePair(ids)
+			all = append(all, Cell{name, first}, Cell{c.Texts[1], second})
+		} else {
+			all = append(all, Cell{name, c.Tokenizer.Decode(ids)})
+		}
 		x = x[c.Tokenizer.MaxLen:]
 	}
 	places := map[string]int{}

@@ -1,9 +1,15 @@
 package job
 
 import (
+	"encoding/json"
 	"errors"
+	"path/filepath"
+	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // Pretrained names a published model to fine-tune. The model provides the layers, the initial weights and the preprocessing of the data,
@@ -22,6 +28,62 @@ type Pretrained struct {
 
 // NeedsExpansion reports whether the job names a published model, and does not have its layers yet. Opening the job's data adds them.
 func (m *Maths) NeedsExpansion() bool { return m.Pretrained != nil && m.Pretrained.Origin == "" }
+
+// Name returns the name under which a run records the model: From, or the last element of an absolute or a longer path.
+func (p *Pretrained) Name() string {
+	if name := filepath.ToSlash(filepath.Clean(p.From)); strings.Count(strings.Split(name, "@")[0], "/") == 1 && name[0] != '.' && name[0] != '/' {
+		return name
+	}
+	return filepath.Base(p.From)
+}
+
+// ExpandedAs returns m with the layers and the origin of another job, given in canonical form, if that job was expanded from the
+// pretrained section of m. Otherwise it returns m. A run therefore resumes without reading its published model again.
+func (m Maths) ExpandedAs(canonical []byte) Maths {
+	if m.Pretrained == nil {
+		return m
+	}
+	other, err := Restore(canonical)
+	if err != nil || other.Pretrained == nil {
+		return m
+	}
+	var origin struct {
+		Name  string
+		Image *picture.Steps
+	}
+	own := *m.Pretrained
+	if json.Unmarshal([]byte(other.Pretrained.Origin), &origin) != nil || origin.Name != own.Name() ||
+		own.Head != other.Pretrained.Head || own.Dropout != other.Pretrained.Dropout {
+		return m
+	}
+	if spec, ok := m.Data.(dataset.Spec); ok && origin.Image != nil {
+		if spec, err = dataset.WithImageSteps(spec, *origin.Image); err != nil {
+			return m
+		}
+		m.Data = spec
+	}
+	own.Origin = other.Pretrained.Origin
+	m.Pretrained, m.Model, m.Weights = &own, other.Model, other.Weights
+	return m
+}
+
+// lora returns the LoRA section, with the defaults of a published model: the dense layers of its classifier stay trainable, and its
+// family may choose the layers to adapt.
+func (m *Maths) lora() *nn.Lora {
+	if m.Lora == nil || m.Pretrained == nil {
+		return m.Lora
+	}
+	var origin struct{ Lora nn.Lora }
+	_ = json.Unmarshal([]byte(m.Pretrained.Origin), &origin) // then it has no defaults
+	lora := *m.Lora
+	if len(lora.Layers) == 0 {
+		lora.Layers = origin.Lora.Layers
+	}
+	if len(lora.Trainable) == 0 {
+		lora.Trainable = origin.Lora.Trainable
+	}
+	return &lora
+}
 
 // pretrained checks the section, and the fields that it replaces.
 func (c *checker) pretrained(j *Job) {

@@ -3,6 +3,7 @@ package tune
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/job"
@@ -23,6 +24,12 @@ type Shape struct {
 // Fit sets the shape of the samples. From then on, only values whose model can be built for that shape are suggested. Fit fails
 // if there are no such values. If the shape can differ between trials, each trial finds out itself whether its model builds.
 func (s *Search) Fit(shape Shape) error {
+	if j, err := s.Job(s.samples(1)[0]); err == nil && j.NeedsExpansion() { // its layers are not in the job file
+		if slices.ContainsFunc(s.constraints, func(c constraint) bool { return c.size }) {
+			return fmt.Errorf("%s: constraints on the size of the model cannot be combined with pretrained", s.File)
+		}
+		return nil
+	}
 	for i := range s.Params {
 		section, _, _ := strings.Cut(s.Params[i].path, ".")
 		if section != "data" && section != "loss" && !(strings.HasPrefix(section, "outputs") && strings.HasSuffix(s.Params[i].path, ".loss")) {

@@ -126,7 +126,7 @@ func (m *Main) newDataPackCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fitted, err := m.inherited(c.Context(), args[0])
+			spec, fitted, err := m.inherited(c.Context(), args[0], spec)
 			if err != nil {
 				return err
 			}

@@ -48,23 +48,31 @@ func (m *Main) loader(env dataset.Env, c uploads) startup.Loader {
 
 // openTask opens the data of a job and builds its model, for commands that don't train.
 func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step.Task, error) {
-	t, err := m.loader(env, uploads{}).TaskWithoutWeights(ctx, j, nil)
+	t, err := m.loader(env, uploads{}).TaskWithoutWeights(ctx, new(*j), nil) // j stays as in its file
 	return t, loadError(ctx, err)
 }
 
-// inherited returns the preprocessing that a SPEC argument takes from pretrained weights, or nil.
-func (m *Main) inherited(ctx context.Context, spec string) (*dataset.Preprocessing, error) {
-	if !isJobFile(spec) {
-		return nil, nil
+// inherited returns the dataset of a SPEC argument as a run reads it, and the preprocessing that it takes from a pretrained model or its
+// weights, or nil.
+func (m *Main) inherited(ctx context.Context, arg string, spec dataset.Spec) (dataset.Spec, *dataset.Preprocessing, error) {
+	if !isJobFile(arg) {
+		return spec, nil, nil
 	}
-	j, err := loadJob(spec)
+	j, err := loadJob(arg)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	fitted, err := m.loader(m.dataEnv(), uploads{}).Inherited(ctx, j)
-	return fitted, loadError(ctx, err)
+	if j.Pretrained == nil {
+		fitted, err := m.loader(m.dataEnv(), uploads{}).Inherited(ctx, j)
+		return spec, fitted, loadError(ctx, err)
+	}
+	t, err := m.openTask(ctx, j, m.dataEnv())
+	if err != nil {
+		return nil, nil, err
+	}
+	return t.Job.Data.(dataset.Spec), dataset.PreprocessingOf(t.Train.Info()), dataset.Close(t.Train, t.Test)
 }
 
 // loadError gives an error of package startup its exit code.

@@ -243,6 +243,9 @@ type Tokenizer struct {
 	Options
 	Words []string `json:"words"` // the word of id i+1
 
+	Prompt string `json:"prompt,omitempty"` // put before each text by Subwords
+	Pair   *Pair  `json:"pair,omitempty"`   // nil unless the tokenizer is that of a published model which takes pairs of texts
+
 	ids map[string]int32
 }
 
@@ -260,7 +263,7 @@ func (t *Tokenizer) index() error {
 
 // Ready checks a tokenizer that was decoded from JSON, and prepares it for use.
 func (t *Tokenizer) Ready() error {
-	if err := t.Validate(); err != nil {
+	if err := cmp.Or(t.Validate(), t.checkPair()); err != nil {
 		return err
 	}
 	switch {
@@ -301,7 +304,7 @@ func (t *Tokenizer) Encode(text string, row []int32) {
 		panic(fmt.Sprintf("text: encode into %d numbers, want %d", len(row), t.MaxLen))
 	}
 	if t.Subwords != nil {
-		t.Subwords.Row(row, text)
+		t.Subwords.Row(row, t.Prompt+text)
 		return
 	}
 	t.fit(t.sequence(text), row)

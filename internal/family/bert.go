@@ -15,7 +15,7 @@ func bert(d *directory, n *network) {
 	if n.Head == Embedding {
 		n.exportAs("BertModel")
 		n.unused("pooler.dense.weight", "pooler.dense.bias")
-		n.pool(d)
+		n.pool()
 		return
 	}
 	n.exportAs("BertForSequenceClassification")

@@ -19,7 +19,7 @@ func distilBERT(d *directory, n *network) {
 	})
 	if n.Head == Embedding {
 		n.exportAs("DistilBertModel")
-		n.pool(d)
+		n.pool()
 		return
 	}
 	n.exportAs("DistilBertForSequenceClassification")

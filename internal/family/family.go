@@ -51,12 +51,13 @@ type Model struct {
 	Length        int                    // maximum number of tokens; 0 for an image model
 	Width         int                    // hidden size of a text model
 	HeadLayers    []string               // the layers with weights that a classifier adds to the backbone
+	LoraLayers    []string               // the default of lora.layers; nil for the query and value projections
+	Loss          string                 // the loss that matches the activation of the published head
 
 	// An embedding is the model's output, divided by its L2 norm if Normalize is set, and then truncated to Dim values unless that is 0.
 	Normalize bool
 	Dim       int
 
-	loss    string   // the loss that matches the activation of the last layer
 	prefix  string   // of the backbone's tensors in a model with a head, such as "bert."; files may have it or not
 	ignored []string // patterns of tensors that hold no weights, or copies of others
 }
@@ -65,6 +66,7 @@ type Model struct {
 type network struct {
 	Model
 	dropout float64
+	pooling []string       // the modes of an encoder's pooling; none means the mean
 	edits   map[string]any // the values that differ in the exported config.json; nil removes a key
 }
 
@@ -79,6 +81,13 @@ func Types() []string { return slices.Sorted(maps.Keys(families)) }
 
 // Open reads the settings in a model directory. The error lists all settings that can't be applied.
 func Open(dir string, o Options) (*Model, error) { return describe(openDirectory(dir), o) }
+
+// FromConfig is Open for the content of a config.json alone. The model has no preprocessing.
+func FromConfig(config []byte, o Options) (*Model, error) {
+	d := &directory{kept: map[string][]byte{ConfigFile: config}}
+	d.config = d.parse("", config)
+	return describe(d, o)
+}
 
 func describe(d *directory, o Options) (*Model, error) {
 	if err := d.failed(); err != nil {
@@ -102,7 +111,7 @@ func describe(d *directory, o Options) (*Model, error) {
 	if err := d.check(); err != nil {
 		return nil, err
 	}
-	if n.Head == Classifier && n.Preprocessing != nil && n.Outputs > 1 && n.loss != regressionLoss {
+	if n.Head == Classifier && n.Preprocessing != nil && len(n.Labels) > 1 && n.Loss != regressionLoss {
 		n.nameOutputs()
 	}
 	var err error

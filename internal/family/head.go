@@ -2,9 +2,13 @@ package family
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -21,7 +25,7 @@ const (
 // readHead reads the settings that all configurations share, and returns the head that the model was published with. A head that dlnode
 // doesn't have, such as that of a masked language model, counts as none.
 func (n *network) readHead(c *settings) Head {
-	n.loss = classLoss
+	n.Loss = classLoss
 	if n.Type == timmType {
 		n.Outputs, n.Labels = c.between("num_classes", 0, 0, maxSize), get[[]string](c, "label_names", nil)
 		if n.Labels != nil && len(n.Labels) != n.Outputs {
@@ -40,14 +44,28 @@ func (n *network) readHead(c *settings) Head {
 		return Embedding
 	}
 	n.readLabels(c)
-	switch problem := c.oneOf("problem_type", "", "", "single_label_classification", "multi_label_classification", "regression"); {
-	case problem == "multi_label_classification":
-		n.loss = multiLabelLoss
-	case problem == "regression" || n.Outputs == 1:
-		n.loss = regressionLoss
+	problem := c.oneOf("problem_type", problemTypes["softmax"], slices.Sorted(maps.Values(problemTypes))...)
+	crossEncoder := c.section("sentence_transformers")
+	crossEncoder.harmless("version")
+	score := crossEncoder.oneOf("activation_fn", c.oneOf(oldActivationKey, identityModule, identityModule, sigmoidModule), identityModule, sigmoidModule)
+	switch {
+	case problem == problemTypes["sigmoid"] || score == sigmoidModule:
+		n.Loss = multiLabelLoss
+	case problem == problemTypes["linear"] || n.Outputs == 1:
+		n.Loss = regressionLoss
 	}
 	return Classifier
 }
+
+// problemTypes maps the activation of an output layer to the problem_type of transformers.
+var problemTypes = map[string]string{"softmax": "single_label_classification", "sigmoid": "multi_label_classification", "linear": "regression"}
+
+// The activations of a cross-encoder of sentence-transformers, and the key that held them before its version 4.
+const (
+	identityModule   = "torch.nn.modules.linear.Identity"
+	sigmoidModule    = "torch.nn.modules.activation.Sigmoid"
+	oldActivationKey = "sbert_ce_default_activation_function"
+)
 
 // metadata lists the keys that any config.json of transformers may have, and that change no output of a forward pass in float32.
 var metadata = strings.Fields(`transformers_version transformers.js_config torch_dtype dtype name_or_path finetuning_task task_specific_params
@@ -70,7 +88,13 @@ func (n *network) readLabels(c *settings) {
 }
 
 // nameOutputs gives the preprocessing the labels of the published classifier.
-func (n *network) nameOutputs() { n.Preprocessing.ClassNames = n.Labels }
+func (n *network) nameOutputs() {
+	if p := n.Preprocessing.Preprocess; n.Loss == multiLabelLoss && p.Text != nil {
+		p.Target = &dataset.Column{Name: "labels", Names: n.Labels, Scale: 1, Read: &column.Reading{Separator: ","}}
+		return
+	}
+	n.Preprocessing.ClassNames = n.Labels
+}
 
 // headDense appends a dense layer between the backbone and the output layer of a classifier. published is its name in the files,
 // which may lack it.
@@ -90,18 +114,18 @@ func (n *network) classifier(published string) {
 	if n.dropout > 0 {
 		n.add(nn.NewDropout(n.dropout))
 	}
-	n.headDense(published, OutputLayer, max(1, n.Outputs), outputActivation(n.loss))
+	n.headDense(published, OutputLayer, max(1, n.Outputs), outputActivation(n.Loss))
 }
 
 // outputActivation returns the activation of an output layer that is trained with a loss.
 func outputActivation(loss string) string {
-	switch {
-	case nn.Regression(loss):
-		return "linear"
-	case strings.HasPrefix(loss, "binary_"):
+	switch loss {
+	case classLoss, "categorical_crossentropy":
+		return "softmax"
+	case multiLabelLoss:
 		return "sigmoid"
 	}
-	return "softmax"
+	return "linear"
 }
 
 // blockName returns the name of the i-th transformer block, from 0.

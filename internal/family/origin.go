@@ -1,14 +1,41 @@
 package family
 
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
 // Origin is what a run keeps of the published model that it starts from: all that is needed to load its weights and to export the result.
 // A job holds it as JSON, so fields may be added but not changed.
 type Origin struct {
-	Name    string            `json:"name"`              // on the hub, or the last element of the directory's path
+	Name    string            `json:"name"`              // see job.Pretrained.Name
 	Type    string            `json:"type"`              // model_type, or "timm"
-	Head    Head              `json:"head"`              //
+	Head    Head              `json:"head"`              // that of an export
+	Image   *picture.Steps    `json:"image,omitempty"`   // the image processor, which replaces fields of the job's data
 	Outputs int               `json:"outputs,omitempty"` // of the published classifier; 0 if there is none
 	Labels  []string          `json:"labels,omitempty"`  // its names for them, if it has any
-	Tensors []Tensor          `json:"tensors"`           //
+	Lora    nn.Lora           `json:"lora"`              // the defaults of the job's lora.layers and lora.trainable
+	Tensors []Tensor          `json:"tensors"`           // in the order of the layers
 	Dropped []string          `json:"dropped,omitempty"` // the published tensors that the model doesn't use, such as another head
 	Files   map[string]string `json:"files"`             // the settings to export, by path; the tokenizer is part of the preprocessing
+}
+
+// ErrNoOrigin is the error for a job that does not start from a published model.
+var ErrNoOrigin = errors.New("the run did not start from a published model (its job has no field pretrained)")
+
+// OriginOf returns the origin of an expanded job.
+func OriginOf(m *job.Maths) (*Origin, error) {
+	if m.Pretrained == nil {
+		return nil, ErrNoOrigin
+	}
+	o := &Origin{}
+	if err := json.Unmarshal([]byte(m.Pretrained.Origin), o); err != nil {
+		return nil, fmt.Errorf("pretrained.origin: %w", err)
+	}
+	return o, nil
 }

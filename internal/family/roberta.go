@@ -14,7 +14,7 @@ func roberta(d *directory, n *network, class string) {
 	if n.Head == Embedding {
 		n.exportAs(class + "Model")
 		n.unused("pooler.dense.weight", "pooler.dense.bias")
-		n.pool(d)
+		n.pool()
 		return
 	}
 	n.exportAs(class + "ForSequenceClassification")

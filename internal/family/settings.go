@@ -2,6 +2,7 @@ package family
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,12 +28,20 @@ func (d *directory) parse(path string, object []byte) *settings {
 	s := &settings{dir: d, path: path, known: map[string]bool{}}
 	if object != nil {
 		if err := json.Unmarshal(object, &s.values); err != nil {
-			d.fail(fmt.Errorf("%s: expected a JSON object: %w", strings.TrimRight(path, ":. "), err))
+			d.fail(fmt.Errorf("%s: expected a JSON object: %w", cmp.Or(strings.TrimRight(path, ":. "), ConfigFile), err))
 		}
 	}
 	maps.DeleteFunc(s.values, func(key string, v json.RawMessage) bool { return string(v) == "null" || strings.HasPrefix(key, "_") })
 	d.opened = append(d.opened, s)
 	return s
+}
+
+// inherit moves the keys of other to s, except for those that s has.
+func (s *settings) inherit(other *settings) {
+	all := map[string]json.RawMessage{}
+	maps.Copy(all, other.values)
+	maps.Copy(all, s.values)
+	s.values, other.values = all, nil
 }
 
 // has reports whether a key is set.

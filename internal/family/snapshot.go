@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -18,20 +19,21 @@ func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
 		return nil, err
 	}
 	j := job.Default()
-	j.Model, j.Loss, j.Batch = sections(m.Layers), m.loss, job.Batch{Global: 8, Microbatch: 8}
-	if m.Head == Embedding {
+	j.Model, j.Loss, j.Batch = sections(m.Layers), m.Loss, job.Batch{Global: 8, Microbatch: 8}
+	switch {
+	case m.Head == Embedding:
 		j.Loss = regressionLoss
+	case m.Head == Language:
+		j.Metrics = []string{"accuracy", "perplexity"}
+	case j.Loss == classLoss:
+		j.Metrics = []string{"accuracy"}
 	}
 	return &checkpoint.Snapshot{Job: j.Canonical(), Data: m.Preprocessing.Encode(), Model: tensorsOf(net, params)}, nil
 }
 
 // Load returns the model's network for a short input, and its parameters from a weights file. They are the same for every input size.
 func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err error) {
-	input := m.Preprocessing.Input
-	if m.Length > 0 {
-		input = []int{1}
-	}
-	if net, err = Build(m.Layers, input); err != nil {
+	if net, err = Build(m.Layers, shortInput(m.Preprocessing)); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", ConfigFile, err)
 	}
 	err = withFile(weightsPath, func(f *weights.File) error {
@@ -49,20 +51,34 @@ func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err e
 
 // Build returns the network of some layers for inference.
 func Build(layers []nn.LayerSpec, input []int) (*nn.Model, error) {
-	width, err := nn.Outputs(layers, input)
+	return build(nn.Spec{Layers: layers}, input)
+}
+
+func build(spec nn.Spec, input []int) (*nn.Model, error) {
+	spec.Loss = regressionLoss
+	width, err := nn.Outputs(spec.Layers, input)
 	if err != nil {
 		return nil, err
 	}
-	return nn.Build(nn.Spec{Layers: layers, Loss: regressionLoss}, input, nn.Target{Len: width})
+	return nn.Build(spec, input, nn.Target{Len: width})
+}
+
+// shortInput returns the shape of the smallest input that a preprocessing allows.
+func shortInput(p *dataset.Preprocessing) []int {
+	if TokenizerOf(p.Preprocess) != nil {
+		return []int{1}
+	}
+	return p.Input
 }
 
 // read copies the tensors of a table from a file to those of a model.
 func read(f *weights.File, table []Tensor, model []checkpoint.Tensor) error {
+	var buffers [2][]float32
 	for _, t := range table {
 		if len(t.Ours) == 0 {
 			continue
 		}
-		if err := t.read(f, model); err != nil {
+		if err := t.read(f, model, &buffers); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package family
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -130,13 +131,12 @@ func (t Tensor) columns(parts []checkpoint.Tensor) (int, error) {
 	return *last, nil
 }
 
-// read copies the row's tensor from a file to the tensors of a model.
-func (t Tensor) read(f *weights.File, model []checkpoint.Tensor) error {
-	name := t.Name
-	if t.From != "" {
-		name = t.From
-	}
-	source, ok := f.Find(name)
+// source returns the tensor's name in the published file.
+func (t Tensor) source() string { return cmp.Or(t.From, t.Name) }
+
+// read copies the row's tensor from a file to the tensors of a model. It grows and uses two buffers.
+func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, buffers *[2][]float32) error {
+	source, ok := f.Find(t.source())
 	if !ok || !slices.Equal(source.Shape, t.Shape) {
 		return errors.New("the file has changed since its settings were read")
 	}
@@ -148,11 +148,16 @@ func (t Tensor) read(f *weights.File, model []checkpoint.Tensor) error {
 	if err != nil {
 		return err
 	}
-	x, err := f.Read(source)
-	if err != nil {
+	if len(parts) == 1 && len(t.Axes) == 0 {
+		return f.ReadInto(parts[0].Data, source)
+	}
+	for i, b := range buffers {
+		buffers[i] = slices.Grow(b[:0], source.Elements())[:source.Elements()]
+	}
+	if err := f.ReadInto(buffers[0], source); err != nil {
 		return err
 	}
-	x = transpose(x, t.Shape, t.Axes)
+	x := transpose(buffers[1], buffers[0], t.Shape, t.Axes)
 	for i := range len(x) / columns {
 		copy(parts[i%len(parts)].Data[i/len(parts)*columns:], x[i*columns:][:columns])
 	}
@@ -180,7 +185,10 @@ func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) 
 			x = append(x, parts[i%len(parts)].Data[i/len(parts)*columns:][:columns]...)
 		}
 	}
-	return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: transpose(x, reorder(t.Shape, t.Axes), back)}, nil
+	if len(back) > 0 {
+		x = transpose(make([]float32, len(x)), x, reorder(t.Shape, t.Axes), back)
+	}
+	return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: x}, nil
 }
 
 func elements(shape []int) int {
@@ -230,12 +238,11 @@ func inverse(axes []int) []int {
 	return back
 }
 
-// transpose is numpy.transpose for a row-major array. Without axes it returns x.
-func transpose(x []float32, shape, axes []int) []float32 {
+// transpose is numpy.transpose for a row-major array. It returns out, or x if there are no axes.
+func transpose(out, x []float32, shape, axes []int) []float32 {
 	if len(axes) == 0 {
 		return x
 	}
-	out := make([]float32, len(x))
 	if slices.Equal(axes, linearAxes) {
 		kernel.Transpose(out, x, shape[1])
 		return out

@@ -50,3 +50,16 @@ func EncodeText(t *text.Tokenizer, name, s string, x []float32, warn func(column
 	doubt.Column, doubt.Value = name, diag.Short(s)
 	warn(*doubt)
 }
+
+// encodePair is like EncodeText for two texts that form one sequence. name is the column of the first.
+func encodePair(t *text.Tokenizer, name, first, second string, x []float32, warn func(column.Warning)) {
+	ids := make([]int32, len(x))
+	if t.EncodePair(first, second, ids) && warn != nil {
+		doubt := warning(column.TruncatedText, "the pair of texts is truncated to %d tokens (maxlen)", t.MaxLen)
+		doubt.Column, doubt.Value = name, diag.Short(first)
+		warn(*doubt)
+	}
+	for i, id := range ids {
+		x[i] = float32(id)
+	}
+}

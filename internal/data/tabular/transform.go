@@ -44,9 +44,17 @@ func (t *Transform) Width() (n int) {
 		n += max(1, len(c.Names))
 	}
 	if len(t.Texts) > 0 {
-		n += len(t.Texts) * t.Tokenizer.MaxLen
+		n += len(t.Sequences()) * t.Tokenizer.MaxLen
 	}
 	return n
+}
+
+// Sequences returns the text columns that begin a sequence of token IDs: all of them, or the first of a pair.
+func (t *Transform) Sequences() []string {
+	if len(t.Texts) > 0 && t.Tokenizer.Joins(len(t.Texts)) {
+		return t.Texts[:1]
+	}
+	return t.Texts
 }
 
 // Encoder returns an encoder for rows that have the columns of [Transform.Names] at the given indices.
@@ -118,8 +126,13 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 	if c.ownTexts {
 		warnOfText = nil
 	}
-	for k, at := range c.places[len(c.Columns)+len(c.Images):] {
-		EncodeText(c.Tokenizer, c.Texts[k], string(fields[at]), x[:c.Tokenizer.MaxLen], warnOfText)
+	texts := c.places[len(c.Columns)+len(c.Images):]
+	for k, name := range c.Sequences() {
+		if c.Tokenizer.Joins(len(texts)) {
+			encodePair(c.Tokenizer, name, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warnOfText)
+		} else {
+			EncodeText(c.Tokenizer, name, string(fields[texts[k]]), x[:c.Tokenizer.MaxLen], warnOfText)
+		}
 		x = x[c.Tokenizer.MaxLen:]
 	}
 	for k := range c.Columns {

@@ -12,9 +12,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// OpenData opens the dataset of a job, downloading it if necessary. For the loss categorical_crossentropy it converts class ids to
-// one-hot vectors. test is nil if there is no test set. The error is a *job.Error.
-func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
+// openData is [OpenData] for a job that has its layers.
+func openData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
 	j = j.Named()
 	spec, ok := j.Data.(dataset.Spec)
 	if !ok {

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -41,9 +42,15 @@ type Task struct {
 
 // New builds the model of a job and checks that it fits the data. test may be nil.
 func New(j *job.Job, train, test dataset.Dataset) (_ *Task, err error) {
+	if j.NeedsExpansion() {
+		return nil, j.Blame("pretrained", errors.New("the job has no layers until OpenData has opened its data"))
+	}
 	t := &Task{Job: j.Named()}
 	if t.Train, t.Test, err = labelledParts(t.Job, train, test); err != nil {
 		return nil, err
+	}
+	if j.Pretrained != nil {
+		t.Job = family.FitHead(t.Job, t.Train.Info())
 	}
 	if err := t.splitValidation(); err != nil {
 		return nil, err

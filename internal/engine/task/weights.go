@@ -45,6 +45,10 @@ func (t *Task) weightRules() *job.Weights { return cmp.Or(t.Job.Weights, &job.We
 // ReadWeights loads the parameters of the whole model from a weights file, as the job's weights section specifies. Layers without weights
 // in the file are randomly initialized. The notes report what was loaded.
 func (t *Task) ReadWeights(path string) (params []float32, notes []dataset.Note, err error) {
+	if t.Job.Pretrained != nil {
+		params, notes, err = t.readPretrained(path)
+		return params, notes, t.Job.Blame("pretrained", err)
+	}
 	if err := checkDigest(path, t.weightRules().SHA256); err != nil {
 		return nil, nil, t.Job.Blame("weights.sha256", err)
 	}

@@ -74,7 +74,7 @@ func (d *searchData) of(ctx context.Context, j *job.Job) error {
 		return reflect.DeepEqual(was.Data, j.Data) && was.Loss == j.Loss && was.Numerics == j.Numerics &&
 			maps.Equal(task.DataEnv(was, dataset.Env{}).Targets, task.DataEnv(j, dataset.Env{}).Targets)
 	}
-	if d.job != nil && same(d.job) {
+	if d.job != nil && same(d.job) && !j.NeedsExpansion() { // opening the data expands the job
 		return nil
 	}
 	if err := d.closeLocked(); err != nil {

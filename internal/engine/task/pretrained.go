@@ -1,0 +1,108 @@
+package task
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// OpenData opens the dataset of a job, downloading it if necessary. For the loss categorical_crossentropy it converts class ids to
+// one-hot vectors. test is nil if there is no test set. A job that names a published model is expanded in place, unless it has been
+// expanded from a checkpoint. The error is a *job.Error.
+func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
+	if j.NeedsExpansion() || j.Pretrained != nil && j.Weights != nil && j.Weights.From != "" && env.Fitted == nil {
+		return openPretrained(ctx, j, env)
+	}
+	return openData(ctx, j, env)
+}
+
+// openPretrained is OpenData for a job that starts from a published model. It expands the job, and reads the data with the model's
+// preprocessing. If the model's classifier has all classes of the data, they get its class IDs, so the data may be opened twice.
+func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
+	m, err := family.Expand(ctx, j, env)
+	if err != nil {
+		return nil, nil, j.Blame("pretrained", err)
+	}
+	if env.Fitted != nil { // that of a checkpoint
+		return openData(ctx, j, env)
+	}
+	published := m.Preprocessing
+	if table, ok := j.Data.(*dataset.CSV); ok && published.Preprocess.Text != nil {
+		if published, err = published.OfColumns(table.Texts, cmp.Or(table.TextOptions, &text.Options{}).MaxLen); err != nil {
+			return nil, nil, j.Blame("data.csv.texts", err)
+		}
+	}
+	env.Fitted = published.WithoutLabels()
+	if train, test, err = openData(ctx, j, env); err != nil {
+		return nil, nil, err
+	}
+	info := train.Info()
+	if !sameInput(published.Preprocess, info.Preprocess) {
+		err := fmt.Errorf("the data does not fit %s, which takes %s (use that kind of data, without preprocessing of its own)", j.Pretrained.From, inputKind(m))
+		return nil, nil, errors.Join(j.Blame("data", err), dataset.Close(train, test))
+	}
+	unknown := func(class string) bool { return !slices.Contains(published.ClassNames, class) }
+	if info.ClassNames == nil || slices.ContainsFunc(info.ClassNames, unknown) || slices.Equal(info.ClassNames, published.ClassNames) || j.Named().Loss == "binary_crossentropy" {
+		return train, test, nil
+	}
+	if err := dataset.Close(train, test); err != nil {
+		return nil, nil, err
+	}
+	env.Fitted = published
+	return openData(ctx, j, env)
+}
+
+// sameInput reports whether data has the tokenizer or the image processor of a model. Data without preprocessing, such as arrays of token
+// IDs, fits any model.
+func sameInput(model, data *dataset.Preprocess) bool {
+	if data != nil && data.Image != nil && model.Image != nil {
+		steps := *data.Image
+		steps.Levels = model.Image.Levels // it depends on the files
+		return steps == *model.Image
+	}
+	a, b := family.TokenizerOf(model), family.TokenizerOf(data)
+	if data == nil || a == b {
+		return true
+	}
+	if a == nil || b == nil || (model.Windows == nil) != (data.Windows == nil) {
+		return false
+	}
+	x, errA := a.MarshalJSON()
+	y, errB := b.MarshalJSON()
+	return errA == nil && errB == nil && bytes.Equal(x, y)
+}
+
+func inputKind(m *family.Model) string {
+	switch {
+	case m.Head == family.Language:
+		return "chats or a corpus"
+	case m.Length > 0:
+		return "labeled texts"
+	}
+	return "images"
+}
+
+// readPretrained is ReadWeights for a job that starts from a published model.
+func (t *Task) readPretrained(path string) (params []float32, notes []dataset.Note, err error) {
+	origin, err := family.OriginOf(&t.Job.Maths)
+	if err != nil {
+		return nil, nil, err
+	}
+	plan, err := origin.Plan(t.Model, dataset.PreprocessingOf(t.Train.Info()))
+	if err != nil {
+		return nil, nil, err
+	}
+	params = pages.Float32s(t.Model.NumParams())
+	drawParams(t.Model.InitParts(t.Job.Seed, params, func(x nn.Tensor) bool { return plan.Filled[x.Name] }))
+	return params, plan.Notes, plan.Load(path, params)
+}

@@ -1,0 +1,78 @@
+package family
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Expand downloads the published model that a job names, and gives the job its layers, its weights file and its origin. It returns the
+// model, whose preprocessing the job's data must have. [FitHead] completes the job.
+func Expand(ctx context.Context, j *job.Job, env dataset.Env) (*Model, error) {
+	p := *j.Pretrained
+	published, err := hub.Open(ctx, p.From, env)
+	if err != nil {
+		return nil, err
+	}
+	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), Classifier), Dropout: p.Dropout})
+	if err != nil {
+		return nil, err
+	}
+	if m.Head == Language && p.Head != "" {
+		return nil, fmt.Errorf("%s is a causal language model, which keeps its own head (remove head: %s)", p.From, p.Head)
+	}
+	path, err := published.Weights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := withFile(path, m.match); err != nil {
+		return nil, err
+	}
+	if m.Head == Embedding {
+		top := nn.NewDense(1, "linear")
+		top.Name = OutputLayer
+		m.Layers, m.HeadLayers = append(m.Layers, top), []string{OutputLayer}
+	}
+	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
+	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
+	origin, err := json.Marshal(m.Origin)
+	if err != nil {
+		return nil, err
+	}
+	if spec, ok := j.Data.(dataset.Spec); ok && m.Image != nil {
+		if spec, err = dataset.WithImageSteps(spec, *m.Image); err != nil {
+			return nil, field.Within("data."+j.Data.Kind(), err)
+		}
+		j.Data = spec
+	}
+	p.Origin = string(origin)
+	j.Pretrained, j.Model, j.Weights = &p, sections(m.Layers), &job.Weights{From: path}
+	return m, nil
+}
+
+// FitHead returns an expanded job whose output layer fits its loss and its data. A job that was restored from a checkpoint keeps its
+// number of outputs, so that data with other classes is rejected.
+func FitHead(j *job.Job, data dataset.Info) *job.Job {
+	last := len(j.Model) - 1
+	published, ok := j.Model[last].(*nn.Dense)
+	if !ok || published.Name != OutputLayer {
+		return j
+	}
+	fitted, top := *j, *published
+	top.Activation = outputActivation(j.Loss)
+	if j.Weights != nil && j.Weights.From != "" {
+		if top.Units = data.Target; top.Activation == "softmax" {
+			top.Units = max(data.Classes, data.Target)
+		}
+	}
+	fitted.Model = append(slices.Clone(j.Model[:last]), &top)
+	return &fitted
+}

@@ -1,0 +1,122 @@
+package family
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Plan describes which published tensors a run starts from.
+type Plan struct {
+	Filled map[string]bool // the names of the model's tensors that Load writes
+	Notes  []dataset.Note  // what is loaded, new and dropped
+
+	table []Tensor
+	net   *nn.Model
+	data  *dataset.Preprocessing
+}
+
+// Plan decides what a network loads for data with the given preprocessing. The published output layer is kept if it has the data's
+// labels, or if both have a single output. It fails if a frozen layer would keep random weights.
+func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error) {
+	p := &Plan{Filled: map[string]bool{}, net: net, data: data}
+	labels := outputLabels(data)
+	keep := o.Outputs == net.OutputLen() && (o.Outputs == 1 || labels != nil && slices.Equal(labels, o.Labels))
+	for _, t := range o.Tensors {
+		if t.Shape == nil || len(t.Ours) == 0 || !keep && path.Dir(t.Ours[0]) == OutputLayer {
+			continue
+		}
+		p.table = append(p.table, t)
+		for _, name := range t.Ours {
+			p.Filled[name] = true
+		}
+	}
+	var random []string
+	loaded := 0
+	for _, t := range net.Tensors() {
+		switch layer := path.Dir(t.Name); {
+		case p.Filled[t.Name]:
+			loaded += t.Len
+		case t.Use == nn.Frozen:
+			return nil, fmt.Errorf("the layer %s is new, and would keep its random weights (make it trainable, with trainable_from or lora.trainable)", layer)
+		case path.Base(t.Name) == "kernel":
+			random = append(random, layer)
+		}
+	}
+	p.note(false, "%d parameters loaded from %s", loaded, o.Name)
+	switch {
+	case p.Filled[OutputLayer+"/kernel"]:
+		p.note(false, "the published head is kept (%s)", describeOutputs(o.Outputs, o.Labels))
+	case o.Outputs > 0:
+		p.note(true, "the published output layer (%s) is dropped, and a new one is trained (%s)", describeOutputs(o.Outputs, o.Labels), describeOutputs(net.OutputLen(), labels))
+	}
+	if random != nil {
+		p.note(false, "randomly initialized: %s", abbreviate(random))
+	}
+	if o.Dropped != nil {
+		p.note(false, "dropped, since the model does not use them: %s", abbreviate(o.Dropped))
+	}
+	return p, nil
+}
+
+func (p *Plan) note(warning bool, format string, args ...any) {
+	p.Notes = append(p.Notes, dataset.Note{Warning: warning, Text: "pretrained: " + fmt.Sprintf(format, args...)})
+}
+
+func describeOutputs(n int, labels []string) string {
+	switch {
+	case n == 1:
+		return "one output"
+	case labels == nil:
+		return fmt.Sprintf("%d outputs", n)
+	}
+	return fmt.Sprintf("%d labels: %s", n, abbreviate(labels))
+}
+
+// Load reads the published weights from a file into the network's parameters.
+func (p *Plan) Load(weightsPath string, params []float32) error {
+	model := tensorsOf(p.net, params)
+	if err := withFile(weightsPath, func(f *weights.File) error { return read(f, p.table, model) }); err != nil {
+		return err
+	}
+	if p.Filled[OutputLayer+"/kernel"] {
+		scaleOutputs(model, p.data, func(c dataset.Column) (scale, offset float64) { return 1 / c.Scale, -c.Center / c.Scale })
+	}
+	return nil
+}
+
+// outputLabels returns the names of the classes, labels or numeric targets of some data, or nil.
+func outputLabels(data *dataset.Preprocessing) []string {
+	switch {
+	case data == nil:
+		return nil
+	case data.ClassNames != nil:
+		return data.ClassNames
+	}
+	return data.Preprocess.TargetNames()
+}
+
+// scaleOutputs changes the output layer so that each numeric output y becomes scale·y + offset. dlnode trains on standardized targets,
+// whereas a published model predicts the targets themselves.
+func scaleOutputs(model []checkpoint.Tensor, data *dataset.Preprocessing, by func(dataset.Column) (scale, offset float64)) {
+	kernel, _ := checkpoint.Find(model, OutputLayer+"/kernel")
+	bias, _ := checkpoint.Find(model, OutputLayer+"/bias")
+	if data == nil || len(data.Preprocess.TargetColumns()) != len(bias.Data) {
+		return
+	}
+	for k, c := range data.Preprocess.TargetColumns() {
+		if c.Names != nil {
+			continue
+		}
+		scale, offset := by(c)
+		bias.Data[k] = float32(float64(float64(bias.Data[k])*scale) + offset)
+		for i := k; i < len(kernel.Data); i += len(bias.Data) {
+			kernel.Data[i] = float32(float64(kernel.Data[i]) * scale)
+		}
+	}
+}

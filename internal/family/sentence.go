@@ -1,0 +1,112 @@
+package family
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// The library sentence-transformers passes the output of an encoder through the modules in modules.json. Without that file, an embedding
+// is the mean of the tokens' vectors.
+
+// readModules reads the settings of sentence-transformers into the model and its tokenizer. It reports whether texts are lowercased.
+func (n *network) readModules(d *directory, t *text.Tokenizer) (lower bool) {
+	var modules []struct{ Path, Type string }
+	if content := d.keep("modules.json"); content != nil {
+		if err := json.Unmarshal(content, &modules); err != nil {
+			d.fail(fmt.Errorf("modules.json: %w", err))
+		}
+	}
+	c := d.settings("config_sentence_transformers.json")
+	c.harmless("similarity_fn_name")
+	c.only("model_type", "SentenceTransformer")
+	n.Dim = c.between("truncate_dim", 0, 0, maxSize)
+	prompts := get[map[string]string](c, "prompts", nil)
+	t.Prompt = prompts[c.oneOf("default_prompt_name", "", append(slices.Sorted(maps.Keys(prompts)), "")...)]
+
+	order := []string{"Transformer", "Pooling", "Normalize"}
+	for i, m := range modules {
+		kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]
+		switch {
+		case i >= len(order) || kind != order[i] || !strings.HasPrefix(m.Type, "sentence_transformers.") || i == 0 && m.Path != "":
+			d.fail(fmt.Errorf("modules.json: module %d: %s in %q is not supported (want Transformer in the directory itself, Pooling, and optionally Normalize)", i, m.Type, m.Path))
+		case kind == "Pooling":
+			n.readPooling(d.settings(path.Join(m.Path, ConfigFile)), t.Prompt != "")
+		case kind == "Normalize":
+			n.Normalize = true
+			c := d.settings(path.Join(m.Path, ConfigFile))
+			c.only("module_input_name", "sentence_embedding")
+			c.only("module_output_name", "sentence_embedding")
+		}
+	}
+
+	c = d.settings("sentence_bert_config.json")
+	c.harmless("unpad_inputs")
+	c.only("transformer_task", "feature-extraction")
+	c.only("module_output_name", "token_embeddings")
+	c.only("modality_config", map[string]any{"text": map[string]string{"method": "forward", "method_output_name": "last_hidden_state"}})
+	c.only("processing_kwargs", struct{}{})
+	t.MaxLen = min(n.Length, c.size("max_seq_length", t.MaxLen))
+	return get(c, "do_lower_case", false)
+}
+
+// poolingModes lists the supported modes, with the keys that older versions have for them, in the order of their outputs.
+var poolingModes = []struct{ name, key, ours string }{
+	{"cls", "pooling_mode_cls_token", "first"},
+	{"max", "pooling_mode_max_tokens", "max"},
+	{"mean", "pooling_mode_mean_tokens", "mean"},
+	{"lasttoken", "pooling_mode_lasttoken", "last"},
+}
+
+// readPooling reads the settings of a Pooling module.
+func (n *network) readPooling(c *settings, prompt bool) {
+	c.harmless("word_embedding_dimension", "embedding_dimension", "include_prompt")
+	c.only("pooling_mode_mean_sqrt_len_tokens", false)
+	c.only("pooling_mode_weightedmean_tokens", false)
+	if prompt {
+		c.only("include_prompt", true)
+	}
+	var names []string
+	ours := map[string]string{}
+	for _, m := range poolingModes {
+		if ours[m.name] = m.ours; get(c, m.key, false) {
+			names = append(names, m.name)
+		}
+	}
+	if one, ok := get[any](c, "pooling_mode", nil).(string); ok {
+		names = []string{one}
+	} else {
+		names = get(c, "pooling_mode", names)
+	}
+	for _, name := range names {
+		if n.pooling = append(n.pooling, ours[name]); ours[name] == "" {
+			c.reject("pooling_mode", "cls, max, mean or lasttoken")
+		}
+	}
+}
+
+// pool appends the layers that turn the vectors of the tokens into an embedding.
+func (n *network) pool() {
+	var branches [][]nn.LayerSpec
+	for _, mode := range n.pooling {
+		if mode == "mean" {
+			branches = append(branches, []nn.LayerSpec{&nn.GlobalAveragePooling1D{}})
+		} else {
+			branches = append(branches, []nn.LayerSpec{nn.NewTokenPooling(mode)})
+		}
+	}
+	switch len(branches) {
+	case 0:
+		n.add(&nn.GlobalAveragePooling1D{})
+	case 1:
+		n.add(branches[0]...)
+	default:
+		n.add(nn.NewConcat(branches...))
+	}
+}
