@@ -80,7 +80,7 @@ func (m *Main) openUploads(ctx context.Context, address, dir string, keep int, l
 	if address == "" {
 		return c, nil
 	}
-	if c.objects, err = bucket.Open(address, m.getenv); err != nil {
+	if c.objects, err = bucket.Open(address); err != nil {
 		return c, exit(codeUsage, err)
 	}
 	local, err := checkpoint.Open(checkpoint.OS(), dir)
@@ -125,6 +125,6 @@ func (c uploads) close(ctx context.Context, finished bool, log *slog.Logger) err
 
 // openSource opens packed data in a bucket.
 func (m *Main) openSource(address string) (dataset.Source, error) {
-	b, err := bucket.Open(address, m.getenv)
+	b, err := bucket.Open(address)
 	return bucket.Source{Bucket: b}, err
 }

@@ -43,7 +43,7 @@ func (m *Main) find(path string) (*locate.Checkpoints, error) {
 		return findCheckpoints(path)
 	}
 	path = bucketurl.Scheme + strings.TrimRight(path[len(bucketurl.Scheme):], "/")
-	objects, err := bucket.Open(runSuffix.ReplaceAllString(path, ""), m.getenv)
+	objects, err := bucket.Open(runSuffix.ReplaceAllString(path, ""))
 	if err != nil {
 		return nil, exit(codeUsage, err)
 	}
@@ -101,7 +101,7 @@ func (m *Main) reportSkipped(path string, err error) {
 
 // loadModel is like infer.Load, but also accepts bucket URLs.
 func (m *Main) loadModel(path string) (*infer.Model, error) {
-	snap, at, err := m.loadCheckpoint(path)
+	snap, at, err := m.loadForInference(path)
 	if err != nil {
 		return nil, err
 	}

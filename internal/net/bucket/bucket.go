@@ -17,6 +17,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,14 +73,14 @@ func Check(text string) error {
 	return err
 }
 
-// Open returns the objects below an address such as s3://bucket/prefix. It sends no request. getenv returns the
-// value of an environment variable; docs/reference/object-storage.md lists the supported ones.
-func Open(address string, getenv func(string) string) (*Bucket, error) {
+// Open returns the objects below an address such as s3://bucket/prefix. It sends no request. The endpoint and the
+// credentials come from the AWS environment variables and configuration files: see docs/reference/object-storage.md.
+func Open(address string) (*Bucket, error) {
 	name, prefix, err := split(address)
 	if err != nil {
 		return nil, err
 	}
-	s, err := readSettings(getenv)
+	s, err := readSettings()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
@@ -87,7 +88,7 @@ func Open(address string, getenv func(string) string) (*Bucket, error) {
 	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
 		return nil, fmt.Errorf("%s: invalid endpoint %q (expected a URL such as https://HOST:PORT): %w", address, s.endpoint, fs.ErrInvalid)
 	}
-	opts := &minio.Options{Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region, Transport: transport(s.roots), MaxRetries: tries}
+	opts := &minio.Options{Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region, Transport: transport(s.tls), MaxRetries: tries}
 	core, err := minio.NewCore(endpoint.Host, opts)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", address, err, fs.ErrInvalid)
@@ -150,6 +151,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]mirror.Object, erro
 			all = append(all, mirror.Object{Name: strings.TrimPrefix(o.Key, b.prefix), Size: o.Size, Modified: o.LastModified})
 		}
 	}
+	slices.SortFunc(all, func(a, b mirror.Object) int { return strings.Compare(a.Name, b.Name) }) // directory buckets list in any order
 	return all, b.explain("list", prefix, ctx.Err())
 }
 

@@ -2,6 +2,7 @@ package bucket_test
 
 import (
 	"bytes"
+	"encoding/pem"
 	"errors"
 	"io"
 	"io/fs"
@@ -9,24 +10,41 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/net/bucket/fakes3"
 )
 
-// environment returns a getenv for a service with some variables changed. Without AWS_EC2_METADATA_DISABLED=false, no test can
-// reach the address of a machine's role.
-func environment(service string, changes ...string) func(string) string {
-	env := map[string]string{"AWS_ENDPOINT_URL": service, "AWS_ACCESS_KEY_ID": fakes3.Key, "AWS_SECRET_ACCESS_KEY": "secret"}
-	for _, c := range changes {
-		key, value, _ := strings.Cut(c, "=")
-		env[key] = value
+// setenv replaces all AWS settings by those for a service, with some variables changed. The instance metadata service is disabled.
+func setenv(t *testing.T, service string, changes ...string) {
+	for _, pair := range os.Environ() {
+		if key, _, _ := strings.Cut(pair, "="); strings.HasPrefix(key, "AWS_") {
+			t.Setenv(key, "")
+		}
 	}
-	return func(key string) string { return env[key] }
+	none := filepath.Join(t.TempDir(), "none")
+	for _, pair := range append([]string{
+		"AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=" + none, "AWS_SHARED_CREDENTIALS_FILE=" + none,
+		"AWS_ENDPOINT_URL=" + service, "AWS_ACCESS_KEY_ID=" + fakes3.Key, "AWS_SECRET_ACCESS_KEY=secret",
+	}, changes...) {
+		key, value, _ := strings.Cut(pair, "=")
+		t.Setenv(key, value)
+	}
+}
+
+// profiles writes a configuration file, and returns changes for setenv by which the credentials come from there.
+func profiles(t *testing.T, text string, changes ...string) []string {
+	path := filepath.Join(t.TempDir(), "config")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return append([]string{"AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=", "AWS_CONFIG_FILE=" + path}, changes...)
 }
 
 func serve(t *testing.T, s *fakes3.Server) string {
@@ -37,9 +55,10 @@ func serve(t *testing.T, s *fakes3.Server) string {
 	return server.URL
 }
 
-func open(t *testing.T, service, address string) *bucket.Bucket {
+func open(t *testing.T, service, address string, changes ...string) *bucket.Bucket {
 	t.Helper()
-	b, err := bucket.Open(address, environment(service))
+	setenv(t, service, changes...)
+	b, err := bucket.Open(address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +66,6 @@ func open(t *testing.T, service, address string) *bucket.Bucket {
 }
 
 func TestObjectsComeBackAsTheyWere(t *testing.T) {
-	t.Parallel()
 	s := &fakes3.Server{}
 	b, ctx := open(t, serve(t, s), "s3://models/a/b/"), t.Context()
 	large := bytes.Repeat([]byte("0123456789abcdef"), 17<<16) // 17 MiB: two parts
@@ -86,7 +104,6 @@ func TestObjectsComeBackAsTheyWere(t *testing.T) {
 }
 
 func TestAListingHasAllPages(t *testing.T) {
-	t.Parallel()
 	b, ctx := open(t, serve(t, &fakes3.Server{}), "s3://models"), t.Context()
 	for _, c := range "abcdefghijklmnopqrstuvwxyz" {
 		if err := b.PutNew(ctx, "run/"+string(c), []byte{1, 2}); err != nil {
@@ -103,14 +120,7 @@ func TestAListingHasAllPages(t *testing.T) {
 }
 
 func TestErrorsNameTheCause(t *testing.T) {
-	t.Parallel()
 	service := serve(t, &fakes3.Server{})
-	files := t.TempDir()
-	config := filepath.Join(files, "config")
-	if err := os.WriteFile(config, []byte("[profile other]\nregion = eu-west-1\n[profile role]\nrole_arn = x\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	none := []string{"AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=", "HOME=" + files}
 	tests := []struct {
 		address string
 		changes []string
@@ -122,14 +132,15 @@ func TestErrorsNameTheCause(t *testing.T) {
 		{"s3://models/x", []string{"AWS_ENDPOINT_URL=" + strings.Replace(service, "http", "https", 1)}, fs.ErrInvalid, "uses http, not https"},
 		{"s3://models/x", []string{"AWS_ENDPOINT_URL=localhost:9000"}, fs.ErrInvalid, "expected a URL such as https://HOST:PORT"},
 		{"s3://", nil, fs.ErrInvalid, "expected s3://BUCKET/PREFIX"},
-		{"s3://models/x", none, fs.ErrPermission, "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
-		{"s3://models/x", []string{"AWS_SECRET_ACCESS_KEY="}, fs.ErrPermission, "only one of AWS_ACCESS_KEY_ID"},
-		{"s3://models/x", append(none, "AWS_PROFILE=mine", "AWS_CONFIG_FILE="+config), fs.ErrPermission, `no profile "mine"`},
-		{"s3://models/x", append(none, "AWS_PROFILE=role", "AWS_CONFIG_FILE="+config), fs.ErrPermission, "export-credentials"},
-		{"s3://models/x", []string{"AWS_CA_BUNDLE=" + config}, fs.ErrInvalid, "contains no certificate"},
+		{"s3://models/x", profiles(t, ""), fs.ErrPermission, "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
+		{"s3://models/x", []string{"AWS_SECRET_ACCESS_KEY="}, fs.ErrPermission, "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"},
+		{"s3://models/x", profiles(t, "", "AWS_PROFILE=mine"), fs.ErrInvalid, "profile, mine"},
+		{"s3://models/x", profiles(t, "[default]\ncredential_process = exit 3\n"), fs.ErrPermission, "cannot get credentials"},
+		{"s3://models/x", []string{"AWS_CA_BUNDLE=bucket_test.go"}, fs.ErrInvalid, "CA bundle"},
 	}
 	for _, test := range tests {
-		b, err := bucket.Open(test.address, environment(service, test.changes...))
+		setenv(t, service, test.changes...)
+		b, err := bucket.Open(test.address)
 		if err == nil {
 			_, err = b.List(t.Context(), "")
 		}
@@ -140,7 +151,6 @@ func TestErrorsNameTheCause(t *testing.T) {
 }
 
 func TestASourceTriesAgain(t *testing.T) {
-	t.Parallel()
 	var busy atomic.Int32
 	s := &fakes3.Server{Before: func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method != http.MethodGet || busy.Add(-1) < 0 {
@@ -168,6 +178,110 @@ func TestASourceTriesAgain(t *testing.T) {
 		t.Errorf("%v after %d checks, want one", err, asked)
 	}
 	if _, err := src.Whole(t.Context(), "train/none", 10, nil); !errors.Is(err, fs.ErrNotExist) {
+		t.Error(err)
+	}
+}
+
+// probe starts and stops a Mirror, which tries all kinds of requests.
+func probe(t *testing.T, b *bucket.Bucket) error {
+	m, err := mirror.Open(t.Context(), mirror.Config{Objects: b})
+	if err != nil {
+		return err
+	}
+	return m.Close(t.Context())
+}
+
+// rejecting returns a service that answers some requests with an error.
+func rejecting(status int, code string, rejects func(*http.Request) bool) *fakes3.Server {
+	return &fakes3.Server{Before: func(w http.ResponseWriter, r *http.Request) bool {
+		if rejects(r) {
+			http.Error(w, "<Error><Code>"+code+"</Code></Error>", status)
+		}
+		return rejects(r)
+	}}
+}
+
+func TestAMissingPermissionIsFoundAtTheStart(t *testing.T) {
+	for doing, rejects := range map[string]func(*http.Request) bool{
+		"write": func(r *http.Request) bool { return r.Method == http.MethodPut },
+		"list":  func(r *http.Request) bool { return r.URL.Query().Has("list-type") },
+		"read":  func(r *http.Request) bool { return r.Method == http.MethodGet && r.URL.RawQuery == "" },
+	} {
+		s := rejecting(http.StatusForbidden, "AccessDenied", rejects)
+		err := probe(t, open(t, serve(t, s), "s3://models/a"))
+		if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), doing+" s3://models/a/") || doing == "read" && len(s.Names()) > 0 {
+			t.Errorf("without the permission to %s: %v; the bucket has %q", doing, err, s.Names())
+		}
+	}
+}
+
+func TestADirectoryBucketIsListedByWholeDirectories(t *testing.T) {
+	s := rejecting(http.StatusBadRequest, "InvalidRequest", func(r *http.Request) bool {
+		return r.URL.Query().Has("prefix") && !strings.HasSuffix(r.URL.Query().Get("prefix"), "/")
+	})
+	if err := probe(t, open(t, serve(t, s), "s3://models/a")); err != nil || len(s.Names()) > 0 {
+		t.Errorf("%v; the bucket has %q", err, s.Names())
+	}
+}
+
+func TestACredentialProcessRunsOnceIfItsKeysDoNotExpire(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("needs a shell")
+	}
+	service := serve(t, &fakes3.Server{})
+	t.Chdir(t.TempDir())
+	script := "#!/bin/sh\necho \"$*\" >> calls\necho '{\"Version\": 1, \"AccessKeyId\": \"" + fakes3.Key + "\", \"SecretAccessKey\": \"x\"}'\n"
+	if err := errors.Join(os.WriteFile("keys", []byte(script), 0o700), os.WriteFile("my keys", []byte(script), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{`./keys`, `"./my keys" --name a`} {
+		if err := probe(t, open(t, service, "s3://models/a", profiles(t, "[default]\ncredential_process = "+line+"\n")...)); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+	if calls, err := os.ReadFile("calls"); string(calls) != "\n--name a\n" {
+		t.Errorf("the calls had the arguments %q (%v)", calls, err)
+	}
+}
+
+func TestAProfileAssumesARole(t *testing.T) {
+	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, "<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>"+fakes3.Key+"</AccessKeyId><SecretAccessKey>x</SecretAccessKey>"+
+			"<SessionToken>y</SessionToken><Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>")
+	}))
+	defer sts.Close()
+	const text = "[default]\nrole_arn = arn:aws:iam::123456789012:role/train\nsource_profile = me\n[profile me]\naws_access_key_id = me\naws_secret_access_key = x\n"
+	if err := probe(t, open(t, serve(t, &fakes3.Server{}), "s3://models/a", profiles(t, text, "AWS_ENDPOINT_URL_STS="+sts.URL)...)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTheMostSpecificEndpointIsUsed(t *testing.T) {
+	right, wrong := serve(t, &fakes3.Server{}), serve(t, rejecting(http.StatusForbidden, "AccessDenied", func(*http.Request) bool { return true }))
+	profile := func(general, s3 string) string {
+		return "[default]\naws_access_key_id = " + fakes3.Key + "\naws_secret_access_key = x\nendpoint_url = " + general +
+			"\nservices = mine\n[services mine]\n" + s3 + "\n"
+	}
+	for name, changes := range map[string][]string{
+		"profile":             profiles(t, profile(right, "sts =\n  endpoint_url = "+wrong)),
+		"services":            profiles(t, profile(wrong, "s3 =\n  endpoint_url = "+right)),
+		"AWS_ENDPOINT_URL":    profiles(t, profile(wrong, "s3 =\n  endpoint_url = "+wrong), "AWS_ENDPOINT_URL="+right),
+		"AWS_ENDPOINT_URL_S3": {"AWS_ENDPOINT_URL=" + wrong, "AWS_ENDPOINT_URL_S3=" + right},
+	} {
+		if _, err := open(t, "", "s3://models", changes...).List(t.Context(), ""); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestACABundleIsTrusted(t *testing.T) {
+	server := httptest.NewTLSServer(&fakes3.Server{Bucket: "models"})
+	defer server.Close()
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := probe(t, open(t, server.URL, "s3://models", "AWS_CA_BUNDLE="+path)); err != nil {
 		t.Error(err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/minio/minio-go/v7"
 
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
@@ -31,6 +32,11 @@ func (f *failure) Unwrap() []error {
 	return []error{f.err, f.kind}
 }
 
+// credentialsError is the error of a source of credentials, such as a program or a token service.
+type credentialsError struct{ error }
+
+func (e credentialsError) Unwrap() error { return e.error }
+
 // explain returns a readable error, or nil if err is nil.
 func (b *Bucket) explain(doing, name string, err error) error {
 	if err == nil {
@@ -45,6 +51,11 @@ func (b *Bucket) reason(err error) (why string, kind error) {
 	var answer minio.ErrorResponse
 	var sent *url.Error
 	switch {
+	case errors.As(err, new(credentialsError)):
+		if !errors.As(err, new(*retry.MaxAttemptsError)) && !errors.Is(err, context.Canceled) { // the SDK retries what is transient
+			kind = fs.ErrPermission
+		}
+		return "cannot get credentials: " + err.Error(), kind
 	case errors.As(err, &answer):
 		return b.answered(answer)
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.UnknownAuthorityError)):

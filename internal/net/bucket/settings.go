@@ -2,137 +2,100 @@ package bucket
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
+	"net/http"
+	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"gopkg.in/ini.v1"
 )
 
 // settings holds the endpoint and the credentials.
 type settings struct {
-	endpoint, region string
-	credentials      *credentials.Credentials
-	roots            *tls.Config // nil means the system's CAs
+	endpoint    string
+	region      string // "" if the service is to be asked
+	credentials *credentials.Credentials
+	tls         *tls.Config
 }
 
-const amazon = "https://s3.amazonaws.com"
+const (
+	amazon    = "https://s3.amazonaws.com"
+	anyRegion = "aws-global" // lets roles be assumed if no region is configured
+)
 
-// readSettings follows the AWS tools, with one exception: the EC2 instance metadata service is queried only if
-// AWS_EC2_METADATA_DISABLED is "false". Outside EC2, its address is unused or belongs to someone else.
-func readSettings(getenv func(string) string) (settings, error) {
-	p, err := readProfile(getenv)
+// readSettings resolves the environment and the configuration files with the AWS SDK. It sends no request.
+func readSettings() (settings, error) {
+	env, err := config.NewEnvConfig()
+	var cfg aws.Config
+	if err == nil {
+		cfg, err = config.LoadDefaultConfig(context.Background(), withOptions(env))
+	}
 	if err != nil {
-		return settings{}, err
+		return settings{}, fmt.Errorf("AWS configuration: %w: %w", err, fs.ErrInvalid)
 	}
-	s := settings{
-		endpoint: cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), p.get("endpoint_url"), amazon),
-		region:   cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), p.get("region")),
+	if env.EC2IMDSClientEnableState != imds.ClientEnabled && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
+		return settings{}, fmt.Errorf("no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; "+
+			"to use an EC2 instance role, set AWS_EC2_METADATA_DISABLED=false: %w", fs.ErrPermission)
 	}
-	if s.credentials, err = findCredentials(getenv, p, s.region); err != nil {
-		return settings{}, err
-	}
-	if path := getenv("AWS_CA_BUNDLE"); path != "" {
-		pem, err := os.ReadFile(path)
-		if err != nil {
-			return settings{}, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-		roots, err := x509.SystemCertPool()
-		if err != nil {
-			roots = x509.NewCertPool()
-		}
-		if !roots.AppendCertsFromPEM(pem) {
-			return settings{}, fmt.Errorf("AWS_CA_BUNDLE: %s contains no certificate: %w", path, fs.ErrInvalid)
-		}
-		s.roots = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	s := settings{endpoint: endpointOf(env, cfg), credentials: credentials.New(provider{cfg.Credentials})}
+	s.tls = cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig
+	if cfg.Region != anyRegion {
+		s.region = cfg.Region
 	}
 	return s, nil
 }
 
-// findCredentials returns the first credentials found in: the environment, a Kubernetes web identity token, the profile, the
-// container, the EC2 instance.
-func findCredentials(getenv func(string) string, p profile, region string) (*credentials.Credentials, error) {
-	key, secret := getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY")
-	switch {
-	case key != "" && secret != "":
-		return credentials.NewStaticV4(key, secret, getenv("AWS_SESSION_TOKEN")), nil
-	case key != "" || secret != "":
-		return nil, fmt.Errorf("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set: %w", fs.ErrPermission)
-	case getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
-		role := &credentials.IAM{Region: region, Endpoint: getenv("AWS_ENDPOINT_URL_STS")}
-		role.EKSIdentity.TokenFile, role.EKSIdentity.RoleARN = getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), getenv("AWS_ROLE_ARN")
-		role.EKSIdentity.RoleSessionName = cmp.Or(getenv("AWS_ROLE_SESSION_NAME"), "dlnode")
-		return credentials.New(role), nil
-	case p.has("aws_access_key_id", "sso_role_name", "credential_process"):
-		return credentials.New(&credentials.FileAWSCredentials{Profile: p.name}), nil // reads both files, and again when they expire
-	case p.has("role_arn"):
-		return nil, fmt.Errorf("profile %q assumes a role, which is not supported (use the output of: aws configure export-credentials --format env): %w", p.name, fs.ErrPermission)
-	case getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" || getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
-		role := &credentials.IAM{}
-		role.Container.CredentialsRelativeURI = getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
-		role.Container.CredentialsFullURI = getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-		return credentials.New(role), nil
-	case getenv("AWS_EC2_METADATA_DISABLED") == "false":
-		return credentials.New(&credentials.IAM{}), nil
+// withOptions sets where this package differs from the SDK's defaults. The EC2 instance metadata service is queried only if
+// AWS_EC2_METADATA_DISABLED is "false": outside EC2, its address is unused or belongs to someone else.
+func withOptions(env config.EnvConfig) config.LoadOptionsFunc {
+	return func(o *config.LoadOptions) error {
+		o.EC2IMDSClientEnableState = cmp.Or(env.EC2IMDSClientEnableState, imds.ClientDisabled)
+		o.DefaultsModeOptions.Mode = aws.DefaultsModeLegacy // the mode "auto" would query that service
+		o.DefaultRegion = anyRegion
+		o.CredentialsCacheOptions = func(c *aws.CredentialsCacheOptions) { c.ExpiryWindow = time.Minute }
+		roots, _ := x509.SystemCertPool() // a CA bundle is added to them; without them, it stands alone
+		o.HTTPClient = awshttp.NewBuildableClient().WithTimeout(stall).WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig.RootCAs = roots })
+		return nil
 	}
-	return nil, fmt.Errorf("no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; "+
-		"to use an EC2 instance role, set AWS_EC2_METADATA_DISABLED=false: %w", fs.ErrPermission)
 }
 
-// profile holds a profile from the AWS configuration files.
-type profile struct {
-	name     string
-	sections []*ini.Section // the first one that has a field takes precedence
+// endpointOf returns the endpoint of S3, in the order of "Service-specific endpoints" in the AWS SDKs and Tools Reference Guide.
+func endpointOf(env config.EnvConfig, cfg aws.Config) string {
+	var profile config.SharedConfig
+	for _, source := range cfg.ConfigSources {
+		if p, ok := source.(config.SharedConfig); ok {
+			profile = p
+		}
+	}
+	if aws.ToBool(cmp.Or(env.IgnoreConfiguredEndpoints, profile.IgnoreConfiguredEndpoints)) {
+		return amazon
+	}
+	ofEnv, _, _ := env.GetServiceBaseEndpoint(context.Background(), "S3") // neither can fail
+	ofProfile, _, _ := profile.GetServiceBaseEndpoint(context.Background(), "S3")
+	return cmp.Or(ofEnv, env.BaseEndpoint, ofProfile, profile.BaseEndpoint, amazon)
 }
 
-func (p profile) get(key string) string {
-	for _, s := range p.sections {
-		if v := s.Key(key).String(); v != "" {
-			return v
-		}
-	}
-	return ""
+// provider passes the credentials of the SDK to the S3 client. The SDK caches and renews them, so the client asks each time.
+type provider struct{ sdk aws.CredentialsProvider }
+
+func (p provider) IsExpired() bool { return true }
+
+func (p provider) Retrieve() (credentials.Value, error) {
+	return p.RetrieveWithCredContext(&credentials.CredContext{})
 }
 
-func (p profile) has(keys ...string) bool {
-	for _, k := range keys {
-		if p.get(k) != "" {
-			return true
-		}
+func (p provider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+	c, err := p.sdk.Retrieve(cmp.Or(cc.Context, context.Background()))
+	if err != nil {
+		return credentials.Value{}, credentialsError{err}
 	}
-	return false
-}
-
-// readProfile reads the profile AWS_PROFILE. It need not exist if AWS_PROFILE is not set.
-func readProfile(getenv func(string) string) (profile, error) {
-	p := profile{name: cmp.Or(getenv("AWS_PROFILE"), "default")}
-	home := cmp.Or(getenv("HOME"), getenv("USERPROFILE"))
-	files := []struct{ path, section string }{
-		{cmp.Or(getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")), p.name},
-		{cmp.Or(getenv("AWS_CONFIG_FILE"), filepath.Join(home, ".aws", "config")), "profile " + p.name},
-	}
-	for _, f := range files {
-		text, err := ini.Load(f.path)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return p, fmt.Errorf("%s: %w", f.path, err)
-		}
-		for _, name := range []string{f.section, p.name} {
-			if s, err := text.GetSection(name); err == nil {
-				p.sections = append(p.sections, s)
-				break
-			}
-		}
-	}
-	if len(p.sections) == 0 && getenv("AWS_PROFILE") != "" {
-		return p, fmt.Errorf("AWS_PROFILE: there is no profile %q in %s or %s: %w", p.name, files[0].path, files[1].path, fs.ErrPermission)
-	}
-	return p, nil
+	return credentials.Value{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken, SignerType: credentials.SignatureV4}, nil
 }

@@ -59,7 +59,7 @@ func TestNetworkFaultsLoseNothing(t *testing.T) {
 	serve(t)
 	var faults atomic.Int32
 	t.Setenv("AWS_ENDPOINT_URL", faulty(t, os.Getenv("AWS_ENDPOINT_URL"), &faults))
-	objects, err := bucket.Open(address, os.Getenv)
+	objects, err := bucket.Open(address)
 	if err != nil {
 		t.Fatal(err)
 	}

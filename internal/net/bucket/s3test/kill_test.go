@@ -53,7 +53,7 @@ func upload(version uint64) error {
 	if _, err := local.Save(snap); err != nil {
 		return err
 	}
-	objects, err := bucket.Open(address, os.Getenv)
+	objects, err := bucket.Open(address)
 	if err != nil {
 		return err
 	}
@@ -113,6 +113,7 @@ func serve(t *testing.T) {
 	}
 	for key, value := range map[string]string{
 		"AWS_ENDPOINT_URL": "http://" + addr, "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "us-east-1",
+		"AWS_EC2_METADATA_DISABLED": "true",
 	} {
 		t.Setenv(key, value)
 	}
@@ -171,7 +172,7 @@ func TestKilledUploadsLeaveNoPartialObject(t *testing.T) {
 // verified returns the versions in the bucket, after reading every byte.
 func verified(t *testing.T) (versions []uint64) {
 	t.Helper()
-	objects, err := bucket.Open(address, os.Getenv)
+	objects, err := bucket.Open(address)
 	if err != nil {
 		t.Fatal(err)
 	}
