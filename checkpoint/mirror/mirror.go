@@ -122,10 +122,11 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	return m, nil
 }
 
-// probePrefix starts the names of the test objects that probe writes.
-const probePrefix = ".probe-"
+// probePrefix starts the names of the test objects that probe writes. S3 directory buckets list only prefixes that end with a slash.
+const probePrefix = ".probe-access/"
 
-// probe checks that objects can be written and listed, and detects whether the service supports conditional writes.
+// probe checks that objects can be written, listed and read, and detects whether the service supports conditional writes. It only
+// warns if objects can't be deleted, since a run does not depend on that.
 func (m *Mirror) probe(ctx context.Context) error {
 	name := probePrefix + rand.Text()
 	text := []byte("dlnode tries whether it can write here\n")
@@ -147,12 +148,19 @@ func (m *Mirror) probe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r, _, unread := m.objects.Get(ctx, name, 0)
+	if unread == nil {
+		unread = r.Close()
+	}
 	for _, o := range probes {
 		if o.Name == name || time.Since(o.Modified) > leftover {
 			if err := m.objects.Delete(ctx, o.Name); err != nil {
 				m.reportUnpruned(err)
 			}
 		}
+	}
+	if unread != nil {
+		return fmt.Errorf("uploads are verified, which needs the permission to read objects: %w", unread)
 	}
 	if err := m.objects.DeleteParts(ctx, time.Now().Add(-leftover), ours.MatchString); err != nil {
 		m.log.Debug("incomplete multipart uploads can't be removed", "error", err) // some services can't list them

@@ -44,7 +44,7 @@ func startBucket(ts *testscript.TestScript, neg bool, args []string) {
 func rejectUploads(ts *testscript.TestScript, service *fakes3.Server) {
 	full, refused := ts.MkAbs("full"), ts.MkAbs("refused")
 	service.Before = func(w http.ResponseWriter, r *http.Request) bool {
-		if _, err := os.Stat(full); err != nil || r.Method != http.MethodPut || strings.Contains(r.URL.Path, ".probe-") {
+		if _, err := os.Stat(full); err != nil || r.Method != http.MethodPut || strings.Contains(r.URL.Path, ".probe-access/") {
 			return false
 		}
 		if err := os.WriteFile(refused, nil, 0o644); err != nil {
