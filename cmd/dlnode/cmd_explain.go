@@ -22,12 +22,16 @@ func (m *Main) newExplainCommand() *cobra.Command {
 }
 
 func (m *Main) explain(dir string) error {
-	l, err := m.openLog(dir)
+	l, err := m.openLog(dir, runlog.Outline)
 	if err != nil {
 		return err
 	}
+	summary, err := runlog.Explain(l)
+	if err != nil {
+		return exit(codeData, err)
+	}
 	w := bufio.NewWriter(m.Stdout)
-	if err := runlog.Explain(l).Write(w, filepath.Clean(dir)); err != nil {
+	if err := summary.Write(w, filepath.Clean(dir)); err != nil {
 		return err
 	}
 	return w.Flush()

@@ -71,7 +71,7 @@ func (m *Main) openRecompute(ctx context.Context, f recomputeFlags) (*recompute,
 		return nil, err
 	}
 	r := &recompute{m: m, f: f, checkpoints: found}
-	if r.log, err = m.openLog(f.runDir()); err != nil {
+	if r.log, err = m.openLog(f.runDir(), runlog.Open); err != nil {
 		return nil, err
 	}
 	snap, at, err := m.loadCheckpoint(f.checkpoints)
@@ -128,8 +128,8 @@ func (r *recompute) openTask(ctx context.Context, j *job.Job, snap *checkpoint.S
 }
 
 // openLog reads the journals of a run, and prints which lines can't be used.
-func (m *Main) openLog(dir string) (*runlog.Log, error) {
-	l, err := runlog.Open(dir)
+func (m *Main) openLog(dir string, open func(dir string) (*runlog.Log, error)) (*runlog.Log, error) {
+	l, err := open(dir)
 	if errors.Is(err, journal.ErrSeveralRuns) {
 		return nil, exit(codeForeign, err)
 	}

@@ -22,10 +22,9 @@ type Summary struct {
 	Interval    time.Duration // median time between two state changes
 	Updates     int           // number of distinct ones; likewise the next two
 	Checkpoints int
-	Shares      int    // how often the nodes' shares of a step changed
-	LastShares  string // the last ones, "" if they never changed
-	Virtual     bool   // the nodes computed virtual workers, which Node.Microbatches counts
-	Rounds      bool   // of several steps
+	Shares      int  // how often the nodes' shares of a step changed
+	Virtual     bool // the nodes computed virtual workers, which Node.Microbatches counts
+	Rounds      bool // of several steps
 	Retries     Retries
 	Nodes       []Node
 }
@@ -62,19 +61,30 @@ type Node struct {
 	Last         time.Time     // of its last record
 }
 
-// Explain summarizes a run.
-func Explain(l *Log) *Summary {
+// Explain summarizes a run. It reads the journals again, and its memory use depends only on the number of events.
+func Explain(l *Log) (*Summary, error) {
 	s := &Summary{Fingerprint: l.Fingerprint}
 	if len(l.Records) == 0 {
-		return s
+		return s, nil
 	}
 	s.Begin, s.End = l.Records[0].Time, l.Records[len(l.Records)-1].Time
 	processes := processesOf(l)
 	sessions := sessionsOf(processes)
 	s.Events = eventsOf(l, processes, sessions)
-	s.count(l, processes)
-	s.findChanges(l, sessions)
-	return s
+	for _, name := range l.Nodes {
+		s.Nodes = append(s.Nodes, Node{Name: name})
+	}
+	counts := &counter{Summary: s, retries: map[uint64]Retries{}, checkpoints: map[uint64]bool{}}
+	changes := &changeFinder{Summary: s, sessions: sessions, why: openingsOf(l, sessions), seen: map[generation]bool{}, intervals: durations{}}
+	err := l.merger.Interleave(func(from *journal.Source, r *journal.Record) {
+		counts.add(&s.Nodes[slices.Index(l.Nodes, from.Node)], r)
+		changes.add(r)
+	})
+	for _, p := range processes {
+		counts.addProcess(&s.Nodes[slices.Index(l.Nodes, p.node)], p)
+	}
+	s.Interval = changes.intervals.median()
+	return s, err
 }
 
 // process is one process of a node.
@@ -282,101 +292,120 @@ func (t *eventList) flush() {
 	t.checkpoints = nil
 }
 
-// count fills in the counters of the run and of its nodes.
-func (s *Summary) count(l *Log, processes []*process) {
-	updates, checkpoints, retries := map[uint64]bool{}, map[uint64]bool{}, map[uint64]Retries{}
-	for _, name := range l.Nodes {
-		s.Nodes = append(s.Nodes, Node{Name: name})
-	}
-	for _, r := range l.Records {
-		n := &s.Nodes[slices.Index(l.Nodes, r.Node)]
-		n.Last = r.Time
-		switch {
-		case r.EventKind() == report.EventCheckpoint:
-			checkpoints[r.Step] = true
-		case r.EventKind() == report.EventPace && r.Text != s.LastShares:
-			s.Shares, s.LastShares = s.Shares+1, r.Text
-		}
-		if r.T != "step" {
-			continue
-		}
-		old := retries[r.Transition]
-		retries[r.Transition] = Retries{max(old.Exponents, r.Repeat-r.Nonfinite-r.Doubted), max(old.Nonfinite, r.Nonfinite), max(old.Doubted, r.Doubted)}
-		n.InSteps += time.Duration(r.Millis * float64(time.Millisecond))
-		n.Waited += time.Duration(r.Waited * float64(time.Millisecond))
-		if IsUpdate(r.Record) {
-			for back := range r.UpdateSteps() {
-				updates[r.Step-back] = true
-				n.Updates++
-			}
-			s.Virtual, s.Rounds = s.Virtual || r.Round > 0, s.Rounds || r.Round > 1
-			n.Microbatches += r.Hi - r.Lo
-		}
-	}
-	for _, p := range processes {
-		if !p.started {
-			continue
-		}
-		n := &s.Nodes[slices.Index(l.Nodes, p.node)]
-		n.Starts++
-		if !p.ended && (n.Last.After(p.last) || p.died(s.End)) {
-			n.Deaths++
-		}
-	}
-	for _, r := range retries {
-		s.Retries.Exponents += r.Exponents
-		s.Retries.Nonfinite += r.Nonfinite
-		s.Retries.Doubted += r.Doubted
-	}
-	s.Updates, s.Checkpoints = len(updates), len(checkpoints)
+// counter fills in the counters of the run and of its nodes.
+type counter struct {
+	*Summary
+	updates     spans[bool]        // the steps so far
+	retries     map[uint64]Retries // by state version, if there were any
+	checkpoints map[uint64]bool    // by step
+	pace        string             // text of the last such event
 }
 
-// findChanges finds where the generation changes between two state changes.
-func (s *Summary) findChanges(l *Log, sessions []session) {
-	why := openingsOf(l, sessions)
-	seen := map[generation]bool{}
-	done := map[uint64]generation{} // the last one that made a state version
-	var intervals []time.Duration
-	var last Record
-	var idle time.Time // since when too few nodes have been running; zero while they train
-	for _, r := range l.Records {
-		if idle.IsZero() && r.EventKind() == report.EventWaiting && strings.Contains(r.Text, "min_nodes") {
-			idle = r.Time
-		}
-		if r.T != "step" {
-			continue
-		}
-		g := generation{sessionAt(sessions, r.Time), r.Generation}
-		before, known := done[r.Transition]
-		switch {
-		case !seen[g] && last.T != "":
-			c := Change{At: last.Time, Pause: r.Time.Sub(last.Time)}
-			if g.session == sessionAt(sessions, last.Time) {
-				c.describe(why[g], g)
-			} else {
-				idle = last.Time // until somebody started nodes again
-				if c.What = "all nodes had left; resumed"; !sessions[g.session-1].resumes {
-					c.What, c.Failure = "all nodes were lost; restarted", true
-				}
-			}
-			if !idle.IsZero() {
-				c.Idle = r.Time.Sub(idle)
-			}
-			s.Changes = append(s.Changes, c)
-		case !known && last.T != "":
-			intervals = append(intervals, r.Time.Sub(last.Time))
-		}
-		if known && before != g && len(s.Changes) > 0 {
-			s.Changes[len(s.Changes)-1].Recomputed++
-		}
-		if seen[g], done[r.Transition] = true, g; !known || before != g {
-			last = r
-		}
-		idle = time.Time{}
+// add counts a record of a node.
+func (c *counter) add(n *Node, r *journal.Record) {
+	if r.Time.After(n.Last) {
+		n.Last = r.Time
 	}
-	if slices.Sort(intervals); len(intervals) > 0 {
-		s.Interval = intervals[len(intervals)/2]
+	switch {
+	case r.EventKind() == report.EventCheckpoint:
+		c.checkpoints[r.Step] = true
+		c.Checkpoints = len(c.checkpoints)
+	case r.EventKind() == report.EventPace && r.Text != c.pace:
+		c.Shares, c.pace = c.Shares+1, r.Text
+	case r.T == "step":
+		c.addRetries(r)
+		n.InSteps += time.Duration(r.Millis * float64(time.Millisecond))
+		n.Waited += time.Duration(r.Waited * float64(time.Millisecond))
 	}
+	if !IsUpdate(*r) {
+		return
+	}
+	for i := range r.UpdateSteps() {
+		if _, known := c.updates.put(r.Step-r.UpdateSteps()+1+i, true); !known {
+			c.Updates++
+		}
+		n.Updates++
+	}
+	c.Virtual, c.Rounds = c.Virtual || r.Round > 0, c.Rounds || r.Round > 1
+	n.Microbatches += r.Hi - r.Lo
+}
+
+// addRetries counts, for each state version, the most retries that any node has recorded.
+func (c *counter) addRetries(r *journal.Record) {
+	old := c.retries[r.Transition]
+	most := Retries{max(old.Exponents, r.Repeat-r.Nonfinite-r.Doubted), max(old.Nonfinite, r.Nonfinite), max(old.Doubted, r.Doubted)}
+	if most != old {
+		c.retries[r.Transition] = most
+		c.Retries.Exponents += most.Exponents - old.Exponents
+		c.Retries.Nonfinite += most.Nonfinite - old.Nonfinite
+		c.Retries.Doubted += most.Doubted - old.Doubted
+	}
+}
+
+// addProcess counts a process of a node, after all records.
+func (c *counter) addProcess(n *Node, p *process) {
+	if !p.started {
+		return
+	}
+	n.Starts++
+	if !p.ended && (n.Last.After(p.last) || p.died(c.End)) {
+		n.Deaths++
+	}
+}
+
+// changeFinder finds where the generation changes between two state changes.
+type changeFinder struct {
+	*Summary
+	sessions  []session
+	why       map[generation]Record
+	seen      map[generation]bool
+	done      spans[generation] // the last one that made a state version
+	intervals durations         // between two state changes of a generation
+	last      time.Time         // of the last state change; zero before the first
+	idle      time.Time         // since when too few nodes have been running; zero while they train
+}
+
+// add takes the records of all nodes, by time.
+func (f *changeFinder) add(r *journal.Record) {
+	if f.idle.IsZero() && r.EventKind() == report.EventWaiting && strings.Contains(r.Text, "min_nodes") {
+		f.idle = r.Time
+	}
+	if r.T != "step" {
+		return
+	}
+	g := generation{sessionAt(f.sessions, r.Time), r.Generation}
+	before, known := f.done.put(r.Transition, g)
+	switch {
+	case f.last.IsZero():
+	case !f.seen[g]:
+		f.Changes = append(f.Changes, f.change(g, r.Time))
+	case !known:
+		f.intervals.add(r.Time.Sub(f.last))
+	}
+	if known && before != g && len(f.Changes) > 0 {
+		f.Changes[len(f.Changes)-1].Recomputed++
+	}
+	if f.seen[g] = true; !known || before != g {
+		f.last = r.Time
+	}
+	f.idle = time.Time{}
+}
+
+// change returns the change that led to a generation, whose first state change was at the given time.
+func (f *changeFinder) change(g generation, at time.Time) Change {
+	c, idle := Change{At: f.last, Pause: at.Sub(f.last)}, f.idle
+	if g.session == sessionAt(f.sessions, f.last) {
+		c.describe(f.why[g], g)
+	} else {
+		idle = f.last // until somebody started nodes again
+		if c.What = "all nodes had left; resumed"; g.session == 0 || !f.sessions[g.session-1].resumes {
+			c.What, c.Failure = "all nodes were lost; restarted", true
+		}
+	}
+	if !idle.IsZero() {
+		c.Idle = at.Sub(idle)
+	}
+	return c
 }
 
 // describe says why a generation began, by the event that opened it.
@@ -476,9 +505,22 @@ func (s *Summary) writeTotals(w io.Writer) {
 	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s recomputed after failures\n", s.Updates, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
 	fmt.Fprintf(w, "retries      %d with larger exponents, %d for results that were not finite, %d for sums that did not match\n", s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
 	if s.Shares > 0 {
-		fmt.Fprintf(w, "shares       changed %s, most recently to %s\n", ui.Plural(s.Shares, "time"), strings.TrimPrefix(s.LastShares, "microbatches by speed: "))
+		fmt.Fprintf(w, "shares       changed %s; computed in total: %s\n", ui.Plural(s.Shares, "time"), s.computedShares())
 	}
 	fmt.Fprintf(w, "checkpoints  %d\n\n", s.Checkpoints)
+}
+
+// computedShares returns each node's part of all the work that was computed: "a 62 %, b 38 %".
+func (s *Summary) computedShares() string {
+	total := 0
+	for _, n := range s.Nodes {
+		total += n.Microbatches
+	}
+	var shares []string
+	for _, n := range s.Nodes {
+		shares = append(shares, fmt.Sprintf("%s %.0f %%", n.Name, 100*float64(n.Microbatches)/float64(max(total, 1))))
+	}
+	return strings.Join(shares, ", ")
 }
 
 func (s *Summary) writeNodes(w io.Writer) error {

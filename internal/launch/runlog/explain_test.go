@@ -43,6 +43,19 @@ func update(ms, version, generation, world, lo, hi int, more string) string {
 		ms, version, generation, world, lo, hi, more)
 }
 
+func explain(t testing.TB, dir string) *Summary {
+	t.Helper()
+	l, err := Outline(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := Explain(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 func TestASummaryHasTheEventsAndTheCostOfFailures(t *testing.T) {
 	dir := t.TempDir()
 	// b is lost in step 3. Later a dies too. After a minute both start again from the checkpoint of
@@ -76,12 +89,8 @@ func TestASummaryHasTheEventsAndTheCostOfFailures(t *testing.T) {
 		update(60031, 6, 1, 2, 0, 4, `,"repeat":3,"nonfinite":1,"doubted":1`),
 		`{"t":"event","kind":"early stop",@60032,"generation":1,"step":6,"text":"early stopping after epoch 1"}`,
 		`{"t":"end",@60041,"step":6,"text":"finished"}`)
-	l, err := Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var b strings.Builder
-	if err := Explain(l).Write(&b, "run"); err != nil {
+	if err := explain(t, dir).Write(&b, "run"); err != nil {
 		t.Fatal(err)
 	}
 	want := `run: run fingerprint 0123456789abcdef, 2 nodes (a, b)
@@ -110,7 +119,7 @@ failures     2, which delayed the run by 40 ms (0.1 % of its time)
 pauses       1, 59.92 s in total, with no nodes or fewer than min_nodes running
 steps        6, usually 10 ms apart; 2 state changes recomputed after failures
 retries      1 with larger exponents, 1 for results that were not finite, 1 for sums that did not match
-shares       changed 2 times, most recently to a 0, b 4
+shares       changed 2 times; computed in total: a 62 %, b 38 %
 checkpoints  1
 
 NODE  STARTS  DEATHS  STEPS  MICROBATCHES  TIME IN STEPS  WAITED FOR DATA  LAST RECORD
@@ -130,11 +139,7 @@ func TestAPauseIsNotAFailure(t *testing.T) {
 		update(10, 1, 1, 1, 0, 4, ""), update(20, 2, 1, 1, 0, 4, ""), `{"t":"end",@30,"step":2,"text":"left"}`,
 		`{"t":"open",@3600000}`, `{"t":"start",@3600001,"node":"a","step":2,"text":"0123456789abcdef"}`,
 		update(3600010, 3, 1, 1, 0, 4, ""), `{"t":"end",@3600020,"step":3,"text":"finished"}`)
-	l, err := Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := Explain(l)
+	s := explain(t, dir)
 	if failures, delay, _ := s.Cost(); failures != 0 || delay != 0 || len(s.Changes) != 1 || s.Changes[0].What != "all nodes had left; resumed" {
 		t.Errorf("%d failures cost %v: %+v", failures, delay, s.Changes)
 	}
@@ -149,11 +154,7 @@ func TestWaitingForMinNodesIsAPause(t *testing.T) {
 		`{"t":"event","kind":"waiting",@1020,"step":2,"text":"waiting for 2 nodes (min_nodes), 1 so far (a)"}`,
 		`{"t":"event","kind":"lost",@3601000,"generation":2,"about":"b","step":2,"ms":3600900,"text":"b lost at step 2"}`,
 		update(3601020, 3, 2, 2, 0, 4, ""), `{"t":"end",@3601030,"step":3,"text":"finished"}`)
-	l, err := Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := Explain(l)
+	s := explain(t, dir)
 	failures, delay, _ := s.Cost()
 	if pauses, total := s.Pauses(); failures != 1 || delay != 990*time.Millisecond || pauses != 1 || total != time.Hour {
 		t.Errorf("%d failures cost %v, %d pauses took %v", failures, delay, pauses, total)
@@ -169,11 +170,7 @@ func TestARejectedStartIsNotAFailure(t *testing.T) {
 		`{"t":"open",@60000}`,
 		`{"t":"open",@120000}`, `{"t":"start",@120001,"node":"a","step":2,"text":"0123456789abcdef"}`,
 		update(120010, 3, 1, 1, 0, 4, ""), `{"t":"end",@120020,"step":3,"text":"finished"}`)
-	l, err := Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := Explain(l)
+	s := explain(t, dir)
 	if failures, _, _ := s.Cost(); failures != 0 || s.Nodes[0].Starts != 2 || s.Nodes[0].Deaths != 0 {
 		t.Errorf("%d failures, %+v", failures, s.Nodes[0])
 	}
@@ -202,11 +199,7 @@ func TestJournalsOfSeveralRunsAreRejected(t *testing.T) {
 func TestAnEmptyJournalHasASummary(t *testing.T) {
 	dir := t.TempDir()
 	writeJournal(t, dir, "a")
-	l, err := Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := Explain(l).Write(&strings.Builder{}, "run"); err != nil {
+	if err := explain(t, dir).Write(&strings.Builder{}, "run"); err != nil {
 		t.Error(err)
 	}
 }
@@ -234,5 +227,24 @@ func TestStepsBeforeARollbackAreIgnored(t *testing.T) {
 	}
 	if want := []string{"a 1 01", "b 1 01", "a 2 02", "a 3 03"}; !cmp.Equal(left, want) {
 		t.Error(cmp.Diff(want, left))
+	}
+}
+
+func TestTheStepsOfALongRunAreNotKept(t *testing.T) {
+	dir := t.TempDir()
+	const steps = 2000
+	for rank, node := range []string{"a", "b"} {
+		lines := []string{`{"t":"open",@0}`, `{"t":"start",@1,"text":"0123456789abcdef"}`}
+		for i := 1; i <= steps; i++ {
+			lines = append(lines, update(10*i+rank, i, 1, 2, rank, 1+3*rank, ""), fmt.Sprintf(`{"t":"event","kind":"epoch",@%d,"step":%d}`, 10*i+rank, i))
+		}
+		writeJournal(t, dir, node, lines...)
+	}
+	if l, err := Outline(dir); err != nil || len(l.Records) != 6 {
+		t.Fatalf("want the first two records and the last one of each node, got %d (%v)", len(l.Records), err)
+	}
+	s := explain(t, dir)
+	if s.Updates != steps || s.Interval != 10*time.Millisecond || s.computedShares() != "a 25 %, b 75 %" {
+		t.Errorf("%d steps, %v apart, shares %s", s.Updates, s.Interval, s.computedShares())
 	}
 }

@@ -15,12 +15,13 @@ type Log struct {
 	Dir         string
 	Fingerprint string // of the run that started last, in hex; "" if no node has started training
 	Nodes       []string
-	Records     []Record       // ordered by time, without those in Flaws
+	Records     []Record       // ordered by time, without those in Flaws; see also Outline
 	Flaws       []journal.Flaw // lines that were changed, moved or removed after they were written
 	Torn        int            // number of lines that a killed process left incomplete
 	Old         int            // number of lines that old versions wrote without a checksum
 
-	steps map[uint64][]Record // by the state version that they produced, without those that were rolled back
+	merger *journal.Merger
+	steps  map[uint64][]Record // by the state version that they produced, without those that were rolled back
 }
 
 // Record is a line of a node's journal.
@@ -39,9 +40,28 @@ func Exists(dir string) bool {
 
 // Open reads the journals in the run directory of a node or of a launch. The error wraps fs.ErrNotExist if there is none, and
 // journal.ErrSeveralRuns if they belong to different jobs or datasets.
-func Open(dir string) (*Log, error) {
-	l, m := &Log{Dir: dir, steps: map[uint64][]Record{}}, journal.NewMerger(dir)
-	err := m.ReadAll(func(s *journal.Source, r *journal.Record) { l.Records = append(l.Records, Record{"", *r, s, s.Run}) })
+func Open(dir string) (*Log, error) { return open(dir, func(*journal.Record) bool { return true }) }
+
+// Outline is Open for Explain, which needs no memory for steps. Records has only the starts, ends and notable events, and the last
+// record between two of these.
+func Outline(dir string) (*Log, error) {
+	return open(dir, func(r *journal.Record) bool {
+		return r.T == "open" || r.T == "start" || r.T == "end" || r.T == "event" && !journal.Routine(r.EventKind())
+	})
+}
+
+// open reads the records that pass keep. Of consecutive other records it keeps the last one, with their highest step.
+func open(dir string, keep func(*journal.Record) bool) (*Log, error) {
+	m := journal.NewMerger(dir)
+	l := &Log{Dir: dir, merger: m, steps: map[uint64][]Record{}}
+	err := m.ReadAll(func(s *journal.Source, r *journal.Record) {
+		next := Record{"", *r, s, s.Run}
+		if n := len(l.Records) - 1; n >= 0 && l.Records[n].source == s && !keep(&l.Records[n].Record) && !keep(r) {
+			next.Step = max(next.Step, l.Records[n].Step)
+			l.Records = l.Records[:n]
+		}
+		l.Records = append(l.Records, next)
+	})
 	if err := cmp.Or(err, m.CheckOneRun()); err != nil {
 		return nil, err
 	}
