@@ -18,6 +18,9 @@ import (
 // idle matches the shares of a view in which a node has no work.
 var idle = regexp.MustCompile(` 0(,|$)`)
 
+// hidden lists the events that are a normal part of every run.
+var hidden = []report.EventKind{report.EventViewRejected, report.EventStandbySync, report.EventCheckpoint}
+
 // Output merges what all nodes report into one sequence of lines:
 //
 //   - The end of an epoch is shown once, by the first report.
@@ -148,7 +151,7 @@ func (o *Output) event(now time.Time, id string, e train.Event) {
 		e.Node, e.Text = id, id+": "+e.Text
 	}
 	key := keyOf(e)
-	if o.seen[key] || e.EventKind() == report.EventViewRejected || e.EventKind() == report.EventStandbySync { // parts of the protocol
+	if o.seen[key] || slices.Contains(hidden, e.EventKind()) {
 		return
 	}
 	o.seen[key] = true

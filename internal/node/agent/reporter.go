@@ -23,7 +23,8 @@ type reporter struct {
 	events        []report.Event // the last maxEvents, oldest first
 	epochs        map[int]bool   // numbers of the epochs in the journal
 	epochTime     epochTime
-	journalFailed bool // and the error is in the log
+	wait          wait
+	journalFailed bool // the journal cannot be written at present, and the error is in the log
 }
 
 // epochTime is the time that this node spent on the steps of an epoch.
@@ -44,13 +45,22 @@ func (r *reporter) event(e report.Event) {
 	case report.EventCorrupt, report.EventUnreachable:
 		level = slog.LevelWarn
 	}
-	r.log.Log(context.Background(), level, e.Text, "event", e.Kind, "generation", e.Generation, "step", e.Step)
-	r.record(e)
+	r.write(e, level)
 	r.parent.send(Line{Event: &e})
 }
 
-// record reports an event in journal and status only.
+// record is event for routine events. The parent gets no event for an epoch, which has a line of its own, and none for a resume,
+// which would precede the line that says that the node is ready.
 func (r *reporter) record(e report.Event) {
+	r.write(e, slog.LevelDebug)
+	if e.EventKind() != report.EventEpoch && e.EventKind() != report.EventResume {
+		r.parent.send(Line{Event: &e})
+	}
+}
+
+// write sends an event to log, journal and status.
+func (r *reporter) write(e report.Event, level slog.Level) {
+	r.log.Log(context.Background(), level, e.Text, "event", e.Kind, "generation", e.Generation, "step", e.Step)
 	if e.EventKind() == report.EventPace || e.EventKind() == report.EventStandbySync { // keep only the latest, or they would displace all other events
 		r.events = slices.DeleteFunc(slices.Clone(r.events), func(old report.Event) bool { return old.Kind == e.Kind })
 	}
@@ -116,17 +126,22 @@ func (r *reporter) history(now time.Time, t *step.Task, all []report.Epoch) {
 	}
 }
 
+// flushJournal writes the pending lines of the journal, and logs when that starts to fail or succeeds again.
 func (r *reporter) flushJournal() {
-	if err := r.journal.Flush(); err != nil && !r.journalFailed {
-		r.journalFailed = true
-		r.log.Error("the journal cannot be written; training continues without it", "error", err)
+	err := r.journal.Flush()
+	switch {
+	case err != nil && !r.journalFailed:
+		r.log.Error("the journal cannot be written; training continues, and the writes are retried", "error", err)
+	case err == nil && r.journalFailed:
+		r.log.Info("the journal is written again")
 	}
+	r.journalFailed = err != nil
 }
 
 // close returns when the parent has all lines and the journal is written.
 func (r *reporter) close() {
 	r.parent.close()
-	if err := r.journal.Close(); err != nil && !r.journalFailed {
+	if err := r.journal.Close(); err != nil {
 		r.log.Error("the last lines of the journal may be missing", "error", err)
 	}
 }

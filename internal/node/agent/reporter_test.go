@@ -4,8 +4,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
@@ -47,5 +49,45 @@ func TestPaceEventsDoNotPushOthersOutOfTheStatus(t *testing.T) {
 	r.event(report.Event{Kind: "left"})
 	if n := len(r.events); n != 3 || r.events[0].Kind != "joined" || r.events[1].Step != 3*maxEvents-1 {
 		t.Errorf("%d events: %v", n, r.events[:min(3, n)])
+	}
+}
+
+// testReporter returns a reporter that logs at level debug, and the texts of the events that its parent gets until it is closed.
+func testReporter(t *testing.T) (r *reporter, log *testlog.Text, sent *[]string) {
+	j, err := journal.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, sent = &testlog.Text{}, new([]string)
+	parent := newLineSender(func(l Line) { *sent = append(*sent, l.Event.Text) })
+	return &reporter{log: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})), journal: j, parent: parent}, log, sent
+}
+
+func TestACheckpointIsInTheLogAndInTheLines(t *testing.T) {
+	r, log, sent := testReporter(t)
+	r.record(report.Event{Kind: string(report.EventResume), Text: "resumes"})
+	r.record(report.Event{Kind: string(report.EventCheckpoint), Text: "here/7"})
+	r.close()
+	if !strings.Contains(log.String(), "level=DEBUG msg=here/7 event=checkpoint") || !slices.Equal(*sent, []string{"here/7"}) || len(r.events) != 2 {
+		t.Errorf("lines %q, status %v, log:\n%s", *sent, r.events, log)
+	}
+}
+
+func TestAWaitWithoutALimitIsReportedWithItsRemedy(t *testing.T) {
+	r, _, sent := testReporter(t)
+	now := time.Now()
+	for _, w := range []struct {
+		text    string
+		seconds int
+	}{{"a moment", 60}, {"2 nodes (min_nodes), 1 so far (a)", 25}, {"data: no node has it", 5}, {"", 1}, {"data: no node has it", 11}} {
+		for range w.seconds {
+			now = now.Add(time.Second)
+			r.remind(now, report.Progress{Waiting: w.text})
+		}
+	}
+	r.close()
+	const few = "still waiting for 2 nodes (min_nodes), 1 so far (a). To continue, start more nodes, or restart the remaining ones with --min-nodes 1; the model is the same"
+	if want := []string{few, few, "still waiting for data: no node has it. To continue, start a node that has the data"}; !slices.Equal(*sent, want) {
+		t.Errorf("got %q, want %q", *sent, want)
 	}
 }

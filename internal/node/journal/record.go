@@ -30,6 +30,7 @@ const MaxLine = 1 << 20
 //	epoch  an epoch ended, with its evaluation: Epoch, Step, Samples, LR, Values; Millis, Waited and
 //	       Read of the steps of it that this node took part in
 //	assessment  the run is finished, and its model was compared with a baseline: Assessment, Transition, Step
+//	error  stands for a record that could not be encoded: Text
 //	end    the process exited cleanly: Text (reason or error), Transition, Step; if the run is finished, Model, and Epoch if it has restored
 //	       the weights of the best one
 type Record struct {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,19 +14,24 @@ import (
 
 // Writer appends records to a journal on a separate goroutine, since a network disk can be arbitrarily slow. Step records are batched; all
 // others are written immediately.
+//
+// What the disk rejects is kept and written again, starting with the byte at which the write failed. A disk that is full for a while
+// therefore leaves no trace in the journal.
 type Writer struct {
-	file *os.File
+	file io.WriteCloser
+	path string
 	wake chan struct{} // signals work to the goroutine
 	done chan struct{} // closed when the goroutine has ended
 
 	last seal   // of the last line; used by the goroutine alone, as is text
-	text []byte // lines to write
+	text []byte // lines to write; after a failed write, it may start within a line
 
 	mu      sync.Mutex
 	records []Record // that are not encoded yet
 	spare   []Record // memory for the next ones
 	after   []func() // to call when records are written
-	err     error    // the first failure
+	pending int      // number of records that are not completely written
+	err     error    // why records are not being written; nil after a successful write
 	closed  bool
 
 	closeLimit time.Duration // how long Close waits for the disk
@@ -33,10 +39,10 @@ type Writer struct {
 
 const (
 	maxSteps   = 200     // step records are written without Flush once more than this many are pending
-	maxRecords = 100_000 // number of pending records at which the disk is considered dead
+	maxRecords = 100_000 // number of pending records at which further steps are dropped; other records are dropped at twice as many
 )
 
-var errStuck = fmt.Errorf("the disk is not responding: %d lines are pending, and further lines are dropped", maxRecords)
+var errStuck = fmt.Errorf("the disk is not responding: %d lines are pending, and further steps are dropped", maxRecords)
 
 // Open opens the journal in dir for appending, and creates it if necessary.
 func Open(dir string) (*Writer, error) {
@@ -52,13 +58,18 @@ func Open(dir string) (*Writer, error) {
 		f.Close() // nothing was written
 		return nil, fmt.Errorf("journal: %s: %w", f.Name(), err)
 	}
-	w := &Writer{file: f, last: last, wake: make(chan struct{}, 1), done: make(chan struct{}), closeLimit: 5 * time.Second}
+	return start(f, f.Name(), last, torn), nil
+}
+
+// start starts a Writer that appends to a journal after the line with the seal last.
+func start(file io.WriteCloser, path string, last seal, torn bool) *Writer {
+	w := &Writer{file: file, path: path, last: last, wake: make(chan struct{}, 1), done: make(chan struct{}), closeLimit: 5 * time.Second}
 	if torn {
 		w.text = append(w.text, '\n')
 	}
 	go w.run()
 	w.Write(Record{T: "open", Time: time.Now()})
-	return w, nil
+	return w
 }
 
 // readTail returns the seal of the last line that has one, and whether the file ends within a line,
@@ -83,44 +94,61 @@ func readTail(f *os.File) (last seal, torn bool, err error) {
 	return seal{}, torn, nil
 }
 
-// run writes records until the Writer is closed. After a failure it writes nothing more: the next
-// line's checksum would not match.
+// run writes records until the Writer is closed.
 func (w *Writer) run() {
 	defer close(w.done)
+	unwritten := 0 // number of records in text
 	for range w.wake {
-		records, after, failed, last := w.take()
+		records, after, last := w.take()
 		for _, r := range records {
 			w.encode(r)
 		}
-		if len(w.text) > 0 && failed == nil {
-			_, err := w.file.Write(w.text)
-			w.fail(err)
+		if unwritten += len(records); len(w.text) > 0 {
+			n, err := w.file.Write(w.text)
+			if n > 0 {
+				w.text = w.text[:copy(w.text, w.text[n:])]
+			}
+			if w.wrote(unwritten, err); err == nil {
+				unwritten = 0
+			}
 		}
-		w.text = w.text[:0]
 		for _, f := range after {
 			f()
 		}
 		if last {
-			w.fail(w.file.Close())
+			if err := w.file.Close(); err != nil {
+				w.wrote(0, err)
+			}
 			return
 		}
 	}
 }
 
-func (w *Writer) take() (records []Record, after []func(), failed error, last bool) {
+func (w *Writer) take() (records []Record, after []func(), last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	records, after = w.records, w.after
 	clear(w.spare)
 	w.records, w.spare, w.after = w.spare[:0], records, nil
-	return records, after, w.err, w.closed
+	return records, after, w.closed
 }
 
+// wrote notes the result of writing n records.
+func (w *Writer) wrote(n int, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err = err; err == nil {
+		w.pending -= n
+	}
+}
+
+// encode appends a line to text. A record that JSON can't represent, such as one with a NaN, becomes an error record.
 func (w *Writer) encode(r Record) {
 	r.Number = w.last.number + 1
 	b, err := json.Marshal(r)
 	if err != nil {
-		panic(fmt.Sprintf("journal: a record cannot be encoded: %v", err))
+		w.encode(Record{T: "error", Time: time.Now(), Text: fmt.Sprintf("a record of type %s cannot be encoded: %v", r.T, err)})
+		return
 	}
 	b = b[:len(b)-1] // the brace
 	w.last = w.last.next(b)
@@ -131,12 +159,13 @@ func (w *Writer) encode(r Record) {
 func (w *Writer) Write(r Record) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.records) >= maxRecords && w.err == nil {
+	if w.pending >= maxRecords && w.err == nil {
 		w.err = errStuck
 	}
-	if w.err != nil || w.closed {
+	if w.closed || w.pending >= maxRecords && r.T == "step" || w.pending >= 2*maxRecords {
 		return
 	}
+	w.pending++
 	if w.records = append(w.records, r); r.T != "step" || len(w.records) > maxSteps {
 		w.signal()
 	}
@@ -150,15 +179,7 @@ func (w *Writer) signal() {
 	}
 }
 
-func (w *Writer) fail(err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err == nil {
-		w.err = err
-	}
-}
-
-// Flush starts to write all records so far. It returns the first failure so far.
+// Flush starts to write all records so far. It returns an error while the disk rejects them or does not respond.
 func (w *Writer) Flush() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -174,7 +195,7 @@ func (w *Writer) Then(f func()) {
 	w.signal()
 }
 
-// Close writes the remaining records and returns the first failure. If the disk does not respond, it
+// Close writes the remaining records and returns an error if that fails. If the disk does not respond, it
 // gives up after closeLimit.
 func (w *Writer) Close() error {
 	w.mu.Lock()
@@ -184,7 +205,7 @@ func (w *Writer) Close() error {
 	select {
 	case <-w.done:
 	case <-time.After(w.closeLimit):
-		return fmt.Errorf("journal: writing the last lines of %s timed out after %s", w.file.Name(), w.closeLimit)
+		return fmt.Errorf("journal: writing the last lines of %s timed out after %s", w.path, w.closeLimit)
 	}
 	if w.err != nil { // the goroutine has ended
 		return fmt.Errorf("journal: %w", w.err)
