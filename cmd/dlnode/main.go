@@ -20,6 +20,9 @@
 //	4  the node, checkpoint or file belongs to a different job or dataset
 //	5  the run failed on all nodes: a result is not finite, or replicas differ without a majority
 //	6  the other nodes found that this machine computes incorrect results
+//
+// A crash or a failed allocation ends the process by SIGABRT, which shells and container runtimes report as 134. A supervisor may
+// restart such a node.
 package main
 
 import (
@@ -53,8 +56,14 @@ const (
 	codeExpelled = 6
 )
 
-func main() {
-	os.Exit(NewMain().Run(context.Background(), os.Args[1:]))
+func main() { NewMain().runProcess() }
+
+// runProcess runs the command line of this process and exits. A crash ends the process by a signal: by default the Go runtime
+// exits with 2, which here means that a restart is pointless.
+func (m *Main) runProcess() {
+	debug.SetTraceback("crash")
+	prepareAbort(m.getenv("GOTRACEBACK") == "crash")
+	os.Exit(m.Run(context.Background(), os.Args[1:]))
 }
 
 // Main is the program. Its fields replace the standard streams and the environment in tests.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"compress/gzip"
-	"context"
 	"encoding/binary"
 	"errors"
 	"flag"
@@ -35,7 +34,7 @@ func TestMain(m *testing.M) {
 func mainWithBrake() {
 	m := NewMain()
 	m.brake = brake.File(m.getenv(brake.Variable))
-	os.Exit(m.Run(context.Background(), os.Args[1:]))
+	m.runProcess()
 }
 
 // TestScripts runs sessions of users. They need no network: there is no go command to fetch modules,
@@ -76,6 +75,9 @@ func runScripts(t *testing.T, dir string) {
 func isolate(env *testscript.Env) error {
 	bin, _, _ := strings.Cut(env.Getenv("PATH"), string(filepath.ListSeparator))
 	env.Setenv("PATH", bin)
+	env.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	env.Setenv("HF_HUB_OFFLINE", "1")
+	env.Setenv("HF_HOME", filepath.Join(env.WorkDir, "huggingface"))
 	env.Setenv("GORACE", "atexit_sleep_ms=0")
 	env.Setenv("DLNODE_DATA", filepath.Join(env.WorkDir, "cache"))
 	env.Setenv(brake.Variable, filepath.Join(env.WorkDir, "brake"))

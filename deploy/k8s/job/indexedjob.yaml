@@ -12,7 +12,7 @@ spec:
     rules: [{succeededCount: 1}]
   backoffLimitPerIndex: 20
   podFailurePolicy:
-    rules: # by the exit codes of dlnode
+    rules: # by the exit codes of dlnode; after 1, 134 (a crash) and 137 (out of memory), the pod is replaced
       - {action: Ignore, onPodConditions: [{type: DisruptionTarget}]} # the pod was drained
       - {action: Ignore, onExitCodes: {operator: In, values: [75]}} # LEFT_CODE: the node was asked to leave
       - {action: FailJob, onExitCodes: {operator: In, values: [2, 3, 4, 5]}} # another pod would end in the same way

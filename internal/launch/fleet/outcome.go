@@ -133,7 +133,7 @@ func endReason(n supervise.Report, r *train.Result) string {
 
 // exitMessage returns the log's message about an exit, or "" if a signal killed the process.
 func exitMessage(e supervise.Exit, log string) (string, error) {
-	if e.Signal != "" {
+	if e.Signal != "" && !e.Crashed() {
 		return "", nil
 	}
 	b, err := os.ReadFile(log)
@@ -147,7 +147,7 @@ func exitMessage(e supervise.Exit, log string) (string, error) {
 func endOf(log string) string {
 	lines := strings.Split(strings.TrimRight(log, "\n"), "\n")
 	for i, line := range slices.Backward(lines) {
-		for _, mark := range []string{"dlnode: ", "panic: ", "fatal error: "} {
+		for _, mark := range []string{"dlnode: ", "panic: ", "fatal error: ", "SIGABRT: ", "SIGILL: ", "SIGBUS: ", "SIGSEGV: "} {
 			if strings.HasPrefix(line, mark) {
 				lines[i] = strings.TrimPrefix(line, "dlnode: ")
 				return strings.Join(lines[i:min(len(lines), i+maxLines)], "\n")

@@ -133,3 +133,19 @@ func TestACrashIsShownFromItsFirstLine(t *testing.T) {
 		t.Errorf("got %q of an empty log", got)
 	}
 }
+
+func TestTheReasonOfAnEndNamesMemory(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "log")
+	if err := os.WriteFile(log, []byte("fatal error: runtime: out of memory\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for exit, want := range map[supervise.Exit]string{
+		{Signal: "aborted"}:                   "crashed: fatal error: runtime: out of memory",
+		{Signal: "killed", OutOfMemory: true}: "was killed by the system: out of memory",
+		{Signal: "killed"}:                    "ended by signal: killed",
+	} {
+		if got := endReason(supervise.Report{Last: exit, Log: log}, nil); !strings.HasPrefix(got, want) || exitStatus(exit) != 1 {
+			t.Errorf("got %q and status %d, want %q and 1", got, exitStatus(exit), want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 )
 
@@ -41,7 +42,15 @@ type Exit struct {
 	Status int    // exit status, if it was not ended by a signal
 	Signal string // signal that ended it, such as "killed"; "" for none
 	Err    error  // why it could not be started; nil if it was
+
+	OutOfMemory bool // the signal came from the system, which had run out of memory
 }
+
+// Values of Exit.Signal.
+var sigkill, sigabrt = syscall.SIGKILL.String(), syscall.SIGABRT.String()
+
+// Crashed reports whether the process ended as the Go runtime does after a panic or a failed allocation. Its log has the cause.
+func (e Exit) Crashed() bool { return e.Signal == sigabrt }
 
 // OK reports whether the process ended with status 0.
 func (e Exit) OK() bool { return e == Exit{} }
@@ -50,6 +59,10 @@ func (e Exit) String() string {
 	switch {
 	case e.Err != nil:
 		return "could not be started: " + e.Err.Error()
+	case e.OutOfMemory:
+		return "was killed by the system: out of memory ('dlnode job show --summary' shows what a node needs)"
+	case e.Crashed():
+		return "crashed"
 	case e.Signal != "":
 		return "ended by signal: " + e.Signal
 	}

@@ -61,7 +61,8 @@ type Command struct {
 type Supervisor struct {
 	cfg     Config
 	machine *machine
-	running map[string]*process // used only by the loop
+	running map[string]*process // used only by the loop, as is oom
+	oom     *oomKills
 
 	mu    sync.Mutex
 	mail  []func(now time.Time)
@@ -87,7 +88,7 @@ func Start(cfg Config, ids ...string) (*Supervisor, error) {
 		return nil, fmt.Errorf("supervise: log directory: %w", err)
 	}
 	s := &Supervisor{
-		cfg: cfg, machine: newMachine(cfg.Policy), running: map[string]*process{},
+		cfg: cfg, machine: newMachine(cfg.Policy), running: map[string]*process{}, oom: newOOMKills(os.DirFS("/")),
 		known: map[string]bool{}, wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	for _, id := range ids {
@@ -267,7 +268,7 @@ func (s *Supervisor) start(id string, attempt int) {
 			if err != nil {
 				s.machine.failed(id, fmt.Errorf("output: %w", err))
 			}
-			s.machine.exited(now, id, exit)
+			s.machine.exited(now, id, s.oom.mark(exit))
 		})
 	}()
 }
