@@ -1,15 +1,19 @@
 package train
 
 import (
+	"log/slog"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/bridge"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 )
 
 // An Observer follows a run, like a callback in Keras. All its functions are optional, and none affects the trained model. A run can
 // have any number of observers, which are called in the order of [Config.Observers]. Each function is called serially, but different
 // functions can be called concurrently.
+//
+// A panic in an observer is logged and does not end the run. After a panic, Task, Line or Status is not called again.
 type Observer struct {
 	// Task is called when [Run] has built the task of [Config.Job], before training starts, and again if it rebuilds the task. Its
 	// datasets are valid until Run returns.
@@ -45,6 +49,27 @@ func fanOut[T any](observers []Observer, hook func(Observer) func(T)) func(T) {
 	return func(v T) {
 		for _, f := range hooks {
 			f(v)
+		}
+	}
+}
+
+// contained returns the observer with functions that log a panic and then do nothing. The node itself does that for Epoch.
+func (o Observer) contained(log *slog.Logger) Observer {
+	o.Task, o.Line, o.Status = untilPanic(o.Task, log), untilPanic(o.Line, log), untilPanic(o.Status, log)
+	return o
+}
+
+func untilPanic[T any](f func(T), log *slog.Logger) func(T) {
+	if f == nil {
+		return nil
+	}
+	usable := true
+	return func(v T) {
+		if usable {
+			defer panics.Log(log, "an observer")
+			usable = false
+			f(v)
+			usable = true
 		}
 	}
 }

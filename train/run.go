@@ -3,6 +3,7 @@ package train
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 
@@ -102,6 +103,7 @@ func (c Config) internal() startup.Config {
 	}
 
 	all := append([]Observer{{Line: c.Line, Epoch: c.Epoch, Gradients: !c.WithoutGradient, Status: c.Status}}, c.Observers...)
+	all = convert(all, func(o Observer) Observer { return o.contained(cmp.Or(c.Log, slog.Default())) })
 	node.WithoutGradient = !slices.ContainsFunc(all, func(o Observer) bool { return o.Epoch != nil && o.Gradients })
 	node.Status = fanOut(all, func(o Observer) func(*Status) { return o.Status })
 	if f := fanOut(all, func(o Observer) func(*Task) { return o.Task }); f != nil {

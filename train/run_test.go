@@ -2,6 +2,7 @@ package train_test
 
 import (
 	"errors"
+	"log/slog"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/testutil/testlog"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -162,5 +164,19 @@ func TestInvalidConfigsAreRejected(t *testing.T) {
 		if _, err := train.Run(t.Context(), cfg); !errors.As(err, new(*train.ConfigError)) || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want a ConfigError with %q", err, want)
 		}
+	}
+}
+
+func TestAPanicInAnObserverEndsOnlyThatObserver(t *testing.T) {
+	cfg, log := smallConfig(t), &testlog.Text{}
+	var last train.Line
+	cfg.Log = slog.New(slog.NewTextHandler(log, nil))
+	cfg.Observers = []train.Observer{
+		{Task: func(*train.Task) { panic("task") }, Line: func(train.Line) { panic("line") }, Status: func(*train.Status) { panic("status") }},
+		{Line: func(l train.Line) { last = l }},
+	}
+	run(t, cfg)
+	if n := strings.Count(log.String(), "an observer panicked"); n != 3 || last.Result == nil {
+		t.Errorf("%d panics were logged, want 3; the last line is %+v", n, last)
 	}
 }

@@ -266,11 +266,11 @@ func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display
 	}, nil
 }
 
-// printPage returns a function that prints the address of the first available live page. All nodes serve the same content.
+// printPage returns a function that prints the address of the first node's live page, which has the port of --http.
 func printPage(d *ui.Display) func(train.Ready) {
 	printed := false
 	return func(r train.Ready) {
-		if r.HTTP != "" && !printed {
+		if r.HTTP != "" && r.Node == fleet.NodeID(1) && !printed {
 			printed = true
 			d.Event("live page: " + r.HTTP)
 		}

@@ -39,7 +39,7 @@ func (m *Main) servePage(f httpFlags, access accessFlags, insecure bool, cfg web
 	if errors.Is(err, web.ErrNoSecret) {
 		return nil, usage("--http: %s needs a secret, since %w: give --secret-file, or accept the risk with --insecure", f.addr, err)
 	}
-	if errors.As(err, new(*os.SyscallError)) { // another process may have taken the port; then 'dlnode launch' starts the node again with another one
+	if errors.As(err, new(*os.SyscallError)) { // such as a port that another process has taken
 		return nil, fmt.Errorf("--http: %w", err)
 	}
 	if err != nil {

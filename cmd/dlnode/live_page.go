@@ -3,9 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
+	"os"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/samples"
 	"github.com/dlnode/dlnode/observe/web"
@@ -24,7 +27,8 @@ type livePage struct {
 }
 
 // openPage serves the live page of a node, if --http is set. It adds the page to the observers in cfg; its predictions stop
-// when ctx ends. The caller closes the page, which may be nil.
+// when ctx ends. The caller closes the page, which may be nil. Only an invalid flag is an error: a node trains without its page if
+// the port is taken.
 func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *train.Config) (*livePage, error) {
 	if f.http.addr == "" {
 		return nil, nil
@@ -47,6 +51,10 @@ func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *
 	})
 	if err != nil {
 		peers.Close()
+		if errors.As(err, new(*os.SyscallError)) {
+			cfg.Log.Warn("the live page cannot be served; training continues without it", "error", err)
+			err = nil
+		}
 		return nil, err
 	}
 	running, stop := context.WithCancel(context.Background())
@@ -73,6 +81,7 @@ func (p *livePage) close() {
 	if p == nil {
 		return
 	}
+	defer panics.Log(p.log, "the live page")
 	p.examples.Close()
 	if err := p.server.Close(); err != nil {
 		p.log.Debug("the live page was not shut down cleanly", "error", err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -20,7 +21,9 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/observe/web"
+	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -95,7 +98,6 @@ func TestViewShowsARunUntilItIsStopped(t *testing.T) {
 	}
 }
 
-// A launch does not start a node again that was called with a wrong flag.
 func TestATakenPortOfAPageIsNoWrongFlag(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -176,5 +178,31 @@ func TestAPageShowsTrialsThatHaveEndedAndThoseInProgress(t *testing.T) {
 		if one, two := fmt.Sprint(first.Values[name]), fmt.Sprint(second.Values[name]); one != two || one == "<nil>" {
 			t.Errorf("%s is %s by the result and %s by the job file", name, one, two)
 		}
+	}
+}
+
+func TestANodeTrainsWithoutItsPageIfThePortIsTaken(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	var log strings.Builder
+	cfg := train.Config{Dir: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))}
+	page, err := (&Main{}).openPage(t.Context(), runFlags{http: httpFlags{addr: taken.Addr().String()}}, agent.NewPast(), &cfg)
+	if page != nil || err != nil || !strings.Contains(log.String(), "training continues without it") {
+		t.Errorf("page %v, error %v, log:\n%s", page, err, &log)
+	}
+}
+
+func TestLaunchPrintsThePageOfTheFirstNode(t *testing.T) {
+	var out strings.Builder
+	d := (&Main{}).display(&out)
+	ready := printPage(d)
+	for _, node := range []string{"2", "1", "1"} {
+		ready(train.Ready{Node: "node-" + node, HTTP: "http://127.0.0.1:700" + node})
+	}
+	if err := d.Close(); err != nil || out.String() != "live page: http://127.0.0.1:7001\n" {
+		t.Errorf("%q, %v", &out, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 )
 
 // Nodes send each other the histograms and images of epochs that one of them missed. An answer is a message with the events as they are in
@@ -32,6 +33,7 @@ const (
 
 // Past returns the histograms and images of an epoch and of later ones. It serves PastName to other nodes.
 func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
+	defer panics.Log(w.cfg.Log, "the TensorBoard writer")
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	for {

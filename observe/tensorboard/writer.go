@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/bridge"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -196,6 +197,7 @@ func (w *Writer) knownLoss() checker {
 
 // Close writes the remaining events. Call it after train.Run has returned, with Result.Finished.
 func (w *Writer) Close(finished bool) {
+	defer panics.Log(w.cfg.Log, "the TensorBoard writer")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.started {

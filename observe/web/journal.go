@@ -63,10 +63,12 @@ func (f *historyReader) follow(ctx context.Context) {
 			f.failed = err.Error()
 			f.log.Warn("cannot read the journal; the live page will not show learning curves", "error", err)
 		}
-		f.mu.Lock()
+		run := f.run // only this goroutine changes it
 		if news {
-			f.run = f.history.Run()
+			run = f.history.Run()
 		}
+		f.mu.Lock()
+		f.run = run
 		close(f.read)
 		f.read = make(chan struct{})
 		f.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -76,7 +77,10 @@ func (n *Node) Status() *train.Status { return n.status.Load() }
 func (n *Node) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, f := range []func(context.Context){n.peers.run, n.journal.follow, n.backfill} {
-		work.Go(func() { f(ctx) })
+		work.Go(func() {
+			defer panics.Log(n.cfg.Log, "the live page")
+			f(ctx)
+		})
 	}
 	work.Wait()
 }

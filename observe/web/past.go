@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -153,6 +154,7 @@ func loadPast(dir string) (*past, error) {
 
 // Past returns the history of the run so far, for nodes that join later. It serves PastName.
 func (n *Node) Past(ctx context.Context, _ int64) ([]byte, error) {
+	defer panics.Log(n.cfg.Log, "the live page")
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.addSamples(&r)
 	return json.Marshal(observe.Run{

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/gate"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 )
 
 // Config configures a Server.
@@ -129,7 +130,10 @@ func (s *Server) start(l net.Listener) {
 		Handler: s.routes(), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug), ConnContext: withConn,
 	}
-	s.work.Go(func() { s.feed.run(ctx) })
+	s.work.Go(func() {
+		defer panics.Log(s.cfg.Log, "the live page")
+		s.feed.run(ctx)
+	})
 	s.work.Go(func() {
 		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			s.cfg.Log.Error("the live page is no longer served", "addr", s.addr, "error", err)
