@@ -81,7 +81,10 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 	}
 	if m.interactive(w) {
 		use, command := "run inference", "predict %s FILE..."
-		if o.isLanguageModel() {
+		switch {
+		case o.isChatModel():
+			use, command = "chat with it", "generate %s --chat 'Hello'"
+		case o.isLanguageModel():
 			use, command = "generate text", "generate %s"
 		}
 		m.printf(w, "\nThe model is saved in %s. To %s:\n  dlnode "+command+"\n", o.model, use, shellText([]string{o.model}))
@@ -93,6 +96,12 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 func (o outcome) isLanguageModel() bool {
 	_, corpus := o.job.Data.(*dataset.Corpus)
 	return corpus || o.data != nil && o.data.Info().Preprocess != nil && o.data.Info().Preprocess.Windows != nil
+}
+
+// isChatModel reports whether the run trained on chats, which may be packed.
+func (o outcome) isChatModel() bool {
+	_, chats := o.job.Data.(*dataset.Chats)
+	return chats || o.data != nil && o.data.Info().Padded && o.data.Info().Sequence
 }
 
 // took formats the duration of a run: "8.3s", "2m05s".

@@ -91,7 +91,8 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 		now.Classes, now.Confusion = o.classNames(), &observe.Confusion{Counts: e.Confusion}
 	}
 	m := e.Predictor()
-	if m == nil || !e.Last() && !r.predictions.due() {
+	info := e.Task.Train.Info()
+	if chats := info.Padded && info.Sequence; m == nil || chats || !e.Last() && !r.predictions.due() { // a chat has no next token to show
 		return now, nil
 	}
 	outputs := outputsOf(e.Task, m)
@@ -118,7 +119,7 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 // addRestored adds the predictions of the best epoch's model, if the run restores it.
 func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	m, epoch := e.Restored()
-	if m == nil {
+	if m == nil || r.panel == nil {
 		return nil
 	}
 	predicted, err := r.panel.predictions(ctx, m, outputsOf(e.Task, m))
