@@ -50,7 +50,7 @@ func (f imageFields) adopt(model picture.Steps, unset imageFields) error {
 	const want = "%v, as the pretrained model expects; remove the field"
 	size := []int{model.Height, model.Width}
 	err := errors.Join(
-		field.Check(slices.Equal(*f.size, size) || slices.Equal(*f.size, *unset.size), "size", *f.size, want, size),
+		field.Check(slices.Equal(*f.size, size) || slices.Equal(*f.size, *unset.size), "size", *f.size, want, fmt.Sprintf("[%d, %d]", size[0], size[1])),
 		field.Check(*f.filter == model.Filter || *f.filter == *unset.filter, "filter", *f.filter, want, model.Filter),
 		field.Check(*f.color == model.Color || *f.color == *unset.color, "color", *f.color, want, model.Color),
 		field.Check(f.CropPct == model.CropPct || f.CropPct == 0, "crop_pct", f.CropPct, want, model.CropPct),

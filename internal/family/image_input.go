@@ -19,8 +19,8 @@ const processorFile = "preprocessor_config.json"
 
 // processor holds the defaults of a class of image processors.
 type processor struct {
-	size      int  // of a square image if square is set, and otherwise of the shorter side
-	square    bool //
+	size      int  // in pixels
+	square    bool // default_to_square: one number is the size of both sides, and not that of the shorter one
 	crop      bool // do_center_crop
 	resample  int  // a key of resamplings
 	mean, std nn.Numbers

@@ -41,10 +41,8 @@ func timm(d *directory, n *network) {
 	if n.residualNetwork(r); n.Head == Classifier {
 		n.classifier("fc")
 	}
-	// These describe the published head, which may be replaced.
-	n.edits["label_descriptions"] = nil
 	if kept := get[map[string]any](c, "model_args", nil); kept != nil {
-		delete(kept, "num_classes")
+		delete(kept, "num_classes") // the head may be replaced
 		n.edits["model_args"] = kept
 	}
 }
