@@ -36,6 +36,7 @@ type Guess struct {
 type Hints struct {
 	Target   string // name of the target array or column, or of several columns separated by commas; guessed if empty
 	Encoding string // of texts and tables that are not Unicode; detected if empty
+	Input    string // "text" or "image" if the model takes only that, so that the other features of a table are not used
 }
 
 // GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
@@ -153,7 +154,7 @@ func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess,
 	for _, delimiter := range []string{rows.Delimiter, reader.Blank} {
 		for _, header := range []bool{true, false} {
 			rows.Delimiter, rows.Header = delimiter, header
-			g, err := guessRows(ctx, rows, known.Target, env)
+			g, err := guessRows(ctx, rows, known, env)
 			if err == nil || ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported) {
 				return g, err
 			}
@@ -165,10 +166,10 @@ func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess,
 	return nil, first
 }
 
-func guessRows(ctx context.Context, rows Table, target string, env Env) (*Guess, error) {
+func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, error) {
 	var t *guess.Task
 	err := rows.with(ctx, env, func(table *tabular.Table) (err error) {
-		t, err = guess.Table(ctx, table, rows.Path, rows.Header, target)
+		t, err = guess.Table(ctx, table, rows.Path, rows.Header, known.Target, known.Input)
 		if len(table.Test) == 0 {
 			rows.TestSplit = guessedTestSplit
 		}

@@ -23,33 +23,28 @@ func (m *Main) newImportCommand() *cobra.Command {
 		Long: "Convert an ONNX model into a job file and a weights file, to fine-tune it on your data. They are\n" +
 			"written to a new directory, by default named after the file. PyTorch's channels-first layout is\n" +
 			"converted to channels-last.\n\n" +
-			"MODEL is the directory of a Hugging Face text encoder (BERT, DistilBERT, RoBERTa, or the same\n" +
-			"architecture) with config.json, model.safetensors and tokenizer.json. The job file uses its tokenizer\n" +
-			"and weights, and is written to that directory unless you specify another one.",
+			"MODEL is a published model: a directory with config.json, or OWNER/NAME on the Hugging Face Hub.\n" +
+			"Its job is that of dlnode init DATA --from MODEL, with a placeholder for the data. The job is written\n" +
+			"to the model's directory, or to a directory named after the model, unless you specify another one.",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 2 {
 				return nil
 			}
 			return takes("FILE.onnx")(c, args)
 		},
-		RunE: func(_ *cobra.Command, args []string) error {
-			dir := strings.TrimSuffix(filepath.Base(args[0]), ".onnx")
-			folder, isFolder := modelFolder(args[0])
-			if isFolder {
-				dir = folder
+		RunE: func(c *cobra.Command, args []string) error {
+			model, dir, isPublished := publishedModel(args[0])
+			if !isPublished {
+				dir = strings.TrimSuffix(filepath.Base(args[0]), ".onnx")
 			}
 			if len(args) == 2 {
 				dir = args[1]
 			}
 			switch {
-			case isFolder && (o.Loss != "" || o.Input != nil):
+			case isPublished && (o.Loss != "" || o.Input != nil):
 				return usage("--loss and --shape apply only to ONNX files, not to Hugging Face models")
-			case isFolder:
-				return m.importFolder(folder, dir)
-			case filepath.Ext(args[0]) != ".onnx":
-				if err := checkModelPath(args[0]); err != nil {
-					return err
-				}
+			case isPublished:
+				return m.importPublished(c.Context(), model, dir)
 			}
 			return m.importModel(args[0], dir, o)
 		},

@@ -25,6 +25,7 @@ import (
 type initFlags struct {
 	list     bool
 	output   string
+	from     string
 	target   targetFlag
 	encoding encodingFlag
 	machines int
@@ -56,6 +57,9 @@ func (m *Main) newInitCommand() *cobra.Command {
 			"a language model. The network, loss and metrics are standard choices for the kind of data. A table is\n" +
 			"split by time if it is sorted by a date, and by group if an ID repeats. Review the comments, then\n" +
 			"train the job.\n\n" +
+			"With --from, the job fine-tunes a published model, given as a directory or as OWNER/NAME on the\n" +
+			"Hugging Face Hub: an image model on images, a text encoder on labeled texts, or a language model on\n" +
+			"chats or unlabeled text. The model is downloaded, and the job pins its commit.\n\n" +
 			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
 			"network: one virtual worker per machine, and local steps if the run is long enough.",
 		Args: func(c *cobra.Command, args []string) error {
@@ -74,6 +78,7 @@ func (m *Main) newInitCommand() *cobra.Command {
 	fl := c.Flags()
 	fl.BoolVar(&f.list, "list", false, "list the examples and the built-in datasets")
 	fl.StringVarP(&f.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
+	fl.StringVar(&f.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
 	fl.Var(&f.target, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&f.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	f.encoding.add(c)
@@ -135,7 +140,7 @@ func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
 	_, err := os.Stat(data)
 	if errors.Is(err, fs.ErrNotExist) && strings.ContainsAny(data, "*?[") { // a pattern
 		err = nil
-	} else if errors.Is(err, fs.ErrNotExist) {
+	} else if errors.Is(err, fs.ErrNotExist) && f.from == "" {
 		return sourceNamed(data, f)
 	}
 	if err == nil && isJobFile(data) {
@@ -145,36 +150,53 @@ func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
 }
 
 // draftJob returns the text of a job for files.
-func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (string, error) {
+func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (text string, err error) {
+	if f.from != "" {
+		return m.draftFineTuning(ctx, data, f)
+	}
+	d, err := m.readData(ctx, data, f, nil, func(ctx context.Context, env dataset.Env) (*dataset.Guess, error) {
+		guess, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding)}, env)
+		if err != nil {
+			return nil, err
+		}
+		return guess, fitPhotos(ctx, guess)
+	})
+	if err != nil {
+		return "", err
+	}
+	err = m.withDataEnv(ctx, func(ctx context.Context, _ dataset.Env) error {
+		text, err = draftFor(ctx, d, f.machines)
+		return err
+	})
+	return text, err
+}
+
+// readData reads files with the spec that detect returns, and describes them. fitted is the preprocessing of a published model, or nil.
+func (m *Main) readData(ctx context.Context, data string, f initFlags, fitted *dataset.Preprocessing,
+	detect func(context.Context, dataset.Env) (*dataset.Guess, error),
+) (draft.Data, error) {
 	var guess *dataset.Guess
 	var train, test dataset.Dataset
 	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		if guess, err = dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding)}, env); err != nil {
+		if guess, err = detect(ctx, env); err != nil {
 			return err
 		}
-		if err := fitPhotos(ctx, guess); err != nil {
-			return err
-		}
+		env.Fitted = fitted
 		train, test, err = guess.Open(ctx, env)
 		return err
 	}); err != nil {
-		return "", err
+		return draft.Data{}, err
 	}
 	if f.output != "-" { // only now has the progress line been ended
 		m.printReading(guess, train)
 	}
-	var text string
-	err := m.withDataEnv(ctx, func(ctx context.Context, _ dataset.Env) error {
-		counts, err := dataset.ClassCounts(train)
-		if err == nil {
-			text, err = draftFor(ctx, draft.Data{
-				Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(), Counts: counts,
-				Held: dataset.HeldOut(train) > 0, Notes: guess.Notes, Columns: guess.Columns,
-			}, f.machines)
-		}
-		return errors.Join(err, dataset.Close(train, test))
-	})
-	return text, err
+	d := draft.Data{
+		Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(),
+		Held: dataset.HeldOut(train) > 0, Notes: guess.Notes, Columns: guess.Columns,
+	}
+	var err error
+	d.Counts, err = dataset.ClassCounts(train)
+	return d, exit(codeData, errors.Join(err, dataset.Close(train, test)))
 }
 
 // draftFor returns the text of a job for a number of machines. Only for one does it say how long training takes.

@@ -3,6 +3,7 @@
 package guess
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,6 +50,8 @@ type evidence struct {
 	sample  []int     // runs of consecutive rows from the whole table, in file order
 	words   []float64 // mean number of words in the first fields of each column
 	used    []bool    // whether each column is a target, a copy of one, a text or an image
+
+	input string // "text" or "image" if the model takes nothing else
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
@@ -213,11 +216,32 @@ func (l *evidence) guessFeatures() {
 		}
 		return string(fields[texts[k/len(l.Train)]])
 	})
-	l.OnlyText = len(texts) == 1 && len(l.Targets) == 1 && l.Images == nil && !slices.ContainsFunc(others, l.isFeature)
-	for _, i := range others {
-		if l.OnlyText {
-			l.note("Column %s is not used as a feature: it holds IDs, dates or a constant", tabular.ShownName(l.Header[i]))
+	l.selectInput(texts, others)
+}
+
+// selectInput decides whether a single column is the only feature, given the columns of texts and the other candidates. Of several
+// columns of texts, it takes the one with the longest.
+func (l *evidence) selectInput(texts, others []int) {
+	var why string
+	unused := slices.Concat(texts, others)
+	alone := len(texts) == 1 && l.Images == nil && !slices.ContainsFunc(others, l.isFeature)
+	switch {
+	case l.input == "image" && l.Images != nil:
+		l.Texts, l.Impute, l.Dates, why = nil, false, false, "the model takes only images"
+		for _, i := range unused {
+			l.Ignore = append(l.Ignore, l.Header[i])
 		}
+	case len(l.Targets) == 1 && (alone || l.input == "text" && len(texts) > 0):
+		longest := slices.MaxFunc(texts, func(a, b int) int { return cmp.Compare(l.words[a], l.words[b]) })
+		unused = slices.DeleteFunc(unused, func(i int) bool { return i == longest })
+		if l.OnlyText, l.Texts, why = true, []string{l.Header[longest]}, "the model takes only one text"; alone {
+			why = "it holds IDs, dates or a constant"
+		}
+	default:
+		return
+	}
+	for _, i := range unused {
+		l.note("Column %s is not used as a feature: %s", tabular.ShownName(l.Header[i]), why)
 	}
 }
 
@@ -353,8 +377,9 @@ func (l *evidence) probableTarget() int {
 
 // Table guesses the task for the table at path. target names one column, or several separated by commas. If it is empty,
 // Table also guesses the target. It fails if header, which says whether t was opened with a header row, is probably wrong.
-func Table(ctx context.Context, t *tabular.Table, path string, header bool, target string) (*Task, error) {
-	l := &evidence{Table: t}
+// If input is "text" or "image" and the table has such a column, that is the only feature.
+func Table(ctx context.Context, t *tabular.Table, path string, header bool, target, input string) (*Task, error) {
+	l := &evidence{Table: t, input: input}
 	if err := l.look(ctx); err != nil {
 		return nil, err
 	}

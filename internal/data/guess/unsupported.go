@@ -34,6 +34,8 @@ var unsupported = []struct {
 	is     func(*clues) bool
 	remedy string
 }{
+	{"chats", contains(`\A\W*\{.*("messages"\s*:\s*\[\s*\{|"prompt"\s*:.*"completion"\s*:|"completion"\s*:.*"prompt"\s*:)`),
+		"unless --from names a language model to fine-tune, such as HuggingFaceTB/SmolLM2-135M-Instruct"},
 	{"an ARFF file of Weka", contains(`(?ims)^@relation\s.*^@attribute\s`),
 		"save it as CSV in Weka, or keep the lines after @data and add a line with the attribute names"},
 	{"a sparse matrix in the format of LIBSVM", contains(`\A(#.*\n)*[-+\d.,eE]+( qid:\d+)?( +\d+:[-+\d.eE]+)+ *(#.*)?\r?\n[-+\d.,eE]+( qid:\d+)?( +\d+:[-+\d.eE]+)*( |\r?\n)`),

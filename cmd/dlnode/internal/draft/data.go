@@ -14,7 +14,7 @@ func (b *writer) data(d Data) {
 	for _, n := range d.Notes {
 		b.line("# %s.", n)
 	}
-	if len(d.Columns) > 0 {
+	if len(d.Columns) > 0 && !b.published {
 		b.line("# The columns:")
 		for _, c := range d.Columns[:min(len(d.Columns), maxColumns)] {
 			b.line("#   %s", strings.Join(strings.Fields(c), " "))
@@ -54,6 +54,14 @@ func (b *writer) data(d Data) {
 		if s.Scale != 1 {
 			b.line("    scale: %v # inputs are divided by this value", s.Scale)
 		}
+	case *dataset.Chats:
+		b.line("    path: %s", Quote(s.Path))
+		b.line("    sequence_length: %d # longer chats are truncated", s.SequenceLength)
+		b.parts(s.TestSplit, s.OnBroken)
+	case *dataset.Corpus:
+		b.line("    path: %s", Quote(s.Path))
+		b.encoding(s.Encoding)
+		b.line("    sequence_length: %d # context length in tokens", s.SequenceLength)
 	case *dataset.TextCSV:
 		b.rows(&s.Table)
 		b.line("    text: %s # the text column", Quote(s.Text))
@@ -105,6 +113,9 @@ func (b *writer) roles(r dataset.RowRoles) {
 }
 
 func (b *writer) resize(size []int, color string) {
+	if b.published {
+		return
+	}
 	b.line("    size: [%d, %d] # images are resized to this height and width", size[0], size[1])
 	if color != "rgb" {
 		b.line("    color: %s", color)
@@ -129,6 +140,10 @@ func (b *writer) encoding(name string) {
 }
 
 func (b *writer) words(indent string, o *text.Options) {
+	if b.published {
+		b.line("%smaxlen: %d # texts with more tokens are truncated", indent, o.MaxLen)
+		return
+	}
 	if o.CharLevel {
 		b.line("%schar_level: true # each character is a token, because the language is written without spaces", indent)
 	}

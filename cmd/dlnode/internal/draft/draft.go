@@ -165,7 +165,10 @@ func batchFor(samples int, k kind) int {
 }
 
 // writer writes the lines of a job.
-type writer struct{ strings.Builder }
+type writer struct {
+	strings.Builder
+	published bool // a published model provides the preprocessing
+}
 
 func (b *writer) line(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 

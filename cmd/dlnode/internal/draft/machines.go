@@ -63,20 +63,31 @@ func ForMachines(text string, samples, machines int) (string, error) {
 	}
 	batch, sync := plan(j, samples, machines)
 	b := &writer{}
-	b.line("# For %d machines: each computes one virtual worker. Any other number of nodes gives the same model.", machines)
+	exact := j.Pretrained != nil && (j.Lora != nil || j.TrainableFrom != "") // the gradient of adapters or of a head is small
+	unit := "one virtual worker"
+	if exact {
+		unit = "a part of each batch"
+	}
+	b.line("# For %d machines: each computes %s. Any other number of nodes gives the same model.", machines, unit)
 	if sync.VirtualWorkers < machines {
 		b.line("# The dataset is so small that only %d of them have work.", sync.VirtualWorkers)
 	}
 	b.line("batch: {global: %d, microbatch: %d}", batch.Global, batch.Microbatch)
-	what := "gradients are quantized to 4 bits and averaged in every step"
-	if sync.LocalSteps > 1 {
-		what = "steps between synchronizations; fewer steps need more bandwidth but may give a lower loss"
+	if !exact {
+		b.sync(sync)
 	}
-	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", sync.VirtualWorkers, sync.LocalSteps, what)
 
 	text = syncField.ReplaceAllLiteralString(text, "")
 	if !batchField.MatchString(text) {
 		return "", fmt.Errorf("the job %s has no line that starts with \"batch:\"", j.Name)
 	}
 	return batchField.ReplaceAllLiteralString(text, b.String()), nil
+}
+
+func (b *writer) sync(sync job.Sync) {
+	what := "gradients are quantized to 4 bits and averaged in every step"
+	if sync.LocalSteps > 1 {
+		what = "steps between synchronizations; fewer steps need more bandwidth but may give a lower loss"
+	}
+	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", sync.VirtualWorkers, sync.LocalSteps, what)
 }

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/family"
+)
+
+// The numbers of tokens in a first job, unless the model accepts fewer.
+const (
+	textLength = 256
+	chatLength = 1024
+)
+
+// baseModel is a published model in the form in which a job trains it.
+type baseModel struct {
+	*family.Model
+	files *hub.Model
+	meter *progressMeter
+}
+
+// openBase reads the settings of a published model. It does not download the weights.
+func (m *Main) openBase(ctx context.Context, name string) (b baseModel, err error) {
+	b.meter = m.newMeter()
+	defer b.meter.end()
+	env := m.dataEnv()
+	env.Progress = b.meter.show
+	if b.files, err = hub.Open(ctx, name, env); err == nil {
+		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Classifier})
+	}
+	return b, exit(codeData, err)
+}
+
+// job downloads the weights, and returns the text of a job that fine-tunes the model.
+func (b baseModel) job(ctx context.Context, d draft.Data) (string, error) {
+	defer b.meter.end()
+	_, err := b.files.Weights(ctx)
+	return draft.FineTuning(d, filepath.ToSlash(b.files.Name), b.Model), exit(codeData, err)
+}
+
+// draftFineTuning returns the text of a job that fine-tunes a published model on files. The weights are downloaded last, when the
+// model is known to fit the data.
+func (m *Main) draftFineTuning(ctx context.Context, data string, f initFlags) (string, error) {
+	base, err := m.openBase(ctx, f.from)
+	if err != nil {
+		return "", err
+	}
+	d, err := m.readData(ctx, data, f, base.Preprocessing.WithoutLabels(), func(ctx context.Context, env dataset.Env) (*dataset.Guess, error) {
+		if base.input() == languageInput && (tabular.IsTable(data) || guess.TableIn(data) != "") {
+			return &dataset.Guess{Spec: base.chats(data)}, nil
+		}
+		g, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: base.input()}, env)
+		if err != nil {
+			return nil, err
+		}
+		if !base.adapt(g.Spec) {
+			return nil, fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[g.Spec.Kind()], f.from, modelNeeds[base.input()])
+		}
+		if base.input() == imageInput {
+			g.Spec, err = dataset.WithImageSteps(g.Spec, *base.Preprocessing.Preprocess.Image)
+		}
+		return g, err
+	})
+	if err != nil {
+		return "", err
+	}
+	text, err := base.job(ctx, d)
+	if err != nil {
+		return "", err
+	}
+	return draft.ForMachines(text, d.Samples, f.machines)
+}
+
+func (b baseModel) chats(path string) *dataset.Chats {
+	return &dataset.Chats{Path: path, SequenceLength: min(b.Length, chatLength), OnBroken: "fail"}
+}
+
+func (b baseModel) textOptions() text.Options {
+	o := text.Default()
+	o.MaxLen = min(b.Length, textLength)
+	return o
+}
+
+// adapt sets the lengths or sizes in a guessed spec to those of the model. It reports whether the model can be trained on the data.
+func (b baseModel) adapt(spec dataset.Spec) bool {
+	image := b.Preprocessing.Preprocess.Image
+	switch s := spec.(type) {
+	case *dataset.Corpus:
+		s.SequenceLength = min(b.Length, textLength)
+		return b.input() == languageInput
+	case *dataset.TextFolder:
+		s.Options = b.textOptions()
+		return b.input() == textInput
+	case *dataset.TextCSV:
+		s.Options = b.textOptions()
+		return b.input() == textInput
+	case *dataset.ImageFolder:
+		if image != nil {
+			s.Size, s.Color = []int{image.Height, image.Width}, image.Color
+			return true
+		}
+	case *dataset.CSV:
+		if image != nil && s.Pictures != nil && s.Targets == nil {
+			s.Size, s.Color = []int{image.Height, image.Width}, image.Color
+			return true
+		}
+	}
+	return false
+}
+
+// What a model is trained on.
+const (
+	imageInput    = "image"
+	textInput     = "text"
+	languageInput = "language"
+)
+
+func (b baseModel) input() string {
+	switch {
+	case b.Head == family.Language:
+		return languageInput
+	case b.Length == 0:
+		return imageInput
+	}
+	return textInput
+}
+
+// modelNeeds describes each kind of model and its data.
+var modelNeeds = map[string]string{
+	imageInput:    "an image model, which needs images in one folder per class, or a table with image paths and one target column",
+	textInput:     "a text encoder, which needs texts in one folder per class, or a table with a text column and one target column",
+	languageInput: "a language model, which needs chats in JSON Lines, or unlabeled text",
+}
+
+// dataContents describes the kinds of data that dataset.GuessSpec detects.
+var dataContents = map[string]string{
+	"image_folder": "images", "corpus": "unlabeled text", "text_folder": "labeled texts", "text_csv": "labeled texts", "csv": "a table", "npz": "arrays",
+}
