@@ -55,6 +55,7 @@ type Model struct {
 	pre  *dataset.Preprocessing // nil if the checkpoint has none
 
 	options Options
+	plain   *Model // the model without options, if this is a result of With
 
 	mu       sync.Mutex
 	networks []network // the most recently built ones
@@ -149,6 +150,9 @@ type Options struct {
 	// Missing is "median" to impute a missing value in a column that had none in training, or "error" to reject the row. By
 	// default, the value is imputed only if the job imputes missing values.
 	Missing string
+	// Pair names two text columns that a published text model reads as one sequence, such as the query and the passage of a
+	// cross-encoder. The model then takes tables and [Row] inputs.
+	Pair [2]string
 }
 
 // With returns a model that predicts with the given options and shares the weights of m. It doesn't affect [Model.Evaluate].
@@ -158,11 +162,19 @@ func (m *Model) With(o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	with, err := FromSnapshot(m.snap, m.Checkpoint)
+	snap := *cmp.Or(m.plain, m).snap
+	if o.Pair != [2]string{} {
+		pre, err := cmp.Or(m.plain, m).pre.OfColumns(o.Pair[:], 0)
+		if err != nil {
+			return nil, inference.Incompatible(fmt.Errorf("Options.Pair: %s: %w", m.name(), err))
+		}
+		snap.Data = pre.Encode()
+	}
+	with, err := FromSnapshot(&snap, m.Checkpoint)
 	if err != nil {
 		return nil, err
 	}
-	with.Step, with.Warnings, with.options = m.Step, m.Warnings, o
+	with.Step, with.Warnings, with.options, with.plain = m.Step, m.Warnings, o, cmp.Or(m.plain, m)
 	if o.Missing == "median" {
 		if with.pre, err = with.pre.Imputing(); err != nil {
 			return nil, inference.Incompatible(fmt.Errorf("Options.Missing: %s: %w", m.name(), err))

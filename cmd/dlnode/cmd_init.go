@@ -154,8 +154,8 @@ func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (text str
 	if f.from != "" {
 		return m.draftFineTuning(ctx, data, f)
 	}
-	d, err := m.readData(ctx, data, f, nil, func(ctx context.Context, env dataset.Env) (*dataset.Guess, error) {
-		guess, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding)}, env)
+	d, err := m.readData(ctx, data, f, func(ctx context.Context, env *dataset.Env) (*dataset.Guess, error) {
+		guess, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding)}, *env)
 		if err != nil {
 			return nil, err
 		}
@@ -171,17 +171,17 @@ func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (text str
 	return text, err
 }
 
-// readData reads files with the spec that detect returns, and describes them. fitted is the preprocessing of a published model, or nil.
-func (m *Main) readData(ctx context.Context, data string, f initFlags, fitted *dataset.Preprocessing,
-	detect func(context.Context, dataset.Env) (*dataset.Guess, error),
-) (draft.Data, error) {
+// detector returns the spec of files. It may set the preprocessing in env.
+type detector func(context.Context, *dataset.Env) (*dataset.Guess, error)
+
+// readData reads files, prints how they were interpreted, and describes them.
+func (m *Main) readData(ctx context.Context, data string, f initFlags, detect detector) (draft.Data, error) {
 	var guess *dataset.Guess
 	var train, test dataset.Dataset
 	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		if guess, err = detect(ctx, env); err != nil {
+		if guess, err = detect(ctx, &env); err != nil {
 			return err
 		}
-		env.Fitted = fitted
 		train, test, err = guess.Open(ctx, env)
 		return err
 	}); err != nil {

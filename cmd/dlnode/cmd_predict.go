@@ -21,6 +21,7 @@ import (
 // predictFlags are the flags of dlnode predict.
 type predictFlags struct {
 	format string
+	pair   []string
 	infer.Options
 	infer.FileOptions
 }
@@ -49,6 +50,7 @@ func (m *Main) newPredictCommand() *cobra.Command {
 			if err := f.validate(c); err != nil {
 				return err
 			}
+			copy(f.Pair[:], f.pair)
 			return m.predict(c.Context(), args[0], args[1:], f)
 		},
 	}
@@ -60,6 +62,7 @@ func (m *Main) newPredictCommand() *cobra.Command {
 	fl.IntVar(&f.TopK, "top-k", 1, "`number` of most probable classes to print")
 	fl.StringVar(&f.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
 	fl.StringVar(&f.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
+	fl.StringSliceVar(&f.pair, "pair", nil, "two comma-separated text `columns` that a published model reads as a pair, such as query,passage")
 	fl.StringVar(&f.ImageDir, "image-dir", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
 	alias(fl, "top-k", "top")
 	alias(fl, "image-dir", "directory")
@@ -74,6 +77,7 @@ func (f predictFlags) validate(c *cobra.Command) error {
 	return exit(codeUsage, cmp.Or(
 		checkThreshold(c, f.Threshold),
 		field.OneOf("--format", f.format, "table", "csv", "json"),
+		field.Check(len(f.pair) == 0 || len(f.pair) == 2, "--pair", f.pair, "two columns"),
 		field.AtLeast("--top-k", f.TopK, 1),
 		field.OneOf("--missing", cmp.Or(f.Missing, "error"), "error", "median"),
 		field.OneOf("--decimal", f.Decimal, "auto", "point", "comma"),
@@ -86,7 +90,7 @@ const maxReported = 20
 
 // commandTerms translates the names in the messages of package infer to commands and flags.
 var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOptions.Decimal", "--decimal",
-	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing",
+	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing", "Options.Pair", "--pair",
 	"Model.Generate", "dlnode generate", "Model.Evaluate on", "dlnode eval --on")
 
 func (m *Main) predict(ctx context.Context, path string, files []string, f predictFlags) error {

@@ -147,7 +147,7 @@ func jobFrom(file string, snap *checkpoint.Snapshot, at string) (*job.Job, error
 		return nil, err
 	}
 	j.Resume(job.NumericsOf(snap.Job))
-	j.Maths = j.EndingAs(snap.Job)
+	j.Maths = j.ExpandedAs(snap.Job).EndingAs(snap.Job)
 	if diff := job.Diff(j.Canonical(), snap.Job); len(diff) > 0 {
 		return nil, exit(codeForeign, fmt.Errorf("%s (here) does not match the job of %s (there):\n  %s", file, at, strings.Join(diff, "\n  ")))
 	}

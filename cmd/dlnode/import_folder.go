@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // publishedModel returns the published model that path refers to, if it is a directory, a config.json, or a name on the Hub. dir is
@@ -79,28 +80,38 @@ func (m *Main) importPublished(ctx context.Context, model, dir string) error {
 
 // placeholder describes data that suits the model and its head. Its note says what becomes of the head.
 func (b baseModel) placeholder() draft.Data {
-	folder := dataset.Folder{Path: "texts", OnBroken: "fail"}
-	d := draft.Data{Spec: &dataset.TextFolder{Folder: folder, Options: b.textOptions()}, Info: dataset.Info{Target: 1, Classes: 2}}
-	note := "The model has no classifier for whole samples, so a new one is trained and any other head is dropped"
+	d := draft.Data{Info: dataset.Info{Target: 1, Classes: 2}, Notes: []string{b.headNote()}}
 	switch {
-	case b.Head == family.Language:
-		note = "The model keeps its language modeling head"
-	case b.Outputs == 1:
-		note = "The model keeps its trained head, which predicts a score"
-	case b.Outputs > 1:
-		note = fmt.Sprintf("The model keeps its trained head if the data has its %d classes (%s), and gets a new head otherwise", b.Outputs, diag.List(b.Labels))
-	}
-	switch d.Notes = []string{note}; {
-	case b.Head == family.Language && b.Preprocessing.Preprocess.Windows.Model.Template != "":
+	case b.input() == languageInput && b.Preprocessing.Preprocess.Windows.Model.Template != "":
 		d.Spec = b.chats("chats.jsonl")
-	case b.Head == family.Language:
+	case b.input() == languageInput:
 		d.Spec = &dataset.Corpus{Path: "text.txt", SequenceLength: min(b.Length, textLength)}
 	case b.input() == imageInput:
-		folder.Path = "photos"
-		d.Spec = &dataset.ImageFolder{Folder: folder}
-	case b.Outputs == 1:
-		table := dataset.Table{Path: "texts.csv", Header: true, Delimiter: "auto", OnBroken: "fail"}
-		d.Spec, d.Info.Classes = &dataset.TextCSV{Table: table, Text: "text", Label: "label", Options: b.textOptions()}, 0
+		d.Spec = &dataset.ImageFolder{Folder: dataset.Folder{Path: "photos", OnBroken: "fail"}}
+	case b.Outputs > 0 && !strings.HasPrefix(b.Loss, "sparse_"): // scores, or several labels
+		table := &dataset.TextCSV{Text: "text", Label: "label", Options: b.textOptions()}
+		table.Table = dataset.Table{Path: "texts.csv", Header: true, Delimiter: "auto", OnBroken: "fail"}
+		if !nn.Regression(b.Loss) {
+			table.MultiLabel = ";"
+		}
+		d.Spec, d.Info.Classes = table, 0
+	default:
+		d.Spec = &dataset.TextFolder{Folder: dataset.Folder{Path: "texts", OnBroken: "fail"}, Options: b.textOptions()}
 	}
 	return d
+}
+
+// headNote says what a run does with the model's head.
+func (b baseModel) headNote() string {
+	switch {
+	case b.Head == family.Language:
+		return "The model keeps its language modeling head"
+	case b.Outputs == 0:
+		return "The model has no classifier for whole samples, so a new one is trained and any other head is dropped"
+	case b.Outputs == 1:
+		return "The model keeps its trained head, which predicts a score"
+	case b.Labels == nil:
+		return fmt.Sprintf("The model's trained head has no names for its %d classes, so it is replaced", b.Outputs)
+	}
+	return fmt.Sprintf("The model keeps its trained head if the data has only its classes (%s), and gets a new head otherwise", diag.List(b.Labels))
 }

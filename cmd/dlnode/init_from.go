@@ -53,21 +53,8 @@ func (m *Main) draftFineTuning(ctx context.Context, data string, f initFlags) (s
 	if err != nil {
 		return "", err
 	}
-	d, err := m.readData(ctx, data, f, base.Preprocessing.WithoutLabels(), func(ctx context.Context, env dataset.Env) (*dataset.Guess, error) {
-		if base.input() == languageInput && (tabular.IsTable(data) || guess.TableIn(data) != "") {
-			return &dataset.Guess{Spec: base.chats(data)}, nil
-		}
-		g, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: base.input()}, env)
-		if err != nil {
-			return nil, err
-		}
-		if !base.adapt(g.Spec) {
-			return nil, fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[g.Spec.Kind()], f.from, modelNeeds[base.input()])
-		}
-		if base.input() == imageInput {
-			g.Spec, err = dataset.WithImageSteps(g.Spec, *base.Preprocessing.Preprocess.Image)
-		}
-		return g, err
+	d, err := m.readData(ctx, data, f, func(ctx context.Context, env *dataset.Env) (*dataset.Guess, error) {
+		return base.detect(ctx, data, f, env)
 	})
 	if err != nil {
 		return "", err
@@ -79,13 +66,32 @@ func (m *Main) draftFineTuning(ctx context.Context, data string, f initFlags) (s
 	return draft.ForMachines(text, d.Samples, f.machines)
 }
 
+// detect returns the spec with which the model reads files, and sets its preprocessing in env.
+func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *dataset.Env) (g *dataset.Guess, err error) {
+	if b.input() == languageInput && (tabular.IsTable(data) || guess.TableIn(data) != "") {
+		g = &dataset.Guess{Spec: b.chats(data)}
+	} else if g, err = dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: b.input()}, *env); err != nil {
+		return nil, err
+	} else if !b.adapt(g.Spec) {
+		return nil, fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[g.Spec.Kind()], f.from, modelNeeds[b.input()])
+	}
+	steps := b.Preprocessing
+	if table, ok := g.Spec.(*dataset.CSV); b.input() == imageInput {
+		g.Spec, err = dataset.WithImageSteps(g.Spec, *steps.Preprocess.Image)
+	} else if ok {
+		steps, err = steps.OfColumns(table.Texts, table.TextOptions.MaxLen)
+	}
+	env.Fitted = steps.WithoutLabels()
+	return g, err
+}
+
 func (b baseModel) chats(path string) *dataset.Chats {
 	return &dataset.Chats{Path: path, SequenceLength: min(b.Length, chatLength), OnBroken: "fail"}
 }
 
 func (b baseModel) textOptions() text.Options {
 	o := text.Default()
-	o.MaxLen = min(b.Length, textLength)
+	o.MaxLen = min(b.Preprocessing.Input[0], textLength)
 	return o
 }
 
@@ -112,6 +118,8 @@ func (b baseModel) adapt(spec dataset.Spec) bool {
 			s.Size, s.Color = []int{image.Height, image.Width}, image.Color
 			return true
 		}
+		s.TextOptions = new(b.textOptions())
+		return b.input() == textInput && len(s.Texts) == 2 && s.Pictures == nil && s.Targets == nil
 	}
 	return false
 }
@@ -136,7 +144,7 @@ func (b baseModel) input() string {
 // modelNeeds describes each kind of model and its data.
 var modelNeeds = map[string]string{
 	imageInput:    "an image model, which needs images in one folder per class, or a table with image paths and one target column",
-	textInput:     "a text encoder, which needs texts in one folder per class, or a table with a text column and one target column",
+	textInput:     "a text encoder, which needs texts in one folder per class, or a table with one or two text columns and one target column",
 	languageInput: "a language model, which needs chats in JSON Lines, or unlabeled text",
 }
 

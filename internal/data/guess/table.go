@@ -219,18 +219,18 @@ func (l *evidence) guessFeatures() {
 	l.selectInput(texts, others)
 }
 
-// selectInput decides whether a single column is the only feature, given the columns of texts and the other candidates. Of several
-// columns of texts, it takes the one with the longest.
+// selectInput selects the features for a model that takes only images or only texts, given the columns of texts and the other
+// candidates. Two columns of texts are a pair; of more, it takes the one with the longest texts.
 func (l *evidence) selectInput(texts, others []int) {
-	var why string
-	unused := slices.Concat(texts, others)
+	why, unused := "the model takes only "+l.input+"s", slices.Concat(texts, others)
 	alone := len(texts) == 1 && l.Images == nil && !slices.ContainsFunc(others, l.isFeature)
 	switch {
 	case l.input == "image" && l.Images != nil:
-		l.Texts, l.Impute, l.Dates, why = nil, false, false, "the model takes only images"
-		for _, i := range unused {
-			l.Ignore = append(l.Ignore, l.Header[i])
-		}
+		l.Texts = nil
+		l.ignore(unused)
+	case l.input == "text" && len(texts) == 2 && l.Images == nil:
+		unused = others
+		l.ignore(unused)
 	case len(l.Targets) == 1 && (alone || l.input == "text" && len(texts) > 0):
 		longest := slices.MaxFunc(texts, func(a, b int) int { return cmp.Compare(l.words[a], l.words[b]) })
 		unused = slices.DeleteFunc(unused, func(i int) bool { return i == longest })
@@ -242,6 +242,16 @@ func (l *evidence) selectInput(texts, others []int) {
 	}
 	for _, i := range unused {
 		l.note("Column %s is not used as a feature: %s", tabular.ShownName(l.Header[i]), why)
+	}
+}
+
+// ignore excludes all numeric, categorical and date features, which are in the given columns.
+func (l *evidence) ignore(columns []int) {
+	l.Impute, l.Dates = false, false
+	for _, i := range columns {
+		if name := l.Header[i]; name != l.SplitByTime && name != l.SplitByGroup {
+			l.Ignore = append(l.Ignore, name)
+		}
 	}
 }
 

@@ -55,7 +55,7 @@ func FineTuning(d Data, from string, m *family.Model) string {
 	b.line("pretrained: %s", Quote(from))
 	b.data(d)
 	b.line("%s", how.fields)
-	h := publishedHead(d.Info)
+	h := publishedHead(d)
 	rest := h.rareClasses(d)
 	b.line("loss: %s\nmetrics: [%s]", h.loss, h.metrics)
 	for _, line := range rest {
@@ -77,10 +77,11 @@ func FineTuning(d Data, from string, m *family.Model) string {
 }
 
 // publishedHead is like headFor, but two classes have an output each, as in Transformers and timm.
-func publishedHead(info dataset.Info) head {
-	classes := info.Classes
+func publishedHead(d Data) head {
+	table, _ := d.Spec.(*dataset.TextCSV)
+	classes, labels := d.Info.Classes, d.Info.Preprocess.MultiLabel() || table != nil && table.MultiLabel != ""
 	if classes == 2 {
 		classes++
 	}
-	return headFor(classes, info.Target, info.Preprocess.MultiLabel(), false)
+	return headFor(classes, d.Info.Target, labels, false)
 }
