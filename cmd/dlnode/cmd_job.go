@@ -103,14 +103,16 @@ func (m *Main) shapesTask(ctx context.Context, j *job.Job) (*step.Task, error) {
 	return t, exit(codeUsage, err)
 }
 
+// manyNodes stands for a large cluster in the estimate of memory.
+const manyNodes = 128
+
 // printSummary prints the layers of the model.
 func (m *Main) printSummary(ctx context.Context, j *job.Job) error {
 	t, err := m.shapesTask(ctx, j)
 	if err != nil {
 		return err
 	}
-	need := t.Memory()
-	_, err = fmt.Fprintf(m.Stdout, "%smemory: %s with one thread, %s per additional thread, %s less before the first checkpoint; excludes the data and the program\n",
-		t.Model.Table(), byteCount(need.Total(1)), byteCount(need.Worker), byteCount(need.Copy))
+	_, err = fmt.Fprintf(m.Stdout, "%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
+		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, manyNodes)), byteCount(t.Memory().Worker))
 	return errors.Join(err, dataset.Close(t.Train, t.Test))
 }

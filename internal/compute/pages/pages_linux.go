@@ -11,3 +11,12 @@ func advise(p unsafe.Pointer, n uintptr) {
 		_ = syscall.Madvise(b, syscall.MADV_HUGEPAGE)
 	}
 }
+
+// Release returns the memory of x to the operating system, as far as it consists of whole pages. The values of x are undefined afterwards,
+// but x remains usable.
+func Release(x []float32) {
+	b, page := BytesOf(x), uintptr(syscall.Getpagesize())
+	if before := -uintptr(unsafe.Pointer(unsafe.SliceData(b))) & (page - 1); uintptr(len(b)) >= before+page {
+		_ = syscall.Madvise(b[before:][:(uintptr(len(b))-before)&^(page-1)], syscall.MADV_DONTNEED) // after an error the memory stays in use
+	}
+}

@@ -6,3 +6,6 @@ import "unsafe"
 
 // advise does nothing.
 func advise(unsafe.Pointer, uintptr) {}
+
+// Release does nothing. On Linux, it returns the memory of x to the operating system.
+func Release(x []float32) {}

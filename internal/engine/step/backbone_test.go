@@ -47,7 +47,7 @@ func withoutBackboneRun(t *testing.T, split *Task) *Task {
 	whole := split.withoutBackbone().Task
 	whole.Optimizer = optim.OfVersion(numerics.Newest, whole.Job.Optimizer.(optim.Spec), task.OptimizerWindows(whole.Model), whole.Job.ClipNorm).
 		ForRun(whole.TotalSteps(), whole.StepsPerEpoch())
-	return must(taskOf(whole, nil))(t)
+	return must(taskOf(whole, nil, nil))(t)
 }
 
 // cached returns how many samples have features in the cache that this process has computed.

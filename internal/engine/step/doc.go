@@ -26,7 +26,7 @@
 // # Files
 //
 //	task.go, identity.go, numerics.go       Task, its run fingerprint, the numerics version
-//	weights.go, extend.go                   starting from pretrained weights; training a run for longer
+//	start.go, weights.go, extend.go         the initial state; pretrained weights; training a run for longer
 //	state.go, snapshot.go, checksums.go     State, its checkpoint, its comparison between replicas
 //	state_numerics2.go                      how runs of numerics version 2 differ
 //	attempt.go                              Attempt and its retries

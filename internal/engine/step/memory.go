@@ -1,31 +1,54 @@
 package step
 
-// Memory is the memory that training needs on a node, in bytes, excluding the dataset and the program itself. For P parameters and an
-// optimizer with k state vectors:
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+)
+
+// LargeState is the size in bytes above which a node keeps no second copy of its state, and pauses training instead: see package replica.
+const LargeState = 192 << 20
+
+// Memory is the memory that training allocates on a node, in bytes, excluding the dataset and the program itself. For P parameters in the
+// state and an optimizer with k state vectors:
 //
 //	State   4·P·(1+k)   parameters and optimizer state, plus 4·P for the best weights if the job restores them
-//	Start   4·P         initial parameters; the initial optimizer state is zero and uses no memory, except in a fork. With a frozen
-//	                    backbone, also its parameters and up to 1 GiB of cached features
-//	Copy    as State    for writing checkpoints, allocated at the first one
+//	Start   4·P         initial parameters, except random ones of a large state; the optimizer state that a fork inherits; 4 bytes for each
+//	                    frozen parameter outside the state; with a frozen backbone, up to 1 GiB of cached features
+//	Copy    as State    for checkpoints and rollbacks; 0 for a large state, one of more than 192 MiB
 //	Sum     8·P         the fixed-point gradient sum
 //	Mean    4·P         the mean gradient, which arrives while workers still compute
 //	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of one microbatch and the samples of two. With
 //	                    sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
 //
-// While a node joins, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or 64 MiB,
-// whichever is more. Links between processes on one machine use 1 MiB of shared memory in each direction. Fit needs no Mean.
+// While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
+// 64 MiB, whichever is more. Links between processes on one machine use 1 MiB of shared memory in each direction. Fit needs no Mean.
 //
 // Next is always 0; it remains for compatibility.
 type Memory struct{ State, Start, Copy, Sum, Next, Mean, Worker int64 }
 
-// Memory returns the memory that training needs on a node.
-func (t *Task) Memory() Memory {
-	p := int64(t.Trained.NumParams())
-	m := Memory{State: 4 * p * int64(1+len(t.scheme.slots(t))), Start: 4*p + t.Backbone.Memory(t.Model.TargetLen()) + t.HeldBytes(), Sum: 8 * int64(SumLen(t)), Mean: 4 * int64(SumLen(t))}
+// StateBytes returns the largest size of a state of the task.
+func (t *Task) StateBytes() int64 {
+	vectors := 1 + len(t.scheme.slots(t))
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
-		m.State += 4 * p
+		vectors++
 	}
-	m.Copy = m.State
+	return 4 * int64(t.Trained.NumParams()) * int64(vectors)
+}
+
+// Memory returns the memory that training allocates on a node.
+func (t *Task) Memory() Memory {
+	p, sum := int64(t.Trained.NumParams()), int64(SumLen(t))
+	m := Memory{State: t.StateBytes(), Start: t.Backbone.Memory(t.Model.TargetLen()) + t.HeldBytes(), Sum: 8 * sum, Mean: 4 * sum}
+	if !t.redrawsStart() {
+		m.Start += 4 * p
+	}
+	if t.start != nil && t.start.Inherited > 0 {
+		m.Start += 4 * p * int64(len(t.start.slots))
+	}
+	if m.State <= LargeState {
+		m.Copy = m.State
+	}
 	result, gradient, second := t.virtualLengths()
 	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.Trained.NewLossWorkspace(t.Plan.Micro).Bytes())
 	return m
@@ -34,4 +57,48 @@ func (t *Task) Memory() Memory {
 // Total returns the total for a node with the given number of threads.
 func (m Memory) Total(threads int) int64 {
 	return m.State + m.Start + m.Copy + m.Sum + m.Mean + int64(threads)*m.Worker
+}
+
+// programBytes is the memory of a node with a tiny job, and the garbage that a large one may have.
+const programBytes = 64 << 20
+
+// Resident returns the peak memory of a process that is one of some equally fast nodes, excluding the dataset. It differs from Memory.Total
+// because pages use no memory until they are written, and because of the all-reduce.
+func (t *Task) Resident(threads, nodes int) int64 {
+	m := t.Memory()
+	share := (UpdateUnits(t, 0) + nodes - 1) / nodes
+	direct := nodes == 1 && t.Job.Sync == nil // see Engine.begin
+	switch batch := t.Plan.Global; {
+	case direct && share == 1:
+		m.Sum, m.Mean = 0, 0
+	case direct && share == 2 && batch&(batch-1) == 0 && t.Plan.N%batch == 0:
+		m.Sum, m.Mean = m.Sum/2, 0
+	case nodes == 2 && share == 1:
+		m.Sum = 0
+	}
+	early := 8 * int64(SumLen(t)) * int64(nodes-1) / int64(nodes) // summands of other nodes that arrive before this node's are complete
+	return programBytes + early + m.Total(min(threads, share))
+}
+
+// CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.
+func (t *Task) CheckMemory(threads, nodes int) error {
+	err := memlimit.Check(int64(nodes)*t.Resident(threads, nodes), t.Memory().Total(threads))
+	if err == nil {
+		return nil
+	}
+	err.What = fmt.Sprintf("training %d parameters with --threads %d", t.Model.NumParams(), threads)
+	if nodes > 1 {
+		err.What += fmt.Sprintf(" on %d local nodes", nodes)
+	}
+	err.Remedy = "use fewer threads or nodes, a smaller batch.microbatch, frozen layers or LoRA; see 'dlnode job show --summary'"
+	return err
+}
+
+// checkStartFits returns the error of CheckMemory if there is no memory even for the initial state. Go can't recover from a failed
+// allocation.
+func (t *Task) checkStartFits() error {
+	if size := t.StateBytes(); size > LargeState && memlimit.Check(4*int64(t.Model.NumParams()), size) != nil {
+		return t.CheckMemory(1, 1)
+	}
+	return nil
 }

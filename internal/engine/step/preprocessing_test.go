@@ -29,7 +29,7 @@ func namedTask(t testing.TB, from *checkpoint.Snapshot, names ...string) *Task {
 	if err != nil {
 		t.Fatal(err)
 	}
-	task, err := newTask(plain.Job, namedClasses{train, names}, namedClasses{test, names}, from)
+	task, err := Fork(plain.Job, namedClasses{train, names}, namedClasses{test, names}, from)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,14 +1,10 @@
 package step
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/pages"
-	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -62,49 +58,6 @@ type Meta struct {
 	Plateau    plateau         `json:"reduce_on_plateau,omitzero"` // omitted if the job doesn't use it
 }
 
-// initStart sets the initial state: random weights, or those of a fork. Pretrained weights stay zero until LoadWeights.
-func (t *Task) initStart() error {
-	s := NewState(t)
-	t.start = s
-	if t.from == nil {
-		if t.Job.Weights == nil {
-			t.InitParams(s.params)
-		}
-		return nil
-	}
-	if err := tensors.Copy(t.ModelTensors(s.params), t.from.Model); err != nil {
-		return fmt.Errorf("fork: %w (to load only the matching layers, use weights: {from: RUN, skip_mismatch: true} in the job instead of --fork)", err)
-	}
-	if err := tensors.Copy(t.slotTensors(s), t.from.State); err != nil { // a different optimizer starts from zero
-		for _, v := range s.slots {
-			clear(v)
-		}
-	} else if len(s.slots) > 0 && t.inheritsSteps() {
-		if s.Inherited, err = optimizerSteps(t.from); err != nil {
-			return fmt.Errorf("fork: %w", err)
-		}
-	}
-	return nil
-}
-
-// optimizerSteps returns the number of steps accumulated in a checkpoint's optimizer state. Adam needs it for bias correction.
-func optimizerSteps(snap *checkpoint.Snapshot) (uint64, error) {
-	var m Meta
-	if err := json.Unmarshal(snap.Meta, &m); err != nil {
-		return 0, fmt.Errorf("meta.json: %w", err)
-	}
-	return m.Inherited + snap.Step, nil
-}
-
-// ForkStart returns the initial state of a forked run, or nil if the run was not forked. It is stored with the run's checkpoints, so that
-// the run can resume without the checkpoint that it was forked from.
-func (t *Task) ForkStart() *checkpoint.Snapshot {
-	if t.from == nil {
-		return nil
-	}
-	return Snapshot(t, t.start)
-}
-
 // NewState returns the state at version 0, with all vectors zero.
 func NewState(t *Task) *State {
 	n := t.Trained.NumParams()
@@ -130,22 +83,6 @@ func StateFor(t *Task, m Meta) *State {
 	}
 	return s
 }
-
-// Start returns a copy of the initial state.
-func (t *Task) Start() *State {
-	s := StateFor(t, t.start.Meta.Clone())
-	copy(s.params, t.start.params)
-	copy(s.best, t.start.best)
-	if t.from != nil { // otherwise the optimizer state is zero, and uses no memory until the first step
-		for i, v := range t.start.slots {
-			copy(s.slots[i], v)
-		}
-	}
-	return s
-}
-
-// StartMeta returns the metadata of the initial state, not a copy.
-func (t *Task) StartMeta() Meta { return t.start.Meta }
 
 // Clone returns a copy that shares no memory with m.
 func (m Meta) Clone() Meta {

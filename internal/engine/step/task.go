@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -20,7 +21,7 @@ type Task struct {
 	dataFingerprint [32]byte             // of Train and Validation
 	preprocessing   []byte               // input preprocessing and class names, encoded as in checkpoints; may be nil
 	from            *checkpoint.Snapshot // the checkpoint that the run was forked from, or nil
-	start           *State               // the initial state, version 0
+	start           *State               // the initial state, version 0; without vectors if redrawsStart
 	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
 	scheme          scheme               // how updates are computed
@@ -32,25 +33,25 @@ type Task struct {
 
 // NewTask builds the model of a job and checks that it fits the data. test may be nil.
 func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
-	return newTask(j, train, test, nil)
+	return newTask(j, train, test, nil, nil)
 }
 
 // Fork is like NewTask, but the run starts from the weights in a checkpoint of another run, and from its optimizer state if both use the
 // same optimizer. The tensor shapes must match.
 func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
-	return newTask(j, train, test, from)
+	return newTask(j, train, test, from, tensors.Copy)
 }
 
-func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
+func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
 	built, err := task.New(j, train, test)
 	if err != nil {
 		return nil, err
 	}
-	return taskOf(*built, from)
+	return taskOf(*built, from, fill)
 }
 
 // taskOf adds the scheme, the metrics and the initial state to a task.
-func taskOf(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
+func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
 	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from}
 	t.setMetrics()
 	if err := t.setScheme(); err != nil {
@@ -58,17 +59,22 @@ func taskOf(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
 	}
 	t.dataFingerprint = t.fingerprintData()
 	t.preprocessing = dataset.PreprocessingOf(t.Train.Info()).Encode()
-	if err := t.initStart(); err != nil {
+	if err := t.checkStartFits(); err != nil {
 		return nil, err
 	}
-	t.identify()
+	if err := t.initStart(fill); err != nil {
+		return nil, err
+	}
+	if t.identify(); t.redrawsStart() {
+		t.start = &State{Meta: t.start.Meta}
+	}
 	return t, nil
 }
 
 // identify sets the run fingerprint. It covers the preprocessing through the initial state.
 func (t *Task) identify() {
 	t.Trajectory = [32]byte{}
-	t.startDigest = checkpoint.Digest(Snapshot(t, t.start))
+	t.startDigest = checkpoint.Digest(Snapshot(t, t.initial()))
 	t.Trajectory = Identity{Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Start: t.startDigest}.Fingerprint()
 }
 
@@ -76,12 +82,12 @@ func (t *Task) identify() {
 func (t *Task) WithNumerics(version int) (*Task, error) {
 	j := *t.Job
 	j.Resume(version)
-	return newTask(&j, t.AllData, t.Test, t.from)
+	return newTask(&j, t.AllData, t.Test, t.from, tensors.Copy)
 }
 
 // WithStart returns the same task with the initial state of a forked run. start is the ForkStart of that run's task.
 func (t *Task) WithStart(start *checkpoint.Snapshot) (*Task, error) {
-	return newTask(t.Job, t.AllData, t.Test, start)
+	return newTask(t.Job, t.AllData, t.Test, start, tensors.Copy)
 }
 
 // fingerprintData returns a digest of the training and validation data.

@@ -22,14 +22,12 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	start := Snapshot(t, t.start)
+	start := Snapshot(t, t.initial())
 	start.Model = tensors.Of(t.Model, "", params)
-	loaded, err := t.WithStart(start)
+	loaded, err := newTask(t.Job, t.AllData, t.Test, start, tensors.Move)
 	if err != nil {
 		return nil, err
 	}
-	loaded.start.slots = NewState(loaded).slots // untouched zero pages use no memory
-	loaded.from = loaded.ForkStart()            // unlike start, this shares the vectors of the initial state
 	loaded.startNotes = notes
 	return loaded, nil
 }

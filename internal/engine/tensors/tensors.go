@@ -3,10 +3,12 @@ package tensors
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"unsafe"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -20,6 +22,31 @@ func Of(m *nn.Model, prefix string, flat []float32) (all []checkpoint.Tensor) {
 
 // Copy fills dst from the tensors of the same names in src. It fails if one is missing or has a different shape.
 func Copy(dst, src []checkpoint.Tensor) error {
+	return eachPair(dst, src, func(d, s []float32) { copy(d, s) })
+}
+
+// CopyToZeros is Copy for a dst that is all zeros. It skips the tensors that are zero in src, too, so that they use no memory.
+func CopyToZeros(dst, src []checkpoint.Tensor) error {
+	return eachPair(dst, src, func(d, s []float32) {
+		if slices.ContainsFunc(s, func(x float32) bool { return math.Float32bits(x) != 0 }) {
+			copy(d, s)
+		}
+	})
+}
+
+// Move is Copy, but releases the memory of src as it proceeds, so that the values are never in memory twice. It leaves src undefined.
+func Move(dst, src []checkpoint.Tensor) error {
+	const pieceLen = 1 << 20
+	return eachPair(dst, src, func(d, s []float32) {
+		for piece := range slices.Chunk(s, pieceLen) {
+			d = d[copy(d, piece):]
+			pages.Release(piece)
+		}
+	})
+}
+
+// eachPair calls do with the values of each tensor of dst and those of the same name in src.
+func eachPair(dst, src []checkpoint.Tensor, do func(dst, src []float32)) error {
 	byName := make(map[string]checkpoint.Tensor, len(src))
 	for _, s := range src {
 		byName[s.Name] = s
@@ -32,7 +59,7 @@ func Copy(dst, src []checkpoint.Tensor) error {
 		if !slices.Equal(s.Shape, d.Shape) {
 			return fmt.Errorf("tensor %s has shape %v in the checkpoint and %v in the model", d.Name, s.Shape, d.Shape)
 		}
-		copy(d.Data, s.Data)
+		do(d.Data, s.Data)
 	}
 	return nil
 }

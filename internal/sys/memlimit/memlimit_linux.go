@@ -1,37 +1,61 @@
-// Package memlimit finds out how much memory this process may use.
 package memlimit
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 )
 
-// Bytes returns how many bytes the process may use: the minimum of physical memory, its cgroup limits and its resource limits (ulimit).
-func Bytes() int64 {
-	limit := uint64(math.MaxInt64)
+// residentLimit returns the minimum of physical memory and the cgroup limits of the process.
+func residentLimit() limit {
+	l := limit{bytes: math.MaxInt64}
 	var machine syscall.Sysinfo_t
 	if syscall.Sysinfo(&machine) == nil {
-		limit = uint64(machine.Totalram) * uint64(machine.Unit)
+		l = limit{int64(machine.Totalram) * int64(machine.Unit), "the memory of this machine"}
 	}
 	groups, _ := os.ReadFile("/proc/self/cgroup") // without it, the container's root cgroup is used
 	for _, file := range groupLimits(string(groups)) {
 		text, err := os.ReadFile(file) // which groups have the file depends on the system
-		if n, bad := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && bad == nil {
-			limit = min(limit, n)
+		if n, bad := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && bad == nil {
+			l = l.orLower(limit{n, "set by the cgroup in " + file})
 		}
 	}
-	for _, resource := range []int{syscall.RLIMIT_DATA, syscall.RLIMIT_AS} {
-		var r syscall.Rlimit
-		if syscall.Getrlimit(resource, &r) == nil {
-			limit = min(limit, r.Cur)
-		}
+	return l
+}
+
+// addressLimit returns the resource limit of the process's address space.
+func addressLimit() limit {
+	return resourceLimit(syscall.RLIMIT_AS, "set by ulimit -v").orLower(resourceLimit(syscall.RLIMIT_DATA, "set by ulimit -d"))
+}
+
+func resourceLimit(resource int, of string) limit {
+	var r syscall.Rlimit
+	if syscall.Getrlimit(resource, &r) != nil {
+		return limit{bytes: math.MaxInt64}
 	}
-	return int64(limit)
+	return limit{int64(min(r.Cur, math.MaxInt64)), of}
+}
+
+// addressSpace returns the bytes that count against addressLimit and that Go can't use for further objects: its reservations, the code, and
+// the objects that exist. It returns 0 if that is unknown.
+func addressSpace() int64 {
+	text, _ := os.ReadFile("/proc/self/statm")
+	var all, data, skip int64 // pages
+	if _, err := fmt.Sscan(string(text), &all, &skip, &skip, &skip, &skip, &data); err != nil {
+		return 0
+	}
+	if resourceLimit(syscall.RLIMIT_AS, "").bytes > addressLimit().bytes {
+		all = data
+	}
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return all*int64(os.Getpagesize()) - int64(m.HeapIdle)
 }
 
 // groupLimits returns the files that may have the memory limits of the control groups in /proc/self/cgroup and of those

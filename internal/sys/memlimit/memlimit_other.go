@@ -1,9 +1,11 @@
 //go:build !linux
 
-// Package memlimit finds out how much memory this process may use.
 package memlimit
 
 import "math"
 
-// Bytes returns how many bytes the process may use, as far as that is known.
-func Bytes() int64 { return math.MaxInt64 }
+// Limits are known only on Linux.
+
+func residentLimit() limit { return limit{bytes: math.MaxInt64} }
+func addressLimit() limit  { return limit{bytes: math.MaxInt64} }
+func addressSpace() int64  { return 0 }

@@ -1,0 +1,89 @@
+package step
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
+)
+
+// transfer fills tensors from those of a checkpoint: tensors.Copy, or tensors.Move if nothing else uses the checkpoint.
+type transfer func(dst, src []checkpoint.Tensor) error
+
+// initStart sets the initial state: random weights, or those of a fork. Pretrained weights stay zero until LoadWeights.
+func (t *Task) initStart(fill transfer) error {
+	s := NewState(t)
+	t.start = s
+	if t.from == nil {
+		if t.Job.Weights == nil {
+			t.InitParams(s.params)
+		}
+		return nil
+	}
+	from := *t.from // keeps no vector of the checkpoint alive that the task has a copy of
+	from.Model = t.ModelTensors(s.params)
+	if err := fill(from.Model, t.from.Model); err != nil {
+		return fmt.Errorf("fork: %w (to load only the matching layers, use weights: {from: RUN, skip_mismatch: true} in the job instead of --fork)", err)
+	}
+	err := tensors.CopyToZeros(t.slotTensors(s), from.State)
+	if err != nil { // a different optimizer starts from zero
+		s.slots, from.State = NewState(t).slots, nil
+	} else if t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
+		from.State = t.slotTensors(s)
+	}
+	t.from = &from
+	if err == nil && len(s.slots) > 0 && t.inheritsSteps() {
+		if s.Inherited, err = optimizerSteps(t.from); err != nil {
+			return fmt.Errorf("fork: %w", err)
+		}
+	}
+	return nil
+}
+
+// optimizerSteps returns the number of steps accumulated in a checkpoint's optimizer state. Adam needs it for bias correction.
+func optimizerSteps(snap *checkpoint.Snapshot) (uint64, error) {
+	var m Meta
+	if err := json.Unmarshal(snap.Meta, &m); err != nil {
+		return 0, fmt.Errorf("meta.json: %w", err)
+	}
+	return m.Inherited + snap.Step, nil
+}
+
+// ForkStart returns the initial state of a forked run, or nil if the run was not forked. It is stored with the run's checkpoints, so that
+// the run can resume without the checkpoint that it was forked from.
+func (t *Task) ForkStart() *checkpoint.Snapshot {
+	if t.from == nil {
+		return nil
+	}
+	return Snapshot(t, t.start)
+}
+
+// redrawsStart reports whether the task keeps no initial parameters, because they are many and the seed determines them.
+func (t *Task) redrawsStart() bool {
+	return t.from == nil && t.Job.Weights == nil && t.Trained == t.Model && t.StateBytes() > LargeState
+}
+
+// initial returns the initial state, which must not be modified.
+func (t *Task) initial() *State {
+	if t.start.params == nil {
+		return t.Start()
+	}
+	return t.start
+}
+
+// Start returns a copy of the initial state. As far as its optimizer state is zero, that uses no memory until the first step.
+func (t *Task) Start() *State {
+	s := StateFor(t, t.start.Meta.Clone())
+	if t.start.params == nil {
+		t.InitParams(s.params)
+	}
+	copy(s.params, t.start.params)
+	if t.from != nil {
+		_ = tensors.CopyToZeros(t.slotTensors(s), t.slotTensors(t.start)) // they have the same names and shapes
+	}
+	return s
+}
+
+// StartMeta returns the metadata of the initial state, not a copy.
+func (t *Task) StartMeta() Meta { return t.start.Meta }
