@@ -27,6 +27,7 @@ type Options struct {
 
 	Stay       bool // finished nodes keep running and serve the final state
 	Standby    bool // nodes may go on standby
+	Large      bool // nodes treat the state as large, and keep no copy of it
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
 	FormBound time.Duration // time limit from the last fault to a view of all nodes
@@ -211,6 +212,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 	if !o.Flip && newRand(seed, 0x57b1).IntN(3) == 0 { // a flip in a node that trains alone may escape its spot checks
 		o.withStandby()
 	}
+	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
 	return o
 }
 

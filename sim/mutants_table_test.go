@@ -100,7 +100,7 @@ var mutants = []mutant{
 		``,
 	}}},
 	{"snapshot-not-copied", "internal/node/replica/snapshots.go", []edit{{
-		`step.Snapshot(n.task, n.snapshots.spare)`,
+		`step.Snapshot(n.task, n.snapshots.source)`,
 		`step.Snapshot(n.task, n.state)`,
 	}}},
 	{"final-save-skipped", "internal/node/replica/snapshots.go", []edit{{

@@ -128,7 +128,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	p.host = replica.NewHost(replica.HostConfig{
 		Task: p.task, Self: p.fact, MinNodes: max(1, c.opt.MinNodes), Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
-		Sums: p.engine.Sums(),
+		Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store,
 	}, state, p)
 	c.checks.started(p, state)
 	p.handle(p.host.Begin)

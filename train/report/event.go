@@ -68,6 +68,7 @@ const (
 const (
 	EventCheckpoint       EventKind = "checkpoint"        // a checkpoint was written; Text is its path
 	EventCheckpointFailed EventKind = "checkpoint failed" // a checkpoint could not be written; training continues
+	EventCheckpointPause  EventKind = "checkpoint pause"  // training waited while a large state was written; Millis is the duration
 	EventCorrupt          EventKind = "damaged"           // a corrupt checkpoint was skipped
 	EventResume           EventKind = "resume"            // the node resumes from a checkpoint
 	EventFork             EventKind = "fork"              // the node abandons its run and joins a fork that the other nodes train

@@ -14,8 +14,9 @@ func advise(p unsafe.Pointer, n uintptr) {
 
 // Release returns the memory of x to the operating system, as far as it consists of whole pages. The values of x are undefined afterwards,
 // but x remains usable.
-func Release(x []float32) {
-	b, page := BytesOf(x), uintptr(syscall.Getpagesize())
+func Release[T float32 | float64](x []T) {
+	b := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(x[0])))
+	page := uintptr(syscall.Getpagesize())
 	if before := -uintptr(unsafe.Pointer(unsafe.SliceData(b))) & (page - 1); uintptr(len(b)) >= before+page {
 		_ = syscall.Madvise(b[before:][:(uintptr(len(b))-before)&^(page-1)], syscall.MADV_DONTNEED) // after an error the memory stays in use
 	}

@@ -8,4 +8,4 @@ import "unsafe"
 func advise(unsafe.Pointer, uintptr) {}
 
 // Release does nothing. On Linux, it returns the memory of x to the operating system.
-func Release(x []float32) {}
+func Release[T float32 | float64](x []T) {}

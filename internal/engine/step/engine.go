@@ -103,6 +103,14 @@ type Sums struct {
 	Mean []float32  // receives the mean gradient
 }
 
+// Release returns the memory of the buffers to the operating system until the next attempt. None may be running.
+func (s Sums) Release() {
+	if s.Grad != nil {
+		pages.Release(s.Grad.Memory())
+		pages.Release(s.Mean)
+	}
+}
+
 // Sums returns the engine's buffers. The first call allocates a separate one for the mean gradient, so that it can arrive before the
 // workers have finished.
 func (e *Engine) Sums() Sums {

@@ -81,8 +81,13 @@ func (t *Task) Resident(threads, nodes int) int64 {
 }
 
 // CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.
-func (t *Task) CheckMemory(threads, nodes int) error {
-	err := memlimit.Check(int64(nodes)*t.Resident(threads, nodes), t.Memory().Total(threads))
+func (t *Task) CheckMemory(threads, nodes int) error { return t.checkMemory(threads, nodes, nodes) }
+
+// CheckNodeMemory is CheckMemory for one node of a cluster of the given world size.
+func (t *Task) CheckNodeMemory(threads, world int) error { return t.checkMemory(threads, 1, world) }
+
+func (t *Task) checkMemory(threads, nodes, world int) error {
+	err := memlimit.Check(int64(nodes)*t.Resident(threads, world), t.Memory().Total(threads))
 	if err == nil {
 		return nil
 	}

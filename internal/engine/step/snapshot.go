@@ -41,18 +41,27 @@ func (t *Task) stateTensors(s *State) []checkpoint.Tensor {
 
 // FromSnapshot returns the state in a checkpoint of this run.
 func FromSnapshot(t *Task, snap *checkpoint.Snapshot) (*State, error) {
+	s := NewState(t)
+	if err := Overwrite(t, s, snap); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Overwrite is like FromSnapshot, but uses the memory of s. After an error, s is undefined.
+func Overwrite(t *Task, s *State, snap *checkpoint.Snapshot) error {
 	if snap.Trajectory != t.Trajectory {
-		return nil, fmt.Errorf("the checkpoint belongs to run %x, but this is run %x", snap.Trajectory[:4], t.Trajectory[:4])
+		return fmt.Errorf("the checkpoint belongs to run %x, but this is run %x", snap.Trajectory[:4], t.Trajectory[:4])
 	}
 	var m Meta
 	if err := json.Unmarshal(snap.Meta, &m); err != nil {
-		return nil, fmt.Errorf("meta.json: %w", err)
+		return fmt.Errorf("meta.json: %w", err)
 	}
-	s := StateFor(t, m)
+	s.setMeta(m)
 	if err := tensors.Copy(tensors.Of(t.Trained, "", s.params), snap.Model); err != nil {
-		return nil, err
+		return err
 	}
-	return s, tensors.Copy(t.stateTensors(s), snap.State)
+	return tensors.Copy(t.stateTensors(s), snap.State)
 }
 
 // LoadModel returns the weights in a checkpoint as one vector, in the order of nn.Model.Tensors.

@@ -78,10 +78,17 @@ func NewState(t *Task) *State {
 // StateFor returns a state with the given metadata and zero vectors.
 func StateFor(t *Task, m Meta) *State {
 	s := NewState(t)
-	if s.Meta = m; s.HasBest {
+	s.setMeta(m)
+	return s
+}
+
+// setMeta sets the metadata, and allocates or drops the best weights accordingly.
+func (s *State) setMeta(m Meta) {
+	if s.Meta = m; !s.HasBest {
+		s.best = nil
+	} else if s.best == nil {
 		s.best = pages.Float32s(len(s.params))
 	}
-	return s
 }
 
 // Clone returns a copy that shares no memory with m.
@@ -93,13 +100,7 @@ func (m Meta) Clone() Meta {
 
 // CopyState makes dst equal to src. It allocates no vector that dst already has.
 func CopyState(dst, src *State, parallel ParallelFor) {
-	dst.Meta = src.Meta.Clone()
-	switch {
-	case src.best == nil:
-		dst.best = nil
-	case len(dst.best) != len(src.best):
-		dst.best = pages.Float32s(len(src.best))
-	}
+	dst.setMeta(src.Meta.Clone())
 	copyVectors(parallel, Vectors(dst), Vectors(src))
 }
 

@@ -132,6 +132,9 @@ func (a *agent) Report(e report.Event) {
 	switch e.EventKind() {
 	case report.EventCopied:
 		a.speed.skip()
+		a.freeMemory()
+	case report.EventRollback:
+		a.freeMemory()
 	case report.EventStandbySync:
 		a.catchUpOnStandby(e.Time)
 	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft:

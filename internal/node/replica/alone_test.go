@@ -27,7 +27,7 @@ type fitter struct {
 func newFitter(ctx context.Context, t *step.Task, threads int, epoch func(report.Epoch)) *fitter {
 	f := &fitter{ctx: ctx, task: t, pool: step.NewPool(step.NewEngine(t, threads)), epoch: epoch}
 	cfg := view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 1, Trajectory: t.Trajectory})
-	f.node = NewNode(t, t.Start(), cfg, checkpoint.Policy{Replicas: 1}, time.Now())
+	f.node = NewNode(t, t.Start(), false, cfg, checkpoint.Policy{Replicas: 1}, time.Now())
 	f.node.parallel = f.pool.ParallelFor
 	f.node.Ready(time.Now())
 	return f

@@ -80,9 +80,8 @@ func (n *Node) expel(now time.Time, g *generation) (self bool) {
 func (n *Node) rollBack(now time.Time, r view.Rollback) {
 	from := n.state.Step
 	n.proof.rollback, n.donor.recent = r, recentCopy{}
-	if k := &n.snapshots; k.version != noVersion && step.ChecksumsOf(k.spare, n.parallel) == k.sums {
+	if k := &n.snapshots; n.restoreSound() {
 		k.due, n.donor.current, n.donor.serving = false, nil, nil
-		step.CopyState(n.state, k.spare, n.parallel)
 		n.proof.compared, n.proof.sound, n.proof.proved = k.version, k.version, k.version
 		n.proof.sums, n.proof.auditStep = k.sums, n.state.Step
 		n.views.Finished(false)

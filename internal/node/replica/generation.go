@@ -32,10 +32,11 @@ type generation struct {
 	seq      uint64        // number of its all-reduce
 	reducing bool          // its all-reduce has started and waits for sums and header
 	started  time.Time
-	updated  time.Time  // when the previous update was applied, and computing started
-	computed time.Time  // when this rank's share was complete
-	input    step.Input // of this rank's share
-	digests  []uint64   // of its spot checks
+	updated  time.Time     // when the previous update was applied, and computing started
+	computed time.Time     // when this rank's share was complete
+	input    step.Input    // of this rank's share
+	digests  []uint64      // of its spot checks
+	paused   *pausedCommit // set while it waits for a checkpoint
 
 	// The generation has ended when neither is set.
 	open      bool // the group
@@ -297,9 +298,17 @@ func (n *Node) retry(now time.Time, vd *step.Verdict) {
 }
 
 func (n *Node) commit(now time.Time, vd *step.Verdict, headers [][]byte, total uint64) {
-	g, a, s := n.gen, n.gen.attempt, n.state
 	n.learnAuditTime(vd)
-	n.compareDone()
+	if n.compareDone(); n.stateIsBeingWritten() {
+		n.gen.paused = &pausedCommit{now, vd, headers, total}
+		return
+	}
+	n.apply(now, vd, headers, total)
+}
+
+// apply changes the state, and begins the next attempt.
+func (n *Node) apply(now time.Time, vd *step.Verdict, headers [][]byte, total uint64) {
+	g, a, s := n.gen, n.gen.attempt, n.state
 	n.offerRecent(now)
 	g.audit = vd.Audit
 	n.keepEntry(a, g.view, vd, headers, total)

@@ -188,5 +188,6 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	} else if !o.disk.reported {
 		o.disk.reported = true
 		n.report(now, report.EventCheckpointFailed, "", fmt.Sprintf("a checkpoint is still pending: the disk has made no progress for %s; training continues", saveLimit), 0)
+		n.stopWaitingForDisk(now)
 	}
 }

@@ -58,6 +58,10 @@ type HostConfig struct {
 	Standby   bool // this node allows stragglers to go on standby
 	Stay      bool // after the run is finished, the node serves the final state until Leave
 
+	// Large treats the state as large, whatever its size: see large.go. Store has the checkpoints to which such a state rolls back.
+	Large bool
+	Store *checkpoint.Store
+
 	// CopyInView makes a joining node copy the state in its first view, while the members wait.
 	CopyInView bool
 
@@ -68,7 +72,7 @@ type HostConfig struct {
 
 // Costs is the time that the owning goroutine spends without training progress.
 type Costs struct {
-	Stall  time.Duration // copies of the state, for checkpoints and learners
+	Stall  time.Duration // copies of the state, for checkpoints and learners, and pauses for checkpoints
 	Copies int
 }
 
@@ -80,14 +84,15 @@ func addTraffic(c *report.Counters, p wire.GroupProgress) {
 // NewHost returns a node with state s, which belongs to the node from then on. Before Begin it only asks the World for the
 // time.
 func NewHost(cfg HostConfig, s *step.State, w World) *Host {
-	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby
+	large := cfg.Large || cfg.Task.StateBytes() > step.LargeState
+	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby && !large
 	vc := view.DefaultConfig(cfg.Self)
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
-	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView
+	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView && !large
 	c := cfg.Task.Job.Checkpoint
 	policy := checkpoint.Policy{EverySteps: uint64(c.EverySteps), Keep: c.Keep, Replicas: c.Replicas}
-	n := NewNode(cfg.Task, s, vc, policy, w.Now())
+	n := NewNode(cfg.Task, s, large, vc, policy, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
 	if cfg.Each != nil {
 		n.parallel = cfg.Each
@@ -100,10 +105,12 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 		f()
 		return w.Now().Sub(started)
 	}
-	return &Host{
+	h := &Host{
 		task: cfg.Task, self: cfg.Self.Node(), world: w, node: n, epoch: cfg.EpochEnded,
 		stopWork: func() {}, cancelPieces: map[uint64]func(){},
 	}
+	n.snapshots.reload = func(upTo uint64) *checkpoint.Snapshot { return h.reload(cfg.Store, upTo) }
+	return h
 }
 
 // Begin performs the first effects of the node. It is called once, when the World is ready.

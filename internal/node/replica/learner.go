@@ -26,7 +26,7 @@ import (
 //
 // A donor that fails too often, or is silent while others answer, is dropped. If the state can't be copied that way, the learner restarts
 // with another donor. After maxTries, or if it can't keep up with the members, it asks to be admitted as it is. It then copies the state
-// inside the view (inView), while the other members wait. So does a member that is behind.
+// inside the view (inView), while the other members wait. So does a member that is behind, and every node with a large state.
 //
 // A node on standby copies only the state, from time to time (recent): see standby.go.
 type learner struct {
@@ -45,6 +45,7 @@ type learner struct {
 
 	began    time.Time
 	headAt   time.Time // when the head of the state arrived
+	atHead   uint64    // newest at that time
 	copiedAt time.Time // when the state was complete; zero before
 	behind   uint64    // by how many versions it was then behind the donors
 	entries  int       // log entries applied
@@ -203,12 +204,28 @@ func (l *learner) hasState() bool { return !l.copiedAt.IsZero() }
 
 // fallsBehind reports whether the learner will not catch up with the members.
 func (l *learner) fallsBehind(now time.Time) bool {
+	if !l.hasState() {
+		return l.willOverflowLog()
+	}
 	since := now.Sub(l.copiedAt)
-	if l.caughtUpOnce || !l.hasState() || since < catchUpFloor {
+	if l.caughtUpOnce || since < catchUpFloor {
 		return false
 	}
 	return since > catchUpFloor+catchUpShare*l.copiedAt.Sub(l.began) ||
 		l.entries >= catchUpEntries && l.newest >= l.node.state.Transition+l.behind
+}
+
+// willOverflowLog predicts from the first quarter of the state that the members will have deleted the log entries that follow it before its
+// copy is complete. Every further attempt would fail in the same way.
+func (l *learner) willOverflowLog() bool {
+	t := l.transfers[0]
+	if t.head == nil || l.recent || l.newest <= l.atHead {
+		return false
+	}
+	all := float64(catchup.Elements(t.body))
+	part := (all - float64(t.remaining)) / all
+	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.SumLen(l.node.task)) // by steps that began and ended during the copy
+	return part >= 0.25 && logged/part > float64(l.node.donor.limits.EntryBytes)
 }
 
 // caughtUp reports, once, that the node has reached the donors' version.
@@ -311,6 +328,9 @@ func (n *Node) copyInView(now time.Time) {
 	m := g.view.Members[g.start.Donors[(g.rank+g.failedDonors)%len(g.start.Donors)]]
 	n.learner = newLearner(n, view.Fact{ID: m.ID, Incarnation: m.Incarnation, Addr: m.Addr}, g.start.Transition, now)
 	n.learner.inView = true
+	if n.snapshots.large() { // makes room for the copy; the node keeps its own state until that is complete
+		n.sums.Release()
+	}
 }
 
 // arrive begins to train once the node has the state that the view starts from.

@@ -267,6 +267,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 			return nil
 		}
 		t.version, t.state, t.rawHead, l.headAt = p.Transition, h.State.NewState(n.task), p.Bytes, now
+		l.atHead = l.newest
 		t.expect(step.Vectors(t.state))
 	case isEntry && h.Entry.Elements == 0:
 		t.expect(nil)

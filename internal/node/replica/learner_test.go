@@ -19,7 +19,7 @@ func TestASilentDonorIsReplaced(t *testing.T) {
 		t.Run(fmt.Sprintf("state %v, answered %v", c.state, c.answered), func(t *testing.T) {
 			t.Parallel()
 			task := simTask(t)
-			n := NewNode(task, task.Start(), view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+			n := NewNode(task, task.Start(), false, view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
 			l := &learner{node: n, donors: []donor{{Fact: view.Fact{ID: "silent"}}, {Fact: view.Fact{ID: "answers"}}}, requests: map[uint64]request{}}
 			l.transfers = []*transfer{{isState: true}}
 			if !c.state {

@@ -65,20 +65,25 @@ type Phases struct {
 	Reduce  time.Duration // waiting for the slowest rank, and the all-reduce
 }
 
-// NewNode returns a node with state s, which belongs to the node from then on.
-func NewNode(t *step.Task, s *step.State, cfg view.Config, policy checkpoint.Policy, now time.Time) *Node {
+// NewNode returns a node with state s, which belongs to the node from then on. It never copies a large state.
+func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, policy checkpoint.Policy, now time.Time) *Node {
 	n := &Node{
 		task: t, state: s,
 		proof:     proof{compared: noVersion, sound: noVersion, proved: s.Transition, auditStep: s.Step},
-		snapshots: snapshots{policy: policy, spare: step.NewState(t), version: noVersion},
+		snapshots: snapshots{policy: policy, version: noVersion},
 		health:    health{stuck: map[view.Node]bool{}},
 		parallel:  step.Sequential, clock: func(f func()) time.Duration { f(); return 0 },
 	}
 	sums := step.ChecksumsOf(s, step.Sequential)
 	n.views = view.New(cfg, view.StateVersion{Transition: s.Transition, Digest: step.FastDigest(s, sums), Proved: n.proof.proved}, now)
+	if !large {
+		n.snapshots.spare = step.NewState(t)
+	}
 	if s.Transition > 0 { // it comes from a checkpoint, so it is sound
-		step.CopyState(n.snapshots.spare, s, step.Sequential)
 		n.snapshots.version, n.snapshots.sums = s.Transition, sums
+		if !large {
+			step.CopyState(n.snapshots.spare, s, step.Sequential)
+		}
 	}
 	n.donor.limits = DonorLimits{}.withDefaults(s)
 	if s.Next == step.Done {

@@ -67,7 +67,7 @@ func copyEarly(t *testing.T, f *fitter, attempts int, c *transfer) (pieces []ear
 func newLearnerNode(task *step.Task) (*Node, *transfer) {
 	c := entryTransfer(0, make([]float32, task.Model.NumParams()))
 	c.headRequested, c.missing = true, nil // everything is requested
-	n := NewNode(task, task.Start(), view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+	n := NewNode(task, task.Start(), false, view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
 	n.learner = &learner{node: n, donors: []donor{{}}, requests: map[uint64]request{}, copiedAt: time.Now(), transfers: []*transfer{c}}
 	return n, c
 }
@@ -143,7 +143,7 @@ func TestPiecesOfTwoViewsAreNotMixed(t *testing.T) {
 	here, there := newFitter(t.Context(), task, 1, nil), newFitter(t.Context(), task, 1, nil)
 	defer here.pool.Close()
 	defer there.pool.Close()
-	there.node = NewNode(task, task.Start(), view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 2, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+	there.node = NewNode(task, task.Start(), false, view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 2, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
 	there.node.parallel = there.pool.ParallelFor
 	there.node.Ready(time.Now())
 	n, c := newLearnerNode(task)

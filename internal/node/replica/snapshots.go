@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -8,16 +9,22 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
-// snapshots holds a copy of the last sound state. Checkpoints are written from it, and a rollback returns to it.
+// snapshots holds a copy of the last sound state. Checkpoints are written from it, and a rollback returns to it. Of a large state
+// it has only the version: see large.go.
 type snapshots struct {
 	policy  checkpoint.Policy
-	spare   *step.State    // the copy; it may not change while writing is set
+	spare   *step.State    // the copy; nil for a large state
+	source  *step.State    // of the last Save: spare, or a large state itself; it may not change while writing is set
 	version uint64         // of the copy; noVersion if there is none
 	sums    step.Checksums // of the copy
 	writing bool           // a Save is not answered yet
 	due     bool           // the next sound state must be written
 	err     error          // why the last state of the run is not on disk
+
+	reload func(upTo uint64) *checkpoint.Snapshot // see Host.reload
 }
+
+func (k *snapshots) large() bool { return k.spare == nil }
 
 func (k *snapshots) isDue(m checkpoint.Moment) bool { return k.policy.Due(m) != "" }
 
@@ -56,29 +63,53 @@ func (n *Node) trySave() {
 	if !n.snapshots.due || n.snapshots.writing || n.proof.sound != n.state.Transition {
 		return
 	}
-	if n.keep(); n.over {
+	if n.keep(); n.snapshots.large() {
+		n.verify(n.state)
+	}
+	if n.over {
 		return
 	}
-	n.snapshots.due, n.snapshots.writing = false, true
-	n.emit(Save{step.Snapshot(n.task, n.snapshots.spare)})
+	n.snapshots.due, n.snapshots.writing, n.snapshots.source = false, true, cmp.Or(n.snapshots.spare, n.state)
+	n.emit(Save{step.Snapshot(n.task, n.snapshots.source)})
 }
 
-// keep copies the sound state, unless the copy is being written. Training waits for this copy, never for the disk.
+// keep records the sound state for a rollback. It copies a small state, unless the copy is being written.
 func (n *Node) keep() {
-	if n.snapshots.writing || n.snapshots.version == n.state.Transition && n.snapshots.sums == n.proof.sums {
+	k := &n.snapshots
+	if k.writing && !k.large() || k.version == n.state.Transition && k.sums == n.proof.sums {
 		return
 	}
-	same := false
-	n.timeAudit(func() {
-		n.copyState(n.snapshots.spare)
-		same = n.proof.sums == step.ChecksumsOf(n.snapshots.spare, n.parallel)
-	})
-	n.snapshots.version, n.snapshots.sums = n.state.Transition, n.proof.sums
-	if !same {
-		n.snapshots.version = noVersion
-		self := n.views.Self().ID
-		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from its latest checksum, at version %d: it has faulty memory", self, n.state.Transition)}})
+	k.version, k.sums = n.state.Transition, n.proof.sums
+	if !k.large() {
+		n.timeAudit(func() {
+			n.copyState(k.spare)
+			n.verify(k.spare)
+		})
 	}
+}
+
+// verify ends the node unless s, the sound state or a copy of it, still has the checksums that the ranks have compared.
+func (n *Node) verify(s *step.State) {
+	if step.ChecksumsOf(s, n.parallel) == n.proof.sums {
+		return
+	}
+	n.snapshots.version = noVersion
+	self := n.views.Self().ID
+	n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf("the state of %s differs from its latest checksum, at version %d: it has faulty memory", self, n.state.Transition)}})
+}
+
+// restoreSound replaces the state by the last sound one that this node has, and reports whether it has one.
+func (n *Node) restoreSound() bool {
+	switch k := &n.snapshots; {
+	case k.version == noVersion:
+		return false
+	case k.large():
+		return n.reloadSound()
+	case step.ChecksumsOf(k.spare, n.parallel) != k.sums:
+		return false
+	}
+	step.CopyState(n.state, n.snapshots.spare, n.parallel)
+	return true
 }
 
 // Saved reports that a snapshot was written, or why not.
@@ -87,10 +118,12 @@ func (n *Node) Saved(now time.Time, err error) {
 	if n.over {
 		return
 	}
-	if n.snapshots.err = nil; n.exiting != nil || n.snapshots.spare.Next == step.Done {
+	if n.snapshots.err = nil; n.exiting != nil || n.snapshots.source.Next == step.Done {
 		n.snapshots.err = err
 	}
+	n.snapshots.source = nil
 	n.trySave()
+	n.resumeCommit(now)
 	n.drain(now)
 }
 
