@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 )
 
 // blobMagic starts every blob. Its last byte is the format version.
@@ -16,77 +18,89 @@ const blobMagic = "dlnode\xf5\x01"
 //	magic, 8 bytes │ length of the manifest, 4 bytes LE │ manifest │ job │ data │ meta │ model │ state
 //
 // It panics as Digest does.
-func Marshal(s *Snapshot) []byte {
-	ps := parts(s)
-	sums := make([]FileSum, len(ps))
-	size := int64(0)
-	for i, p := range ps {
-		sums[i] = FileSum{Name: p.name, Size: p.size}
-		size += p.size
+func Marshal(s *Snapshot) []byte { return slices.Concat(MarshalPieces(s)...) }
+
+// MarshalPieces returns the result of Marshal as a sequence of slices. They share their memory with the snapshot.
+func MarshalPieces(s *Snapshot) [][]byte {
+	manifest := Describe(s).Encode()
+	pieces := [][]byte{binary.LittleEndian.AppendUint32([]byte(blobMagic), uint32(len(manifest))), manifest}
+	for _, p := range parts(s) {
+		pieces = append(pieces, p.content.Pieces()...)
 	}
-	// The length of a manifest does not depend on the digests in it.
-	room := len(newManifest(s, sums).Encode())
-	start := make([]byte, 0, int64(len(blobMagic)+4+room)+size)
-	start = binary.LittleEndian.AppendUint32(append(start, blobMagic...), uint32(room))
-	blob := bytes.NewBuffer(start[:len(start)+room])
-	for i, p := range ps {
-		sums[i], _ = writePart(blob, p) // a buffer never fails
-	}
-	copy(blob.Bytes()[len(start):], newManifest(s, sums).Encode())
-	return blob.Bytes()
+	return pieces
 }
 
 // Unmarshal is the inverse of Marshal. It verifies all digests and is safe for blobs from untrusted nodes. It allocates at most a
 // small multiple of the blob's length, and the snapshot shares no memory with the blob.
 func Unmarshal(blob []byte) (*Snapshot, error) {
-	m, rest, err := splitBlob(blob)
+	r := bytes.NewReader(blob)
+	s, err := UnmarshalFrom(r, int64(len(blob)))
+	if err == nil && r.Len() > 0 {
+		return nil, fmt.Errorf("checkpoint: unmarshal: %d trailing bytes", r.Len())
+	}
+	return s, err
+}
+
+// UnmarshalFrom is like Unmarshal for a blob of at most limit bytes at the start of r. It never has the blob itself in memory.
+func UnmarshalFrom(r io.Reader, limit int64) (*Snapshot, error) {
+	rest := &io.LimitedReader{R: r, N: limit}
+	m, err := readBlobHead(rest)
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint: unmarshal a blob of %d bytes: %w", len(blob), err)
+		return nil, fmt.Errorf("checkpoint: unmarshal: %w", err)
 	}
 	s := m.blank()
 	for _, f := range m.Files {
-		if f.Size > int64(len(rest)) {
-			return nil, fmt.Errorf("checkpoint: unmarshal: %s: truncated: %d of %d bytes", f.Name, len(rest), f.Size)
+		if f.Size > rest.N {
+			return nil, fmt.Errorf("checkpoint: unmarshal: %s: truncated: %d of %d bytes", f.Name, rest.N, f.Size)
 		}
-		if err := unmarshalPart(s, f, rest[:f.Size]); err != nil {
+		if err := unmarshalPart(s, f, io.LimitReader(rest, f.Size)); err != nil {
 			return nil, fmt.Errorf("checkpoint: unmarshal: %s: %w", f.Name, err)
 		}
-		rest = rest[f.Size:]
-	}
-	if len(rest) > 0 {
-		return nil, fmt.Errorf("checkpoint: unmarshal: %d trailing bytes", len(rest))
 	}
 	return s, nil
 }
 
-// splitBlob returns the manifest of a blob and what follows it.
-func splitBlob(blob []byte) (Manifest, []byte, error) {
-	rest, ok := bytes.CutPrefix(blob, []byte(blobMagic))
-	if !ok || len(rest) < 4 {
-		return Manifest{}, nil, errors.New("not a checkpoint, or an unsupported format version")
-	}
-	n := binary.LittleEndian.Uint32(rest)
-	rest = rest[4:]
-	if n > maxManifest || int64(n) > int64(len(rest)) {
-		return Manifest{}, nil, fmt.Errorf("invalid manifest length %d: %d bytes follow, and the limit is %d", n, len(rest), maxManifest)
-	}
-	m, err := parseManifest(rest[:n])
+// readBlobHead reads a blob up to the end of its manifest.
+func readBlobHead(r *io.LimitedReader) (Manifest, error) {
+	head, err := readAll(r, min(r.N, int64(len(blobMagic)+4)))
 	if err != nil {
-		return Manifest{}, nil, fmt.Errorf("%s: %w", manifestFile, err)
+		return Manifest{}, err
 	}
-	return m, rest[n:], nil
+	length, ok := bytes.CutPrefix(head, []byte(blobMagic))
+	if !ok || len(length) < 4 {
+		return Manifest{}, errors.New("not a checkpoint, or an unsupported format version")
+	}
+	n := int64(binary.LittleEndian.Uint32(length))
+	if n > min(maxManifest, r.N) {
+		return Manifest{}, fmt.Errorf("invalid manifest length %d: %d bytes follow, and the limit is %d", n, r.N, maxManifest)
+	}
+	b, err := readAll(r, n)
+	if err != nil {
+		return Manifest{}, err
+	}
+	m, err := parseManifest(b)
+	if err != nil {
+		return Manifest{}, fmt.Errorf("%s: %w", manifestFile, err)
+	}
+	return m, nil
 }
 
-func unmarshalPart(s *Snapshot, f FileSum, b []byte) error {
-	if got := Hash(sha256.Sum256(b)); got != f.SHA256 {
+// unmarshalPart reads a file into the snapshot. A digest mismatch has precedence over a decoding error, which it probably caused.
+func unmarshalPart(s *Snapshot, f FileSum, r io.Reader) error {
+	h := sha256.New()
+	decoded := readPart(s, f.Name, io.TeeReader(r, h), f.Size)
+	if _, err := io.Copy(h, r); err != nil {
+		return err
+	}
+	if got := Hash(h.Sum(nil)); got != f.SHA256 {
 		return errors.New(wrongDigest(got, f.SHA256))
 	}
-	return readPart(s, f.Name, bytes.NewReader(b), f.Size)
+	return decoded
 }
 
 // BlobDigest returns the digest and the state version in a blob's manifest. It verifies no other part of the blob.
 func BlobDigest(blob []byte) (digest [32]byte, version uint64, err error) {
-	m, _, err := splitBlob(blob)
+	m, err := readBlobHead(&io.LimitedReader{R: bytes.NewReader(blob), N: int64(len(blob))})
 	if err != nil {
 		return digest, 0, fmt.Errorf("checkpoint: read the manifest of a blob: %w", err)
 	}

@@ -6,7 +6,7 @@
 //	    │   ├── job.json                the job fields that affect the result, as canonical JSON
 //	    │   ├── data.json               preprocessing and class names, as canonical JSON; optional
 //	    │   ├── meta.json               the state other than tensors, as canonical JSON
-//	    │   ├── model.safetensors       parameters
+//	    │   ├── model.safetensors       parameters; or trained.safetensors, see Snapshot.Frozen
 //	    │   ├── state.safetensors       optimizer state, best weights
 //	    │   └── manifest.json           fingerprint, version, size and SHA-256 of each file
 //	    ├── 000000000800/

@@ -234,7 +234,7 @@ func unreadable(path, name string, err error) error {
 
 // openSized opens a file of a checkpoint and checks its size against the manifest.
 func (s *Store) openSized(path string, f FileSum) (io.ReadCloser, error) {
-	r, size, err := s.fs.Open(join(path, f.Name))
+	r, size, err := s.open(path, f.Name)
 	if err != nil {
 		return nil, unreadable(path, f.Name, err)
 	}

@@ -27,6 +27,10 @@ type Snapshot struct {
 
 	Model []Tensor // parameters, in any order; names are unique
 	State []Tensor // the other tensors: optimizer state, best weights
+
+	// Frozen names the tensors of Model that Store.Save may share with version 0 of the run instead of writing them again. It is
+	// optional, affects no digest, and is nil in a snapshot that was read.
+	Frozen map[string]bool
 }
 
 // Find returns the tensor with the given name, and whether it exists.
@@ -64,7 +68,10 @@ const (
 type part struct {
 	name    string
 	size    int64
-	content io.WriterTo
+	content interface {
+		io.WriterTo
+		Pieces() [][]byte
+	}
 }
 
 // parts returns the files of a snapshot in manifest order, without the manifest itself.
@@ -92,6 +99,9 @@ func (p plain) WriteTo(w io.Writer) (int64, error) {
 	n, err := w.Write(p)
 	return int64(n), err
 }
+
+// Pieces returns the content in one piece.
+func (p plain) Pieces() [][]byte { return [][]byte{p} }
 
 // writeAll calls write for each file of a snapshot, the manifest last, and returns the manifest.
 func writeAll(s *Snapshot, write func(part) (FileSum, error)) (Manifest, error) {

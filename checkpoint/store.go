@@ -193,7 +193,12 @@ func (s *Store) write(snap *Snapshot, target string) (m Manifest, kept bool, err
 
 // writeFiles writes the files of a checkpoint and makes them durable.
 func (s *Store) writeFiles(dir string, snap *Snapshot) (Manifest, error) {
-	m, err := writeAll(snap, func(p part) (FileSum, error) { return s.writeFile(dir, p) })
+	m, err := writeAll(snap, func(p part) (FileSum, error) {
+		if p.name == modelFile {
+			return s.writeModel(dir, snap, p)
+		}
+		return s.writeFile(dir, p)
+	})
 	if err != nil {
 		return Manifest{}, err
 	}

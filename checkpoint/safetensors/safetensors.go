@@ -107,16 +107,24 @@ func (e *Encoder) Size() int64 { return e.size }
 // WriteTo writes the file. It may be called any number of times.
 func (e *Encoder) WriteTo(w io.Writer) (int64, error) {
 	out := chunked{w: w, buf: make([]byte, 0, chunkBytes)}
-	out.bytes(e.prefix)
+	for _, b := range e.Pieces() {
+		out.bytes(b)
+	}
+	out.flush()
+	return out.n, out.err
+}
+
+// Pieces returns the file as a sequence of slices, which share their memory with the tensors on a little-endian machine.
+func (e *Encoder) Pieces() [][]byte {
+	pieces := [][]byte{e.prefix}
 	for _, t := range e.tensors {
 		b, ok := pages.LittleEndian(t.Data)
 		if !ok {
 			b, _ = binary.Append(nil, binary.LittleEndian, t.Data) // can't fail for []float32
 		}
-		out.bytes(b)
+		pieces = append(pieces, b)
 	}
-	out.flush()
-	return out.n, out.err
+	return pieces
 }
 
 // chunked writes in full chunks. After an error it ignores all further data.

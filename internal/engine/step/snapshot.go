@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // Snapshot returns what a checkpoint of the state holds. It shares the vectors with the state.
@@ -17,7 +18,29 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 	return &checkpoint.Snapshot{
 		Trajectory: t.Trajectory, Transition: s.Transition, Step: s.Step, Epoch: len(s.History),
 		Meta: b, Job: t.canonical, Data: t.preprocessing, Model: t.ModelTensors(s.params), State: t.stateTensors(s),
+		Frozen: t.sharedTensors(s),
 	}
+}
+
+// minSharedBytes is the size of frozen tensors from which checkpoints share them.
+const minSharedBytes = 4 << 20
+
+// sharedTensors returns the frozen tensors that the checkpoint of s shares with the stored initial state. The final one shares none, so
+// that other programs can read it.
+func (t *Task) sharedTensors(s *State) map[string]bool {
+	if t.from == nil || s.Transition == 0 || s.Next == Done {
+		return nil
+	}
+	names, size := map[string]bool{}, int64(0)
+	for _, x := range t.Model.Tensors() {
+		if x.Use == nn.Frozen {
+			names[x.Name], size = true, size+4*int64(x.Len)
+		}
+	}
+	if size < minSharedBytes {
+		return nil
+	}
+	return names
 }
 
 func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {
