@@ -22,7 +22,7 @@ func (s *Sum) ResetShort(exps []int16, dst []float32) {
 func (s *Sum) Short() bool { return s.short != nil }
 
 // addShort rounds a block of the only gradient.
-func (s *Sum) addShort(b *block, g []float32) (ints uint64, field uint8) {
+func (s *Sum) addShort(b *block, g []float32, room []float64) (ints uint64, field uint8) {
 	if b.added > 1 {
 		panic("exact: a second term of a short sum")
 	}
@@ -30,7 +30,8 @@ func (s *Sum) addShort(b *block, g []float32) (ints uint64, field uint8) {
 	if kernel.CanRegrid(1/scale, scale) {
 		return kernel.Regrid(dst, g, 1/scale, scale)
 	}
-	ints, field = kernel.RoundNew(s.acc[b.Lo:b.Hi], g, scale)
-	kernel.Shorten(dst, s.acc[b.Lo:b.Hi]) // lossless unless g exceeds its grid
+	total := room[:len(g)] // not the block's own totals, so that their pages are never touched
+	ints, field = kernel.RoundNew(total, g, scale)
+	kernel.Shorten(dst, total) // lossless unless g exceeds its grid
 	return ints, field
 }

@@ -101,7 +101,12 @@ func (s *Sum) Add(g []float32) {
 // AddBlock rounds block i of one microbatch's gradient and adds it. It returns the
 // number of terms that the block has now, and the result of Beyond for this one. A
 // block may be used once every microbatch has been added to it.
-func (s *Sum) AddBlock(i int, g []float32) (terms, beyond int) { return s.AddBlockWith(s.acc, i, g) }
+func (s *Sum) AddBlock(i int, g []float32) (terms, beyond int) {
+	if s.Short() {
+		return s.AddBlockWith(s.acc[s.blocks[i].Lo:], i, g) // the all-reduce may be using other blocks
+	}
+	return s.AddBlockWith(s.acc, i, g)
+}
 
 // AddBlockWith is AddBlock with scratch memory, at least as long as the block. With it, several goroutines may add blocks of a
 // single term after ResetDirect.
@@ -152,7 +157,7 @@ func (s *Sum) add(b *block, g []float32, room []float64) (ints uint64, field uin
 	case s.direct > 0:
 		return s.addDirect(b, g, room)
 	case s.short != nil:
-		return s.addShort(b, g)
+		return s.addShort(b, g, room)
 	case b.added == 1:
 		return kernel.RoundNew(s.acc[b.Lo:b.Hi], g, s.scale[b.tensor])
 	default:

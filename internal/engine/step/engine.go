@@ -234,7 +234,7 @@ func (e *Engine) collect(a *Attempt) Contribution {
 	switch {
 	case a.Kind == Update && e.grad.Direct():
 		c.Mean = e.grad.Mean()
-	case c.Mean == nil:
+	case c.Mean == nil, a.Alone && e.task.Job.Sync == nil: // no all-reduce has begun to use e.mean, whose pages stay untouched
 		c.Mean = first.grads
 	}
 	for _, w := range e.workers {

@@ -67,13 +67,10 @@ const programBytes = 64 << 20
 func (t *Task) Resident(threads, nodes int) int64 {
 	m := t.Memory()
 	share := (UpdateUnits(t, 0) + nodes - 1) / nodes
-	direct := nodes == 1 && t.Job.Sync == nil // see Engine.begin
-	switch batch := t.Plan.Global; {
-	case direct && share == 1:
-		m.Sum, m.Mean = 0, 0
-	case direct && share == 2 && batch&(batch-1) == 0 && t.Plan.N%batch == 0:
-		m.Sum, m.Mean = m.Sum/2, 0
-	case nodes == 2 && share == 1:
+	if nodes == 1 && t.Job.Sync == nil { // see Engine.collect
+		m.Mean = 0
+	}
+	if share == 1 && (nodes == 2 || m.Mean == 0) { // see Engine.begin
 		m.Sum = 0
 	}
 	early := 8 * int64(SumLen(t)) * int64(nodes-1) / int64(nodes) // summands of other nodes that arrive before this node's are complete
