@@ -19,7 +19,7 @@ const tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logd
 func writeEventFiles(cfg *train.Config, j *job.Job) (*tensorboard.Writer, error) {
 	settings, err := hyperparameters(j.Canonical())
 	if err != nil {
-		return nil, fmt.Errorf("hyperparameters for TensorBoard: %w", err)
+		cfg.Log.Warn("TensorBoard will not show the hyperparameters", "error", err)
 	}
 	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: epochImages, Log: cfg.Log})
 	w.Attach(cfg)

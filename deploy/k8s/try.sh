@@ -136,11 +136,11 @@ drain() {
 finished() { status | grep -q ': finished'; }
 back() { nodes 3 || status | grep -qE "^$name-1 .* finished "; }
 restarted() { [ "$(k get pod "$1" -o 'jsonpath={.status.containerStatuses[0].restartCount}')" -gt 0 ]; }
-freeze() { # SIGSTOP from outside: a process does not stop itself as process 1 of its container
+freeze() { # SIGSTOP from outside, to the child of the container's first process
 	local at id
 	at=$(k get pod "$1" -o 'jsonpath={.spec.nodeName}')
 	id=$(k get pod "$1" -o 'jsonpath={.status.containerStatuses[0].containerID}')
-	kill -STOP "$("$K8S/bin/ctr" -a "/run/k8s-try/$at.sock" -n k8s.io tasks ls | awk -v id="${id#containerd://}" '$1 == id { print $2 }')"
+	pkill -STOP -P "$("$K8S/bin/ctr" -a "/run/k8s-try/$at.sock" -n k8s.io tasks ls | awk -v id="${id#containerd://}" '$1 == id { print $2 }')"
 }
 
 job() {
