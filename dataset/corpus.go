@@ -252,7 +252,7 @@ func (w *Windows) Text(x []float32) string { return w.Tokenizer.Decode(tokenIDs(
 // Begin returns the tokens of a prompt. An empty prompt becomes the end-of-text token, or else a newline, or else a space.
 func (w *Windows) Begin(text string) []int32 {
 	if text != "" {
-		return w.Tokenizer.Encode(nil, text, false)
+		return w.Tokenizer.Encode(nil, text, w.Model != nil) // a pretrained model may expect a token at the start
 	}
 	if end, ok := w.End(); ok {
 		return []int32{end}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
@@ -24,8 +25,13 @@ type Sampling struct {
 // model's end-of-text token; a model that has no such token needs MaxTokens. If ctx is done first, Generate returns the text so far
 // with the error. Characters that the model has no token for are dropped from the prompt; [Model.CheckPrompt] reports them.
 func (m *Model) Generate(ctx context.Context, prompt string, s Sampling) (string, error) {
+	return collect(m.Stream(ctx, prompt, s))
+}
+
+// collect joins the pieces of a text up to the first error.
+func collect(pieces iter.Seq2[string, error]) (string, error) {
 	var text strings.Builder
-	for piece, err := range m.Stream(ctx, prompt, s) {
+	for piece, err := range pieces {
 		if err != nil {
 			return text.String(), err
 		}
@@ -36,27 +42,40 @@ func (m *Model) Generate(ctx context.Context, prompt string, s Sampling) (string
 
 // Stream is like [Model.Generate], but yields the text piece by piece as it is generated. An error ends the iteration.
 func (m *Model) Stream(ctx context.Context, prompt string, s Sampling) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
-		var network *inference.Predictor
-		_, err := m.CheckPrompt(prompt)
-		if err == nil {
-			network, err = m.networkFor(m.pre.Input)
-		}
-		if err != nil {
-			yield("", err)
-			return
-		}
-		network.Generate(ctx, prompt, inference.Sampling(s))(yield)
+	if _, err := m.CheckPrompt(prompt); err != nil {
+		return m.stream(ctx, nil, err, s)
 	}
+	return m.stream(ctx, m.preprocess().Windows.Begin(prompt), nil, s)
+}
+
+// stream yields the continuation of ids, or only invalid if that is not nil.
+func (m *Model) stream(ctx context.Context, ids []int32, invalid error, s Sampling) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		if invalid != nil {
+			yield("", invalid)
+		} else if network, err := m.networkFor(m.pre.Input); err != nil {
+			yield("", err)
+		} else {
+			inference.Continue(ctx, network, ids, inference.Sampling(s))(yield)
+		}
+	}
+}
+
+// language returns the preprocessing of a language model.
+func (m *Model) language() (*dataset.Windows, error) {
+	if w := m.preprocess().Windows; w != nil {
+		return w, nil
+	}
+	return nil, inference.Incompatible(fmt.Errorf("%s is not a language model: it must be trained on data of the kind corpus or chats", m.name()))
 }
 
 // CheckPrompt returns a warning if tokenization alters a prompt, and an error if no token remains. The error matches
 // [ErrIncompatible] if the model is not a language model. An empty prompt is valid and starts a new text or line.
 func (m *Model) CheckPrompt(prompt string) (warnings []string, err error) {
-	w := m.preprocess().Windows
+	w, err := m.language()
 	switch {
-	case w == nil:
-		return nil, inference.Incompatible(fmt.Errorf("%s is not a language model: it must be trained on data of the kind corpus", m.name()))
+	case err != nil:
+		return nil, err
 	case len(w.Begin(prompt)) > 0:
 	case prompt == "":
 		return nil, errors.New("prompt: must not be empty, since the vocabulary has neither a newline nor a space to start from")

@@ -233,6 +233,9 @@ func (m *Main) printPreprocessing(d dataset.Dataset, texts int) error {
 	case p.Text != nil:
 		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples after tokenization:\n", p.Text.MaxLen, p.Text.Vocabulary())
 		return m.printTexts(d, texts)
+	case p.Windows != nil && d.Info().Padded:
+		fmt.Fprintf(m.Stdout, "\nchats: sequence length %d, vocabulary size %d; the first samples, whose answers are trained on:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
+		return m.printWindows(d, texts)
 	case p.Windows != nil:
 		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples, each with its next token:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
 		return m.printWindows(d, texts)
@@ -279,9 +282,27 @@ func (m *Main) printWindows(d dataset.Dataset, n int) error {
 		if err != nil {
 			return fmt.Errorf("sample %d: %w", i, err)
 		}
-		fmt.Fprintf(m.Stdout, "  id %d: %q\n", id, info.Preprocess.Windows.Text(append(slices.Clone(x), y[len(y)-1])))
+		if info.Padded {
+			fmt.Fprintf(m.Stdout, "  id %d:\n", id)
+			m.printChat(info.Preprocess.Windows, x, y)
+		} else {
+			fmt.Fprintf(m.Stdout, "  id %d: %q\n", id, info.Preprocess.Windows.Text(append(slices.Clone(x), y[len(y)-1])))
+		}
 	}
 	return nil
+}
+
+// printChat prints each answer of a chat after the text that precedes it.
+func (m *Main) printChat(text *dataset.Windows, x, y []float32) {
+	prompt, answer := []int32{int32(x[0])}, []int32(nil)
+	for t := 0; t < len(x) && x[t] != dataset.Padding; t++ {
+		if y[t] == dataset.Padding {
+			prompt = append(prompt, int32(x[min(t+1, len(x)-1)]))
+		} else if answer = append(answer, int32(y[t])); t+1 == len(y) || y[t+1] == dataset.Padding {
+			fmt.Fprintf(m.Stdout, "    prompt %q\n    answer %q\n", text.Tokenizer.DecodeAll(prompt), text.Tokenizer.DecodeAll(answer))
+			prompt, answer = nil, nil
+		}
+	}
 }
 
 // drawImages draws the first n images of a dataset into a PNG file, augmented if there is a job

@@ -48,11 +48,16 @@ func (t *Tokenizer) Encode(dst []int32, text string, special bool) []int32 {
 }
 
 // Decode returns the text of ids, without special tokens. Unknown ids are skipped.
-func (t *Tokenizer) Decode(ids []int32) string {
+func (t *Tokenizer) Decode(ids []int32) string { return t.decode(ids, t.special) }
+
+// DecodeAll is like Decode, but keeps the special tokens.
+func (t *Tokenizer) DecodeAll(ids []int32) string { return t.decode(ids, nil) }
+
+func (t *Tokenizer) decode(ids []int32, skipped map[int32]bool) string {
 	tokens := make([]string, 0, len(ids))
 	for _, id := range ids {
 		token, ok := t.Token(id)
-		if !ok || t.special[id] {
+		if !ok || skipped[id] {
 			continue
 		}
 		if changed, ok := t.changed[id]; ok {

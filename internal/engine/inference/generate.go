@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"runtime"
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -16,19 +18,33 @@ import (
 //
 // The context window is the sequence length of the training samples. When it is full, its oldest quarter is dropped.
 func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampling) iter.Seq2[string, error] {
+	var ids []int32
+	if p.text != nil {
+		ids = p.text.Begin(prompt)
+	}
+	return Continue(ctx, p, ids, sampling)
+}
+
+// Continue is like [Predictor.Generate] for the tokens of a prompt. It uses all cores.
+func Continue(ctx context.Context, p *Predictor, prompt []int32, sampling Sampling) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		g, err := p.newGenerator(prompt, sampling)
+		g, err := p.newGenerator(slices.Clone(prompt), sampling)
 		if err != nil {
 			yield("", err)
 			return
 		}
+		threads := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
+		defer threads.Close()
+		threads.Linger(true)
+		g.decoder.ShareWith(threads.Seat(0))
+		ends := p.text.Ends()
 		for n := 0; sampling.MaxTokens == 0 || n < sampling.MaxTokens; n++ {
 			id, err := g.next(ctx)
 			if err != nil {
 				yield("", err)
 				return
 			}
-			if end, ok := p.text.End(); ok && id == end {
+			if slices.Contains(ends, id) {
 				break
 			}
 			if piece := g.write(id); piece != "" && !yield(piece, nil) {
@@ -57,9 +73,9 @@ type generator struct {
 	before, yielded int
 }
 
-func (p *Predictor) newGenerator(prompt string, sampling Sampling) (*generator, error) {
+func (p *Predictor) newGenerator(ids []int32, sampling Sampling) (*generator, error) {
 	if p.text == nil {
-		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus")
+		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus or chats")
 	}
 	if err := sampling.Validate(); err != nil {
 		return nil, fmt.Errorf("generate: %w", err)
@@ -68,9 +84,8 @@ func (p *Predictor) newGenerator(prompt string, sampling Sampling) (*generator, 
 	if err != nil {
 		return nil, fmt.Errorf("generate: %w", err)
 	}
-	ids := p.text.Begin(prompt)
 	if len(ids) == 0 {
-		return nil, fmt.Errorf("generate: all tokens of the prompt %q are out of vocabulary", prompt)
+		return nil, errors.New("generate: the prompt is empty, or all its tokens are out of vocabulary")
 	}
 	return &generator{Predictor: p, sampling: sampling, decoder: decoder, ids: ids, before: len(ids) - 1, yielded: len(ids)}, nil
 }
