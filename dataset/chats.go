@@ -150,7 +150,9 @@ func (c *chatWriter) write(ctx context.Context, rows []int) error {
 	var weights []float32
 	x, y := make([]float32, n), make([]float32, n)
 	err = parallel.Ordered(ctx, len(rows), func(i int) (encodedChat, error) { return c.encode(rows[i]), nil }, func(i int, e encodedChat) error {
-		if c.w.progress(i+1, len(rows)); e.err != nil {
+		if c.w.progress(i+1, len(rows)); errors.Is(e.err, chat.ErrLimit) { // which on_broken must not skip, since it may depend on the machine
+			return c.rows.Errorf(rows[i], "%w", e.err)
+		} else if e.err != nil {
 			c.rows.Failures.Add(c.rows.Errorf(rows[i], "%w", e.err))
 			return nil
 		}

@@ -60,7 +60,11 @@ func (c *Chat) add(field string, text []byte, role string) error {
 	}
 	list, _ := v.AsSlice()
 	if len(list) == 0 {
-		return fmt.Errorf(`%s: got %s, want a list of objects with "role" and "content"`, field, diag.Short(string(text)))
+		want := `a list of objects with "role" and "content"`
+		if role != "" {
+			want = "a string or " + want
+		}
+		return fmt.Errorf("%s: got %s, want %s", field, diag.Short(string(text)), want)
 	}
 	for i, m := range list {
 		if !slices.Contains(roles, m.GetAttr("role").String()) {

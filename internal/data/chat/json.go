@@ -54,7 +54,7 @@ func (o keyOrder) next(d *json.Decoder) (value.Value, error) {
 	if _, nested := token.(json.Delim); !nested {
 		return value.FromAny(token), err
 	}
-	var items []value.Value // of an object, keys and values in turn
+	items := []value.Value{} // of an object, keys and values in turn
 	for d.More() {
 		item, err := o.next(d)
 		if err != nil {

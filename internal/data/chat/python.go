@@ -1,6 +1,7 @@
 package chat
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -20,6 +21,7 @@ var (
 	tags       = regexp.MustCompile(`(?s)\{#.*?#\}|\{\{(?:` + stringLiteral + `|.)*?\}\}|\{%(?:` + stringLiteral + `|.)*?%\}`)
 	lexemes    = regexp.MustCompile(`(?s)` + stringLiteral + `|\.\w+\(?|\w+|\s+|.`)
 	generation = regexp.MustCompile(`^(\{%[-+]?\s*)(end)?generation\b`)
+	forLoop    = regexp.MustCompile(`(?s)^(\{%[-+]?\s*for\b.*?)([-+]?%\})$`)
 	keywords   = []string{"and", "or", "not", "in", "if", "elif", "else"}
 )
 
@@ -28,6 +30,9 @@ func fromPython(source string) string {
 	return tags.ReplaceAllStringFunc(strings.ReplaceAll(source, "\r\n", "\n"), func(tag string) string {
 		if m := generation.FindStringSubmatch(tag); m != nil { // marks the answers, which Encode finds without it
 			return m[1] + map[string]string{"": "if true", "end": "endif"}[m[2]] + tag[len(m[0]):]
+		}
+		if m := forLoop.FindStringSubmatch(tag); m != nil { // MiniJinja counts no operation for an iteration, and ignores the context
+			return wrapReceivers(m[1]) + "%}{% if check_time() %}{% endif " + m[2]
 		}
 		return wrapReceivers(tag)
 	})
@@ -115,6 +120,9 @@ func stringMethod(s, name string, args []value.Value) (value.Value, error) {
 		result = strings.ReplaceAll(s, first, args[1].String())
 	case name == "split" && given && n == 1:
 		result = strings.Split(s, first)
+	case name == "split" && given && n == 2:
+		most, _ := args[1].AsInt()
+		result = strings.SplitN(s, first, cmp.Or(int(most)+1, -1))
 	default:
 		return value.Undefined(), fmt.Errorf("the string method %s is not supported with %d arguments", name, n)
 	}
@@ -128,7 +136,7 @@ func dictMethod(order keyOrder, m map[string]value.Value, name string, args []va
 		}
 		return argument(args, 1), nil
 	}
-	lists := map[string][]value.Value{"keys": nil, "values": nil, "items": nil}
+	lists := map[string][]value.Value{"keys": {}, "values": {}, "items": {}} // MiniJinja cannot iterate over nil
 	for _, k := range order.keys(m) {
 		key := value.FromString(k)
 		lists["keys"], lists["values"] = append(lists["keys"], key), append(lists["values"], m[k])

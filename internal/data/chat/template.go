@@ -11,21 +11,29 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	minijinja "github.com/mitsuhiko/minijinja/minijinja-go/v2"
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/syntax"
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
 )
 
-// The limits of rendering one chat. Time is limited by counting operations, so that the outcome is the same on every machine.
+// The limits of rendering one chat.
 const (
-	maxOperations = 2_000_000
+	maxTime       = 30 * time.Second
+	maxOperations = 1_000_000
 	maxRecursion  = 64
 	maxTextBytes  = 16 << 20
 )
 
+// ErrLimit is matched by the error for a template that takes too long. That is a fault of the template, not of one chat.
+var ErrLimit = fmt.Errorf("it exceeds the limit of %d operations or %v for one chat", maxOperations, maxTime)
+
 // Template is a compiled chat template. It is safe for concurrent use.
-type Template struct{ compiled *minijinja.Template }
+type Template struct {
+	compiled *minijinja.Template
+	timeout  time.Duration
+}
 
 // Compile parses a Jinja template with the settings of Transformers. tokens holds variables such as bos_token.
 func Compile(source string, tokens map[string]string) (*Template, error) {
@@ -36,6 +44,9 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	env.AddFunction("raise_exception", func(_ *minijinja.State, args []value.Value, _ map[string]value.Value) (value.Value, error) {
 		return value.Undefined(), errors.New(argument(args, 0).String())
 	})
+	env.AddFunction("check_time", func(s *minijinja.State, _ []value.Value, _ map[string]value.Value) (value.Value, error) {
+		return value.None(), s.Context().Err()
+	})
 	env.AddFilter("tojson", toJSON)
 	addPython(env)
 	for name, token := range tokens {
@@ -45,7 +56,7 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	if err != nil {
 		return nil, fmt.Errorf("chat template: %w", err)
 	}
-	return &Template{compiled}, nil
+	return &Template{compiled, maxTime}, nil
 }
 
 // Render returns the text of the first n messages of a chat. If prompt is set, the text ends with the start of an answer.
@@ -53,9 +64,13 @@ func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
 	variables := value.FromMap(map[string]value.Value{
 		"messages": value.FromSlice(c.messages[:n:n]), "tools": c.tools, "documents": value.None(), "add_generation_prompt": value.FromBool(prompt),
 	})
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), orderKey{}, c.order), t.timeout)
+	defer cancel()
 	var text limitedText
-	err := t.compiled.RenderToWriteCtx(context.WithValue(context.Background(), orderKey{}, c.order), variables, &text)
-	if text.exceeded {
+	err := t.compiled.RenderToWriteCtx(ctx, variables, &text)
+	if cause, ok := errors.AsType[*minijinja.Error](err); ok && cause.Kind == minijinja.ErrOutOfFuel || err != nil && ctx.Err() != nil {
+		err = ErrLimit
+	} else if text.exceeded {
 		err = errTooLong
 	}
 	if err != nil {

@@ -1,0 +1,144 @@
+package chat
+
+import (
+	"encoding/json"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/dataset/tokenizer"
+)
+
+func encoder(t *testing.T, template string) Encoder {
+	t.Helper()
+	tok, err := tokenizer.Open("testdata/model")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := Encoder{Tokenizer: tok, EndToken: "<end>"}
+	if template != "" {
+		if e.Template, err = Compile(template, map[string]string{"bos_token": "<s>", "eos_token": "<end>"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return e
+}
+
+func parse(line string) (*Chat, error) {
+	var r struct{ Messages, Prompt, Completion, Tools json.RawMessage }
+	if err := json.Unmarshal([]byte(line), &r); err != nil {
+		return nil, err
+	}
+	return Parse(Row{r.Messages, r.Prompt, r.Completion, r.Tools})
+}
+
+// marked returns the text of a line, with its answers in brackets, or the error.
+func marked(e Encoder, line string) string {
+	c, err := parse(line)
+	if err != nil {
+		return err.Error()
+	}
+	ids, answers, err := e.Encode(c, 1000)
+	if err != nil {
+		return err.Error()
+	}
+	text, at := "", 0
+	for _, a := range answers {
+		text, at = text+e.Tokenizer.DecodeAll(ids[at:a.Lo])+"["+e.Tokenizer.DecodeAll(ids[a.Lo:a.Hi])+"]", a.Hi
+	}
+	return text + e.Tokenizer.DecodeAll(ids[at:])
+}
+
+func TestTextsTokensAndAnswersEqualThoseOfTransformers(t *testing.T) {
+	var recorded struct {
+		Templates map[string]string
+		Chats     []json.RawMessage
+		Cases     []struct {
+			Template  string
+			Chat      int
+			Prompt    bool
+			Text      *string
+			IDs, Mask []int32
+		}
+	}
+	text, err := os.ReadFile("testdata/recorded.json")
+	if err == nil {
+		err = json.Unmarshal(text, &recorded)
+	}
+	if err != nil || len(recorded.Cases) == 0 {
+		t.Fatal(err)
+	}
+	for _, want := range recorded.Cases {
+		e := encoder(t, recorded.Templates[want.Template])
+		c, err := parse(string(recorded.Chats[want.Chat]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		switch got, err := e.Template.Render(c, len(c.messages), want.Prompt); {
+		case want.Text == nil && (err == nil || !strings.Contains(err.Error(), "roles must alternate")):
+			t.Errorf("%s, chat %d: %v, want the template's exception", want.Template, want.Chat, err)
+		case want.Text != nil && (err != nil || got != *want.Text):
+			t.Errorf("%s, chat %d: %v\n got %q\nwant %q", want.Template, want.Chat, err, got, *want.Text)
+		}
+		if want.IDs == nil {
+			continue
+		}
+		ids, err := e.Prompt(c)
+		var answers []Span
+		if !want.Prompt {
+			ids, answers, err = e.Encode(c, 1000)
+		}
+		mask := make([]int32, len(ids))
+		for _, a := range answers {
+			copy(mask[a.Lo:], slices.Repeat([]int32{1}, a.Hi-a.Lo))
+		}
+		if err != nil || !slices.Equal(ids, want.IDs) || !slices.Equal(mask, want.Mask) {
+			t.Errorf("chat %d: %v\n got %v %v\nwant %v %v", want.Chat, err, ids, mask, want.IDs, want.Mask)
+		}
+	}
+}
+
+func TestAnswersAndInvalidChats(t *testing.T) {
+	const (
+		turns = "{% for m in messages %}<turn>{{ m.content }}<end>\n{% endfor %}{% if add_generation_prompt %}<turn>{% endif %}"
+		a, b  = `{"role": "user", "content": "a"}`, `{"role": "assistant", "content": "b"}`
+		twice = `{"messages": [` + a + `,` + b + `,` + a + `,` + b + `]}`
+	)
+	for _, c := range []struct{ template, line, want string }{
+		{turns, `{"prompt": "a", "completion": "b"}`, "<turn>a<end>\n<turn>[b<end>]\n"},
+		{turns, `{"prompt": [` + a + `,` + b + `,` + a + `], "completion": [` + b + `]}`, "<turn>b<end>\n<turn>a<end>\n<turn>[b<end>]\n"},
+		{turns, `{"messages": [` + b + `,` + a + `,` + b + `]}`, "<turn>b<end>\n<turn>a<end>\n<turn>[b<end>]\n"},
+		{turns + "{% if not add_generation_prompt %}<eot>{% endif %}", twice, "[b<end>\n]<turn>a<end>\n<turn>[b<end>\n<eot>]"},
+		{"", `{"prompt": "a", "completion": " b"}`, "<s>a[ b<end>]"},
+		{"", `{"prompt": "a ", "completion": "the"}`, "<s>a[ the<end>]"},
+		{"", twice, "the model has no chat template"},
+		{"{{ messages[-1].content }}" + turns, twice, "message 2: cannot find the answer"},
+		{turns, `{"messages": [` + a + `]}`, "the chat has no answer"},
+		{turns, `{"prompt": "a"}`, `want either "messages", or both "prompt" and "completion"`},
+		{turns, `{"prompt": "a", "completion": 4}`, "completion: got 4, want a string or a list"},
+		{turns, `{"messages": "a"}`, `messages: got "a", want a list`},
+		{turns, `{"messages": [{"from": "human"}]}`, `messages[0]: got {"from": "human"}, want an object whose "role" is one of`},
+		{turns, `{"messages": [` + a + `, {"role": "assistant"}]}`, "messages[1].content: got null, want a string"},
+		{turns, `{"messages": [` + a + `], "tools": "x"}`, `tools: got "x", want a list`},
+
+		{"{% for i in range(9999) %}{% for j in range(9999) %}{% endfor %}{% endfor %}", twice, "exceeds the limit of 1000000 operations"},
+		{"{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}", twice, "recursion limit"},
+		{"{% for i in range(99) %}{{ 'a' * 999999 }}{% endfor %}", twice, "the text is longer than 16 MiB"},
+		{"{% include 'testdata/record.py' %}", twice, "not found"},
+		{"{{ strftime_now('%Y') }}", twice, "unknown"},
+		{"{{ 'a'.zfill(3) }}", twice, "the string method zfill is not supported"},
+	} {
+		if got := marked(encoder(t, c.template), c.line); !strings.Contains(got, c.want) {
+			t.Errorf("%s\n%s\n got %q\nwant %q", c.template, c.line, got, c.want)
+		}
+	}
+}
+
+func TestATemplateStopsAtItsDeadline(t *testing.T) {
+	e := encoder(t, "{% for m in messages %}{% endfor %}")
+	e.Template.timeout = 0
+	if got := marked(e, `{"prompt": "a", "completion": "b"}`); !strings.Contains(got, ErrLimit.Error()) {
+		t.Error(got)
+	}
+}
