@@ -230,6 +230,9 @@ func (m *Main) printPreprocessing(d dataset.Dataset, texts int) error {
 	case p == nil:
 	case p.Image != nil:
 		fmt.Fprintf(m.Stdout, "\nimages: %d×%d pixels, %s, divided by 255; images of other sizes are resized (%s)\n", p.Image.Height, p.Image.Width, p.Image.Color, p.Image.Filter)
+		if p.Image.CropPct != 0 {
+			fmt.Fprintf(m.Stdout, "the shorter side is resized to %d pixels, and the center is cropped\n", p.Image.ShortestEdge())
+		}
 	case p.Text != nil:
 		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples after tokenization:\n", p.Text.MaxLen, p.Text.Vocabulary())
 		return m.printTexts(d, texts)

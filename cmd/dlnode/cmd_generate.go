@@ -31,7 +31,7 @@ func (m *Main) newGenerateCommand() *cobra.Command {
 		Long: "Generate text with a language model, that is, a model trained on data of the kind corpus or chats.\n" +
 			"--prompt continues a text. --chat prints the answer to a message, which is formatted with the model's chat template.\n" +
 			"For a pretrained model, its generation_config.json sets the defaults of the sampling flags.\n" +
-			"The same flags give the same text on every machine.\n\n" + checkpointHelp,
+			"The same flags give the same text on every machine.\n\n" + modelHelp,
 		Example: "  dlnode generate runs/shakespeare --prompt 'ROMEO:' --temperature 0.8\n  dlnode generate runs/support --chat 'Where is my parcel?'",
 		Args:    takes("CHECKPOINT"),
 		RunE:    func(c *cobra.Command, args []string) error { return m.generate(c.Context(), args[0], f) },

@@ -122,7 +122,7 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 		{turns, `{"messages": [` + a + `, {"role": "assistant"}]}`, "messages[1].content: got null, want a string"},
 		{turns, `{"messages": [` + a + `], "tools": "x"}`, `tools: got "x", want a list`},
 
-		{"{% for i in range(9999) %}{% for j in range(9999) %}{% endfor %}{% endfor %}", twice, "exceeds the limit of 1000000 operations"},
+		{"{{ {'b': 1, 'a': 2} | tojson }}", twice, "the order of its keys is lost"},
 		{"{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}", twice, "recursion limit"},
 		{"{% for i in range(99) %}{{ 'a' * 999999 }}{% endfor %}", twice, "the text is longer than 16 MiB"},
 		{"{% include 'testdata/record.py' %}", twice, "not found"},
@@ -135,10 +135,15 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 	}
 }
 
-func TestATemplateStopsAtItsDeadline(t *testing.T) {
-	e := encoder(t, "{% for m in messages %}{% endfor %}")
-	e.Template.timeout = 0
-	if got := marked(e, `{"prompt": "a", "completion": "b"}`); !strings.Contains(got, ErrLimit.Error()) {
-		t.Error(got)
+func TestAnEmptyLoopStopsAtTheLimits(t *testing.T) {
+	for _, limit := range []func(*Template){
+		func(t *Template) { t.timeout = 0 },
+		func(t *Template) { t.env.SetFuel(new(uint64(100))) },
+	} {
+		e := encoder(t, "{% for i in range(1000) %}{% endfor %}")
+		limit(e.Template)
+		if got := marked(e, `{"prompt": "a", "completion": "b"}`); !strings.Contains(got, ErrLimit.Error()) {
+			t.Error(got)
+		}
 	}
 }

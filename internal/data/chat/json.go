@@ -82,6 +82,9 @@ func toJSON(s minijinja.FilterState, v value.Value, args []value.Value, keywords
 	if len(args) > 0 || slices.ContainsFunc([]string{"ensure_ascii", "separators", "sort_keys"}, set) {
 		return v, errors.New("tojson supports only the argument indent")
 	}
+	if m, _ := v.AsMap(); len(m) > 1 && orderOf(s)[reflect.ValueOf(m).Pointer()] == nil {
+		return v, errors.New("tojson does not support a dictionary that the template builds, since the order of its keys is lost")
+	}
 	text := orderOf(s).encode(v)
 	if n, ok := keywords["indent"].AsInt(); ok {
 		var b bytes.Buffer

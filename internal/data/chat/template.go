@@ -31,6 +31,7 @@ var ErrLimit = fmt.Errorf("it exceeds the limit of %d operations or %v for one c
 
 // Template is a compiled chat template. It is safe for concurrent use.
 type Template struct {
+	env      *minijinja.Environment
 	compiled *minijinja.Template
 	timeout  time.Duration
 }
@@ -56,7 +57,7 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	if err != nil {
 		return nil, fmt.Errorf("chat template: %w", err)
 	}
-	return &Template{compiled, maxTime}, nil
+	return &Template{env, compiled, maxTime}, nil
 }
 
 // Render returns the text of the first n messages of a chat. If prompt is set, the text ends with the start of an answer.

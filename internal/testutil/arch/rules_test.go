@@ -85,6 +85,7 @@ var libraries = map[string][]string{
 	"github.com/klauspost/compress":    {"allreduce/packing/"},
 	"github.com/minio/minio-go/v7":     {"internal/net/bucket/"},
 	"github.com/aws/aws-sdk-go-v2":     {"internal/net/bucket/"},
+	"github.com/mitsuhiko/minijinja":   {"internal/data/chat/"},
 	"github.com/parquet-go/jsonlite":   {"dataset/table/json.go", "dataset/table/parquet*.go"},
 	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go"},
 	"github.com/prometheus":            {"observe/metrics/"},
