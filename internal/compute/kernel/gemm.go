@@ -194,6 +194,10 @@ func (e epilogue) columns(j0, j1 int) epilogue {
 
 // gemm computes a product, in patches if other threads help.
 func (s *Scratch) gemm(m, n, k int, a, b matrix, c []float32, ldc int, accumulate bool, end epilogue) {
+	if m == 1 && n*k >= streamFrom {
+		s.gemv(rowProduct{n, k, a, b, c, accumulate, end})
+		return
+	}
 	cost := ProductCost(m, n, k)
 	if s.Threads(cost) == 1 {
 		s.gemmAlone(m, n, k, a, b, c, ldc, accumulate, end)
@@ -230,8 +234,8 @@ func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accu
 	if a.rs == 1 && a.cs > 1 && n < columnsFor {
 		kStep = even(k, kBlock/2, 8) // a tile's columns of a take half a line more each
 	}
-	if m <= tall && b.cs == 1 && v.packs {
-		kStep = even(k, streamSteps, 8) // nothing of b is read twice
+	if (m <= tall || n == 1 && a.cs == 1 && b.rs == 1) && b.cs == 1 && v.packs {
+		kStep = even(k, streamSteps, 8) // nothing of b is read twice, or nothing of a
 	}
 	far := k*n >= farFrom
 	if !far {

@@ -75,6 +75,34 @@ func TestThreadsChangeNoBitOfAProduct(t *testing.T) {
 	})
 }
 
+// One row times a large matrix is computed in other orders than several rows.
+func TestOneRowHasTheBitsOfTwo(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src := source(47)
+		for _, size := range [][2]int{{1601, 43}, {230, 290}} {
+			n, k := size[0], size[1]
+			a, b, bias, old := src.normal(2*k), src.harsh(k*n), src.normal(n), src.normal(2*n)
+			firstRows := func(s *Scratch, m int) (rows []float32) {
+				for _, product := range []func(c []float32){
+					func(c []float32) { Affine(s, m, n, k, a, b, bias, c, true) },
+					func(c []float32) { GemmNN(s, m, n, k, a, b, c, true) },
+					func(c []float32) { GemmNT(s, m, n, k, a, b, c, true) },
+					func(c []float32) { Gemm(s, true, false, m, n, k, a, 2, b, n, c, n, false) },
+					func(c []float32) { Gemm(s, true, true, m, n, k, a, 2, b, k, c, n, false) },
+				} {
+					c := slices.Clone(old)
+					product(c)
+					rows = append(rows, c[:n]...)
+				}
+				return rows
+			}
+			want := firstRows(new(Scratch), 2)
+			sameBits32(t, fmt.Sprint(size), firstRows(new(Scratch), 1), want)
+			sameBits32(t, fmt.Sprint(size, " on threads"), firstRows(sharing(2), 1), want)
+		}
+	})
+}
+
 func TestThreadsChangeNoBitOfAConvolution(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(47)
