@@ -164,3 +164,12 @@ func Remote(d Dataset) bool {
 	p := packedBelow(d)
 	return p != nil && p.remote
 }
+
+// Fetch downloads all samples of a [Remote] dataset into its cache, so that it no longer needs its source. Samples can be read
+// meanwhile. Fetch fails at once if the cache is too small, and does nothing for other datasets.
+func Fetch(ctx context.Context, d Dataset) error {
+	if !Remote(d) {
+		return nil
+	}
+	return packedBelow(d).r.Fetch(ctx)
+}

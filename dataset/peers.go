@@ -148,6 +148,15 @@ func (s *Share) part(name string) (part pack.Source, file string, err error) {
 	return part, file, nil
 }
 
+// OpenPeers is like [Open] with Env.Peers, but accepts a spec without paths, such as that of a canonical job. It reads nothing except
+// from env.Peers and env.KeepDir.
+func OpenPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
+	if train, test, err = fromPeers(ctx, spec, env); err != nil {
+		return nil, nil, fmt.Errorf("dataset %s: %w", spec.Kind(), err)
+	}
+	return train, test, nil
+}
+
 // fromPeers opens the dataset of other nodes, whose spec must be the same except for paths. It reuses the manifest from an earlier
 // start if there is one, since a restarted node may come up before its peers.
 func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
