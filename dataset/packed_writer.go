@@ -146,11 +146,14 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	if err := os.MkdirAll(above, 0o755); err != nil {
 		return err
 	}
-	tmp, err := os.MkdirTemp(above, cachefs.TempPattern(filepath.Base(dir)))
+	tmp, release, err := files.Temp(dir)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	defer func() { err = errors.Join(err, release()) }()
+	if err := os.Mkdir(tmp, 0o700); err != nil {
+		return err
+	}
 	w := &setWriter{dir: tmp, manifest: manifest{Version: manifestVersion, Kind: spec.Kind(), Spec: fields}}
 	w.Log = &w.manifest.Notes
 	w.progress = func(done, total int) {
