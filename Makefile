@@ -31,7 +31,7 @@ build: ## build the static binary, bin/dlnode
 PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64,windows/arm64
 
 .PHONY: dist
-dist: ## build a release in dist/: archives, Debian packages, an image, checksums; PLATFORMS=linux/amd64 for some
+dist: ## build a release in dist/: archives, wheels, Debian packages, an image, checksums; PLATFORMS=linux/amd64 for some
 	cd packaging && go run . -out ../dist -platforms '$(PLATFORMS)'
 
 .PHONY: packages

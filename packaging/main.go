@@ -1,5 +1,5 @@
-// Command packaging builds the release artifacts of dlnode: archives for six platforms, Debian packages, a container image,
-// and their checksums. It runs in a checkout; make dist calls it.
+// Command packaging builds the release artifacts of dlnode: archives and Python wheels for six platforms, Debian packages, a
+// container image, and their checksums. It runs in a checkout; make dist calls it.
 //
 // The same commit and the same release of Go give the same bytes, in any directory and on any machine: times are the commit's,
 // owners are named, and certificates come from a pinned module.
@@ -60,6 +60,9 @@ func run(root, out string, platforms []string) error {
 		if err := writeArchive(out, src, p, append(generated.archived(p.os), p.files...)); err != nil {
 			return err
 		}
+		if err := writeWheel(out, src, p, generated); err != nil {
+			return err
+		}
 		if p.os == "linux" {
 			linux = append(linux, p)
 			if err := writeDeb(out, src, p, generated); err != nil {
@@ -87,7 +90,7 @@ func emptied(dir string) error {
 	}
 	old, err := os.ReadDir(dir)
 	for _, f := range old {
-		if name := f.Name(); !strings.HasPrefix(name, "dlnode_") && name != "SHA256SUMS" && name != "NOTES.md" {
+		if name := f.Name(); !strings.HasPrefix(name, "dlnode_") && !strings.HasPrefix(name, "dlnode-") && name != "SHA256SUMS" && name != "NOTES.md" {
 			return fmt.Errorf("%s contains %s, which is not a release artifact: choose another -out", dir, name)
 		}
 		err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))

@@ -35,6 +35,7 @@ func TestPackages(t *testing.T) {
 		tryDeb(t, src, filepath.Join(out, "dlnode_"+src.version+"_"+runtime.GOARCH+".deb"))
 	})
 	t.Run("image", func(t *testing.T) { tryImage(t, filepath.Join(out, "dlnode_"+src.version+"_image.tar")) })
+	t.Run("wheel", func(t *testing.T) { tryWheel(t, src, out) })
 	t.Run("sums", func(t *testing.T) { command(t, out, "sha256sum", "-c", "--quiet", "SHA256SUMS") })
 	t.Run("again", func(t *testing.T) {
 		if strings.HasSuffix(src.version, "dirty") {
@@ -82,6 +83,20 @@ func tryDeb(t *testing.T, src *source, path string) {
 	}
 	if got := strings.TrimSpace(command(t, "/", "dpkg-deb", "-f", path, "Version")); got != src.version {
 		t.Errorf("version %s, want %s", got, src.version)
+	}
+}
+
+// tryWheel installs the wheel in dist into a new virtual environment.
+func tryWheel(t *testing.T, src *source, dist string) {
+	env := t.TempDir()
+	if out, err := exec.Command("python3", "-m", "venv", env).CombinedOutput(); err != nil {
+		t.Skipf("needs python3 with venv: %v\n%s", err, out)
+	}
+	command(t, env, "bin/pip", "install", "--no-index", "--find-links", dist, "dlnode")
+	for _, line := range [][]string{{"bin/dlnode", "version"}, {"bin/python", "-m", "dlnode", "version"}} {
+		if got := command(t, env, line[0], line[1:]...); !strings.HasPrefix(got, "dlnode "+src.version+",") {
+			t.Errorf("%s prints %q, want version %s", line, got, src.version)
+		}
 	}
 }
 
