@@ -28,6 +28,16 @@ type FromPeers struct {
 	Forget func() error
 	// OwnData means that Open reads a local dataset, and only the initial state comes from other nodes.
 	OwnData bool
+	// Joined is set if Job comes from an Invitation.
+	Joined *Joined
+}
+
+// wanted names what the node needs from the others.
+func (f *FromPeers) wanted() string {
+	if f.OwnData {
+		return "starting state"
+	}
+	return "data"
 }
 
 // errStopped means that the node was asked to leave while it was looking for data, which is not a failure.
@@ -89,11 +99,7 @@ func (a *agent) findData(ctx context.Context) error {
 		case same != nil:
 			a.peers.restrict(same.Trajectory)
 			a.runData = data
-			has := " has the data"
-			if a.cfg.FromPeers.OwnData {
-				has = " has the starting state"
-			}
-			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventData), Node: same.ID, Text: same.ID + has})
+			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventData), Node: same.ID, Text: same.ID + " has the " + a.cfg.FromPeers.wanted()})
 			return nil
 		case different != nil:
 			return different
@@ -108,7 +114,8 @@ func (a *agent) findData(ctx context.Context) error {
 		})
 		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
-			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: fmt.Sprintf("still looking for a node that has the data: %v", reason)})
+			text := fmt.Sprintf("still looking for a node that has the %s: %v. To continue, start a node that has the %[1]s", a.cfg.FromPeers.wanted(), reason)
+			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
 		}
 		select {
 		case <-changed:
@@ -150,7 +157,7 @@ func (a *agent) noDataReason(ctx context.Context) error {
 // compareJobs asks the training nodes for their jobs. It returns a node with the same job and its data fingerprint, or else an error about
 // a node with a different job, or nil if no node answers.
 func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte, different error) {
-	here := step.Identity{Numerics: numerics.Of(a.cfg.FromPeers.Job.Numerics), Job: a.cfg.FromPeers.Job.Canonical()}
+	here := step.Identity{Numerics: numerics.Of(a.cfg.FromPeers.Job.Numerics)}
 	for _, f := range a.peers.training() {
 		answer, err := a.client.Describe(ctx, f.Addr)
 		if err != nil {
@@ -165,6 +172,8 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte
 			a.log.Debug("a peer's run does not match its advertised fingerprint", "peer", f.ID, "addr", f.Addr) // it may just have changed
 			continue
 		}
+		own := a.cfg.FromPeers.Job.ExpandedAs(there.Job)
+		here.Job = own.Canonical()
 		if there.Numerics == here.Numerics && bytes.Equal(there.Job, here.Job) {
 			return &f, there.Data, nil
 		}

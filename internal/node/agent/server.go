@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
@@ -28,6 +29,10 @@ type server struct {
 	status atomic.Pointer[report.Status] // nil before there is anything to report
 	exited atomic.Bool                   // the Host has exited, or the node gave up looking for data
 	data   sharedData
+
+	invitation func() Invitation // see firstInvitation
+	invited    chan struct{}     // closed when the first machine asks to join
+	copied     atomic.Bool       // this node has joined by invitation, and has copied all data
 }
 
 // pong is the answer to pings, as of the last event.
@@ -41,7 +46,9 @@ var errStarting = errors.New("starting")
 
 func newServer(a *agent) *server {
 	open := func() (*dataset.Share, error) { return a.task.Share(a.ctx) }
-	return &server{agent: a, data: sharedData{open: open, busy: make(chan struct{}, 1)}}
+	s := &server{agent: a, data: sharedData{open: open, busy: make(chan struct{}, 1)}, invited: make(chan struct{})}
+	s.invitation = sync.OnceValue(s.firstInvitation)
+	return s
 }
 
 func (s *server) serve(l net.Listener, protection *tls.Config, log *slog.Logger) {
@@ -138,8 +145,8 @@ func (s *server) onFollow(ctx context.Context, r wire.FollowRequest) (wire.Piece
 // maxSharedFile limits the size in bytes of a file that is sent whole, such as the index of a dataset.
 const maxSharedFile = 1 << 30
 
-// onPart serves a part of a dataset file, or the whole file if Length is 0. It also serves the initial state of a fork, checkpoints, cached
-// features and the payloads of Past.
+// onPart serves a part of a dataset file, or the whole file if Length is 0. It also serves the Invitation, the initial state of a fork,
+// checkpoints, cached features and the payloads of Past.
 func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
 	if err := s.running(); err != nil {
 		return nil, err
@@ -150,10 +157,14 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	if s.exited.Load() {
 		return nil, replica.ErrGone
 	}
-	if r.Name == forkStart {
+	switch r.Name {
+	case invitationFile:
+		return s.encodedInvitation()
+	case copiedFile:
+		return s.answerCopied()
+	case forkStart:
 		return s.encodedStart()
-	}
-	if r.Name == featuresFile {
+	case featuresFile:
 		return s.agent.task.Backbone.Export(r.Offset, r.Length), nil
 	}
 	if blob, ok, err := pull.Answer(s.agent.cfg.Checkpoints, r); ok {

@@ -109,6 +109,10 @@ func (a *agent) start(s *step.State) error {
 	if a.task.Backbone != nil {
 		a.calls.Go(func() { a.copyFeatures(a.ctx) })
 	}
+	a.calls.Go(func() { a.replicateData(a.ctx) })
+	if j := a.joined(); j != nil && j.Met != nil {
+		a.calls.Go(func() { a.reportPeers(a.ctx, j.Met) })
+	}
 	a.report.journal.Write(journal.Record{
 		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
 		Text: hex.EncodeToString(a.task.Trajectory[:]), Job: a.task.Job.Name, Epochs: a.task.Job.Epochs, Steps: a.task.TotalSteps(),
@@ -119,9 +123,9 @@ func (a *agent) start(s *step.State) error {
 }
 
 // waitsForOthers reports whether the first step waits indefinitely for another node. Otherwise a mistyped address would make a node train a
-// new run alone.
+// new run alone. An explicit --min-nodes 1 allows that.
 func (a *agent) waitsForOthers(s *step.State) bool {
-	return len(a.cfg.Gossip.Join) > 0 && a.cfg.ExpectFor == 0 && s.Transition == 0
+	return len(a.cfg.Gossip.Join) > 0 && a.cfg.ExpectFor == 0 && a.cfg.MinNodes != 1 && s.Transition == 0
 }
 
 // listen starts the server, if it is not running yet.
@@ -308,11 +312,11 @@ func unansweredText(failed *cluster.JoinError, trains, waits bool, minNodes int)
 		return waiting + fmt.Sprintf("Training resumes when there are %d nodes (min_nodes). If the others have finished the run, start this node with "+
 			"--min-nodes 1: it finishes the run alone and produces the same model", minNodes)
 	case !waits:
-		return waiting + "After --expect-for, this node trains without them; they can join it later"
+		return waiting + "After --expect-for (10s by default), this node trains without them; they can join it later"
 	case failed.FoundItself():
 		return waiting + "Training starts without them soon, since this node is itself a --join address; they can join it later"
 	}
-	return waiting + "Training starts when one answers; to train alone, omit --join"
+	return waiting + "Training starts when one answers. If the others have finished the run, or to train alone, start this node with --min-nodes 1"
 }
 
 // sendReady sends the addresses of this node to the parent process.

@@ -23,6 +23,7 @@ func TestOnlyARunThatHasNotStartedWaitsForOthersWithoutALimit(t *testing.T) {
 		{"no other node is named", Config{}, 0, false},
 		{"a checkpoint", Config{Gossip: join}, 7, false},
 		{"a limit", Config{Gossip: join, ExpectFor: time.Second}, 0, false},
+		{"--min-nodes 1", Config{Gossip: join, MinNodes: 1}, 0, false},
 	} {
 		a, state := agent{cfg: c.cfg}, step.State{}
 		state.Transition = c.version
@@ -41,7 +42,7 @@ func TestANodeWithoutAnswersSaysWhatItDoes(t *testing.T) {
 		want          string
 	}{
 		{false, true, 1, "Training starts when one answers"},
-		{false, false, 1, "After --expect-for, this node trains without them"},
+		{false, false, 1, "After --expect-for (10s by default), this node trains without them"},
 		{false, false, 2, "Training resumes when there are 2 nodes (min_nodes). If the others have finished the run, start this node with --min-nodes 1"},
 		{true, false, 2, "This node trains without them"},
 		{true, true, 1, "This node trains without them"},

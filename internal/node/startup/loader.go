@@ -81,6 +81,9 @@ func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot)
 // TaskWithoutWeights is like Task, but takes only the preprocessing from pretrained weights. If the model doesn't fit the data, the
 // error is an *agent.ConfigError.
 func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (t *step.Task, err error) {
+	if from != nil {
+		j.Maths = j.ExpandedAs(from.Job) // a run does not read its published model again
+	}
 	s, err := sourceOf(j, from)
 	switch {
 	case err != nil:

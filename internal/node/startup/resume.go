@@ -48,7 +48,7 @@ func runsOf(j *job.Job, store *checkpoint.Store) (all, same []checkpoint.Run, er
 	for _, r := range all {
 		as := *j
 		as.Resume(job.NumericsOf(r.Job))
-		as.Maths = as.EndingAs(r.Job)
+		as.Maths = as.ExpandedAs(r.Job).EndingAs(r.Job)
 		if bytes.Equal(as.Canonical(), r.Job) {
 			j.Resume(job.NumericsOf(r.Job))
 			same = append(same, r)

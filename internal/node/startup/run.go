@@ -25,6 +25,7 @@ type Config struct {
 	Job           *job.Job // modified by Run; nil if the caller provides Task or FromPeers
 	Fork          string
 	DataFromPeers bool
+	Joined        *agent.Joined // set if Job is the JoinedJob of an invitation
 	ReserveProc   bool
 	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
 	Built         func(*step.Task) // called with each task that is built from Job
@@ -52,7 +53,12 @@ func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
 		return cfg.train(ctx)
 	}
 	n := &node{Config: cfg}
-	defer func() { _ = dataset.Close(n.opened...) }() // they were only read
+	defer func() {
+		_ = dataset.Close(n.opened...) // they were only read
+		if n.Joined != nil && result.Finished {
+			n.removeCopiedData()
+		}
+	}()
 	if err := n.setDefaults(); err != nil {
 		return result, &agent.ConfigError{Err: err}
 	}
@@ -63,7 +69,7 @@ func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
 		return result, DataError{context.Cause(ctx)}
 	}
 	result, err = n.train(ctx)
-	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Job.CanResume(other.Numerics) {
+	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Joined == nil && n.Job.CanResume(other.Numerics) {
 		n.Log.Info("the other nodes use a different numerics version; restarting with it", "numerics", other.Numerics)
 		n.Job.Resume(other.Numerics)
 		if err := n.setTask(ctx); err != nil {
@@ -114,6 +120,9 @@ func (n *node) setDefaults() error {
 
 // setTask sets Task, or FromPeers if the dataset or the initial state has to come from other nodes.
 func (n *node) setTask(ctx context.Context) error {
+	if n.Joined != nil {
+		return n.setJoinedTask()
+	}
 	existing, err := n.Loader.FindRun(ctx, n.Job, n.Checkpoints)
 	if err != nil {
 		return err
@@ -149,7 +158,7 @@ func (n *node) setTask(ctx context.Context) error {
 		return &agent.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset type from package dataset", n.Job.Data)}
 	}
 	if awaits {
-		n.Log.Info("the weights are not on this machine; copying the initial state from another node", "from", n.Job.Weights.From)
+		n.Log.Info("the weights are not on this machine; copying the initial state from another node")
 	}
 	n.FromPeers = &agent.FromPeers{
 		Job: n.Job, Open: open, Kept: dataset.KeptFromPeers(n.Loader.Env.KeepDir, spec) && !awaits, OwnData: !n.DataFromPeers,

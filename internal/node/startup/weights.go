@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
 )
@@ -62,7 +63,13 @@ func WeightsFile(path string) (string, error) {
 // awaitsWeights reports whether a node must get the initial state from other nodes: its run has none yet, and the weights file is not
 // on this machine.
 func awaitsWeights(j *job.Job, from *checkpoint.Snapshot, join []string) bool {
-	if j.Weights == nil || from != nil || len(join) == 0 {
+	switch {
+	case from != nil || len(join) == 0:
+		return false
+	case j.NeedsExpansion(): // each node downloads a model of the hub itself
+		_, err := os.Stat(j.Pretrained.From)
+		return errors.Is(err, fs.ErrNotExist) && !hub.IsName(j.Pretrained.From, "")
+	case j.Weights == nil:
 		return false
 	}
 	_, err := WeightsFile(j.Weights.From)

@@ -1,0 +1,107 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+)
+
+// Invitation is what a node tells a machine that wants to join its run and has nothing but the secret. It names no file, URL or
+// bucket: see startup.JoinedJob.
+type Invitation struct {
+	Run      [32]byte // run fingerprint
+	Job      string   // canonical form
+	Forked   bool     // the initial state is not random, and has to be copied
+	Finished bool     // the node has the final state
+
+	Gossip string // gossip address of the node
+	Label  string // of the cluster
+
+	EverySteps, Keep, Replicas, MinNodes int // as in job.Running
+}
+
+const (
+	invitationFile = "invitation" // name under which the server sends the Invitation
+	maxInvitation  = 64 << 20     // in bytes
+)
+
+// AskToJoin requests the Invitation of the node whose gRPC server is at addr.
+func AskToJoin(ctx context.Context, client *rpc.Client, addr string) (*Invitation, error) {
+	text, err := client.Part(ctx, addr, rpc.PartRequest{Name: invitationFile}, maxInvitation, partSilence)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("the node at %s runs an older release of dlnode", addr)
+	}
+	if err != nil {
+		return nil, err
+	}
+	inv := &Invitation{}
+	if err := json.Unmarshal(text, inv); err != nil {
+		return nil, fmt.Errorf("the node at %s sent an invalid description of its run: %w", addr, err)
+	}
+	return inv, nil
+}
+
+// encodedInvitation answers AskToJoin.
+func (s *server) encodedInvitation() ([]byte, error) {
+	status := s.status.Load()
+	if status == nil {
+		return nil, errStarting
+	}
+	inv := s.invitation()
+	inv.Finished, inv.Gossip = status.State == "finished", status.Gossip
+	return json.Marshal(inv)
+}
+
+// firstInvitation returns the part of the Invitation that never changes. It is called once.
+func (s *server) firstInvitation() Invitation {
+	close(s.invited)
+	a, j := s.agent, s.agent.task.Job
+	return Invitation{
+		Run: a.task.Trajectory, Job: string(j.Canonical()), Forked: a.task.ForkStart() != nil, Label: a.cfg.Gossip.Label,
+		EverySteps: j.Checkpoint.EverySteps, Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
+	}
+}
+
+// Joined describes a node that was started from an Invitation.
+type Joined struct {
+	Invitation
+	// Met is called with the gossip addresses of the other live nodes when they change, so that the next process of this node can find
+	// them. It is optional.
+	Met func(addrs []string)
+}
+
+// joined returns nil unless the node was started from an Invitation.
+func (a *agent) joined() *Joined {
+	if a.cfg.FromPeers == nil {
+		return nil
+	}
+	return a.cfg.FromPeers.Joined
+}
+
+// metInterval is the minimum time between two calls of Joined.Met.
+const metInterval = time.Second
+
+// reportPeers calls met until ctx ends.
+func (a *agent) reportPeers(ctx context.Context, met func(addrs []string)) {
+	tick := time.NewTicker(metInterval)
+	defer tick.Stop()
+	var last []string
+	for {
+		if addrs := a.gossip.Others(); !slices.Equal(addrs, last) {
+			last = addrs
+			met(addrs)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/job"
+)
+
+// A node that joins by invitation opens no path, URL or bucket that its job names. Two rules ensure this for all job fields, including
+// future ones, and this file has both:
+//
+//   - JoinedJob accepts only a canonical form, which has no field that locates something.
+//   - joinedTask builds the task from that job and from the bytes of other nodes. It uses neither the Loader nor dataset.Open, which
+//     are what opens the files of a job.
+
+// JoinedJob returns the job of an invitation. Its name is a valid file name, and its checkpoints are in the run directory.
+func JoinedJob(inv *agent.Invitation) (*job.Job, error) {
+	maths, err := job.Restore([]byte(inv.Job))
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the job of the cluster; use the same release of dlnode on all machines: %w", err)
+	}
+	if string(maths.Canonical()) != inv.Job {
+		return nil, errors.New("the job of the cluster is not in canonical form, so it may name files; use the same release of dlnode on all machines")
+	}
+	if _, ok := maths.Data.(dataset.Spec); !ok {
+		return nil, errors.New("the cluster trains on a custom dataset of a Go program, which other machines cannot copy")
+	}
+	j := job.Default()
+	j.Maths, j.MinNodes = *maths, max(inv.MinNodes, 1)
+	j.Checkpoint.EverySteps, j.Checkpoint.Keep, j.Checkpoint.Replicas = max(inv.EverySteps, 0), max(inv.Keep, 0), max(inv.Replicas, 1)
+	return j, nil
+}
+
+// setJoinedTask is setTask for a node that joins by invitation.
+func (n *node) setJoinedTask() error {
+	store, err := checkpoint.Open(checkpoint.OS(), n.Checkpoints)
+	if err != nil {
+		return err
+	}
+	start, err := ForkStart(store, n.Joined.Run)
+	if err != nil {
+		n.Log.Warn("cannot read the initial state of the run; copying it again", "dir", n.Checkpoints)
+	}
+	spec, kept := n.Job.Data.(dataset.Spec), n.Loader.Env.KeepDir
+	n.FromPeers = &agent.FromPeers{
+		Job: n.Job, Joined: n.Joined, Kept: dataset.KeptFromPeers(kept, spec) && (start != nil || !n.Joined.Forked),
+		Forget: func() error { return dataset.ForgetPeers(kept) },
+		Open: func(ctx context.Context, others dataset.Source) (*step.Task, error) {
+			t, err := n.joinedTask(ctx, others, start)
+			if err != nil {
+				return nil, err
+			}
+			return t, n.announce(ctx, t)
+		},
+	}
+	return nil
+}
+
+// joinedTask builds the task of the run that the invitation names. start is its initial state, or nil if this node doesn't have that.
+func (n *node) joinedTask(ctx context.Context, others dataset.Source, start *checkpoint.Snapshot) (_ *step.Task, err error) {
+	if n.Joined.Forked && start == nil {
+		if start, err = agent.CopyStart(ctx, others); err != nil {
+			return nil, err
+		}
+	}
+	env := dataset.Env{Peers: others, KeepDir: n.Loader.Env.KeepDir, KeepBytes: n.Loader.Env.KeepBytes, Log: n.Log}
+	train, test, err := dataset.OpenPeers(ctx, n.Job.Data.(dataset.Spec), env)
+	if err != nil {
+		return nil, DataError{err}
+	}
+	n.opened = append(n.opened, train, test)
+	t, err := step.Fork(n.Job, train, test, start)
+	if err != nil {
+		return nil, &agent.ConfigError{Err: err}
+	}
+	if t.Trajectory != n.Joined.Run {
+		err = fmt.Errorf("the job, data and initial state that the other nodes sent have the run fingerprint %x, expected %x; restart this node to retry",
+			t.Trajectory[:8], n.Joined.Run[:8])
+		return nil, errors.Join(err, dataset.ForgetPeers(env.KeepDir))
+	}
+	return t, nil
+}
+
+// removeCopiedData frees the disk of a joined node whose run is finished.
+func (n *node) removeCopiedData() {
+	if err := os.RemoveAll(n.Loader.Env.KeepDir); err != nil {
+		n.Log.Warn("cannot remove the copy of the data", "error", err)
+	}
+}
