@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
@@ -33,7 +34,7 @@ type runFlags struct {
 	name, bind, grpc, advertise, advertiseGRPC, secretFile, label, zone string
 	join                                                                []string
 	emptyJoin                                                           bool // --join is given, but empty
-	insecure, events, supervised, tensorboard, noStandby                bool
+	listen, insecure, events, supervised, tensorboard, noStandby        bool
 	named, logFormatSet                                                 bool // --name, --log-format is given
 	dir, fork, logFormat, logLevel                                      string
 	checkpoints                                                         checkpointPlace
@@ -44,6 +45,10 @@ type runFlags struct {
 	health                                                              healthFlags
 	http                                                                httpFlags
 	certs                                                               certFlags
+
+	jobFile string        // "" for a joined node
+	parent  string        // of the default run directory; "" is runs/JOB
+	joined  *agent.Joined // set by dlnode join
 }
 
 func (m *Main) newRunCommand() *cobra.Command {
@@ -54,27 +59,26 @@ func (m *Main) newRunCommand() *cobra.Command {
 		Long: "Train as one node of a data-parallel cluster. The node finds the others through --join, computes\n" +
 			"its share of each step, and exits when the job is finished. Without --join it trains alone until\n" +
 			"other nodes join it. With --join, the first step of a run waits until another node responds.\n\n" +
+			"With --listen, the node prints the 'dlnode join' command for other machines, which then need neither the\n" +
+			"job nor the data.\n\n" +
 			"On SIGTERM or Ctrl-C the node completes the current step, saves a checkpoint and exits with code 0\n" +
 			"(see --left-code). The same command resumes from there. A node that joins after the run has finished\n" +
 			"copies the final state from the others, if one is still running: see --after-end.",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if !c.Flags().Changed("bind") {
-				f.bind = "" // the loopback address of this machine, which may be IPv6-only
-			}
-			if c.Flags().Changed("expect-for") {
-				f.expectFor = cmp.Or(f.expectFor, expectFor)
-			} else {
-				f.expectFor = 0 // wait for --join without a limit
-			}
-			f.emptyJoin = c.Flags().Changed("join") && len(f.join) == 0
-			f.named, f.logFormatSet = c.Flags().Changed("name"), c.Flags().Changed("log-format")
+			f.resolve(c.Flags())
 			return f.end.exit(m.run(c.Context(), args[0], f))
 		},
 	}
+	f.add(c)
+	return c
+}
+
+func (f *runFlags) add(c *cobra.Command) {
 	host, _ := os.Hostname() // without one, train asks for --name
 	fl := c.Flags()
 	fl.StringVar(&f.name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
+	fl.BoolVar(&f.listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
 	fl.StringVar(&f.bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
 	fl.StringVar(&f.grpc, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
 	fl.StringVar(&f.advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
@@ -102,7 +106,20 @@ func (m *Main) newRunCommand() *cobra.Command {
 	fl.BoolVar(&f.events, "events", false, "print events, progress and the result as JSON lines to standard output")
 	fl.BoolVar(&f.tensorboard, "tensorboard", false, tensorboardUsage)
 	fl.BoolVar(&f.supervised, "supervised", false, "leave the cluster and exit when standard input is closed")
-	return c
+}
+
+// resolve sets the fields that depend on which flags are given.
+func (f *runFlags) resolve(fl *pflag.FlagSet) {
+	if !fl.Changed("bind") {
+		f.bind = "" // the loopback address of this machine, which may be IPv6-only
+	}
+	if fl.Changed("expect-for") {
+		f.expectFor = cmp.Or(f.expectFor, expectFor)
+	} else {
+		f.expectFor = 0 // wait for --join without a limit
+	}
+	f.emptyJoin = fl.Changed("join") && len(f.join) == 0
+	f.named, f.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
 }
 
 // expectFor is the default of --expect-for.
@@ -115,12 +132,6 @@ const (
 )
 
 func (m *Main) run(ctx context.Context, path string, f runFlags) error {
-	out, err := m.openConsole(f)
-	if err != nil {
-		return err
-	}
-	defer out.close()
-	log := out.log
 	if err := f.validate(); err != nil {
 		return err
 	}
@@ -128,19 +139,40 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	if err != nil {
 		return err
 	}
+	f.jobFile = path
+	ctx, stop := m.untilStopped(ctx, f.supervised)
+	defer stop()
+	return m.runNode(ctx, j, f)
+}
+
+// runNode trains a job as one node. If ctx ends first, the error is errLeft or errInterrupted.
+func (m *Main) runNode(ctx context.Context, j *job.Job, f runFlags) error {
+	out, err := m.openConsole(f)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	log := out.log
+	if f.listen {
+		if err := m.setListening(&f, j); err != nil {
+			return err
+		}
+	}
 	cfg, release, err := m.ownConfig(j, f, log)
 	if err != nil {
 		return err
 	}
 	defer release() // also released when the process exits
+	if f.joined != nil && !f.named {
+		f.name = joinedName(cfg.Gossip)
+		cfg.Gossip.Name = f.name
+	}
 	if out.live {
 		log.Info(fmt.Sprintf("%s: node %s, run directory %s", j.Name, cfg.Gossip.Name, cfg.Dir))
 	}
 	if f.emptyJoin {
 		log.Warn("--join is empty: this node trains alone until others join it")
 	}
-	ctx, stop := m.untilStopped(ctx, f.supervised)
-	defer stop()
 	var ended atomic.Bool // and the node stays
 	defer context.AfterFunc(ctx, func() {
 		if !ended.Load() {
@@ -168,7 +200,7 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 	}
 	cfg.Mirror = uploads.mirror
 	bridge.Of(&cfg).Add(func(c *startup.Config) error {
-		c.Loader = m.loader(cfg.Data, uploads)
+		c.Loader, c.Joined = m.loader(cfg.Data, uploads), f.joined
 		if !f.named {
 			c.BaseName = f.name
 		}
@@ -186,10 +218,13 @@ func (m *Main) run(ctx context.Context, path string, f runFlags) error {
 			case l.Ready != nil:
 				kernels()
 				logReady(log, l.Ready)
-				if f.supervised { // launch has a directory for all its nodes
+				if f.listen {
+					f.logHowToJoin(log, l.Ready.GRPC)
+				}
+				if f.supervised || f.jobFile == "" { // launch has a directory for all its nodes
 					return
 				}
-				if err := rememberJobFile(cfg.Dir, path); err != nil {
+				if err := rememberJobFile(cfg.Dir, f.jobFile); err != nil {
 					log.Warn("cannot record the path of the job file in the run directory", "err", err)
 				}
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
@@ -319,7 +354,7 @@ func (m *Main) runConfig(j *job.Job, f runFlags, log *slog.Logger) (train.Config
 	}
 	dir := f.dir
 	if dir == "" {
-		dir = filepath.Join("runs", j.Name, f.name)
+		dir = filepath.Join(cmp.Or(f.parent, filepath.Join(runsDir, j.Name)), f.name)
 	}
 	checkpoints, _ := f.checkpoints.of(j, dir)
 	gossip := cluster.Config{Name: f.name, Bind: f.bind, Advertise: f.advertise, Insecure: f.insecure, Label: f.label, Join: f.join}

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/observe/web"
@@ -25,9 +22,7 @@ func (m *Main) newSecretCommand() *cobra.Command {
 			if token || authority {
 				return m.printMonitoringAccess(file, authority)
 			}
-			b := make([]byte, 32)
-			_, _ = rand.Read(b) // never fails
-			_, err := fmt.Fprintf(m.Stdout, "%x\n", b)
+			_, err := m.Stdout.Write(newSecret())
 			return err
 		},
 	}

@@ -32,16 +32,23 @@ func (m *Main) newServiceCommand() *cobra.Command {
 			"This requires Linux, root, and the unit file from the dlnode package. The job, the secret and the flags\n" +
 			"are copied to " + serviceDir + ", and the run directory is /var/lib/dlnode/NAME. Repeating the command\n" +
 			"with another job file or other flags replaces them and restarts the node; the secret is kept.\n\n" +
-			"  systemctl disable --now dlnode@NAME  # stop it; keeps the run directory",
+			"  systemctl disable --now dlnode@NAME  # stop it; keeps the run directory\n\n" +
+			"On a machine that has no job of its own, use 'dlnode service join ADDRESS'.",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return m.startService(c.Context(), args[0], c.Flags())
 		},
 	}
-	defaults := map[string]string{"bind": "0.0.0.0:7946", "grpc": "0.0.0.0:7947", "dir": "/var/lib/dlnode/NAME"} // those of the unit
-	m.newRunCommand().Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name == "supervised" || f.Name == "events" {
-			return // for programs that start a node
+	addServiceFlags(c, m.newRunCommand(), map[string]string{"bind": "0.0.0.0:7946", "grpc": "0.0.0.0:7947", "dir": "/var/lib/dlnode/NAME"})
+	c.AddCommand(m.newServiceJoinCommand())
+	return c
+}
+
+// addServiceFlags adds the flags of the command that a unit runs. defaults are the values that the unit sets.
+func addServiceFlags(c, run *cobra.Command, defaults map[string]string) {
+	run.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name == "supervised" || f.Name == "events" || f.Name == "stay" {
+			return // the first two are for programs that start a node
 		}
 		if value, ok := defaults[f.Name]; ok {
 			f.DefValue = value
@@ -49,7 +56,6 @@ func (m *Main) newServiceCommand() *cobra.Command {
 		}
 		c.Flags().AddFlag(f)
 	})
-	return c
 }
 
 func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagSet) error {
@@ -60,17 +66,29 @@ func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagS
 	if _, err := loadJob(path); err != nil {
 		return err
 	}
+	return m.installService(ctx, name, flags, func() error {
+		if name == joinService {
+			if err := os.Remove(joinOverride); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		return m.writeService(serviceDir, name, path, flags)
+	})
+}
+
+// installService calls write, which writes the files of the unit dlnode@name, and starts that unit.
+func (m *Main) installService(ctx context.Context, name string, flags *pflag.FlagSet, write func() error) error {
 	unit := "dlnode@" + name + ".service"
 	if _, err := systemctl(ctx, "cat", unit); err != nil {
 		return fmt.Errorf("systemd unit dlnode@.service not found; install the dlnode package: %w", err)
 	}
-	if err := m.writeService(serviceDir, name, path, flags); err != nil {
+	if err := write(); err != nil {
 		if errors.Is(err, fs.ErrPermission) {
 			err = fmt.Errorf("%w (only root can start a service: use sudo)", err)
 		}
 		return err
 	}
-	if _, err := systemctl(ctx, "enable", unit); err != nil {
+	if _, err := systemctl(ctx, "enable", unit); err != nil { // this also reloads the unit
 		return err
 	}
 	if _, err := systemctl(ctx, "restart", unit); err != nil {
@@ -84,11 +102,14 @@ func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagS
 	if f := flags.Lookup("grpc"); f.Changed {
 		calls = f.Value.String()
 	}
-	_, err = fmt.Fprintf(m.Stdout, "%s is running and enabled at boot\n", unit)
+	_, err := fmt.Fprintf(m.Stdout, "%s is running and enabled at boot\n", unit)
 	table := tabwriter.NewWriter(m.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(table, "  dlnode status --addr %s\tprogress and the other nodes\n", calls)
 	fmt.Fprintf(table, "  journalctl -fu %s\tthe log\n", unit)
 	fmt.Fprintf(table, "  systemctl disable --now %s\tstop and disable it\n", unit)
+	if f := flags.Lookup("listen"); f != nil && f.Changed {
+		fmt.Fprintf(table, "  cat %s/%s.secret\tthe secret that 'dlnode join' asks for\n", serviceDir, name)
+	}
 	return errors.Join(err, table.Flush())
 }
 
@@ -103,7 +124,7 @@ func serviceName(path string) (string, error) {
 	return name, nil
 }
 
-// writeService writes what the unit reads.
+// writeService writes what the unit reads for a job file.
 func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -115,9 +136,26 @@ func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
 	if err := replaceFile(filepath.Join(dir, name+".yaml"), b, 0o644, -1); err != nil {
 		return err
 	}
+	secretFile := flags.Lookup("secret-file").Value.String()
+	if flags.Lookup("listen").Value.String() == "true" && !hasServiceSecret(dir, name) { // all jobs of this machine share the secret
+		if secretFile, err = m.secretToListen(secretFile, flags.Changed("insecure")); err != nil {
+			return err
+		}
+	}
+	return m.writeServiceFlags(dir, name, secretFile, flags)
+}
+
+// hasServiceSecret reports whether an earlier call has written the secret of a unit.
+func hasServiceSecret(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name+".secret"))
+	return err == nil
+}
+
+// writeServiceFlags writes the secret of a unit, which is in secretFile or the environment, and its flags and arguments.
+func (m *Main) writeServiceFlags(dir, name, secretFile string, flags *pflag.FlagSet, arguments ...string) (err error) {
 	secret := []byte(m.getenv("DLNODE_SECRET"))
-	if file := flags.Lookup("secret-file").Value.String(); file != "" {
-		if secret, err = os.ReadFile(file); err != nil {
+	if secretFile != "" {
+		if secret, err = os.ReadFile(secretFile); err != nil {
 			return usage("--secret-file: %w", err)
 		}
 	}
@@ -143,8 +181,8 @@ func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
 		}
 		args = append(args, "--secret-file="+file)
 	}
-	text := "# Flags of 'dlnode run' for dlnode@" + name + ". After a change: systemctl restart dlnode@" + name + "\n" +
-		"DLNODE_FLAGS=" + quoted(args) + "\n"
+	text := "# Flags of dlnode@" + name + ". After a change: systemctl restart dlnode@" + name + "\n" +
+		"DLNODE_FLAGS=" + quoted(append(args, arguments...)) + "\n"
 	return replaceFile(filepath.Join(dir, name+".env"), []byte(text), 0o644, -1)
 }
 

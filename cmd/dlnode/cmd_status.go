@@ -45,12 +45,12 @@ var statusSchema []byte
 func (m *Main) newStatusCommand() *cobra.Command {
 	var f statusFlags
 	c := &cobra.Command{
-		Use:   "status [RUN]",
+		Use:   "status [RUN | ADDRESS]",
 		Short: "Show the state of a run that is in progress",
 		Long: "Query a node for the state of its run: progress, members, speedup over one node, a breakdown of\n" +
 			"the step time, and recent events. Any node can report all of this.\n\n" +
-			"RUN is the run directory of a launch. Without RUN and --addr, query the latest launch in\n" +
-			"the directory " + runsDir + ".\n\n" +
+			"RUN is the run directory of a launch. ADDRESS is the host, or the host:port of --grpc, of a node, as for\n" +
+			"'dlnode join'. Without either, query the latest launch in the directory " + runsDir + ".\n\n" +
 			"A node with a secret responds only to callers with the same secret. On the node's own machine,\n" +
 			"root and the user who runs the node need no secret.",
 		Args: cobra.MaximumNArgs(1),
@@ -75,6 +75,10 @@ func (m *Main) newStatusCommand() *cobra.Command {
 }
 
 func (m *Main) status(ctx context.Context, run string, f statusFlags) error {
+	if addr, ok := asNodeAddress(ctx, run); ok {
+		f.addr = addr
+		f.access.secretFile, _ = m.findSecret(f.access.secretFile) // on its own machine, a node needs none
+	}
 	ask, err := m.statusCaller(f.access)
 	if err != nil {
 		return err
@@ -93,6 +97,16 @@ func (m *Main) status(ctx context.Context, run string, f statusFlags) error {
 	}
 	_, err = out.WriteTo(m.Stdout)
 	return err
+}
+
+// asNodeAddress returns the host:port that an argument stands for, unless it is a path or an unknown host name.
+func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
+	addr, err := nodeAddress(arg)
+	if _, missing := os.Stat(arg); err != nil || missing == nil {
+		return "", false
+	}
+	_, err = net.DefaultResolver.LookupHost(ctx, hostOf(addr))
+	return addr, err == nil || strings.Contains(arg, ":")
 }
 
 // findStatus asks the node at an address, or else a node of the launch in a run directory; "" stands for the newest launch.

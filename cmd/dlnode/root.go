@@ -33,7 +33,8 @@ func (m *Main) newRootCommand() *cobra.Command {
 			"  3  the data or a checkpoint is missing or corrupt\n" +
 			"  4  the job, data or secret does not match that of the cluster or directory\n" +
 			"  5  the run failed on all nodes\n" +
-			"  6  the other nodes found that this machine computes incorrect results",
+			"  6  the other nodes found that this machine computes incorrect results\n\n" +
+			"A crash or a failed allocation ends the process by SIGABRT (134 in a shell).",
 		SilenceErrors: true, // Run prints them
 		SilenceUsage:  true,
 	}
@@ -51,7 +52,7 @@ func (m *Main) newRootCommand() *cobra.Command {
 	}
 	section("Get started", m.newDemoCommand(), m.newInitCommand(), m.newImportCommand())
 	section("Prepare data and jobs", m.newDataCommand(), m.newJobCommand(), m.newTokenizerCommand(), m.newWeightsCommand())
-	section("Train", m.newLaunchCommand(), m.newRunCommand(), m.newTuneCommand())
+	section("Train", m.newLaunchCommand(), m.newRunCommand(), m.newJoinCommand(), m.newTuneCommand())
 	section("Monitor runs", m.newStatusCommand(), m.newViewCommand(), m.newPlotCommand(), m.newHistoryCommand(), m.newExplainCommand())
 	section("Evaluate and run inference",
 		m.newEvalCommand(), m.newPredictCommand(), m.newGenerateCommand(), m.newEmbedCommand(), m.newExportCommand())

@@ -1,0 +1,252 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/train"
+)
+
+// joinFlags are the flags of dlnode join.
+type joinFlags struct {
+	runFlags
+	runs string // parent of the run directories
+	stay bool
+}
+
+// notForJoin lists the flags of dlnode run whose values a joined node takes from the cluster, or doesn't need.
+var notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
+
+func (m *Main) newJoinCommand() *cobra.Command {
+	var f joinFlags
+	c := &cobra.Command{
+		Use:   "join ADDRESS",
+		Short: "Add this machine to the run on another machine",
+		Long: "Add this machine to a run that was started with 'dlnode run --listen'. ADDRESS is the host, or the\n" +
+			"host:port of --grpc, of any node of that run. The job, the data and the weights are copied from the\n" +
+			"cluster; this node opens no file or URL that the job names.\n\n" +
+			"The cluster secret is read from --secret-file, from DLNODE_SECRET, or from the file dlnode/secret in\n" +
+			"the user's configuration directory. If there is none, the command asks for it and saves it in that file.\n\n" +
+			"The same command resumes an unfinished run, even if ADDRESS no longer responds.",
+		Args: takes("ADDRESS"),
+		RunE: func(c *cobra.Command, args []string) error {
+			f.resolve(c.Flags())
+			return f.end.exit(m.join(c.Context(), args[0], f))
+		},
+	}
+	ofRun, fl := &cobra.Command{}, c.Flags()
+	f.add(ofRun)
+	ofRun.Flags().VisitAll(func(flag *pflag.Flag) {
+		if !slices.Contains(notForJoin, flag.Name) {
+			fl.AddFlag(flag)
+		}
+	})
+	fl.Lookup("bind").DefValue, fl.Lookup("bind").Usage = "", "`host:port` for gossip (default port 7946 on all interfaces, or a free port if that is in use)"
+	fl.Lookup("name").DefValue, fl.Lookup("name").Usage = "", "`name` of this node, unique in the cluster and stable across restarts (default HOST@IP)"
+	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
+	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, such as 100GiB (default 16GiB)"
+	fl.StringVar(&f.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
+	fl.BoolVar(&f.stay, "stay", false, "don't exit after the run: wait for the next run at ADDRESS, and switch to it as soon as it starts")
+	return c
+}
+
+// joiner is a call of dlnode join.
+type joiner struct {
+	*Main
+	flags  joinFlags
+	addr   string // host:port of the gRPC server that invites this node
+	secret clusterSecret
+	client *rpc.Client
+	record joinRecord
+	log    *slog.Logger
+}
+
+const (
+	askInterval = time.Second      // between two requests for an invitation
+	retryAfter  = 10 * time.Second // pause of a node with --stay after a failure
+)
+
+func (m *Main) join(ctx context.Context, address string, f joinFlags) error {
+	out, err := m.openConsole(f.runFlags)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(out.close(), f.validate()); err != nil { // each run has its own console; the log stays usable
+		return err
+	}
+	j := &joiner{Main: m, flags: f, log: out.log}
+	if j.addr, err = nodeAddress(address); err != nil {
+		return err
+	}
+	if j.secret, err = m.secretToJoin(f.secretFile, f.insecure, address); err != nil {
+		return err
+	}
+	j.flags.secretFile, j.record = j.secret.file, recordOf(f.runs, j.addr)
+	config, err := m.clientConfig(accessFlags{j.secret.file, f.certs})
+	if err != nil {
+		return err
+	}
+	config.TrustUser = false // gossip needs the secret on this machine, too
+	j.client = rpc.NewClient(config)
+	defer j.client.Close()
+	ctx, stop := m.untilStopped(ctx, f.supervised)
+	defer stop()
+	return j.serve(ctx)
+}
+
+// serve trains one run or, with --stay, one after another until ctx ends.
+func (j *joiner) serve(ctx context.Context) error {
+	var finished [32]byte
+	for {
+		run, err := j.awaitRun(ctx, finished)
+		if run == nil {
+			return err
+		}
+		err = j.train(ctx, run)
+		pause := askInterval
+		switch {
+		case !j.flags.stay, ctx.Err() != nil, errors.As(err, new(*train.ExpelledError)):
+			return err
+		case err == nil:
+			finished = run.Run
+		case !errors.Is(err, errLeft):
+			pause = retryAfter
+			j.log.Error("this node has left the run; joining again in "+pause.String(), "error", err)
+		}
+		pauseFor(ctx, pause)
+	}
+}
+
+// awaitRun returns the run to train: the one at the address or, if no node responds there, the unfinished one of an earlier process.
+// It skips a run that is finished both there and here. It returns nil, nil if ctx ends and the node has --stay.
+func (j *joiner) awaitRun(ctx context.Context, finished [32]byte) (*joinedRun, error) {
+	earlier, err := j.record.read()
+	if err != nil {
+		j.log.Warn("cannot read which run this node has joined before", "error", err)
+	}
+	for reported := ""; ctx.Err() == nil; pauseFor(ctx, askInterval) {
+		inv, err := agent.AskToJoin(ctx, j.client, j.addr)
+		switch {
+		case ctx.Err() != nil:
+			continue
+		case wire.KindOf(err) == wire.Refused:
+			return nil, exit(codeForeign, fmt.Errorf("cannot join %s: %s\n%s", j.addr, reasonOf(err), j.secret.remedy()))
+		case err != nil && earlier != nil:
+			j.log.Info(fmt.Sprintf("no node responds at %s (%s); resuming the last run with the other nodes", j.addr, reasonOf(err)))
+			earlier.resumed = true
+			return earlier, nil
+		case err == nil && (!inv.Finished || inv.Run != finished):
+			j.secret.save(j.log)
+			return invitedRun(inv, hostOf(j.addr), earlier)
+		case err == nil:
+			err = errors.New("the run there is finished")
+		}
+		if reason := reasonOf(err); reason != reported {
+			reported = reason
+			j.log.Info(fmt.Sprintf("waiting for a run at %s (%s); start one there with: dlnode run --listen JOB", j.addr, reason))
+		}
+	}
+	if j.flags.stay {
+		return nil, nil
+	}
+	return nil, errLeft
+}
+
+// train runs a node until it has finished the run, or has to leave it.
+func (j *joiner) train(ctx context.Context, run *joinedRun) error {
+	job, err := startup.JoinedJob(&run.Invitation)
+	if err != nil {
+		return exit(codeForeign, fmt.Errorf("cannot join %s: %w", j.addr, err))
+	}
+	if err := j.record.write(run); err != nil {
+		return err
+	}
+	f := j.flags.runFlags
+	f.parent = filepath.Join(j.flags.runs, fmt.Sprintf("%s-%x", job.Name, run.Run[:4]))
+	f.join, f.label, f.data.source = run.Seeds, run.Label, fromPeers
+	f.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
+		run.met(addrs)
+		if err := j.record.write(run); err != nil {
+			j.log.Warn("cannot record the addresses of the other nodes", "error", err)
+		}
+	}}
+	if run.resumed { // the others may have finished and exited
+		f.expectFor = expectFor
+	}
+	f.findPorts()
+	j.log.Info(fmt.Sprintf("joining the run %s of %s", job.Name, j.addr), "dir", f.parent)
+
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	if j.flags.stay {
+		watcher.Go(func() { j.awaitOtherRun(ctx, f.joined.Run); leave() })
+	}
+	err = j.runNode(ctx, job, f)
+	if err == nil || errors.As(err, new(*train.FatalError)) { // there is nothing to resume
+		err = errors.Join(err, j.record.remove())
+	}
+	return err
+}
+
+// awaitOtherRun returns when the node at the address trains a different run, or ctx ends.
+func (j *joiner) awaitOtherRun(ctx context.Context, current [32]byte) {
+	for pauseFor(ctx, askInterval); ctx.Err() == nil; pauseFor(ctx, askInterval) {
+		if inv, err := agent.AskToJoin(ctx, j.client, j.addr); err == nil && inv.Run != current {
+			j.log.Info("another run has started at " + j.addr + "; switching to it")
+			return
+		}
+	}
+}
+
+// invitedRun returns the run of an invitation from a host. earlier may be nil.
+func invitedRun(inv *agent.Invitation, host string, earlier *joinedRun) (*joinedRun, error) {
+	_, port, err := net.SplitHostPort(inv.Gossip) // before its first contact, a node only guesses its own IP address
+	if err != nil {
+		return nil, fmt.Errorf("the gossip address of %s: %w", host, err)
+	}
+	run := &joinedRun{Invitation: *inv, Seeds: []string{net.JoinHostPort(host, port)}}
+	if earlier != nil && earlier.Run == inv.Run {
+		run.met(earlier.Seeds)
+	}
+	return run, nil
+}
+
+// reasonOf returns why a call failed, without the name and the address of the call.
+func reasonOf(err error) string {
+	call, ok := errors.AsType[*wire.Error](err)
+	switch {
+	case !ok:
+		return err.Error()
+	case call.Kind == wire.Timeout:
+		return call.Kind.String()
+	case call.Kind == wire.Unreachable: // as in "dial tcp 10.0.0.1:7947: connect: connection refused"
+		parts := strings.Split(call.Message, ": ")
+		return parts[len(parts)-1]
+	}
+	return call.Message
+}
+
+// pauseFor waits for d, or until ctx ends.
+func pauseFor(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

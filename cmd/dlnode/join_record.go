@@ -1,0 +1,80 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// joinedRun is what dlnode join needs to take part in a run.
+type joinedRun struct {
+	agent.Invitation
+	Seeds []string // gossip addresses: that of the inviting node, then others, the most recently seen first
+
+	resumed bool // it comes from a joinRecord, since the inviting node does not respond
+}
+
+// maxSeeds limits joinedRun.Seeds.
+const maxSeeds = 16
+
+// met adds the addresses of live nodes to the seeds. It keeps those of nodes that are gone, since they may return.
+func (r *joinedRun) met(addrs []string) {
+	first := min(1, len(r.Seeds))
+	var seeds []string
+	for _, addr := range slices.Concat(r.Seeds[:first], addrs, r.Seeds[first:]) {
+		if len(seeds) < maxSeeds && !slices.Contains(seeds, addr) {
+			seeds = append(seeds, addr)
+		}
+	}
+	r.Seeds = seeds
+}
+
+// joinRecord is the path of a file with the joinedRun from one address. The file exists until that run is finished.
+type joinRecord string
+
+// recordOf returns the record of an address in the parent of the run directories.
+func recordOf(runs, addr string) joinRecord {
+	return joinRecord(filepath.Join(runs, "joined-"+url.QueryEscape(addr)+".json"))
+}
+
+// read returns nil if there is no record.
+func (r joinRecord) read() (*joinedRun, error) {
+	text, err := os.ReadFile(string(r))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	run := &joinedRun{}
+	if err := json.Unmarshal(text, run); err != nil {
+		return nil, fmt.Errorf("%s: %w", r, err)
+	}
+	return run, nil
+}
+
+func (r joinRecord) write(run *joinedRun) error {
+	text, err := json.Marshal(run)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(string(r)), 0o755); err != nil {
+		return err
+	}
+	return files.Replace(string(r), text)
+}
+
+func (r joinRecord) remove() error {
+	if err := os.Remove(string(r)); !errors.Is(err, fs.ErrNotExist) { // another node of this machine may have removed it
+		return err
+	}
+	return nil
+}
