@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -23,13 +26,48 @@ import (
 // forkStart is the name under which the server sends the initial state. Names of data files contain a slash or an extension.
 const forkStart = "fork-start"
 
-// encodedStart returns the starting state of this node's run for another node.
-func (s *server) encodedStart() ([]byte, error) {
-	start := s.agent.task.ForkStart()
-	if start == nil {
+// marshalStart returns the initial state of a fork as the pieces of a blob, which share their memory with the task, or else nil.
+func (a *agent) marshalStart() [][]byte {
+	if start := a.task.ForkStart(); start != nil {
+		return checkpoint.MarshalPieces(start)
+	}
+	return nil
+}
+
+// startPart returns a part of that blob, which is short at its end.
+func (s *server) startPart(r rpc.PartRequest) ([]byte, error) {
+	pieces := s.start()
+	if pieces == nil {
 		return nil, fmt.Errorf("this run was not forked: %w", fs.ErrNotExist)
 	}
-	return checkpoint.Marshal(start), nil
+	part, skip := make([]byte, 0, r.Length), r.Offset
+	for _, p := range pieces {
+		n := min(skip, int64(len(p)))
+		p, skip = p[n:], skip-n
+		part = append(part, p[:min(len(p), r.Length-len(part))]...)
+	}
+	return part, nil
+}
+
+// readStart copies the initial state in parts, so that neither side has it in memory twice. part fills dst from an offset of the blob.
+func readStart(part func(offset int64, dst []byte) (int, error)) (*checkpoint.Snapshot, error) {
+	return checkpoint.UnmarshalFrom(bufio.NewReaderSize(&partReader{part: part}, startPartBytes), memlimit.Bytes())
+}
+
+const startPartBytes = rpc.MaxPart / 4
+
+// partReader reads a remote file from its start.
+type partReader struct {
+	part   func(offset int64, dst []byte) (int, error)
+	offset int64
+}
+
+func (r *partReader) Read(b []byte) (int, error) {
+	n, err := r.part(r.offset, b[:min(len(b), startPartBytes)])
+	if r.offset += int64(n); n == 0 && err == nil {
+		err = io.EOF
+	}
+	return n, err
 }
 
 // joinedFork is a fork that a node has to join.
@@ -46,17 +84,15 @@ func (a *agent) adoptFork(ended error) {
 	if !errors.As(ended, &other) || !other.Fork {
 		return
 	}
-	ctx, cancel := context.WithTimeout(a.ctx, wholeTimeout)
-	defer cancel()
-	blob, err := a.client.Part(ctx, other.Addr, rpc.PartRequest{Name: forkStart}, maxSharedFile, wholeTimeout)
-	if err == nil {
-		var start *checkpoint.Snapshot
-		if start, err = checkpoint.Unmarshal(blob); err == nil {
-			a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, sha256.Sum256(start.Data) != a.task.Identity().Meaning}
-			return
-		}
+	start, err := readStart(func(offset int64, dst []byte) (int, error) {
+		b, err := a.client.Part(a.ctx, other.Addr, rpc.PartRequest{Name: forkStart, Offset: offset, Length: len(dst)}, int64(len(dst)), partTimeout)
+		return copy(dst, b), err
+	})
+	if err != nil {
+		a.log.Warn("cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork", "from", other.Node, "error", err)
+		return
 	}
-	a.log.Warn("cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork", "from", other.Node, "error", err)
+	a.fork = &joinedFork{start, other.Node, other.Addr, a.task.Trajectory, sha256.Sum256(start.Data) != a.task.Identity().Meaning}
 }
 
 // event reports the source of the initial state. Its Run field links the two runs in the node's journal.
@@ -104,12 +140,10 @@ func (f *joinedFork) check(t *step.Task, err error) (*step.Task, error) {
 
 // CopyStart copies the initial state from a node of the run, for a job whose pretrained weights are not on this machine. others is the
 // argument of [FromPeers.Open].
-func CopyStart(ctx context.Context, others dataset.Source) (start *checkpoint.Snapshot, err error) {
-	_, err = others.Whole(ctx, forkStart, maxSharedFile, func(blob []byte) (err error) {
-		start, err = checkpoint.Unmarshal(blob)
-		return err
+func CopyStart(ctx context.Context, others dataset.Source) (*checkpoint.Snapshot, error) {
+	return readStart(func(offset int64, dst []byte) (int, error) {
+		return others.Part(ctx, forkStart, offset, dst, func(int) error { return nil }) // the blob has its own digests
 	})
-	return start, err
 }
 
 // withPeersStart returns t with the initial state of the other nodes.

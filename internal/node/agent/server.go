@@ -29,6 +29,7 @@ type server struct {
 	status atomic.Pointer[report.Status] // nil before there is anything to report
 	exited atomic.Bool                   // the Host has exited, or the node gave up looking for data
 	data   sharedData
+	start  func() [][]byte // see agent.marshalStart
 
 	invitation func() Invitation // see firstInvitation
 	invited    chan struct{}     // closed when the first machine asks to join
@@ -47,7 +48,7 @@ var errStarting = errors.New("starting")
 func newServer(a *agent) *server {
 	open := func() (*dataset.Share, error) { return a.task.Share(a.ctx) }
 	s := &server{agent: a, data: sharedData{open: open, busy: make(chan struct{}, 1)}, invited: make(chan struct{})}
-	s.invitation = sync.OnceValue(s.firstInvitation)
+	s.start, s.invitation = sync.OnceValue(a.marshalStart), sync.OnceValue(s.firstInvitation)
 	return s
 }
 
@@ -163,7 +164,7 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	case copiedFile:
 		return s.answerCopied()
 	case forkStart:
-		return s.encodedStart()
+		return s.startPart(r)
 	case featuresFile:
 		return s.agent.task.Backbone.Export(r.Offset, r.Length), nil
 	}

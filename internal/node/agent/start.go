@@ -27,6 +27,9 @@ import (
 
 // load opens the checkpoint directory and returns the latest valid state, or the initial state of the task.
 func (a *agent) load(ctx context.Context) (*step.State, error) {
+	if err := a.checkMemory(); err != nil {
+		return nil, err
+	}
 	saver, err := newSaver(a)
 	if err != nil {
 		return nil, err
@@ -81,6 +84,7 @@ func (a *agent) start(s *step.State) error {
 	if err := a.listen(); err != nil {
 		return err
 	}
+	a.freeMemory()
 	a.engine = step.NewEngine(a.task, a.cfg.Threads)
 	a.engine.SetClock(func() time.Duration { return time.Since(a.started) })
 	if f := a.cfg.Flip; f.ActiveIn(a.returns) && f.InGradients() {
@@ -93,7 +97,7 @@ func (a *agent) start(s *step.State) error {
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: a.cfg.Expect, ExpectFor: a.cfg.ExpectFor,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay,
-		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient,
+		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host.Pong(), a.group) // from now on, the server handles calls
