@@ -16,8 +16,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
 func TestGetDownloadsMissingFiles(t *testing.T) {
@@ -108,7 +106,7 @@ func TestTheErrorForAnUnknownNameListsTheKnownOnes(t *testing.T) {
 func TestNamesOfFilesDifferFromTemporaryOnes(t *testing.T) {
 	for _, e := range List() {
 		for _, f := range e.Files {
-			if ok, err := filepath.Match(cachefs.TempPattern("*"), f.Name); ok || err != nil {
+			if ok, err := filepath.Match(".*.part", f.Name); ok || err != nil {
 				t.Errorf("%s: %v, %v", f.Name, ok, err)
 			}
 			if len(f.SHA256) != 64 || strings.ToLower(f.SHA256) != f.SHA256 || f.Size < 1 {

@@ -237,9 +237,7 @@ func (m *Main) runNode(ctx context.Context, j *job.Job, f runFlags) error {
 	}, train.Observer{Line: out.line})
 	var events *tensorboard.Writer
 	if f.tensorboard {
-		if events, err = writeEventFiles(&cfg, j); err != nil {
-			return err
-		}
+		events = writeEventFiles(&cfg, j)
 	}
 	start := time.Now()
 	result, err := train.Run(ctx, cfg)

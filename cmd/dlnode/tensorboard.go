@@ -16,14 +16,14 @@ import (
 const tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logdir runs' shows all runs"
 
 // writeEventFiles makes a node write event files for TensorBoard. The caller closes the writer after train.Run.
-func writeEventFiles(cfg *train.Config, j *job.Job) (*tensorboard.Writer, error) {
+func writeEventFiles(cfg *train.Config, j *job.Job) *tensorboard.Writer {
 	settings, err := hyperparameters(j.Canonical())
 	if err != nil {
 		cfg.Log.Warn("TensorBoard will not show the hyperparameters", "error", err)
 	}
 	w := tensorboard.New(tensorboard.Config{Dir: cfg.Dir, Name: j.Name, Settings: settings, Pictures: epochImages, Log: cfg.Log})
 	w.Attach(cfg)
-	return w, nil
+	return w
 }
 
 const (

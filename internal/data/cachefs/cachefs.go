@@ -15,9 +15,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 )
 
-// TempPattern returns the pattern for the temporary files and directories of name: .NAME.RANDOM.part.
-func TempPattern(name string) string { return "." + name + ".*.part" }
-
 // IgnoreMissing returns err, or nil if the file does not exist, since another process may have removed it.
 func IgnoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
