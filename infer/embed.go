@@ -3,12 +3,9 @@ package infer
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"runtime"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/transformers"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
@@ -24,20 +21,18 @@ type Encoder struct {
 	encoder *transformers.Encoder
 }
 
-// LoadEncoder loads a Hugging Face text encoder of the BERT family, such as all-MiniLM-L6-v2, from a directory with config.json,
-// model.safetensors, and tokenizer.json or vocab.txt.
+// LoadEncoder loads a Hugging Face text encoder of the BERT family. model is a directory, or a name such as
+// sentence-transformers/all-MiniLM-L6-v2, which is downloaded as by [Load].
 //
-// For a dlnode run, the error matches [ErrIncompatible]. To use a fine-tuned encoder, export its weights into a copy of the
-// original model's directory (dlnode export RUN COPY/model.safetensors) and load the copy.
-func LoadEncoder(dir string) (*Encoder, error) {
-	if _, err := os.Stat(filepath.Join(dir, transformers.ConfigFile)); err != nil && !errors.Is(err, fs.ErrPermission) {
-		switch _, err := locate.Find(dir); {
-		case err == nil:
-			return nil, inference.Incompatible(fmt.Errorf("%s: this is a dlnode run, not a Hugging Face model directory", dir))
-		case errors.Is(err, fs.ErrNotExist):
-			return nil, err
-		}
-		return nil, fmt.Errorf("%s: expected a Hugging Face model directory with a %s", dir, transformers.ConfigFile)
+// For a dlnode run, the error matches [ErrIncompatible]. To use a fine-tuned encoder, export it (dlnode export RUN DIR/) and load that
+// directory.
+func LoadEncoder(model string) (*Encoder, error) {
+	dir, err := locate.Encoder(context.Background(), model, dataset.Env{})
+	if errors.Is(err, locate.ErrRun) {
+		return nil, inference.Incompatible(err)
+	}
+	if err != nil {
+		return nil, err
 	}
 	e, err := transformers.Open(dir)
 	if err != nil {

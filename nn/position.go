@@ -137,12 +137,12 @@ type positions struct {
 	wavelength float64 // of sines and cosines
 	maxSize    int     // number of positions in their table
 
-	y, waves []float32
+	waves []float32
 }
 
 func (p positions) bind(mem *arena, maxBatch int) op {
 	if !p.inPlace {
-		p.y = mem.take(maxBatch * p.steps * p.d)
+		mem.output(maxBatch * p.steps * p.d)
 	}
 	if p.wavelength > 0 {
 		p.waves = mem.take(p.maxSize * p.d)
@@ -154,7 +154,7 @@ func (p positions) bind(mem *arena, maxBatch int) op {
 func (p *positions) forward(w *Workspace, x []float32) []float32 {
 	y := x
 	if !p.inPlace {
-		y = p.y[:len(x)]
+		y = w.output(len(x))
 		w.copy(y, x)
 	}
 	table := p.waves

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 )
 
 func (m *Main) newEmbedCommand() *cobra.Command {
@@ -23,9 +24,9 @@ func (m *Main) newEmbedCommand() *cobra.Command {
 		Short: "Compute text embeddings",
 		Long: "Print an embedding for each line of the text files, as one JSON array per line. Texts of similar meaning\n" +
 			"have similar embeddings, which makes them useful for search, for clustering, and as features of a table.\n\n" +
-			"MODEL is the directory of a Hugging Face encoder such as all-MiniLM-L6-v2: BERT, DistilBERT, or a model\n" +
-			"of the same architecture. The embeddings match those of sentence-transformers. FILE may be - for standard\n" +
-			"input. Blank lines are skipped and long texts are truncated, each with a warning.",
+			"MODEL is a Hugging Face encoder of the BERT family: a name such as sentence-transformers/all-MiniLM-L6-v2,\n" +
+			"or a directory. The embeddings match those of sentence-transformers. FILE may be - for standard input.\n" +
+			"Blank lines are skipped and long texts are truncated, each with a warning.",
 		Args: takes("MODEL", "FILE..."),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := interruptible(c.Context())
@@ -37,23 +38,32 @@ func (m *Main) newEmbedCommand() *cobra.Command {
 	return c
 }
 
+// loadEncoder loads an encoder, and shows the progress of its download.
+func (m *Main) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
+	env, meter := m.dataEnv(), m.newMeter()
+	env.Progress = meter.show
+	dir, err := locate.Encoder(ctx, model, env)
+	meter.end()
+	if errors.Is(err, locate.ErrRun) {
+		err = fmt.Errorf(`%w
+To run inference with its model: dlnode predict %s FILE...
+If it fine-tuned a published encoder, export it, and pass that directory:
+  dlnode export %[2]s DIR/`, err, model)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return infer.LoadEncoder(dir)
+}
+
 // embedBatch is the number of texts that are embedded before the results are printed.
 const embedBatch = 4096
 
-func (m *Main) embed(ctx context.Context, folder string, files []string, encoding string) error {
-	if err := checkModelPath(folder); err != nil {
-		return err
-	}
+func (m *Main) embed(ctx context.Context, model string, files []string, encoding string) error {
 	if err := checkTextFiles(files); err != nil { // before the encoder is loaded, which takes seconds
 		return err
 	}
-	encoder, err := infer.LoadEncoder(folder)
-	if errors.Is(err, infer.ErrIncompatible) {
-		err = fmt.Errorf(`%w
-To run inference with its model: dlnode predict %s FILE...
-If it fine-tuned a Hugging Face encoder, export the weights into a copy of that encoder's directory, and pass the copy:
-  dlnode export %[2]s COPY/model.safetensors`, err, folder)
-	}
+	encoder, err := m.loadEncoder(ctx, model)
 	if err != nil {
 		return exit(codeData, err)
 	}

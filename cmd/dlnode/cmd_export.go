@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"text/tabwriter"
@@ -12,19 +13,24 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/onnx"
+	"github.com/dlnode/dlnode/internal/family"
 )
 
 func (m *Main) newExportCommand() *cobra.Command {
 	o := onnx.Options{Version: release()}
 	c := &cobra.Command{
-		Use:   "export CHECKPOINT FILE",
-		Short: "Export a model to ONNX, or its weights to safetensors",
-		Long: "Export the model of a checkpoint to ONNX, for inference in Python, C++, browsers and on phones.\n" +
-			"Scaling of pixels and numeric columns is part of the exported model. FILE.safetensors exports the weights\n" +
-			"without the graph. Both formats store the preprocessing in their metadata. LoRA adapters are merged into\n" +
-			"their base weights. An existing file is replaced.\n" +
+		Use:   "export CHECKPOINT FILE|DIR/",
+		Short: "Export a model to ONNX, to safetensors, or to a Hugging Face directory",
+		Long: "Export the model of a checkpoint. The name of the output selects the format:\n\n" +
+			"  FILE.onnx         the model for inference in Python, C++, browsers and on phones, including the scaling\n" +
+			"                    of pixels and numeric columns\n" +
+			"  FILE.safetensors  the weights without the graph\n" +
+			"  DIR/              a fine-tuned published model (a job with pretrained), in the format in which\n" +
+			"                    transformers, sentence-transformers or timm loads it\n\n" +
+			"The weights of a published model keep their original names and layouts. Other files store the preprocessing\n" +
+			"in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
 			checkpointHelp,
-		Args: takes("CHECKPOINT", "FILE"),
+		Args: takes("CHECKPOINT", "FILE|DIR/"),
 		RunE: func(_ *cobra.Command, args []string) error { return m.export(args[0], args[1], o) },
 	}
 	c.Flags().IntVar(&o.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
@@ -34,8 +40,11 @@ func (m *Main) newExportCommand() *cobra.Command {
 
 func (m *Main) export(path, file string, o onnx.Options) error {
 	ext := filepath.Ext(file)
-	if ext != ".onnx" && ext != ".safetensors" { // it may be something that the user did not want to replace
-		return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights", file)
+	if ext != ".onnx" && ext != ".safetensors" {
+		if ext != "" { // it may be something that the user did not want to replace
+			return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights, or in / for a directory", file)
+		}
+		return m.exportDirectory(path, file, (*family.Run).Export)
 	}
 	if o.Opset < onnx.OldestOpset || o.Opset > onnx.NewestOpset {
 		return usage("--opset: %d is not allowed (want %d to %d)", o.Opset, onnx.OldestOpset, onnx.NewestOpset)
@@ -55,6 +64,35 @@ func (m *Main) export(path, file string, o onnx.Options) error {
 	return err
 }
 
+// exportDirectory writes a fine-tuned published model to a directory.
+func (m *Main) exportDirectory(path, dir string, write func(*family.Run, string) ([]string, error)) error {
+	snap, at, err := m.loadCheckpoint(path)
+	if err != nil {
+		return err
+	}
+	run, err := family.Restore(snap)
+	if errors.Is(err, family.ErrNoOrigin) {
+		return usage("%s: %w, so the file name must end in .onnx, or in .safetensors to export only the weights", at, err)
+	}
+	if err != nil {
+		return exit(codeData, fmt.Errorf("%s: %w", at, err))
+	}
+	return m.exportPublished(run, at, dir, write)
+}
+
+// exportPublished writes a fine-tuned published model, and prints what was written.
+func (m *Main) exportPublished(run *family.Run, at, to string, write func(*family.Run, string) ([]string, error)) error {
+	notes, err := write(run, to)
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		m.notef("%s", note)
+	}
+	_, err = fmt.Fprintf(m.Stdout, "%s: %s, as fine-tuned in %s\n", to, run.Name, at)
+	return err
+}
+
 func (m *Main) exportModel(snap *checkpoint.Snapshot, at, file string, o onnx.Options) error {
 	model, err := onnx.Export(snap, o)
 	if err != nil {
@@ -71,6 +109,13 @@ func (m *Main) exportModel(snap *checkpoint.Snapshot, at, file string, o onnx.Op
 }
 
 func (m *Main) exportWeights(snap *checkpoint.Snapshot, at, file string, o onnx.Options) error {
+	if run, err := family.Restore(snap); err == nil {
+		return m.exportPublished(run, at, file, (*family.Run).ExportWeights)
+	}
+	if _, err := os.Stat(filepath.Join(filepath.Dir(file), family.ConfigFile)); err == nil {
+		m.notef("warning: %s has dlnode's tensor names, which transformers and sentence-transformers do not load "+
+			"(to export a model for them, train a job with pretrained, and export it to a directory)", file)
+	}
 	var content bytes.Buffer
 	tensors, err := onnx.WriteWeights(&content, snap, o)
 	if err != nil {

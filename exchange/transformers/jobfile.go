@@ -14,6 +14,8 @@ const defaultLength = 128
 
 // Job returns a job file that fine-tunes the model for text classification. name is the run's name, folder the directory with the
 // tokenizer, weights the weights file, and command the training command to show in the first comment.
+//
+// Deprecated: Name the model in the field pretrained of a job, which also keeps its head and can be exported.
 func (m *Model) Job(name, folder, weights, command string) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
