@@ -1,0 +1,69 @@
+package family
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+func init() { register("gpt2", gpt2) }
+
+// gpt2 describes GPT-2 (Radford et al. 2019). Its Conv1D modules store their weights as [in, out], like dlnode's kernels.
+func gpt2(d *directory, n *network) {
+	c := d.config
+	c.harmless("n_ctx", "attn_pdrop", "embd_pdrop", "resid_pdrop", "reorder_and_upcast_attn",
+		"summary_type", "summary_use_proj", "summary_activation", "summary_proj_to_labels", "summary_first_dropout")
+	c.only("scale_attn_weights", true)
+	c.only("scale_attn_by_inverse_layer_idx", false)
+	c.only("add_cross_attention", false)
+	n.exportAs("GPT2LMHeadModel")
+	n.Head, n.Length, n.Width = Language, c.size("n_positions", 1024), c.size("n_embd", 768)
+	base, block := n.base("transformer."), gpt2Block(c, n.Width)
+	block.Dropout = n.dropout
+	n.ignore(".attn.bias", ".attn.masked_bias") // the causal mask
+
+	tokens := nn.NewTokenAndPositionEmbedding(c.size("vocab_size", 50257), n.Length, n.Width)
+	tokens.Name = "embeddings"
+	if n.add(tokens); n.dropout > 0 {
+		n.add(nn.NewDropout(n.dropout))
+	}
+	n.tensor(base+"wte.weight", nil, "embeddings/token_embedding/embeddings")
+	n.tensor(base+"wpe.weight", nil, "embeddings/position_embedding/embeddings")
+
+	for i := range c.count("n_layer", 12) {
+		block.Name = blockName(i)
+		n.add(&nn.TransformerDecoder{TransformerBlock: block})
+		theirs := fmt.Sprintf("%sh.%d.", base, i)
+		conv1D := func(published string, ours ...string) {
+			var kernels, biases []string
+			for _, layer := range ours {
+				kernels, biases = append(kernels, block.Name+"/"+layer+"/kernel"), append(biases, block.Name+"/"+layer+"/bias")
+			}
+			n.tensor(theirs+published+".weight", nil, kernels...)
+			n.tensor(theirs+published+".bias", nil, biases...)
+		}
+		n.norm(theirs+"ln_1", block.Name+"/self_attention_layer_norm")
+		conv1D("attn.c_attn", "self_attention/query", "self_attention/key", "self_attention/value")
+		conv1D("attn.c_proj", "self_attention/attention_output")
+		n.norm(theirs+"ln_2", block.Name+"/feedforward_layer_norm")
+		conv1D("mlp.c_fc", "feedforward_intermediate_dense")
+		conv1D("mlp.c_proj", "feedforward_output_dense")
+	}
+
+	norm := nn.NewLayerNormalization()
+	norm.Name, norm.Epsilon = "output_norm", block.LayerNormEpsilon
+	n.add(norm)
+	n.norm(base+"ln_f", norm.Name)
+	n.languageHead(d, tokens.VocabularySize, get(c, "tie_word_embeddings", true))
+}
+
+// gpt2Block reads the settings that all blocks share.
+func gpt2Block(c *settings, width int) nn.TransformerBlock {
+	b := nn.NewTransformerDecoder(c.size("n_inner", 4*width), c.size("n_head", 12)).TransformerBlock
+	if width%b.NumHeads != 0 {
+		c.reject("n_head", "a divisor of n_embd (%d)", width)
+	}
+	b.NormalizeFirst, b.Activation = true, c.activation("activation_function", "gelu_new")
+	b.LayerNormEpsilon = c.number("layer_norm_epsilon", 1e-5, minEpsilon, 1)
+	return b
+}

@@ -1,0 +1,110 @@
+package family
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+func init() { register("llama", llama) }
+
+// llama describes Llama (Touvron et al. 2023) and the models with its architecture, such as SmolLM2 and TinyLlama.
+func llama(d *directory, n *network) {
+	c := d.config
+	c.harmless("pretraining_tp", "is_llama_config")
+	c.only("rope_interleaved", false)
+	bias := get(c, "attention_bias", false)
+	if get(c, "mlp_bias", false) != bias {
+		c.reject("mlp_bias", "the value of attention_bias, %t", bias)
+	}
+	n.exportAs("LlamaForCausalLM")
+	n.Length = c.size("max_position_embeddings", 2048)
+	n.llamaBackbone(d, bias, false)
+}
+
+// llamaBackbone adds all layers of a model with Llama's architecture and tensor names.
+func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
+	c := d.config
+	c.harmless("attention_dropout")
+	n.Head, n.Width = Language, c.size("hidden_size", 0)
+	base, block := n.base("model."), llamaBlock(c, n.Width)
+	block.UseBias, block.QKVBias, block.Dropout = bias, qkvBias, n.dropout
+	n.ignore("rotary_emb.inv_freq")
+
+	tokens := nn.NewEmbedding(c.size("vocab_size", 0), n.Width)
+	tokens.Name = "embeddings"
+	n.add(tokens)
+	n.tensor(base+"embed_tokens.weight", nil, "embeddings/embeddings")
+
+	for i := range c.count("num_hidden_layers", 0) {
+		block.Name = blockName(i)
+		n.add(&nn.TransformerDecoder{TransformerBlock: block})
+		theirs := fmt.Sprintf("%slayers.%d.", base, i)
+		linear := func(published, ours string, hasBias bool) {
+			if ours = block.Name + "/" + ours; hasBias {
+				n.linear(theirs+published, ours)
+			} else {
+				n.tensor(theirs+published+".weight", linearAxes, ours+"/kernel")
+			}
+		}
+		n.tensor(theirs+"input_layernorm.weight", nil, block.Name+"/self_attention_layer_norm/scale")
+		linear("self_attn.q_proj", "self_attention/query", bias || qkvBias)
+		linear("self_attn.k_proj", "self_attention/key", bias || qkvBias)
+		linear("self_attn.v_proj", "self_attention/value", bias || qkvBias)
+		linear("self_attn.o_proj", "self_attention/attention_output", bias)
+		n.tensor(theirs+"post_attention_layernorm.weight", nil, block.Name+"/feedforward_layer_norm/scale")
+		linear("mlp.gate_proj", "feedforward_gate_dense", bias)
+		linear("mlp.up_proj", "feedforward_intermediate_dense", bias)
+		linear("mlp.down_proj", "feedforward_output_dense", bias)
+	}
+
+	norm := nn.NewRMSNormalization()
+	norm.Name, norm.Epsilon = "output_norm", block.LayerNormEpsilon
+	n.add(norm)
+	n.tensor(base+"norm.weight", nil, "output_norm/scale")
+	n.languageHead(d, tokens.InputDim, get(c, "tie_word_embeddings", false))
+}
+
+// llamaBlock reads the settings that all blocks share.
+func llamaBlock(c *settings, width int) nn.TransformerBlock {
+	b := nn.NewTransformerDecoder(c.size("intermediate_size", 0), c.size("num_attention_heads", 0)).TransformerBlock
+	b.Gated, b.NormalizeFirst, b.Normalization = true, true, "rms_normalization"
+	b.Activation, b.LayerNormEpsilon = c.activation("hidden_act", "silu"), c.number("rms_norm_eps", 1e-6, minEpsilon, 1)
+	if b.NumKeyValueHeads = c.size("num_key_value_heads", b.NumHeads); b.NumHeads%b.NumKeyValueHeads != 0 {
+		c.reject("num_key_value_heads", "a divisor of num_attention_heads (%d)", b.NumHeads)
+	}
+	if b.KeyDim = c.size("head_dim", width/b.NumHeads); b.KeyDim%2 != 0 {
+		c.reject("head_dim", "an even number")
+	}
+	b.Rotary, b.RotaryScaling = rotary(c)
+	return b
+}
+
+// rotary reads the settings of rotary position embeddings. Version 5 of transformers moved them to rope_parameters.
+func rotary(c *settings) (wavelength float64, scaling nn.RotaryScaling) {
+	section, kind := "rope_parameters", "rope_type"
+	if c.has("rope_scaling") {
+		section = "rope_scaling"
+	}
+	s := c.section(section)
+	if s.harmless("type"); s.has("type") && !s.has(kind) {
+		kind = "type"
+	}
+	c.only("partial_rotary_factor", 1)
+	s.only("partial_rotary_factor", 1)
+	wavelength = s.number("rope_theta", c.number("rope_theta", 10000, 1, 1e12), 1, 1e12)
+	switch s.oneOf(kind, "default", "default", "linear", "llama3") {
+	case "llama3":
+		scaling.OriginalLength = s.size("original_max_position_embeddings", 0)
+		scaling.LowFrequencyFactor = s.number("low_freq_factor", 0, minEpsilon, maxSize)
+		scaling.HighFrequencyFactor = s.number("high_freq_factor", 0, scaling.LowFrequencyFactor, maxSize)
+		fallthrough
+	case "linear":
+		scaling.Factor = s.number("factor", 0, 1, 1e6)
+	default: // an unsupported type is reported once, not with each of its parameters
+		for key := range s.values {
+			s.harmless(key)
+		}
+	}
+	return wavelength, scaling
+}
