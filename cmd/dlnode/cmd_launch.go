@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -156,6 +157,11 @@ func (f launchFlags) check(j *job.Job) error {
 	return nil
 }
 
+// nodeThreads returns the number of compute threads of each node.
+func (f launchFlags) nodeThreads() int {
+	return cmp.Or(f.threads, max(1, supervise.Processors()/f.nodes))
+}
+
 // loopbackPage returns an address for a live page that only this machine can read. The machine may be IPv6-only.
 func loopbackPage() string { return net.JoinHostPort(supervise.Loopback(), "0") }
 
@@ -236,9 +242,6 @@ func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display
 	if err != nil {
 		return fleet.Config{}, fmt.Errorf("cannot locate the dlnode executable to start nodes: %w", err)
 	}
-	if f.threads == 0 {
-		f.threads = max(1, supervise.Processors()/f.nodes)
-	}
 	args := []string{"--log-level", f.logLevel}
 	if f.minNodes > 0 {
 		args = append(args, "--min-nodes", strconv.Itoa(f.minNodes))
@@ -259,7 +262,7 @@ func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display
 	return fleet.Config{
 		HTTP: f.http, Ready: printPage(d),
 		Program: program, Env: m.Env, Job: path, JobName: j.Name, Dir: fleet.Layout(f.dir),
-		Nodes: f.nodes, Threads: f.threads, Pin: f.pin && m.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: f.data.argsOf, Display: d,
+		Nodes: f.nodes, Threads: f.nodeThreads(), Pin: f.pin && m.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: f.data.argsOf, Display: d,
 		Policy: supervise.Policy{
 			MaxRestarts: f.maxRestarts, LeaveGrace: f.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
 		},
@@ -292,7 +295,8 @@ type preparedData struct {
 }
 
 // prepareData downloads and decodes the data of a job into the cache, so that the nodes don't all do
-// it, and builds the model, so that an error appears once. With --data-cache each node has a cache of its own.
+// it, builds the model and checks that all nodes fit into memory, so that an error appears once.
+// With --data-cache each node has a cache of its own.
 func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data preparedData, err error) {
 	if f.data.source != fromPeers && f.data.cache != 0 {
 		return data, nil
@@ -314,7 +318,10 @@ func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data
 	}
 	data.notes, err = t.Notes()
 	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
-	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil {
+	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && f.nodes > 0 {
+		err = t.CheckMemory(f.nodeThreads(), f.nodes)
+	}
+	if err == nil {
 		data.forked, err = existing.KeepStart(t)
 	}
 	return data, err

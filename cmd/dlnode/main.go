@@ -14,7 +14,7 @@
 // in the same way:
 //
 //	0  finished, or stopped on request
-//	1  transient failure, or a check found a difference
+//	1  transient failure, not enough memory, or a check found a difference
 //	2  invalid flag, argument or job file
 //	3  the data or a checkpoint is missing or corrupt
 //	4  the node, checkpoint or file belongs to a different job or dataset
@@ -123,6 +123,9 @@ func (m *Main) prepare() error {
 	if m.getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memlimit.Bytes() / 10 * 9)
 	}
+	if m.getenv("GOGC") == "" {
+		memlimit.LimitGarbage()
+	}
 	if err := kernel.CheckMode(); err != nil {
 		return err
 	}
@@ -160,9 +163,10 @@ type exitError struct {
 func (e *exitError) Error() string { return e.err.Error() }
 func (e *exitError) Unwrap() error { return e.err }
 
-// exit gives an error an exit code, unless it is nil or has one.
+// exit gives an error an exit code, unless it is nil or has one. A lack of memory keeps the code of a transient failure: the job
+// is valid, and may fit on the machine of the next start.
 func exit(code int, err error) error {
-	if err == nil || errors.As(err, new(*exitError)) {
+	if err == nil || errors.As(err, new(*exitError)) || errors.As(err, new(*memlimit.Error)) {
 		return err
 	}
 	return &exitError{code, err}

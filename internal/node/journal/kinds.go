@@ -12,7 +12,7 @@ var (
 		report.EventPace, report.EventNonfinite, report.EventSumMismatch, report.EventSkipped, report.EventEarlyStop, report.EventWaiting,
 		report.EventFault, report.EventRollback, report.EventData, report.EventViewRejected, report.EventStandby,
 	}, openings...)
-	routine = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync}
+	routine = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync, report.EventCheckpointPause}
 )
 
 // Opening reports whether an event of this kind, about this node, starts a generation. It is vague if it doesn't name the cause.

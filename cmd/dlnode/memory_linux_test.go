@@ -1,0 +1,25 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/job"
+)
+
+func TestALackOfMemoryIsNoUsageError(t *testing.T) {
+	j, err := job.Parse("job.yaml", []byte("{data: synthetic, model: [{dense: {units: 4, activation: softmax}}], loss: sparse_categorical_crossentropy}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &Main{Stderr: io.Discard}
+	_, err = m.prepareData(t.Context(), j, launchFlags{dir: t.TempDir(), nodes: 10_000_000})
+	if err == nil || !strings.Contains(err.Error(), "on 10000000 local nodes") {
+		t.Fatalf("got %v", err)
+	}
+	if code := m.fail(loadError(t.Context(), &agent.ConfigError{Err: err})); code != codeFailed {
+		t.Errorf("exit code %d", code)
+	}
+}
