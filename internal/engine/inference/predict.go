@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -57,7 +58,7 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
-	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), target: labels, params: make([]float32, model.NumParams())}
+	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), target: labels}
 	if len(m.Outputs) == 0 {
 		info.Labels = []dataset.Label{{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}}
 	}
@@ -71,10 +72,29 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if p.spec = spec; pre != nil && pre.Preprocess != nil {
 		p.text = pre.Preprocess.Windows
 	}
+	if p.params = sharedParams(model, snap.Model); p.params != nil {
+		return p, nil
+	}
+	p.params = make([]float32, model.NumParams())
 	if err := tensors.Copy(tensors.Of(model, "", p.params), snap.Model); err != nil {
 		return nil, fmt.Errorf("samples of shape %v are incompatible with the model in the checkpoint: %w", input, err)
 	}
 	return p, nil
+}
+
+// sharedParams returns the parameter vector of a model if the tensors are the parts of one, as those of a published model are. Otherwise
+// it returns nil.
+func sharedParams(m *nn.Model, all []checkpoint.Tensor) []float32 {
+	if len(all) == 0 || cap(all[0].Data) < m.NumParams() {
+		return nil
+	}
+	params := all[0].Data[:m.NumParams()]
+	if !slices.EqualFunc(all, m.Tensors(), func(a checkpoint.Tensor, t nn.Tensor) bool {
+		return a.Name == t.Name && slices.Equal(a.Shape, t.Shape) && len(a.Data) > 0 && &a.Data[0] == &params[t.Off]
+	}) {
+		return nil
+	}
+	return params
 }
 
 // OfTask returns the model of a task with the given parameters of all layers, which it shares. It can't generate text.
