@@ -87,6 +87,6 @@ func TestTheLossOfChatsIsTheMeanOverAllAnswerTokens(t *testing.T) {
 func TestChatsGiveTheSameStateOnAnyNodes(t *testing.T) {
 	t.Parallel()
 	for i, sync := range []string{"", "sync: {virtual_workers: 3}", "sync: {virtual_workers: 3, local_steps: 2}"} {
-		sameStateEveryWay(t, chatTask(t, "batch: {global: 10, microbatch: 2}\noptimizer: {adam: 0.01}\nepochs: 1\n"+sync), i)
+		sameStateEveryWay(t, chatTask(t, "batch: {global: 12, microbatch: 2}\noptimizer: {adam: 0.01}\nepochs: 1\n"+sync), i)
 	}
 }
