@@ -156,14 +156,24 @@ func (r *Run) settings() (map[string]io.WriterTo, error) {
 		}
 		all[name] = content
 	}
-	if t := TokenizerOf(r.Preprocessing.Preprocess); t != nil {
-		content, err := t.MarshalJSON()
-		if err != nil {
-			return nil, err
-		}
-		all[tokenizerFile] = bytes.NewReader(content)
+	more, err := tokenizerFiles(r.Preprocessing.Preprocess)
+	for name, content := range more {
+		all[name] = bytes.NewReader(content)
 	}
-	return all, nil
+	return all, err
+}
+
+// tokenizerFiles returns the files that hold the tokenizer of a preprocessing, and for a language model its other settings.
+func tokenizerFiles(p *dataset.Preprocess) (map[string][]byte, error) {
+	if p.Windows != nil {
+		return p.Windows.Files()
+	}
+	t := TokenizerOf(p)
+	if t == nil {
+		return nil, nil
+	}
+	content, err := t.MarshalJSON()
+	return map[string][]byte{tokenizerFile: content}, err
 }
 
 // headSettings returns the values of config.json that describe the trained classifier.
