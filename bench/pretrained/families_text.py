@@ -77,7 +77,7 @@ def reranker(bench, name):
     """A cross-encoder, fine-tuned on scores."""
     write_samples([-8.5, 3, 0.25])
     model = AutoModelForSequenceClassification.from_pretrained(name)
-    bench.compare("published", bench.predict(name, "--columns", "text,pair", "table.csv"), outputs(model, name, True))
+    bench.compare("published", bench.predict(name, "--pair", "text,pair", "table.csv"), outputs(model, name, True))
     round_trip(bench, job(name, PAIRED, "mean_squared_error"), pairs=True)
 
 

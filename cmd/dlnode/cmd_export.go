@@ -18,6 +18,7 @@ import (
 
 func (m *Main) newExportCommand() *cobra.Command {
 	o := onnx.Options{Version: release()}
+	adapter := false
 	c := &cobra.Command{
 		Use:   "export CHECKPOINT FILE|DIR/",
 		Short: "Export a model to ONNX, to safetensors, or to a Hugging Face directory",
@@ -31,8 +32,17 @@ func (m *Main) newExportCommand() *cobra.Command {
 			"in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE|DIR/"),
-		RunE: func(_ *cobra.Command, args []string) error { return m.export(args[0], args[1], o) },
+		RunE: func(_ *cobra.Command, args []string) error {
+			if !adapter {
+				return m.export(args[0], args[1], o)
+			}
+			if filepath.Ext(args[1]) != "" {
+				return usage("%s: --adapter writes a directory; end its name with /", args[1])
+			}
+			return m.exportDirectory(args[0], args[1], (*family.Run).ExportAdapter)
+		},
 	}
+	c.Flags().BoolVar(&adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
 	c.Flags().IntVar(&o.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&o.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
