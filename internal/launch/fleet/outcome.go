@@ -18,6 +18,7 @@ import (
 type Failure struct {
 	Status int // common exit status of all nodes, or 1 if they differ
 	Text   string
+	Killed bool // a node ended by SIGKILL
 }
 
 func (f *Failure) Error() string { return f.Text }
@@ -47,7 +48,7 @@ func agree(results map[string]*train.Result) (*train.Result, error) {
 		common.Assessment = assessment
 		return common, nil
 	}
-	return nil, &Failure{1, "the results of the nodes differ:" + nodesByText(nodes)}
+	return nil, &Failure{Status: 1, Text: "the results of the nodes differ:" + nodesByText(nodes)}
 }
 
 // unconfirmed returns how the finished nodes ended, or nil if one of them exited with status 0.
@@ -101,7 +102,8 @@ func failure(reports []supervise.Report, result func(id string) *train.Result) e
 	if len(reasons) == 0 {
 		return nil
 	}
-	f := &Failure{1, "no node finished:" + nodesByText(reasons)}
+	f := &Failure{Status: 1, Text: "no node finished:" + nodesByText(reasons)}
+	f.Killed = slices.ContainsFunc(reports, func(n supervise.Report) bool { return n.Last.Killed() })
 	if len(statuses) == 1 {
 		f.Status = slices.Collect(maps.Keys(statuses))[0]
 	}

@@ -49,6 +49,9 @@ type Exit struct {
 // Values of Exit.Signal.
 var sigkill, sigabrt = syscall.SIGKILL.String(), syscall.SIGABRT.String()
 
+// Killed reports whether the process ended by SIGKILL.
+func (e Exit) Killed() bool { return e.Signal == sigkill }
+
 // Crashed reports whether the process ended as the Go runtime does after a panic or a failed allocation. Its log has the cause.
 func (e Exit) Crashed() bool { return e.Signal == sigabrt }
 

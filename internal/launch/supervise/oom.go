@@ -22,7 +22,7 @@ func newOOMKills(root fs.FS) *oomKills {
 
 // mark sets OutOfMemory if a process was killed and the kernel has counted a kill that no earlier exit accounts for.
 func (o *oomKills) mark(e Exit) Exit {
-	if e.Signal == sigkill && o.count() > o.explained {
+	if e.Killed() && o.count() > o.explained {
 		o.explained++
 		e.OutOfMemory = true
 	}

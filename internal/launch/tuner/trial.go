@@ -131,7 +131,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		switch {
 		case again && idle < maxIdle:
 			continue
-		case again && strings.Contains(err.Error(), "ended by signal: killed"):
+		case again && died.Killed:
 			return r.failed("the system repeatedly killed its process, possibly because it ran out of memory"), nil
 		}
 		if r.t.cfg.Program != "" {
@@ -337,15 +337,16 @@ func (r *trial) judge() {
 // reason returns why the trial fails on every machine that has no more memory, and "" if it may continue.
 func (r *trial) reason(o fleet.Outcome, err error) string {
 	text := err.Error()
-	if failed := (*fleet.Failure)(nil); errors.As(err, &failed) && failed.Status == 5 {
+	failed := &fleet.Failure{}
+	if errors.As(err, &failed) && failed.Status == 5 {
 		if n := o.Nodes[fleet.NodeID(1)]; n != nil && n.Error != "" {
 			text = n.Error
 		}
 		line, _, _ := strings.Cut(text, "\n")
 		return line
 	}
-	for _, memory := range []string{"out of memory", "cannot allocate memory"} {
-		if strings.Contains(text, memory) {
+	for _, memory := range []string{"out of memory", "cannot allocate memory", "not enough memory"} {
+		if strings.Contains(text, memory) && !failed.Killed { // the system may have killed it because of another process
 			return "out of memory"
 		}
 	}

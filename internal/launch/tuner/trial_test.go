@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -29,6 +30,22 @@ func TestAnUndefinedObjectiveScoresZeroOnlyIfThatIsItsWorstValue(t *testing.T) {
 		got := r.result(fleet.Outcome{Finished: true, Result: train.Result{Scalars: []string{c.objective}, History: history, SavedEpoch: 2}})
 		if got.State != c.want || got.Score != 0 {
 			t.Errorf("%s, numerics %d: got %+v, want the state %v and the score 0", c.objective, c.numerics, got, c.want)
+		}
+	}
+}
+
+func TestATrialThatDoesNotFitFailsButAKilledOneIsTriedAgain(t *testing.T) {
+	for want, failures := range map[string][]error{
+		"out of memory": {
+			&memlimit.Error{},
+			&fleet.Failure{Status: 1, Text: "node-1: crashed: fatal error: runtime: out of memory"},
+		},
+		"": {&fleet.Failure{Status: 1, Text: "node-1: was killed by the system: out of memory", Killed: true}},
+	} {
+		for _, err := range failures {
+			if got := (&trial{}).reason(fleet.Outcome{}, err); got != want {
+				t.Errorf("%v: got %q, want %q", err, got, want)
+			}
 		}
 	}
 }
