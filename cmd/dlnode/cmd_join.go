@@ -72,6 +72,7 @@ type joiner struct {
 	addr   string // host:port of the gRPC server that invites this node
 	secret clusterSecret
 	client *rpc.Client
+	strict *rpc.Client // needs the secret even for a node of the same user on this machine, as gossip does
 	record joinRecord
 	log    *slog.Logger
 }
@@ -101,9 +102,11 @@ func (m *Main) join(ctx context.Context, address string, f joinFlags) error {
 	if err != nil {
 		return err
 	}
-	config.TrustUser = false // gossip needs the secret on this machine, too
 	j.client = rpc.NewClient(config)
 	defer j.client.Close()
+	config.TrustUser = false
+	j.strict = rpc.NewClient(config)
+	defer j.strict.Close()
 	ctx, stop := m.untilStopped(ctx, f.supervised)
 	defer stop()
 	return j.serve(ctx)
@@ -140,7 +143,7 @@ func (j *joiner) awaitRun(ctx context.Context, finished [32]byte) (*joinedRun, e
 		j.log.Warn("cannot read which run this node has joined before", "error", err)
 	}
 	for reported := ""; ctx.Err() == nil; pauseFor(ctx, askInterval) {
-		inv, err := agent.AskToJoin(ctx, j.client, j.addr)
+		inv, err := j.ask(ctx)
 		switch {
 		case ctx.Err() != nil:
 			continue
@@ -165,6 +168,14 @@ func (j *joiner) awaitRun(ctx context.Context, finished [32]byte) (*joinedRun, e
 		return nil, nil
 	}
 	return nil, errLeft
+}
+
+// ask checks that the node at the address accepts the secret, and returns its invitation.
+func (j *joiner) ask(ctx context.Context) (*agent.Invitation, error) {
+	if _, err := j.strict.Ping(ctx, j.addr, 0); err != nil && wire.KindOf(err) != wire.Rejected { // only an authenticated call is rejected
+		return nil, err
+	}
+	return agent.AskToJoin(ctx, j.client, j.addr)
 }
 
 // train runs a node until it has finished the run, or has to leave it.

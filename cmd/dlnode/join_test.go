@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // TestJoinScripts runs sessions on several machines, which are directories with their own configuration.
 func TestJoinScripts(t *testing.T) {
 	t.Parallel()
 	testscript.Run(t, testscript.Params{
-		Dir: filepath.Join("testdata", "join"), RequireExplicitExec: true, Setup: isolate,
+		Dir: filepath.Join("testdata", "join"), RequireExplicitExec: true, Setup: isolate, Condition: longtest.Condition,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "port": port, "await": await, "lacks": lacks},
 	})
 }
