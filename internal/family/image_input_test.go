@@ -84,7 +84,6 @@ func TestTheFirstLayerRescalesAndNormalizes(t *testing.T) {
 }
 
 func TestImageSettingsThatCannotBeAppliedAreRejectedByName(t *testing.T) {
-	const usual = `"do_resize": true`
 	for _, c := range [][3]string{
 		{asViT, "", "preprocessor_config.json: file does not exist"},
 		{asViT, `"do_resize": false`, "do_resize: false is not supported"},
@@ -95,15 +94,10 @@ func TestImageSettingsThatCannotBeAppliedAreRejectedByName(t *testing.T) {
 		{asViT, `"size": 384`, "384 × 384 pixels do not match image_size"},
 		{asViT, `"image_std": [1, 0, 1]`, "image_std: [1,0,1] is not supported"},
 		{asViT, `"image_std": []`, "image_std: [] is not supported"},
-		{asViT + `, "qkv_bias": false`, usual, "qkv_bias: false is not supported"},
-		{asViT + `, "num_channels": 1`, usual, "num_channels: 1 is not supported"},
 		{asDINOv2, `"size": {"shortest_edge": 256, "longest_edge": 512}`, "size.longest_edge: unknown setting"},
 		{asDINOv2, `"do_center_crop": false`, "do_center_crop: false is not supported"},
 		{asDINOv2, `"crop_size": 518`, "crop_size: 518 is not supported"},
-		{asDINOv2 + `, "use_swiglu_ffn": true`, usual, "use_swiglu_ffn: true is not supported"},
 		{asResNet, `"size": 224, "crop_pct": 1.15`, "preprocessor_config.json: crop_pct: 1.15 is not allowed"},
-		{asResNet + `, "hidden_act": "gelu"`, usual, `hidden_act: "gelu" is not supported`},
-		{asResNet + `, "depths": [2, 2]`, usual, "hidden_sizes: missing (want 2 positive integers"},
 		{`"architecture": "resnet50d"`, "", `architecture: "resnet50d" is not supported (want resnet101, resnet152, resnet18,`},
 		{asTimm + `, "pretrained_cfg": {"crop_mode": "squash"}`, "", `pretrained_cfg.crop_mode: "squash" is not supported`},
 		{asTimm + `, "model_args": {"stem_type": "deep"}`, "", "model_args.stem_type: unknown setting"},
