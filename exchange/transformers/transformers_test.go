@@ -1,9 +1,12 @@
 package transformers
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,17 +86,48 @@ func TestUnsupportedConfigurationsAreRejected(t *testing.T) {
 	t.Parallel()
 	const size = `, "vocab_size": 9, "hidden_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2, "intermediate_size": 8, "max_position_embeddings": 9}`
 	for config, want := range map[string]string{
-		`[]`:                     "invalid model configuration",
-		`{}`:                     `model_type: "" is not allowed (want bert, `,
-		`{"model_type": "t5"}`:   `model_type: "t5" is not allowed (want bert, `,
-		`{"model_type": 5}`:      "model_type: json",
-		`{"model_type": "bert"}`: "num_hidden_layers: 0 is not allowed (want 1 to 1000)",
-		`{"model_type": "bert", "hidden_act": "gelu_fast"` + size:                 `hidden_act: "gelu_fast" is not allowed (want gelu, `,
+		`[]`:                            "expected a JSON object",
+		`{}`:                            "model_type: missing (want bert, ",
+		`{"model_type": "t5"}`:          `model_type: "t5" is not supported (want bert, `,
+		`{"model_type": 5}`:             "model_type: 5 is not supported",
+		`{"model_type": "bert"}`:        "vocab_size: missing",
+		`{"model_type": "llama"` + size: "use the field pretrained",
+		`{"model_type": "bert", "hidden_act": "gelu_fast"` + size:                 `hidden_act: "gelu_fast" is not supported (want gelu, `,
 		`{"model_type": "bert", "position_embedding_type": "relative_key"` + size: "position_embedding_type",
 		`{"model_type": "bert", "hidden_size": "8", "num_hidden_layers": 1}`:      "hidden_size",
 	} {
 		if _, err := Read([]byte(config)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", config, err, want)
+		}
+	}
+}
+
+func TestAnEncoderAppliesItsPromptAndTruncatesAfterNormalizing(t *testing.T) {
+	t.Parallel()
+	var recorded []struct {
+		File, Text string
+		Values     json.RawMessage
+		Y          []float32
+	}
+	content, err := os.ReadFile("../../internal/family/testdata/settings.json")
+	if err := cmp.Or(err, json.Unmarshal(content, &recorded)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range recorded {
+		if c.File != "config_sentence_transformers.json" {
+			continue
+		}
+		dir := t.TempDir()
+		if err := cmp.Or(os.CopyFS(dir, os.DirFS("../../internal/family/testdata/sentences")), os.WriteFile(filepath.Join(dir, c.File), c.Values, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		e, err := Open(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := e.Embed(t.Context(), []string{"", c.Text}, 1)
+		if err != nil || e.Width != len(c.Y) || !slices.EqualFunc(got[1], c.Y, func(a, b float32) bool { return math.Abs(float64(a-b)) < 1e-5 }) {
+			t.Errorf("%s: got %v (error %v), want %v", c.Values, got, err, c.Y)
 		}
 	}
 }
