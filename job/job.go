@@ -134,7 +134,7 @@ type Maths struct {
 	Pretrained *Pretrained `yaml:"pretrained,later,omitempty"`
 	// The layers, from input to output.
 	Model []Section `yaml:"model"`
-	// Pretrained weights, from another framework or another run. By default the model is randomly initialized.
+	// The initial weights, from another framework or another run. By default the model is randomly initialized.
 	Weights *Weights `yaml:"weights,later,omitempty"`
 	// The name of the first trainable layer. All layers before it are frozen, as with trainable: false.
 	TrainableFrom string `yaml:"trainable_from,later,omitempty"`

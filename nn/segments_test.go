@@ -21,7 +21,7 @@ func TestSegmentsAndOffsetPositionsAreAddedAndLearned(t *testing.T) {
 		t.Error("the valid inputs must be 0 to 5")
 	}
 	grads := slices.Repeat([]float32{float32(math.NaN())}, len(params))
-	w.Backward(grads)
+	w.Backward(params, grads, nil)
 	if want := []float32{0.25, 0.75, 1, 1, 1, 0, 0, 0.75, 0.75, 0.25, 0.25}; !slices.Equal(grads, want) {
 		t.Errorf("got the gradients %v, want %v", grads, want)
 	}

@@ -55,12 +55,15 @@ func Build(layers []nn.LayerSpec, input []int) (*nn.Model, error) {
 }
 
 func build(spec nn.Spec, input []int) (*nn.Model, error) {
-	spec.Loss = regressionLoss
-	width, err := nn.Outputs(spec.Layers, input)
+	shape, err := spec.OutputShape(input)
 	if err != nil {
 		return nil, err
 	}
-	return nn.Build(spec, input, nn.Target{Len: width})
+	target := nn.Target{Len: elements(shape)}
+	if spec.Loss = regressionLoss; len(shape) == 2 { // a language model
+		spec.Loss, target = classLoss, nn.Target{Len: shape[0], Classes: shape[1], Sequence: true}
+	}
+	return nn.Build(spec, input, target)
 }
 
 // shortInput returns the shape of the smallest input that a preprocessing allows.
