@@ -109,7 +109,7 @@ func measure(command []string) int {
 	return 0
 }
 
-var memoryLine = regexp.MustCompile(`(?m)^memory: ([0-9.]+) ([kMG]?B) with one thread, ([0-9.]+) ([kMG]?B) `)
+var memoryLine = regexp.MustCompile(`(?m)^memory: ([0-9.]+) ([kMG]?B) alone, .*; ([0-9.]+) ([kMG]?B) per additional thread`)
 
 // predictedMemory returns what job show predicts, in bytes.
 func predictedMemory(t *testing.T, j job, threads int) float64 {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -20,6 +21,7 @@ type Pool struct {
 	team     *team.Team
 	started  chan func()    // computations of Compute
 	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
+	busy     atomic.Bool    // a computation of Compute is running
 	wg       sync.WaitGroup
 }
 
@@ -68,7 +70,27 @@ func (p *Pool) ParallelFor(n int, do func(i int)) { p.team.ParallelFor(n, do) }
 func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) {
 	p.team.Linger(a.Alone) // otherwise the all-reduce needs a CPU, too
 	c, workers := p.begin(ctx, a, r, params, ready)
-	p.started <- func() { done(p.run(c, workers)) }
+	p.busy.Store(true)
+	p.started <- func() {
+		part, err := p.run(c, workers)
+		p.busy.Store(false)
+		done(part, err)
+	}
+}
+
+// Retire drops the gradients and activations of a pool that will not compute again, unless it is still computing. It returns the bytes
+// that have become garbage. ParallelFor remains usable.
+func (p *Pool) Retire() (garbage int) {
+	if p.busy.Load() {
+		return 0
+	}
+	Sums{p.engine.grad, p.engine.mean}.Release()
+	for _, w := range p.engine.workers {
+		pages.Release(w.grads)
+		garbage += w.ws.Bytes()
+		w.ws, w.virtual = nil, nil
+	}
+	return garbage
 }
 
 // computeAndWait is the blocking form of Compute. The caller's goroutine is the first thread.

@@ -24,6 +24,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 	}
 	a.assessed = make(chan *report.Assessment, 1)
 	s := a.host.Node().State()
+	a.retireEngine()
 	go func() {
 		defer close(a.assessed)
 		if p := a.cfg.FromPeers; p != nil && !p.OwnData {
@@ -62,7 +63,11 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 
 // savedModel returns the final model with its validation set and metrics, or else with the training set.
 func savedModel(t *step.Task, s *step.State) diagnose.Subject {
-	m := diagnose.Subject{Task: &t.Task, Params: t.WholeParams(s.Params()), Data: t.Train, Split: "train", History: s.History}
+	whole := t.Task
+	if t.Backbone == nil { // the trained part holds all frozen tensors itself, so they need no copy
+		whole.Model = t.Trained
+	}
+	m := diagnose.Subject{Task: &whole, Params: whole.WholeParams(s.Params()), Data: t.Train, Split: "train", History: s.History}
 	if epoch := savedEpoch(s); t.Validation != nil && epoch > 0 {
 		m.Data, m.Split = t.Validation, "validation"
 		for i, v := range s.History[epoch-1].Validation {

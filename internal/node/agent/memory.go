@@ -23,3 +23,11 @@ func (a *agent) freeMemory() {
 		debug.FreeOSMemory()
 	}
 }
+
+// retireEngine frees the memory of training at the end of the run, so that the assessment of the model needs none beyond it.
+func (a *agent) retireEngine() {
+	const worthACollection = 4 << 20 // bytes
+	if a.pool.Retire() > worthACollection {
+		debug.FreeOSMemory()
+	}
+}
