@@ -166,6 +166,21 @@ func (c *Cluster) killDonor(sends func(e any) bool, how killMode) {
 	c.awaitView(len(c.ids()))
 }
 
+// A learner sees early that the donors' log will overflow, and doesn't try again.
+func TestALearnerPredictsThatItCannotCatchUp(t *testing.T) {
+	o := joinOptions(t, 1)
+	o.Faults.StatePiece, o.Faults.Donors.EntryBytes, o.Trace = stepTime, 100_000, true
+	r := mustRun(t, o, func(c *Cluster) {
+		c.begin(2)
+		s := c.countServed()
+		c.startLate("late")
+		c.await(time.Minute, "a copy in a view", func() bool { return s.states > 0 })
+	})
+	if failed, predicted := count(r.Trace, "copying the state failed"), count(r.Trace, "cannot catch up"); failed > 0 || predicted != 1 {
+		t.Errorf("%d attempts failed, and %d were given up in time", failed, predicted)
+	}
+}
+
 // If a learner can't catch up, the others admit it anyway after some attempts or seconds, and wait for its copy.
 func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
 	longtest.Only(t)

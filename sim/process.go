@@ -63,6 +63,7 @@ type process struct {
 	piecesUntil    time.Duration // when they will have been transferred over a slow link
 	unanswered     int           // pending requests from other nodes for its state
 	saving         bool
+	nextSaveHangs  time.Duration // is added to the time of the next checkpoint
 
 	// Groups.
 	groups       []*group  // open ones, in the order of their opening
@@ -508,8 +509,9 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	if p.saving {
 		p.c.checks.fail("overlap", "%s writes two checkpoints at once", p.name())
 	}
-	p.saving = true
-	p.after(p.c.between(0, p.c.opt.Faults.Disk), func() {
+	takes := p.c.between(0, p.c.opt.Faults.Disk) + p.nextSaveHangs
+	p.saving, p.nextSaveHangs = true, 0
+	p.after(takes, func() {
 		debris := p.disk.temporaryPaths()
 		r := checkpoint.WriteOne(p.store, p.task.Job.Checkpoint.Keep, s)
 		if p.disk.finishKill(p) {

@@ -2,9 +2,11 @@ package task
 
 import (
 	"runtime"
+	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
@@ -16,8 +18,8 @@ import (
 //
 //	Task.Model        all tensors, in one vector: used to load, export and predict
 //	  Task.Backbone   the layers before the first trainable one
-//	  Task.Trained    the remaining layers. The state's parameter vector has all their tensors or, with LoRA adapters, only the
-//	                  trainable ones; the model then holds the others itself (see nn.Spec.HoldFrozen)
+//	  Task.Trained    the remaining layers. The state's parameter vector has their trainable tensors, and in some
+//	                  cases the frozen ones (see holdsFrozen); otherwise the model holds the others itself (see nn.Spec.HoldFrozen)
 
 // splitModel sets Trained and Backbone. There is no backbone if the first layer is trainable, or if the samples change from epoch to
 // epoch, as with augmentation.
@@ -28,7 +30,7 @@ func (t *Task) splitModel(spec nn.Spec) error {
 	}
 	info := t.Train.Info()
 	target := nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}
-	spec.HoldFrozen = t.Model.HasAdapters()
+	spec.HoldFrozen = t.holdsFrozen()
 	if t.Augmenter == nil && !dataset.Varies(t.Train) {
 		model, rest, err := nn.Split(spec, info.Input, target)
 		if err != nil {
@@ -47,6 +49,16 @@ func (t *Task) splitModel(spec nn.Spec) error {
 		t.Trained = model
 	}
 	return err
+}
+
+// holdsFrozen reports whether frozen tensors after the backbone stay out of the state. Up to numerics version 3, they do so only in a model
+// with adapters.
+func (t *Task) holdsFrozen() bool {
+	if t.Model.HasAdapters() || numerics.Of(t.Job.Numerics) <= numerics.Second {
+		return t.Model.HasAdapters()
+	}
+	all := t.Model.Tensors()
+	return slices.ContainsFunc(all, func(x nn.Tensor) bool { return x.Use == nn.Frozen }) && slices.ContainsFunc(all, func(x nn.Tensor) bool { return x.Use != nn.Frozen })
 }
 
 // InitParams initializes the whole model randomly. params receives the parameters of the trained part.

@@ -20,3 +20,12 @@ func TestLimitsOfAllGroupsAboveCount(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckNamesNeedAndLimit(t *testing.T) {
+	if err := Check(1<<20, 1<<20); err != nil {
+		t.Error(err)
+	}
+	if err := Check(1<<60, 0); err == nil || err.Need != 1<<60 || err.Limit != residentLimit().bytes || err.Of == "" {
+		t.Errorf("an exabyte: %+v", err)
+	}
+}
