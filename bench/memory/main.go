@@ -148,7 +148,7 @@ func (b *bench) lora(ctx context.Context) error {
 	if err := b.start(ctx, "a").wait(); err != nil {
 		return err
 	}
-	if err := b.writeJob(20, "checkpoint: {every_steps: 1, keep: 20}\nweights: {from: runs/a}\nlora: {rank: 8, layers: [dense, dense_1]}"); err != nil {
+	if err := b.writeJob(200, "checkpoint: {every_steps: 10, keep: 20}\nweights: {from: runs/a}\nlora: {rank: 8, layers: [dense, dense_1]}"); err != nil {
 		return err
 	}
 	if err := b.finish(b.start(ctx, "b"), "LoRA, alone", math.NaN()); err != nil {

@@ -215,8 +215,8 @@ func (l *learner) fallsBehind(now time.Time) bool {
 		l.entries >= catchUpEntries && l.newest >= l.node.state.Transition+l.behind
 }
 
-// willOverflowLog predicts from the first quarter of the state that the members will have deleted the log entries that follow it before its
-// copy is complete. Every further attempt would fail in the same way.
+// willOverflowLog predicts that the members will have deleted the log entries that follow the state before its copy is complete: their log
+// fills faster than the copy. It decides when a quarter of either is done. Every further attempt would fail in the same way.
 func (l *learner) willOverflowLog() bool {
 	t := l.transfers[0]
 	if t.head == nil || l.recent || l.newest <= l.atHead {
@@ -225,7 +225,8 @@ func (l *learner) willOverflowLog() bool {
 	all := float64(catchup.Elements(t.body))
 	part := (all - float64(t.remaining)) / all
 	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.SumLen(l.node.task)) // by steps that began and ended during the copy
-	return part >= 0.25 && logged/part > float64(l.node.donor.limits.EntryBytes)
+	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                       // logged lags behind, and omits the heads of the entries
+	return max(part, logged/limit) >= 0.25 && logged > part*limit
 }
 
 // caughtUp reports, once, that the node has reached the donors' version.
