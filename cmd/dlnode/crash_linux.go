@@ -18,7 +18,7 @@ func prepareAbort(wantsCore bool) {
 	if os.Getpid() != 1 {
 		return
 	}
-	e := supervise.Init()
+	e := supervise.Init(os.Args)
 	if e.Err != nil || e.Signal != "" {
 		fmt.Fprintf(os.Stderr, "dlnode: the child process %v\n", e)
 	}

@@ -8,12 +8,12 @@ import (
 	"syscall"
 )
 
-// Init runs this program again as a child process, forwards signals to it, and returns how it ended. Exit.Status is what a shell
-// would report: 128 plus the number of the signal, if one ended the child.
+// Init runs this program again as a child process with the given command line, forwards signals to it, and returns how it ended.
+// Exit.Status is what a shell would report: 128 plus the number of the signal, if one ended the child.
 //
 // It is for the first process of a container. No signal can end that process from within, so the Go runtime ends a crash with
 // status 2 there.
-func Init() Exit {
+func Init(argv []string) Exit {
 	program, err := os.Executable()
 	if err != nil {
 		return Exit{Err: err}
@@ -23,7 +23,7 @@ func Init() Exit {
 	defer close(signals)
 	defer signal.Stop(signals)
 	kills := newOOMKills(os.DirFS("/"))
-	child := &exec.Cmd{Path: program, Args: os.Args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	child := &exec.Cmd{Path: program, Args: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
 	if err := child.Start(); err != nil {
 		return Exit{Err: err}
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 )
 
@@ -46,14 +45,11 @@ type Exit struct {
 	OutOfMemory bool // the signal came from the system, which had run out of memory
 }
 
-// Values of Exit.Signal.
-var sigkill, sigabrt = syscall.SIGKILL.String(), syscall.SIGABRT.String()
-
 // Killed reports whether the process ended by SIGKILL.
-func (e Exit) Killed() bool { return e.Signal == sigkill }
+func (e Exit) Killed() bool { return e.Signal == "killed" }
 
 // Crashed reports whether the process ended as the Go runtime does after a panic or a failed allocation. Its log has the cause.
-func (e Exit) Crashed() bool { return e.Signal == sigabrt }
+func (e Exit) Crashed() bool { return e.Signal == "aborted" || e.Signal == "abort trap" } // Linux; macOS and the BSDs
 
 // OK reports whether the process ended with status 0.
 func (e Exit) OK() bool { return e == Exit{} }
