@@ -2,7 +2,6 @@ package allreduce
 
 import (
 	"math/bits"
-	"slices"
 	"time"
 )
 
@@ -12,16 +11,11 @@ import (
 //
 //	T = alpha · hops + frame · (frames of the busiest rank) + beta · (its bytes)
 //
-// A zero byte means that the value is unknown. The top bits are flags.
+// A zero byte means that the value is unknown. The top bit is a flag.
 type Model uint64
 
-// Flags of a Model.
-const (
-	linked  Model = 1 << 63 // all links of the rank are up
-	spreads Model = 1 << 62 // the rank supports spread chunks; see layout
-
-	flags = linked | spreads
-)
+// linked is the flag of a Model that all links of the rank are up.
+const linked Model = 1 << 63
 
 // LinkCost is the cost of sending over a link.
 type LinkCost struct {
@@ -93,7 +87,7 @@ func (c costs) time(w Work) uint64 {
 }
 
 // SetModel sets what this rank reports about its links, from its next header on.
-func (r *Reducer) SetModel(m Model) { r.ownModel = r.ownModel&flags | m&^flags }
+func (r *Reducer) SetModel(m Model) { r.ownModel = r.ownModel&linked | m&^linked }
 
 // Linked makes this rank report, from its next header on, that all of its links are up.
 func (r *Reducer) Linked() { r.ownModel |= linked }
@@ -102,12 +96,12 @@ func (r *Reducer) Linked() { r.ownModel |= linked }
 // Models that came with the headers of the last op. Until all links of all ranks are up, the result is Ring,
 // which needs links between neighbours only. All ranks get the same result.
 func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
-	var m Model
+	m, all := Model(0), linked
 	for _, o := range r.models {
-		m = slowest(m, o)
+		m, all = slowest(m, o), all&o
 	}
 	switch {
-	case r.cfg.World > 3 && !r.all(linked) || a == Tree: // up to three ranks are all neighbours
+	case r.cfg.World > 3 && all == 0 || a == Tree: // up to three ranks are all neighbours
 		return Ring
 	case a != Auto:
 		return a
@@ -115,16 +109,11 @@ func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 	return Choose(m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes)
 }
 
-// all reports whether the last headers of all ranks have a flag.
-func (r *Reducer) all(flag Model) bool {
-	return !slices.ContainsFunc(r.models, func(m Model) bool { return m&flag == 0 })
-}
-
 // Choose returns the cheapest algorithm.
 func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorithm {
 	best, least := Auto, ^uint64(0)
-	for _, a := range [...]Algorithm{Exchange, Direct, Ring, TwoLevel} {
-		if world > MaxMesh && (a == Exchange || a == Direct) || a == TwoLevel && !severalZones(zones) {
+	for _, a := range [...]Algorithm{Exchange, Direct, Binomial, Ring, TwoLevel} {
+		if world > MaxMesh && (a == Exchange || a == Direct) || a == TwoLevel && !severalZones(zones) || a == Binomial && world <= 3 {
 			continue
 		}
 		if t := cost(a, m, elements, world, zones, segmentBytes); t < least {
@@ -138,20 +127,30 @@ func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorit
 // while it sends as many.
 type Work struct{ Hops, Frames, Bytes uint64 }
 
-// WorkOf returns the work of an op with unpacked elements and empty headers. In a world of several zones all
+// WorkOf returns the work of an op with unpacked elements and empty headers; a bundle of headers of a Binomial counts as one frame.
+// In a world of several zones all
 // work is far except what TwoLevel does within zones; in a world of one zone all is near. The counts of
 // Exchange and Direct are valid above MaxMesh too, where no world uses them.
 func WorkOf(a Algorithm, elements, world int, zones []int, segmentBytes int) (near, far Work) {
 	n, ranks, segment := uint64(elements), uint64(world), uint64(segmentBytes)
 	others := ranks - 1
 	frames := func(bytes uint64) uint64 { return (bytes + segment - 1) / segment }
+	chunks := uint64(numChunks(a, elements, world, segmentBytes))
 	switch a {
 	case Exchange:
 		far = Work{1, others * (1 + frames(8*n)), 8 * n * others}
 	case Direct:
 		far = Work{2, others * (1 + 2*frames(8*n/ranks)), 12 * n * others / ranks}
-	case Ring, Tree:
-		far = Work{2 * others, others * (1 + 2*frames(8*n/ranks)), 12 * n * others / ranks}
+	case Ring, Tree: // a chunk is sent by one rank after another
+		far = Work{2 * others, others * (1 + 2*frames(8*n/chunks)), 12 * n * others / chunks}
+	case Binomial:
+		depth := log2(ranks)
+		taken := chunks - 1 + log2(ranks/chunks) // chunks that an owner receives on their way up
+		far = Work{2 * depth, depth + 2*taken*frames(8*n/chunks), 12 * n * taken / chunks}
+		if severalZones(zones) { // the long links of all ranks of a zone share its uplink
+			_, size := zoneSizes(zones)
+			far.Bytes *= size
+		}
 	case TwoLevel:
 		count, size := zoneSizes(zones)
 		near = Work{2, 2 * size * (1 + frames(8*n/ranks)) * count, 12 * n * (size - 1) / size}
@@ -162,6 +161,9 @@ func WorkOf(a Algorithm, elements, world int, zones []int, segmentBytes int) (ne
 	}
 	return near, far
 }
+
+// log2 returns the binary logarithm of n, rounded up.
+func log2(n uint64) uint64 { return uint64(bits.Len64(n - 1)) }
 
 // cost returns the nanoseconds that an op takes according to the model.
 func cost(a Algorithm, m Model, elements, world int, zones []int, segmentBytes int) uint64 {

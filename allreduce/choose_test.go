@@ -61,8 +61,9 @@ func TestChoices(t *testing.T) {
 		{"4 KiB, network", lan, LinkCost{}, 4, nil, 1 << 10, Exchange},
 		{"64 MiB, network", lan, LinkCost{}, 4, nil, 16 << 20, Direct},
 		{"nothing is known", LinkCost{}, LinkCost{}, 4, nil, 1 << 10, Exchange},
-		{"a large world, little", lan, LinkCost{}, 40, nil, 1 << 10, Ring},
-		{"a large world, much", lan, LinkCost{}, 40, nil, 16 << 20, Ring},
+		{"a large world, little", lan, LinkCost{}, 40, nil, 1 << 10, Binomial},
+		{"a large world, much", lan, LinkCost{}, 40, nil, 16 << 20, Binomial},
+		{"a large world of zones, much", lan, wan, 40, slices.Repeat(zones, 5), 16 << 20, TwoLevel},
 		{"zones, little", unix, wan, 8, zones, 1 << 8, Exchange},
 		{"zones, much", unix, wan, 8, zones, 16 << 20, TwoLevel},
 		{"zones that are as near", unix, unix, 8, zones, 16 << 20, Direct},
@@ -104,7 +105,7 @@ func TestChooseReturnsAPossibleAlgorithm(t *testing.T) {
 
 // WorkOf must agree with what the busiest rank's schedule sends and receives.
 func TestWorkMatchesTheSchedules(t *testing.T) {
-	const elements, segment = 3 * 5 * 7 * 16 * 64, 1 << 20
+	const elements, segment = 3 * 5 * 7 * 16 * 64, 1 << 16
 	for _, world := range []int{2, 3, 4, 7, 8, 16, 40, 64} {
 		zones := make([]int, world)
 		for r := range zones {
@@ -119,6 +120,9 @@ func TestWorkMatchesTheSchedules(t *testing.T) {
 				headers = max(headers, out)
 			}
 			near, far := WorkOf(a, elements, world, zones, segment)
+			if a == Binomial { // in zones, WorkOf counts the bytes on a shared uplink
+				near, far = WorkOf(a, elements, world, nil, segment)
+			}
 			work := near.Bytes + far.Bytes
 			if !severalZones(zones) {
 				work = near.Bytes

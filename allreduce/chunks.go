@@ -1,51 +1,43 @@
 package allreduce
 
-// layout divides n elements into one chunk per rank, and chunks into segments. The lengths of chunks differ by at
-// most one element; all segments of a chunk but the last are full.
+// layout divides n elements into segments, whose lengths differ by at most one element, and deals them to the chunks in turn:
 //
-//	0 0 0 1 1 1 2 2 2 3 3 3    the chunk of each segment
-//	0 1 2 3 0 1 2 3 0 1 2 3    spread
+//	0 1 2 3 0 1 2 3 0 1 2 3    the chunk of each segment
 //
-// The gradient becomes ready from its end to its beginning. So the ranks would all send to one rank at first, whose link would
-// be the bottleneck while the others are idle. If chunks are spread, all links are busy from the start. Then the lengths of
-// segments differ by at most one element, and those of chunks by at most one for each of their segments.
+// The gradient becomes ready from its end to its beginning. With contiguous chunks, the ranks would all send to one rank at first,
+// whose link would be the bottleneck while the others are idle.
 type layout struct {
 	n       int // elements
-	world   int // chunks
+	chunks  int
 	segment int // elements of a full segment
-	spread  bool
 }
 
-// rounds returns the maximum number of segments of a chunk that is spread.
-func (l layout) rounds() int { return (l.n + l.world*l.segment - 1) / (l.world * l.segment) }
+// rounds returns the maximum number of segments of a chunk.
+func (l layout) rounds() int { return (l.n + l.chunks*l.segment - 1) / (l.chunks * l.segment) }
 
-// chunk returns the range of chunk c; it may be empty.
-func (l layout) chunk(c int) (lo, hi int) {
-	return bound(l.n, l.world, c), bound(l.n, l.world, c+1)
-}
-
-// Chunk returns the range [lo, hi) of chunk c of n elements if each rank owns one chunk that is not spread.
-func Chunk(n, world, c int) (lo, hi int) { return layout{n: n, world: world}.chunk(c) }
-
-// bound returns the start of chunk c. The first n%world chunks are one element longer.
-func bound(n, world, c int) int { return n/world*c + min(c, n%world) }
-
-// segments returns how many segments chunk c has; none if it is empty.
-func (l layout) segments(c int) int {
-	if l.spread {
-		return min(l.rounds(), max(0, l.n-c+l.world-1)/l.world) // without those that have no element
-	}
-	lo, hi := l.chunk(c)
-	return (hi - lo + l.segment - 1) / l.segment
-}
+// segments returns how many segments chunk c has, without those that have no element.
+func (l layout) segments(c int) int { return min(l.rounds(), max(0, l.n-c+l.chunks-1)/l.chunks) }
 
 // slice returns the range of segment s of chunk c.
-func (l layout) slice(c, s int) (lo, hi int) {
-	if l.spread {
-		i, all := s*l.world+c, l.rounds()*l.world
-		return bound(l.n, all, i), bound(l.n, all, i+1)
+func (l layout) slice(c, s int) (lo, hi int) { return Chunk(l.n, l.rounds()*l.chunks, s*l.chunks+c) }
+
+// Chunk returns the range [lo, hi) of part c if n elements are divided into world contiguous parts. The first n%world parts are one
+// element longer.
+func Chunk(n, world, c int) (lo, hi int) {
+	return n/world*c + min(c, n%world), n/world*(c+1) + min(c+1, n%world)
+}
+
+// minChunkShare is the smallest useful chunk, as a fraction of a full segment.
+const minChunkShare = 16
+
+// numChunks returns the number of chunks of an op. With one for each rank, all ranks send equally many bytes, but each chunk costs
+// every rank two frames. So a small vector has fewer chunks, except in trees whose root has a link to many ranks.
+func numChunks(a Algorithm, elements, world, segmentBytes int) int {
+	switch {
+	case a == Exchange:
+		return 1
+	case a == Binomial, a == Ring && world > MaxMesh:
+		return min(max(8*minChunkShare*elements/segmentBytes, 1), world)
 	}
-	first, end := l.chunk(c)
-	lo = first + s*l.segment
-	return lo, min(lo+l.segment, end)
+	return world
 }

@@ -16,10 +16,12 @@
 //
 //	Ring       chunk 0 of 4:  1 ──▶ 2 ──▶ 3 ──▶ 0      each chunk its own chain, the ring cut after its owner
 //	Direct     chunk 0 of 4:  1, 2, 3 ──▶ 0            each chunk its own star
+//	Binomial   chunk 0 of 4:  3 ─▶ 1 ─▶ 0, 2 ─▶ 0      links span 1, 2, 4, ... ranks: recursive halving and doubling
 //	TwoLevel   chunk 0 of 4:  1 ─▶ 0, 3 ─▶ 2 ─▶ 0      zones {0,1} and {2,3}: one sum for each other zone
 //	Exchange   no tree: each rank sends its whole vector to all others and finishes everything itself
 //
 // In addition to the vector, each rank has a small header of bytes, and all ranks get all headers, each along its own tree.
+// Headers that share a link are forwarded together, as one bundle.
 // Headers contain what must be known before a total can be finished (exponents, sample counts, digests). So an owner
 // finishes a segment once its total and every header have arrived; if the Op is Eager, it does not wait for headers.
 //
@@ -46,10 +48,11 @@
 //	           hops          bytes
 //	Ring       2(N-1)        12 L (N-1)/N     the minimum for any reduce-scatter and all-gather of these widths
 //	Direct     2             12 L (N-1)/N
+//	Binomial   2 log N       12 L (N-1)/N     a small vector has fewer chunks, down to one, and so fewer frames
 //	TwoLevel   4             less than Direct between zones: 12 L (Z-1) in all for Z zones
 //	Exchange   1             8 L (N-1)
 //
-// Headers are added to that: N-1 frames in and out of a rank.
+// Headers are added to that: N-1 frames in and out of a rank, which a Binomial sends in log N bundles.
 // [Choose] selects the cheapest algorithm from the link costs that the ranks have measured and sent in their headers
 // ([Model]). All ranks have the same measurements, so they make the same choice. Links beyond the ring's may come up late: until all
 // ranks have reported that theirs are up, every op is a Ring. docs/design/scaling.md has timings for up to hundreds of nodes.

@@ -57,7 +57,7 @@ func (r *Reducer) lengthen(s *segment) {
 
 // add adds a summand of another rank to the local one or to segment.partial.
 func (r *Reducer) add(s *segment, f Frame) error {
-	owner := r.plan.Chunks[s.chunk].Parent < 0
+	owner := r.trees[s.chunk].Parent < 0
 	acc, set := s.partial, false
 	switch {
 	case acc != nil:
@@ -105,7 +105,7 @@ func (r *Reducer) gather(i int, sum uint64, emit Emit) {
 	if r.plan.Algorithm == Exchange {
 		return
 	}
-	if on := r.plan.Chunks[s.chunk].Children; len(on) > 0 {
+	if on := r.trees[s.chunk].Children; len(on) > 0 {
 		f := r.frame(Gather, s.chunk, i, wire32(r.op.Out[s.lo:s.hi]))
 		f.Sum = sum
 		emit(on, f)

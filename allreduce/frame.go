@@ -321,7 +321,7 @@ func parseHead(b []byte) (Frame, error) {
 	switch {
 	case f.Kind < Header || f.Kind > Closing:
 		return Frame{}, fmt.Errorf("allreduce: invalid frame: unknown %v", f.Kind)
-	case f.Algorithm > Exchange:
+	case f.Algorithm >= numAlgorithms:
 		return Frame{}, fmt.Errorf("allreduce: invalid frame: unknown %v", f.Algorithm)
 	case !f.Encoding.suits(f.Kind):
 		return Frame{}, fmt.Errorf("allreduce: %v frame has unknown encoding %d", f.Kind, f.Encoding)

@@ -83,8 +83,7 @@ func (r *Reducer) acceptHeader(from int, f Frame, emit Emit) error {
 	if r.arrived[rank] || f.Segment != 0 {
 		return reject(f, "duplicate header from rank %d", rank)
 	}
-	r.keepHeader(rank, f, Model(f.Sum))
-	r.passHeader(rank, emit)
+	r.addHeader(rank, f, emit)
 	return nil
 }
 
@@ -114,7 +113,7 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 		return reject(f, "duplicate frame")
 	}
 	r.received[s.children+child] = true
-	if s.sent && s.summands == 1 && r.plan.Chunks[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed && r.op.Align <= 1 {
+	if s.sent && s.summands == 1 && r.trees[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed && r.op.Align <= 1 {
 		s.summands = 0
 		sum := r.addAndFinish(s, f)
 		r.freePartial(s)
@@ -151,7 +150,7 @@ func (r *Reducer) acceptGather(from int, f Frame, emit Emit) error {
 	if err != nil {
 		return err
 	}
-	s, place := &r.segments[i], r.plan.Chunks[chunk]
+	s, place := &r.segments[i], r.trees[chunk]
 	switch {
 	case place.Parent != from:
 		return reject(f, "rank %d expects it from rank %d, not from %d", r.cfg.Rank, place.Parent, from)
@@ -174,8 +173,8 @@ func (r *Reducer) acceptGather(from int, f Frame, emit Emit) error {
 
 // find returns the index of the segment that a frame belongs to. It checks the payload's length.
 func (r *Reducer) find(f Frame, chunk int) (int, error) {
-	if chunk >= len(r.plan.Chunks) {
-		return 0, reject(f, "a %v has %d chunks", r.plan.Algorithm, len(r.plan.Chunks))
+	if chunk >= len(r.trees) {
+		return 0, reject(f, "chunk index out of range for %d chunks", len(r.trees))
 	}
 	if count := r.first[chunk+1] - r.first[chunk]; int64(f.Segment) >= int64(count) {
 		return 0, reject(f, "segment index out of range for %d segments", count)

@@ -61,12 +61,13 @@ type Emit func(to []int, f Frame)
 type Reducer struct {
 	cfg       Config
 	allowed   []Algorithm
-	schedules [Exchange + 1]*Schedule // created on first use
+	schedules [numAlgorithms]*routes // created on first use
 
 	op       Op
 	seq      uint64 // of op; 0 before the first one
 	busy     bool   // op is started and not complete
-	plan     *Schedule
+	plan     *routes
+	trees    []Place   // by chunk of the op
 	segments []segment // of all chunks, in order
 	first    []int     // by chunk, with one entry more: index of its first segment
 	ordered  []int     // indices of segments in the order of their elements
@@ -118,7 +119,6 @@ func New(cfg Config) *Reducer {
 		models:   make([]Model, cfg.World),
 		block:    make([]float64, finishBlock),
 		heldFrom: make([]heldSize, cfg.World),
-		ownModel: spreads,
 	}
 	r.finish = r.finishTotal
 	return r
@@ -189,13 +189,12 @@ func (r *Reducer) check(op Op) {
 func (r *Reducer) reset(op Op) {
 	a := r.Choose(op.Algorithm, len(op.Vec))
 	if r.schedules[a] == nil {
-		s := NewSchedule(a, r.cfg.Rank, r.cfg.World, r.cfg.Zones)
-		r.schedules[a] = &s
+		r.schedules[a] = newRoutes(a, r.cfg)
 	}
 	r.plan = r.schedules[a]
 	r.op, r.seq, r.busy = op, op.Seq, true
-	clear(r.arrived)
-	r.total, r.missingHeaders = 0, r.cfg.World
+	r.total = 0
+	r.awaitHeaders()
 	r.makeSegments()
 	r.waiting = r.cfg.World + len(r.segments)
 }
@@ -203,11 +202,13 @@ func (r *Reducer) reset(op Op) {
 // makeSegments splits the op's vector into segments.
 func (r *Reducer) makeSegments() {
 	n, align := len(r.op.Vec), max(1, r.op.Align) // the layout counts blocks of align elements
-	l := layout{n: (n + align - 1) / align, world: len(r.plan.Chunks), segment: r.cfg.SegmentBytes / 8 / align}
-	l.spread = l.world > 1 && r.all(spreads)
+	chunks := numChunks(r.plan.Algorithm, n, r.cfg.World, r.cfg.SegmentBytes)
+	l := layout{n: (n + align - 1) / align, chunks: chunks, segment: r.cfg.SegmentBytes / 8 / align}
+	r.trees = r.trees[:0]
 	r.segments, r.first, r.ordered = r.segments[:0], r.first[:0], r.ordered[:0]
 	entries := 0
-	for c := range r.plan.Chunks {
+	for c := range chunks {
+		r.trees = append(r.trees, r.plan.Chunks[c*len(r.plan.Chunks)/chunks]) // the owners are evenly spaced
 		r.first = append(r.first, len(r.segments))
 		children := len(r.summands(c))
 		for s := range l.segments(c) {
@@ -218,9 +219,7 @@ func (r *Reducer) makeSegments() {
 			entries += children
 		}
 	}
-	if l.spread {
-		slices.SortFunc(r.ordered, func(i, j int) int { return r.segments[i].lo - r.segments[j].lo })
-	}
+	slices.SortFunc(r.ordered, func(i, j int) int { return r.segments[i].lo - r.segments[j].lo })
 	r.first = append(r.first, len(r.segments))
 	r.received = append(r.received[:0], make([]bool, entries)...)
 }
@@ -230,30 +229,11 @@ func (r *Reducer) summands(c int) []int {
 	if r.plan.Algorithm == Exchange {
 		return r.otherRanks()
 	}
-	return r.plan.Chunks[c].Children
+	return r.trees[c].Children
 }
 
 // otherRanks lists all other ranks, in an Exchange.
 func (r *Reducer) otherRanks() []int { return r.plan.Heads[r.cfg.Rank].Children }
-
-// Head sets the header of an Open op. It must be called exactly once per op.
-func (r *Reducer) Head(header []byte, emit Emit) {
-	if !r.busy || !r.op.Open || r.arrived[r.cfg.Rank] {
-		panic("allreduce: Head called, but no op is waiting for a header")
-	}
-	r.head(header, emit)
-	r.finishTotals(emit)
-	r.completeIfDone()
-}
-
-func (r *Reducer) head(header []byte, emit Emit) {
-	if len(header) > r.cfg.MaxHeader {
-		panic(fmt.Sprintf("allreduce: op %d: header of %d bytes, at most %d", r.seq, len(header), r.cfg.MaxHeader))
-	}
-	rank := r.cfg.Rank
-	r.keepHeader(rank, Frame{Payload: header}, r.ownModel)
-	r.passHeader(rank, emit)
-}
 
 // Ready marks elements [lo, hi) of an Open op as final. Each element must be marked exactly once.
 func (r *Reducer) Ready(lo, hi int, emit Emit) {
@@ -279,7 +259,7 @@ func (r *Reducer) Ready(lo, hi int, emit Emit) {
 // readyAll declares all elements ready. It starts with the chunk after this rank's and alternates between
 // chunks, so that all links are busy and ranks start with different chunks.
 func (r *Reducer) readyAll(emit Emit) {
-	chunks := len(r.plan.Chunks)
+	chunks := len(r.trees)
 	for k, some := 0, true; some; k++ {
 		some = false
 		for c := range chunks {
@@ -302,7 +282,7 @@ func (r *Reducer) ready(i int, emit Emit) {
 		if others := r.otherRanks(); len(others) > 0 {
 			emit(others, r.frame(Share, r.cfg.Rank, i, wire64(r.op.Vec[s.lo:s.hi])))
 		}
-	} else if s.partial != nil && r.plan.Chunks[s.chunk].Parent >= 0 { // the owner adds it while it finishes the total
+	} else if s.partial != nil && r.trees[s.chunk].Parent >= 0 { // the owner adds it while it finishes the total
 		r.lengthen(s)
 		addFloats(r.op.Vec[s.lo:s.hi], s.partial)
 		r.freePartial(s)
@@ -316,7 +296,7 @@ func (r *Reducer) added(i int, emit Emit) {
 	if s.summands--; s.summands > 0 {
 		return
 	}
-	if p := r.plan.Chunks[s.chunk].Parent; p >= 0 {
+	if p := r.trees[s.chunk].Parent; p >= 0 {
 		var f Frame
 		if s.short {
 			f = r.frame(Reduce, s.chunk, i, wire32(r.op.Out[s.lo:s.hi]))
@@ -329,24 +309,6 @@ func (r *Reducer) added(i int, emit Emit) {
 		return
 	}
 	r.totals = append(r.totals, i)
-}
-
-// keepHeader stores the header of a rank.
-func (r *Reducer) keepHeader(rank int, f Frame, m Model) {
-	r.headers[rank] = f.appendPayload(r.headers[rank][:0])
-	r.models[rank] = m
-	r.arrived[rank] = true
-	r.missingHeaders--
-	r.waiting--
-}
-
-// passHeader forwards a rank's header along its tree.
-func (r *Reducer) passHeader(rank int, emit Emit) {
-	if on := r.plan.Heads[rank].Children; len(on) > 0 {
-		f := r.frame(Header, rank, 0, r.headers[rank])
-		f.Segment, f.Sum = 0, uint64(r.models[rank])
-		emit(on, f)
-	}
 }
 
 // frame returns a frame of the op in progress, about the i-th segment.

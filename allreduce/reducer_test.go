@@ -295,7 +295,7 @@ func (w *world) verify(t *rapid.T, rank int) {
 
 // drawWorld draws a number of ranks, and their zones.
 func drawWorld(t *rapid.T) (size int, zones []int) {
-	size = rapid.IntRange(1, 9).Draw(t, "world")
+	size = rapid.SampledFrom([]int{1, 2, 3, 4, 5, 6, 7, 8, 9, MaxMesh + 1}).Draw(t, "world")
 	if rapid.Bool().Draw(t, "zoned") {
 		zones = rapid.SliceOfN(rapid.IntRange(0, 2), size, size).Draw(t, "zones")
 	}
@@ -323,13 +323,9 @@ func TestEveryRankGetsTheSumAndAllHeadersInAnyOrderOfDelivery(t *testing.T) {
 			}
 		}
 		late := rapid.Bool().Draw(t, "links come late")
-		old := rapid.Bool().Draw(t, "rank 0 is of a release without spread chunks")
 		for rank, n := range w.nodes {
 			if late {
 				clear(n.sum.models)
-			}
-			if old && rank == 0 {
-				n.sum.ownModel &^= spreads
 			}
 			n.sum.SetModel(Model(rapid.Uint64().Draw(t, fmt.Sprint("model of ", rank))))
 		}
@@ -492,7 +488,7 @@ func TestBytesSentMatchTheDocumentation(t *testing.T) {
 			}
 			most := slices.Max(sent)
 			want := map[Algorithm]int{
-				Ring: 12 * length * (size - 1) / size, Direct: 12 * length * (size - 1) / size,
+				Ring: 12 * length * (size - 1) / size, Direct: 12 * length * (size - 1) / size, Binomial: 12 * length * (size - 1) / size,
 				Exchange: 8 * length * (size - 1), TwoLevel: most,
 			}[a]
 			if most != want {
@@ -667,7 +663,7 @@ func TestUnexpectedFramesAreRejected(t *testing.T) {
 		"another's share":            {from: 2, frame: share, want: "unexpected sender, rank 2"},
 		"a share again":              {before: []Frame{share}, frame: share, want: "duplicate frame"},
 		"a result in an exchange":    {frame: with(gather, func(f *Frame) { f.Algorithm = Exchange }), want: "expects it from rank -1"},
-		"a chunk in an exchange":     {frame: with(gather, func(f *Frame) { f.Algorithm, f.Chunk = Exchange, 1 }), want: "a exchange has 1 chunks"},
+		"a chunk in an exchange":     {frame: with(gather, func(f *Frame) { f.Algorithm, f.Chunk = Exchange, 1 }), want: "out of range for 1 chunks"},
 		"a result too early":         {from: 2, frame: with(gather, func(f *Frame) { f.Algorithm, f.Chunk = Ring, 2 }), want: "result received before rank 1 sent its contribution"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -876,38 +872,18 @@ func FuzzParseFrame(f *testing.F) {
 func TestChunksAndSegmentsTileTheVector(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := layout{
-			n: rapid.IntRange(0, 500).Draw(t, "n"), world: rapid.IntRange(1, 20).Draw(t, "world"),
+			n: rapid.IntRange(0, 500).Draw(t, "n"), chunks: rapid.IntRange(1, 20).Draw(t, "chunks"),
 			segment: rapid.IntRange(1, 100).Draw(t, "segment"),
 		}
 		testSpread(t, l)
-		at := 0
-		for c := range l.world {
-			if lo, hi := l.chunk(c); hi-lo > l.n/l.world+1 || hi-lo < l.n/l.world {
-				t.Fatalf("chunk %d is [%d, %d)", c, lo, hi)
-			}
-			for s := range l.segments(c) {
-				lo, hi := l.slice(c, s)
-				if lo != at || hi <= lo || hi-lo > l.segment {
-					t.Fatalf("segment %d of chunk %d is [%d, %d), at %d", s, c, lo, hi, at)
-				}
-				at = hi
-			}
-			if _, hi := l.chunk(c); at != hi {
-				t.Fatalf("chunk %d ends at %d, its segments at %d", c, hi, at)
-			}
-		}
-		if at != l.n {
-			t.Fatalf("%d elements of %d", at, l.n)
-		}
 	})
 }
 
 // testSpread checks that spread chunks take turns, and that no rank owns much more than another.
 func testSpread(t *rapid.T, l layout) {
-	l.spread = true
-	at, sizes := 0, make([]int, l.world)
+	at, sizes := 0, make([]int, l.chunks)
 	for s := 0; at < l.n; s++ {
-		for c := range l.world {
+		for c := range l.chunks {
 			if s >= l.segments(c) {
 				continue
 			}
@@ -919,7 +895,7 @@ func testSpread(t *rapid.T, l layout) {
 			at = hi
 		}
 	}
-	if at > l.n || slices.Max(sizes)-slices.Min(sizes) > l.rounds() {
+	if at != l.n || slices.Max(sizes)-slices.Min(sizes) > l.rounds() {
 		t.Fatalf("%d elements of %d, in chunks of %d", at, l.n, sizes)
 	}
 }
@@ -955,7 +931,7 @@ func TestMalformedFramesAreErrors(t *testing.T) {
 		"version 1":                           change(0, 1),
 		"unknown kind 0":                      change(1, 0),
 		"unknown kind 8":                      change(1, 8),
-		"unknown algorithm 6":                 change(2, 6),
+		"unknown algorithm 7":                 change(2, 7),
 		"reduce frame has unknown encoding 9": change(3, 9),
 		"reduce frame has unknown encoding 4": change(3, 4),
 		"gather frame has unknown encoding 3": frameWith(good, Gather, Short),

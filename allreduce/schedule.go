@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 )
 
@@ -16,9 +17,12 @@ const (
 	_                         // Tree
 	TwoLevel                  // within each zone, between zones, and back
 	Exchange                  // every rank sends its whole vector to every other one
+	Binomial                  // each chunk goes up and down a binomial tree, over links that span powers of two
+
+	numAlgorithms
 )
 
-var algorithmNames = [...]string{"auto", "ring", "direct", "tree", "two-level", "exchange"}
+var algorithmNames = [...]string{"auto", "ring", "direct", "tree", "two-level", "exchange", "binomial"}
 
 // String returns the algorithm's name in lower case.
 func (a Algorithm) String() string {
@@ -29,7 +33,7 @@ func (a Algorithm) String() string {
 }
 
 // MaxMesh is the largest world in which every rank has a link to every other one. Larger worlds have the links
-// that Ring and TwoLevel need, and only these algorithms.
+// that Ring, Binomial and TwoLevel need, and only these algorithms.
 const MaxMesh = 16
 
 // Algorithms lists the algorithms available for a world size. zones has the zone of each rank, or is nil if there is
@@ -41,6 +45,9 @@ func Algorithms(world int, zones []int) []Algorithm {
 	}
 	if severalZones(zones) {
 		all = append(all, TwoLevel)
+	}
+	if world > 3 { // or else it is Direct
+		all = append(all, Binomial)
 	}
 	return all
 }
@@ -54,7 +61,7 @@ func severalZones(zones []int) bool {
 // same tree. The header of rank r comes down the tree Heads[r].
 type Schedule struct {
 	Algorithm Algorithm
-	Chunks    []Place // by chunk; in an Exchange a single place without links
+	Chunks    []Place // by the rank that owns the chunk; in an Exchange a single place without links
 	Heads     []Place // by rank
 }
 
@@ -81,11 +88,13 @@ func NewSchedule(a Algorithm, rank, world int, zones []int) Schedule {
 			s.Heads[q] = chain(q, rank, world)
 		case TwoLevel:
 			s.Heads[q] = twoLevels(q, rank, zones)
+		case Binomial:
+			s.Heads[q] = binomial(q, rank, world)
 		default:
 			s.Heads[q] = star(q, rank, world)
 		}
 	}
-	s.Chunks = s.Heads // the rank with the chunk's number owns it
+	s.Chunks = s.Heads
 	if a == Exchange {
 		s.Chunks = []Place{{Root: rank, Parent: -1}}
 	}
@@ -113,6 +122,21 @@ func star(root, rank, world int) Place {
 	p := Place{Root: root, Parent: -1}
 	for i := 1; i < world; i++ {
 		p.Children = append(p.Children, (root+i)%world)
+	}
+	return p
+}
+
+// binomial returns a place in the tree in which the rank d places after the root has the children d+2^k, for all 2^k > d. The trees of
+// all roots together use only links that span a power of two, and load all ranks equally, for any world size.
+func binomial(root, rank, world int) Place {
+	p := Place{Root: root, Parent: -1}
+	d := (rank - root + world) % world
+	span := 1 << bits.Len(uint(d))
+	if d > 0 {
+		p.Parent = (rank - span/2 + world) % world
+	}
+	for ; d+span < world; span *= 2 {
+		p.Children = append(p.Children, (rank+span)%world)
 	}
 	return p
 }

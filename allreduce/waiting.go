@@ -34,7 +34,7 @@ func (r *Reducer) Owes(peer int) (d Debt) {
 				return Own
 			}
 		}
-		if !s.done && r.plan.Chunks[s.chunk].Parent == peer {
+		if !s.done && r.trees[s.chunk].Parent == peer {
 			d = Others
 		}
 	}

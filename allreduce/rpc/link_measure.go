@@ -32,8 +32,12 @@ type measurement struct {
 	cost      allreduce.LinkCost // the result
 }
 
-// measure starts the next step.
+// measure starts the next step. In a large world only neighbours measure their link: the slowest of all ranks counts, and the ring
+// passes through all ranks and zones.
 func (l *link) measure() {
+	if c := l.g.cfg.Group.Config; c.World > allreduce.MaxMesh && !allreduce.Neighbours(c.Rank, l.rank, c.World) {
+		return
+	}
 	l.g.move(func() {
 		b := &l.measurement
 		b.started = l.g.activity.now()

@@ -58,6 +58,12 @@ func (n *Namespaces) IP(i int) string { return fmt.Sprintf("10.79.0.%d", i+1) }
 // Exec is the command that runs a program, given as further arguments, in the i-th node's namespace.
 func (n *Namespaces) Exec(i int) []string { return []string{"ip", "netns", "exec", n.Name(i)} }
 
+// learnedNeighbors is the largest number of nodes that use ARP. All namespaces share one table, in which Linux keeps at most 1024
+// entries that it has learned, and it drops packets to further addresses.
+const learnedNeighbors = 16
+
+func mac(i int) string { return fmt.Sprintf("02:00:00:00:00:%02x", i+1) }
+
 func (n *Namespaces) make() error {
 	if err := command("", "ip", "netns", "add", n.Switch()); err != nil {
 		return err
@@ -72,7 +78,11 @@ func (n *Namespaces) make() error {
 		if err := IPBatch(n.Switch(), fmt.Sprintf("link add v%d type veth peer name eth0 netns %s", i, n.Name(i)), fmt.Sprintf("link set v%d master sw up", i)); err != nil {
 			return err
 		}
-		if err := IPBatch(n.Name(i), "link set lo up", "link set eth0 up", "addr add "+n.IP(i)+"/24 dev eth0"); err != nil {
+		setup := []string{"link set lo up", "link set eth0 address " + mac(i) + " up", "addr add " + n.IP(i) + "/24 dev eth0"}
+		for peer := 0; n.nodes > learnedNeighbors && peer < n.nodes; peer++ {
+			setup = append(setup, fmt.Sprintf("neigh add %s lladdr %s dev eth0 nud permanent", n.IP(peer), mac(peer)))
+		}
+		if err := IPBatch(n.Name(i), setup...); err != nil {
 			return err
 		}
 	}
