@@ -66,6 +66,10 @@ type Config struct {
 
 	Log *slog.Logger // nil: no log
 
+	// Nodes is the expected number of nodes, 0 if unknown. For every 16 of them, up to 128, the defaults of ProbeInterval, ProbeTimeout
+	// and GossipInterval count once: many nodes often share a machine, where false suspicions would cause more of the same.
+	Nodes int
+
 	JoinTimeout   time.Duration // how long Start tries to join a seed, and how long a node that is a seed itself waits for others: 10 s
 	RejoinEvery   time.Duration // minimum interval between attempts to reach seeds and lost nodes; up to twice as long with jitter: 15 s
 	LostFor       time.Duration // how long a lost node is retried: 24 h
@@ -103,10 +107,11 @@ func (c Config) withDefaults() Config {
 	c.UpdateEvery = cmp.Or(c.UpdateEvery, 200*time.Millisecond)
 	c.LeaveTimeout = cmp.Or(c.LeaveTimeout, 500*time.Millisecond)
 	c.StreamTimeout = cmp.Or(c.StreamTimeout, 5*time.Second)
-	c.ProbeInterval = cmp.Or(c.ProbeInterval, 500*time.Millisecond)
-	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, 250*time.Millisecond)
+	slower := time.Duration(min(max((c.Nodes+15)/16, 1), 8))
+	c.ProbeInterval = cmp.Or(c.ProbeInterval, slower*500*time.Millisecond)
+	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, slower*250*time.Millisecond)
 	c.SuspicionMult = cmp.Or(c.SuspicionMult, 4)
-	c.GossipInterval = cmp.Or(c.GossipInterval, 50*time.Millisecond)
+	c.GossipInterval = cmp.Or(c.GossipInterval, slower*50*time.Millisecond)
 	c.GhostFor = cmp.Or(c.GhostFor, 30*time.Second)
 	if c.Resolve == nil {
 		c.Resolve = func(ctx context.Context, host string) ([]netip.Addr, error) {

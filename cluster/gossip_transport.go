@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
@@ -17,21 +17,22 @@ import (
 	"github.com/dlnode/dlnode/internal/net/gate"
 )
 
-// transport is memberlist's network transport with some additions: it reports at which address the first other node reaches
+// transport is the network of memberlist. Unlike memberlist's own, it reports at which address the first other node reaches
 // this one, before memberlist starts; Close of the Gossip closes the connections that it opened; Config.Cut can drop what it
-// sends; and input from unauthenticated peers is limited.
+// sends; input from unauthenticated peers is limited; and a packet does not allocate 64 KiB.
 type transport struct {
-	*memberlist.NetTransport
-	ctx   context.Context
-	cut   func(netip.AddrPort) bool
-	bound netip.AddrPort
+	sockets
+	ctx context.Context
+	cut func(netip.AddrPort) bool
+	log *slog.Logger
 
 	// contact is called with this machine's end of a connection that another node opened. memberlist gets the connection
 	// if it returns nil.
 	contact  func(local net.Addr) error
-	streams  chan net.Conn // for memberlist
-	started  chan struct{} // closed when memberlist runs
-	down     chan struct{} // closed when the listeners have ended
+	streams  chan net.Conn           // for memberlist
+	packets  chan *memberlist.Packet // likewise
+	started  chan struct{}           // closed when memberlist runs
+	down     chan struct{}           // closed when the listeners have ended
 	ended    sync.Once
 	relays   sync.WaitGroup
 	label    string // of this node
@@ -42,69 +43,80 @@ type transport struct {
 	ready map[string]net.Conn // opened before memberlist asks for them, by address
 }
 
-// listen opens UDP and TCP on one port. If the port is 0, the system chooses one for TCP; if that is taken for UDP, another one
-// is tried.
+// listen opens the sockets.
 func listen(ctx context.Context, cfg Config, at netip.AddrPort, log *logBridge, contact func(net.Addr) error) (*transport, error) {
-	c := &memberlist.NetTransportConfig{
-		BindAddrs: []string{at.Addr().String()},
-		BindPort:  int(at.Port()),
-		Logger:    log.logger(),
+	s, err := openSockets(at)
+	if err != nil {
+		return nil, err
 	}
-	var err error
-	for range 10 {
-		var inner *memberlist.NetTransport
-		if inner, err = memberlist.NewNetTransport(c); err == nil {
-			return &transport{
-				NetTransport: inner, ctx: ctx, cut: cfg.Cut, contact: contact,
-				bound:   netip.AddrPortFrom(at.Addr(), uint16(inner.GetAutoBindPort())),
-				streams: make(chan net.Conn), started: make(chan struct{}), down: make(chan struct{}), ready: map[string]net.Conn{},
-				label: wireLabel(cfg.Label), gate: gate.NewGate(), rejected: log.rejected,
-			}, nil
-		}
-		if at.Port() != 0 || !is(err, syscall.EADDRINUSE) {
-			break
-		}
-	}
-	return nil, explainListen(at, err)
+	return &transport{
+		sockets: s, ctx: ctx, cut: cfg.Cut, log: cfg.Log, contact: contact,
+		streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), started: make(chan struct{}), down: make(chan struct{}),
+		ready: map[string]net.Conn{}, label: wireLabel(cfg.Label), gate: gate.NewGate(), rejected: log.rejected,
+	}, nil
 }
 
-func explainListen(at netip.AddrPort, err error) error {
-	switch {
-	case is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("cluster: gossip port %s is in use by another process: %w", at, err)
-	case is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("cluster: gossip can't listen on %s, this machine has no such address: %w", at, err)
-	}
-	return fmt.Errorf("cluster: gossip can't listen on %s: %w", at, err)
-}
-
-// is reports whether the text of err contains a system error: memberlist does not wrap errors.
-func is(err error, code syscall.Errno) bool {
-	return bytes.Contains([]byte(err.Error()), []byte(code.Error()))
-}
-
-// serve begins to pass on what the listeners receive.
+// serve begins to pass on what the sockets receive.
 func (t *transport) serve() {
 	t.relays.Go(t.relayStreams)
-	t.relays.Go(t.dropPackets)
+	t.relays.Go(t.relayPackets)
 }
 
 // StreamCh has the connections that other nodes open.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
+// PacketCh has the datagrams that other nodes send.
+func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
+
+// FinalAdvertiseAddr returns the address of memberlist's configuration, which Gossip always sets.
+func (t *transport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
+	addr, err := netip.ParseAddr(ip)
+	return addr.Unmap().AsSlice(), port, err
+}
+
 // relayStreams passes connections to memberlist.
 func (t *transport) relayStreams() {
 	for {
 		t.gate.Pace()
-		select {
-		case raw := <-t.NetTransport.StreamCh():
-			if conn, err := t.gate.Enter(raw); err == nil {
-				t.relays.Go(func() { t.receiveFirst(conn) })
+		if raw, err := t.tcp.Accept(); err != nil {
+			if !t.recovers(err) {
+				return
 			}
-		case <-t.down:
-			return
+		} else if conn, err := t.gate.Enter(raw); err == nil {
+			t.relays.Go(func() { t.receiveFirst(conn) })
 		}
 	}
+}
+
+// relayPackets passes datagrams to memberlist. Those that arrive before it runs are for a former process at this address.
+func (t *transport) relayPackets() {
+	buf := make([]byte, 64<<10)
+	for {
+		n, from, err := t.udp.ReadFrom(buf)
+		if err != nil && !t.recovers(err) {
+			return
+		}
+		select {
+		case <-t.started:
+		default:
+			continue
+		}
+		if n > 0 {
+			select {
+			case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
+			case <-t.down:
+			}
+		}
+	}
+}
+
+// recovers reports whether a socket can be used again after an error, such as a lack of file descriptors, and pauses if so.
+func (t *transport) recovers(err error) bool {
+	if errors.Is(err, net.ErrClosed) {
+		return false
+	}
+	t.log.Warn("gossip: receiving failed", "err", err)
+	return sleep(t.ctx, time.Second)
 }
 
 // receiveFirst passes on a connection once its first byte has arrived. A load balancer's probe or a port scanner sends nothing,
@@ -171,23 +183,12 @@ func (t *transport) pass(conn net.Conn) {
 	}
 }
 
-// dropPackets drops datagrams until memberlist reads them. They are for a former process at this address.
-func (t *transport) dropPackets() {
-	for {
-		select {
-		case <-t.PacketCh():
-		case <-t.started:
-			return
-		case <-t.down:
-			return
-		}
-	}
-}
-
 // Shutdown stops listening. The relays end soon after.
-func (t *transport) Shutdown() error {
-	err := t.NetTransport.Shutdown()
-	t.ended.Do(func() { close(t.down) })
+func (t *transport) Shutdown() (err error) {
+	t.ended.Do(func() {
+		close(t.down)
+		err = t.close()
+	})
 	return err
 }
 
@@ -206,7 +207,11 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	if t.lost(to.Addr) {
 		return time.Now(), nil
 	}
-	return t.NetTransport.WriteToAddress(b, to)
+	addr, err := net.ResolveUDPAddr("udp", to.Addr)
+	if err == nil {
+		_, err = t.udp.WriteTo(b, addr)
+	}
+	return time.Now(), err
 }
 
 // DialTimeout and DialAddressTimeout open a connection that ends with the Gossip.

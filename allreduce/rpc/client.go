@@ -19,8 +19,8 @@ import (
 
 // ClientConfig configures a Client. The zero value is usable.
 type ClientConfig struct {
-	CallTimeout  time.Duration // per control call; an earlier context deadline applies, and for Ping also a later one; 0 means 2 s
-	DialTimeout  time.Duration // per connection attempt; 0 means 1 s
+	CallTimeout  time.Duration // per control call; an earlier context deadline applies, and for Ping and Deliver also a later one; 0 means 2 s
+	DialTimeout  time.Duration // per connection attempt, which also ends with its calls; 0 means 30 s
 	ChunkTimeout time.Duration // maximum wait for each chunk of a blob; 0 means 10 s
 	SlowestBlob  int64         // minimum transfer rate of a blob, in bytes per second; 0 means 128 KiB
 	MaxBlobBytes int64         // larger blobs are rejected; 0 means 16 GiB
@@ -77,7 +77,7 @@ const idleConnTimeout = 5 * time.Minute
 // NewClient returns a Client. It connects on first use.
 func NewClient(cfg ClientConfig) *Client {
 	cfg.CallTimeout = cmp.Or(cfg.CallTimeout, 2*time.Second)
-	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, time.Second)
+	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 30*time.Second)
 	cfg.ChunkTimeout = cmp.Or(cfg.ChunkTimeout, 10*time.Second)
 	cfg.SlowestBlob = cmp.Or(cfg.SlowestBlob, minBlobRate)
 	cfg.MaxBlobBytes = cmp.Or(cfg.MaxBlobBytes, 16<<30)
@@ -132,7 +132,7 @@ func call[Request, Reply any](
 	ctx context.Context, c *Client, op, addr string,
 	method func(nodepb.NodeClient, context.Context, Request, ...grpc.CallOption) (*Reply, error), request Request,
 ) (*Reply, error) {
-	if _, bounded := ctx.Deadline(); !bounded || op != "ping" {
+	if _, bounded := ctx.Deadline(); !bounded || op != "ping" && op != "deliver" {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.cfg.CallTimeout)
 		defer cancel()

@@ -128,11 +128,12 @@ func (c *clientConn) failed(err error) {
 		err = &authError{err}
 	}
 	c.mu.Lock()
-	if !c.closed {
+	closed := c.closed
+	if !closed {
 		c.lastErr = err
 	}
 	c.mu.Unlock()
-	if late {
+	if late || closed {
 		return
 	}
 	c.log.Add("cannot connect to node", c.addr, err)

@@ -39,6 +39,9 @@ type ServerConfig struct {
 	Local      Transport     // fastest transport allowed for links to nodes on this host
 	GroupWait  time.Duration // how long an incoming stream waits for its group to start; 0 means 2 s
 
+	// Stretch lengthens GroupWait by the present load. It must not block; nil means no change.
+	Stretch func(time.Duration) time.Duration
+
 	ConnectTimeout time.Duration // from connecting to the first call; 0 means 5 s
 	AnswerTimeout  time.Duration // for receiving a request, for handling it, and for the caller to read each chunk; 0 means 10 s
 	PingIdle       time.Duration // keepalive interval of idle connections, at least 1 s; 0 means 1 minute
@@ -68,6 +71,9 @@ func Serve(cfg ServerConfig) *Server {
 		panic("rpc: a server needs a listener")
 	}
 	cfg.GroupWait = cmp.Or(cfg.GroupWait, 2*time.Second)
+	if cfg.Stretch == nil {
+		cfg.Stretch = func(d time.Duration) time.Duration { return d }
+	}
 	cfg.ConnectTimeout = cmp.Or(cfg.ConnectTimeout, 5*time.Second)
 	cfg.AnswerTimeout = cmp.Or(cfg.AnswerTimeout, 10*time.Second)
 	cfg.PingIdle = cmp.Or(cfg.PingIdle, time.Minute)

@@ -84,7 +84,7 @@ func (s *service) Ring(stream grpc.BidiStreamingServer[nodepb.Raw, nodepb.Raw]) 
 	if err != nil {
 		return s.rejectStream(stream, err)
 	}
-	g, note := s.server.groups.wait(stream.Context(), fence, s.server.cfg.GroupWait)
+	g, note := s.server.groups.wait(stream.Context(), fence, s.server.cfg.Stretch(s.server.cfg.GroupWait))
 	if note != nil {
 		return sendNote(stream, fence, *note)
 	}

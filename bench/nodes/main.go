@@ -39,8 +39,8 @@ var schemes = []struct {
 	name, sync string
 	epochs     int
 }{
-	{"exact", "", 8},
-	{"local", "sync: {virtual_workers: 128, local_steps: 4}", 32},
+	{"exact", "", 3},
+	{"local", "sync: {virtual_workers: 128, local_steps: 4}", 8},
 }
 
 func main() {

@@ -17,7 +17,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// result is one row of the table. cpu, messages and bytes are those of the mean node in one update.
+// result is one row of the table. cpu, messages and bytes are those of the mean node in one update. Messages are counted as write
+// calls, which includes those for the journal and for flow control.
 type result struct {
 	form, update, cpu, pause time.Duration
 	messages, bytes          float64
@@ -99,12 +100,12 @@ func start(net *proc.Namespaces, program, job, dir string, n int) (nodes []*proc
 	return nodes, nil
 }
 
-// sample measures the costs of the updates from a tenth to a half of the run.
+// sample measures the costs of the updates from a quarter to a half of the run.
 func (r *result) sample(ctx context.Context, nodes []*proc.Process) error {
 	var at [2]usage
 	var version [2]uint64
 	var when [2]time.Time
-	for i, part := range [...]uint64{10, 2} {
+	for i, part := range [...]uint64{4, 2} {
 		err := nodes[1].Await(ctx, func(o proc.Output) bool {
 			version[i] = o.Progress.Transition
 			return o.Progress.World == len(nodes) && o.Progress.Step > o.Progress.Steps/part && (i == 0 || version[1] > version[0])

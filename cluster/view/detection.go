@@ -57,7 +57,7 @@ func (m *Machine) suspect(n, by Node) {
 
 func (m *Machine) ping(p *peer) {
 	p.pinged = m.now
-	m.emit(Ping{p.fact.Node(), p.fact.Addr, p.pingTimeout, m.now})
+	m.emit(Ping{p.fact.Node(), p.fact.Addr, m.pingTimeout(p), m.now})
 }
 
 // pingAll pings all members of a view as soon as one of them is slow to answer, and has the others do the same: if a network

@@ -37,6 +37,7 @@ type Fact struct {
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
 	MayStandBy  bool     `json:",omitempty"` // it allows standby, for itself and for the other members of its views
 	Standby     bool     `json:",omitempty"` // it is in no view, since the members are faster without it
+	Overload    uint8    `json:",omitempty"` // its machine is overloaded: its timeouts are 1+Overload times the usual ones
 	Reserve     Reserve  `json:",omitzero"`  // zero unless Standby is set
 }
 
@@ -61,7 +62,7 @@ func (f Fact) Node() Node { return Node{f.ID, f.Incarnation} }
 // MaxFactBytes is the size that gossip allows for one node's fact.
 const MaxFactBytes = 512
 
-const factVersion = 1
+const factVersion = 2
 
 // Append appends the encoded fact to dst.
 func (f Fact) Append(dst []byte) []byte {
@@ -72,6 +73,7 @@ func (f Fact) Append(dst []byte) []byte {
 	dst = append(dst, f.Trajectory[:]...)
 	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition)
 	dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
+	dst = append(dst, f.Overload)
 	if !f.Standby {
 		return dst
 	}
@@ -96,6 +98,9 @@ func ParseFact(b []byte) (Fact, error) {
 	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
 	f.Incarnation, f.Generation, f.Entry, f.Transition = r.fixed(), r.fixed(), r.fixed(), r.fixed()
 	f.Speed = r.float()
+	if b := r.take(1); b != nil {
+		f.Overload = b[0]
+	}
 	if f.Standby {
 		for _, t := range f.Reserve.times() {
 			*t = r.float()

@@ -67,6 +67,8 @@
 //	                   that was lost before
 //	Gather     200 ms  batch the nodes that arrive within this time, since each view change pauses training
 //	ExpectFor  10 s    wait for other nodes before the very first view
+//
+// On an overloaded machine all of them are longer: see overload.go.
 package view
 
 import "time"
@@ -163,10 +165,11 @@ type Machine struct {
 	waitingSince  time.Time       // since when there is such a reason
 	waitingLogged bool
 
-	unannounced int // calls of Measured since the last announcement
-	leaving     bool
-	stoodBy     bool // this node has been on standby
-	watched     Node // on standby: the coordinator that it pings
+	unannounced  int   // calls of Measured since the last announcement
+	toldOverload uint8 // the Fact.Overload that was announced early
+	leaving      bool
+	stoodBy      bool // this node has been on standby
+	watched      Node // on standby: the coordinator that it pings
 }
 
 // New returns the machine of a node that has the given state.
@@ -230,9 +233,9 @@ const maxStride = time.Second
 
 // advance moves the machine's clock, by which all its timeouts are measured. It never goes back and never jumps, so setting the
 // system clock neither triggers nor delays a timeout, and a node that was suspended for a minute does not consider the others
-// unresponsive.
+// unresponsive. It runs slower while this node or the coordinator is overloaded.
 func (m *Machine) advance(callerTime time.Time) {
-	m.now = m.now.Add(min(max(callerTime.Sub(m.callerTime), 0), maxStride))
+	m.now = m.now.Add(min(max(callerTime.Sub(m.callerTime), 0), maxStride) / m.slower(m.coord).Stretch(1))
 	m.callerTime = callerTime
 	m.expire()
 	m.forgetDead()
@@ -271,10 +274,12 @@ func (m *Machine) Down(now time.Time, f Fact, left bool) {
 		return
 	}
 	p.left = f.Leaving
-	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them.
-	if m.inGroup(n) || !left && (m.phase == idle || m.accepted != nil) {
+	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
+	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
+	watches := m.count(available) <= manyNodes || m.coordinator() == m.Self() || m.coordinator() == n
+	if watches && (m.inGroup(n) || !left && (m.phase == idle || m.accepted != nil)) {
 		m.suspect(n, Node{})
-	} else if !p.gone {
+	} else if !p.gone && !m.inGroup(n) {
 		m.markDead(p)
 	}
 	m.react()
@@ -316,14 +321,17 @@ func (m *Machine) Ponged(now time.Time, n Node, a Pong) {
 
 // PingFailed reports that a ping was not answered, and why. It is certain that the process is gone if the connection was
 // refused or reset. Silence counts only if the node was suspected before and has not been heard since the ping; otherwise
-// it is the first suspicion.
+// it is the first suspicion. The ping is repeated if the node has turned out to be overloaded since.
 func (m *Machine) PingFailed(now time.Time, ping Ping, certain bool, reason string) {
 	m.advance(now)
 	n := ping.To
 	p := m.peers[n]
-	if p != nil && !certain && (!p.pinging || p.heard.After(ping.Sent)) {
+	switch {
+	case p != nil && !certain && (!p.pinging || p.heard.After(ping.Sent)):
 		m.suspect(n, Node{})
-	} else {
+	case p != nil && !certain && m.slower(p).Overload > 0 && m.pingTimeout(p) > ping.Timeout:
+		m.ping(p)
+	default:
 		m.lose(n, reason)
 	}
 	if p != nil && p.gone {
@@ -378,16 +386,16 @@ func (m *Machine) Caught(now time.Time) {
 	m.react()
 }
 
-// manyNodes is the number of nodes above which a machine sends fewer messages. Gossip carries about 25 changed facts a second
-// however many nodes there are; if more than this announced their progress each second, news of joins and deaths would wait.
-const manyNodes = 32
+// manyNodes is the number of nodes above which a machine sends fewer messages. Every node passes on every changed fact several times, so
+// if more than this announced their progress each second, news of joins and deaths would wait.
+const manyNodes = 16
 
 // Measured reports this node's speed in samples per second. Call it about once a second. It is announced together with
 // this node's progress, less often in a large cluster.
 func (m *Machine) Measured(speed float32) {
 	m.self.Speed = speed
 	m.unannounced++
-	if m.unannounced > m.count(available)/manyNodes {
+	if n := m.count(available); n <= manyNodes || m.unannounced > n/2 { // two facts a second in all
 		m.unannounced = 0
 		m.emit(Announce{m.self})
 	}

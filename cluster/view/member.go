@@ -17,7 +17,7 @@ func (m *Machine) awaitProposal() {
 	if p == nil || p.pinging || m.since(p.pinged) < pause || !m.reportLoss && m.since(m.waiting) < pause-m.cfg.Retry {
 		return
 	}
-	if m.count(available) > 8*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
+	if m.count(available) > 16*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
 		return // a joining node may mistake several nodes in turn for the coordinator
 	}
 	if m.self.Following && p.fact.Entry != 0 {

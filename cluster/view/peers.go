@@ -202,10 +202,12 @@ func (m *Machine) givesWayTo(f Fact) bool {
 }
 
 // Peers returns what is known of the other live nodes, by name.
-func (m *Machine) Peers() []Fact {
-	var facts []Fact
+func (m *Machine) Peers() []Fact { return m.PeersThat(func(*Fact) bool { return true }) }
+
+// PeersThat returns those of the Peers that fulfil a condition, which must not change the fact.
+func (m *Machine) PeersThat(condition func(*Fact) bool) (facts []Fact) {
 	for _, p := range m.peers {
-		if !p.gone {
+		if !p.gone && condition(&p.fact) {
 			facts = append(facts, p.fact)
 		}
 	}
@@ -272,7 +274,9 @@ func (m *Machine) allowMoreTime(p *peer) {
 }
 
 // patience returns how long p may go without progress in an exchange.
-func (m *Machine) patience(p *peer) time.Duration { return m.cfg.Patience << min(p.losses, 2) }
+func (m *Machine) patience(p *peer) time.Duration {
+	return p.fact.Stretch(m.cfg.Patience << min(p.losses, 2))
+}
 
 // strain notes that p has longer timeouts than usual, for relaxTimeouts.
 func (m *Machine) strain(p *peer) {

@@ -191,6 +191,7 @@ type agent struct {
 	trained    bool          // this incarnation has taken part in a step
 	losses     *losses
 	speed      speed
+	statusAt   time.Time // of the last Status
 	progressAt time.Time // of the last Progress line
 
 	gossip     *cluster.Gossip
@@ -204,7 +205,8 @@ type agent struct {
 	cancel context.CancelFunc
 	calls  sync.WaitGroup // all goroutines that this package starts for ctx
 
-	named atomic.Bool // see checkName
+	named    atomic.Bool   // see checkName
+	overload atomic.Uint32 // see watchLoad
 
 	assessed chan *report.Assessment // nil before startAssessment
 
@@ -270,6 +272,7 @@ func (a *agent) loop(ctx context.Context) {
 	leave := ctx.Done()
 	a.turn.Lock() // and it stays locked after the loop
 	a.host.Begin()
+	a.calls.Go(func() { a.watchLoad(a.ctx) })
 	for a.host.Exit() == nil {
 		a.turn.Unlock()
 		select {
@@ -320,7 +323,9 @@ func (a *agent) finish(computed func()) {
 func (a *agent) tick(now time.Time) {
 	a.host.Tick()
 	a.reportEnd(now)
-	a.updateStatus(now)
+	if a.statusDue(now) {
+		a.updateStatus(now)
+	}
 	if a.trained || a.host.Node().Ended() { // before that, Config.Epoch may have no other node to ask
 		a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
 	}

@@ -53,7 +53,7 @@ func newServer(a *agent) *server {
 }
 
 func (s *server) serve(l net.Listener, protection *tls.Config, log *slog.Logger) {
-	s.rpc = rpc.Serve(rpc.ServerConfig{Listener: l, TLS: protection, TrustUser: true, Generation: s.generation, Log: log, Handlers: rpc.Handlers{
+	s.rpc = rpc.Serve(rpc.ServerConfig{Listener: l, TLS: protection, TrustUser: true, Generation: s.generation, Stretch: s.agent.stretch, Log: log, Handlers: rpc.Handlers{
 		Deliver: s.onDeliver, Ping: s.onPing, Describe: s.onDescribe, Status: s.onStatus, Part: s.onPart, Follow: s.onFollow,
 	}})
 }

@@ -22,6 +22,12 @@ const (
 	rateWindow       = 3 * time.Second        // over which Status.Rate is measured
 )
 
+// statusDue reports whether to update the Status in this tick. A Status lists all nodes, so a large cluster updates it less often.
+func (a *agent) statusDue(now time.Time) bool {
+	nodes := a.knownNodes()
+	return nodes <= 8 || a.host.Node().Ended() || now.Sub(a.statusAt) >= min(time.Duration(nodes)*10*time.Millisecond, rateWindow)
+}
+
 // updateStatus replaces the Status that the server returns.
 func (a *agent) updateStatus(now time.Time) {
 	s, events := a.host.Node().State(), a.report.events
@@ -53,6 +59,7 @@ func (a *agent) updateStatus(now time.Time) {
 	}
 	a.addMembers(now, status)
 	a.server.status.Store(status)
+	a.statusAt = now
 	if a.cfg.Status != nil {
 		a.cfg.Status(status)
 	}

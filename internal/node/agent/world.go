@@ -39,10 +39,15 @@ func (a *agent) Announce(f view.Fact) { a.gossip.Update(f) }
 // Save implements World.
 func (a *agent) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) { a.saver.save(s, done) }
 
+// deliverTimeout is the time in which a message must be received.
+const deliverTimeout = 2 * time.Second
+
 // Deliver implements World.
 func (a *agent) Deliver(addr string, e wire.Envelope, failed func(error)) {
 	a.calls.Go(func() {
-		if _, err := a.client.Deliver(a.ctx, addr, e); err != nil && a.ctx.Err() == nil {
+		ctx, cancel := context.WithTimeout(a.ctx, a.stretch(deliverTimeout))
+		defer cancel()
+		if _, err := a.client.Deliver(ctx, addr, e); err != nil && a.ctx.Err() == nil {
 			a.log.Debug("a message was not delivered", "to", addr, "error", err)
 			a.queue.post(func() { failed(err) })
 		}
@@ -81,14 +86,16 @@ func call[T any](a *agent, done func(T, error), f func() (T, error)) {
 	})
 }
 
-// setupTimeout is the time in which the members of a view must connect to each other.
-const setupTimeout = 3 * time.Second
+const (
+	setupTimeout = 3 * time.Second        // in which the members of a view must connect to each other
+	linger       = 100 * time.Millisecond // in which a member must send its closing notes
+)
 
 // OpenGroup implements World.
 func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.GroupHandlers) replica.Link {
 	var g *rpc.Group
 	g = rpc.StartGroup(a.server.rpc, rpc.GroupConfig{
-		Group: cfg, Addrs: addrs, SetupTimeout: setupTimeout, TLS: a.cfg.TLS,
+		Group: cfg, Addrs: addrs, SetupTimeout: a.stretch(setupTimeout), Linger: a.stretch(linger), TLS: a.cfg.TLS,
 		Done: func(seq uint64, headers [][]byte, total uint64, _ []float32) {
 			a.queue.post(func() { h.Done(seq, headers, total) })
 		},

@@ -21,10 +21,11 @@ type generation struct {
 	rank  int
 	start view.Start // the state that the view starts from, and which members have it
 
-	costs   stepCosts
-	pace    *shard.Pace // how many microbatches each rank gets
-	members []memberHealth
-	meter   meter // how long updates take
+	costs    stepCosts
+	pace     *shard.Pace // how many microbatches each rank gets
+	members  []memberHealth
+	pingedAt time.Time // when a member was last pinged
+	meter    meter     // how long updates take
 
 	// The running attempt.
 	attempt  *step.Attempt // nil while the node still copies the state
@@ -281,7 +282,7 @@ func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 		return
 	}
 	var shares []string
-	for rank, r := range g.pace.Assign(step.Microbatches(n.task, g.attempt), 0) {
+	for rank, r := range g.pace.Assign(step.UpdateUnits(n.task, 0), 0) { // of a full step: the last one of an epoch can be short
 		shares = append(shares, fmt.Sprintf("%s %d", g.view.Members[rank].ID, r.Len()))
 	}
 	n.report(now, report.EventPace, "", "microbatches by speed: "+strings.Join(shares, ", "), 0)

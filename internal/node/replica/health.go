@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -53,24 +55,42 @@ func (n *Node) stuckLimit() time.Duration {
 	if n.health.stepTime == 0 {
 		return stuckBeforeFirstStep
 	}
-	return max(minStuck, usualSteps*n.health.stepTime) << min(n.health.falseAlarms, maxDoublings)
+	return max(n.views.Fact().Stretch(minStuck), usualSteps*n.health.stepTime) << min(n.health.falseAlarms, maxDoublings)
 }
 
-// checkMember pings a member that the group waits for, and closes the group if the member is stuck.
+// pingAwaited pings the members that the group has waited for too long. A node of a large group waits for many that themselves wait, and
+// each ping may need a new connection, so it pings them one at a time.
+func (n *Node) pingAwaited(now time.Time, wires []Wire) {
+	g, after := n.gen, maxPingAfter
+	if n.health.stepTime > 0 {
+		after = min(maxPingAfter, max(minPingAfter, usualSteps*n.health.stepTime))
+	}
+	after = n.views.Fact().Stretch(after)
+	passed := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) >= after }
+	var due []int
+	for rank, w := range wires {
+		if rank != g.rank && (passed(w.Waiting) || passed(w.Sending)) && passed(g.members[rank].pingedAt) {
+			due = append(due, rank)
+		}
+	}
+	if len(due) > 0 && g.view.World() > allreduce.MaxMesh {
+		if now.Sub(g.pingedAt) < after {
+			return
+		}
+		due = []int{slices.MinFunc(due, func(a, b int) int { return g.members[a].pingedAt.Compare(g.members[b].pingedAt) })}
+	}
+	for _, rank := range due {
+		g.pingedAt, g.members[rank].pingedAt = now, now
+		n.views.Suspect(now, g.view.Members[rank].Node())
+	}
+}
+
+// checkMember closes the group if a member that it waits for is stuck.
 func (n *Node) checkMember(now time.Time, rank int, w Wire) {
-	g := n.gen
+	g, stuck := n.gen, n.stuckLimit()
 	m, member := &g.members[rank], g.view.Members[rank].Node()
 	m.received = w.Received
-	pingAfter, stuck := maxPingAfter, n.stuckLimit()
-	if n.health.stepTime > 0 {
-		pingAfter = min(maxPingAfter, max(minPingAfter, usualSteps*n.health.stepTime))
-	}
 	longer := func(since time.Time, limit time.Duration) bool { return !since.IsZero() && now.Sub(since) > limit }
-	silent := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) >= pingAfter }
-	if (silent(w.Waiting) || silent(w.Sending)) && now.Sub(m.pingedAt) >= pingAfter {
-		m.pingedAt = now
-		n.views.Suspect(now, member)
-	}
 	giveUp := func(format string, args ...any) {
 		n.closeGroup(now, view.Cause{Blame: member, By: n.views.Self(), Reason: fmt.Sprintf("it answers pings, but "+format, args...)})
 	}

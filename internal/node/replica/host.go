@@ -179,6 +179,11 @@ func (h *Host) Measured(speed float32) {
 	h.event(func(now time.Time) { h.node.Measured(now, speed) })
 }
 
+// Overloaded reports how much longer than usual this node's timeouts must be: see view.Fact.
+func (h *Host) Overloaded(overload uint8) {
+	h.event(func(now time.Time) { h.node.Overloaded(now, overload) })
+}
+
 // Receive handles a message from another node, which Admit has decoded.
 func (h *Host) Receive(m view.Msg) { h.event(func(now time.Time) { h.node.Receive(now, m) }) }
 
@@ -187,8 +192,10 @@ func (h *Host) Tick() {
 	h.event(func(now time.Time) {
 		var wires []Wire
 		if h.link != nil {
-			for _, p := range h.link.Progress().Peers {
-				wires = append(wires, Wire{p.WaitingSince, p.SendingSince, p.FramesIn})
+			peers := h.link.Progress().Peers
+			wires = make([]Wire, len(peers))
+			for rank, p := range peers {
+				wires[rank] = Wire{p.WaitingSince, p.SendingSince, p.FramesIn}
 			}
 		}
 		h.node.Tick(now, wires)

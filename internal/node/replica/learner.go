@@ -164,10 +164,9 @@ func (n *Node) possibleDonors() (facts []view.Fact) {
 	if facts = n.views.Sources(); facts != nil {
 		return facts
 	}
-	for _, p := range n.views.Peers() {
-		if p.Trajectory != n.task.Trajectory || p.Entry == 0 || p.Leaving || p.Finished || p.Standby {
-			continue
-		}
+	for _, p := range n.views.PeersThat(func(p *view.Fact) bool {
+		return p.Trajectory == n.task.Trajectory && p.Entry != 0 && !p.Leaving && !p.Finished && !p.Standby
+	}) {
 		if len(facts) > 0 && p.Generation != facts[0].Generation {
 			if p.Generation < facts[0].Generation {
 				continue

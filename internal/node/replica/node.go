@@ -186,6 +186,9 @@ func (n *Node) PingFailed(now time.Time, p view.Ping, certain bool, reason strin
 // Measured reports the speed of this node in samples per second.
 func (n *Node) Measured(now time.Time, speed float32) { n.views.Measured(speed); n.drain(now) }
 
+// Overloaded reports how much longer than usual this node's timeouts must be: see view.Fact.
+func (n *Node) Overloaded(now time.Time, overload uint8) { n.views.Overloaded(overload); n.drain(now) }
+
 // Ready reports that gossip has found the other nodes, or that there are none.
 func (n *Node) Ready(now time.Time) { n.views.Ready(now); n.drain(now) }
 
@@ -197,9 +200,10 @@ func (n *Node) Abort(err error) { n.exit(Exit{Err: err}) }
 
 // Tick advances the timers. wires holds the connections of the group by rank; it is nil if there is no group.
 func (n *Node) Tick(now time.Time, wires []Wire) {
-	if g := n.gen; g != nil && g.open {
+	if g := n.gen; g != nil && g.open && !g.closing {
+		n.pingAwaited(now, wires)
 		for rank, w := range wires {
-			if n.gen == g && !g.closing && rank != g.rank {
+			if n.gen == g && !g.closing && w != (Wire{}) { // most ranks of a large group have no link
 				n.checkMember(now, rank, w)
 			}
 		}

@@ -1,0 +1,36 @@
+package view
+
+import "time"
+
+// On an overloaded machine every message is late. With fixed timeouts, nodes would repeat their messages and give each other up, and
+// the view changes would add to the load. So a node measures how late its process is scheduled, and all of its timeouts grow by that
+// factor: the machine's clock runs slower. Other nodes learn the factor from its Fact, and allow it as much more time.
+
+// MaxOverload is the largest Fact.Overload.
+const MaxOverload = 29
+
+// Stretch returns the timeout that applies instead of d to the node of a fact.
+func (f Fact) Stretch(d time.Duration) time.Duration {
+	return d * time.Duration(1+min(f.Overload, MaxOverload))
+}
+
+// Overloaded reports this node's Fact.Overload. Since gossip adds to the load, it is announced early only if the timeouts have doubled.
+func (m *Machine) Overloaded(overload uint8) {
+	m.self.Overload = min(overload, MaxOverload)
+	m.toldOverload = min(m.toldOverload, m.self.Overload)
+	if m.self.Overload > 2*m.toldOverload {
+		m.toldOverload = m.self.Overload
+		m.emit(Announce{m.self})
+	}
+}
+
+// slower returns the fact of this node or of p, whichever is more overloaded. p may be nil.
+func (m *Machine) slower(p *peer) *Fact {
+	if p != nil && p.fact.Overload > m.self.Overload {
+		return &p.fact
+	}
+	return &m.self
+}
+
+// pingTimeout returns how long a ping of p may take, in the caller's time.
+func (m *Machine) pingTimeout(p *peer) time.Duration { return m.slower(p).Stretch(p.pingTimeout) }

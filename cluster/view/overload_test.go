@@ -1,0 +1,86 @@
+package view
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// effectsOf returns the effects of one type since the last Take.
+func effectsOf[E Effect](m *Machine) (all []E) {
+	for _, e := range m.Take() {
+		if e, ok := e.(E); ok {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+func TestASilentNodeGetsTimeByTheOverloadOfEitherEnd(t *testing.T) {
+	for _, c := range []struct {
+		own, its uint8
+		want     time.Duration
+	}{{0, 0, time.Second}, {3, 0, 4 * time.Second}, {1, 5, 6 * time.Second}, {0, 255, 30 * time.Second}} {
+		m, now := aMachine(3)
+		other := Fact{ID: "n1", Incarnation: 2, Trajectory: m.self.Trajectory, Overload: c.its}
+		m.Up(now, other)
+		m.Overloaded(c.own)
+		m.Suspect(now, other.Node())
+		if pings := effectsOf[Ping](m); len(pings) != 1 || pings[0].Timeout != c.want {
+			t.Errorf("overloads %d and %d: pings %v, want one of %s", c.own, c.its, pings, c.want)
+		}
+	}
+}
+
+func TestAPingIsRepeatedIfTheOverloadBeganAfterIt(t *testing.T) {
+	m, now := aMachine(3)
+	other := Fact{ID: "n1", Incarnation: 2, Trajectory: m.self.Trajectory}
+	m.Up(now, other)
+	m.Suspect(now, other.Node())
+	first := effectsOf[Ping](m)[0]
+	m.Overloaded(2)
+	m.PingFailed(now.Add(first.Timeout), first, false, "no answer")
+	again := effectsOf[Ping](m)
+	if len(again) != 1 || len(m.Peers()) != 1 {
+		t.Fatalf("%d pings and %d live peers, want one of each", len(again), len(m.Peers()))
+	}
+	m.PingFailed(now.Add(first.Timeout+again[0].Timeout), again[0], false, "no answer")
+	if len(m.Peers()) != 0 {
+		t.Error("a node that is silent for the longer timeout too is not lost")
+	}
+}
+
+func TestOverloadIsAnnouncedWhenTheTimeoutsDouble(t *testing.T) {
+	m, _ := aMachine(2)
+	m.Take()
+	var told []uint8
+	for _, overload := range []uint8{0, 1, 2, 3, 4, 7, 6, 0, 1} {
+		m.Overloaded(overload)
+		for _, a := range effectsOf[Announce](m) {
+			told = append(told, a.Fact.Overload)
+		}
+	}
+	if got := fmt.Sprint(told); got != "[1 3 7 1]" {
+		t.Errorf("announced %s, want [1 3 7 1]", got)
+	}
+}
+
+func TestInALargeClusterGossipCausesFewPings(t *testing.T) {
+	c := newCluster(1, 2*manyNodes)
+	c.settle(t, time.Minute)
+	pingsOf := func(late *Machine) (pings int) {
+		for _, n := range c.nodes {
+			if n.m != late {
+				n.m.Down(c.clock(n), late.Fact(), false)
+				pings += len(effectsOf[Ping](n.m))
+			}
+		}
+		return pings
+	}
+	if got := pingsOf(c.nodes[7].m); got != 1 {
+		t.Errorf("%d nodes ping a member, want the coordinator alone", got)
+	}
+	if got := pingsOf(c.nodes[0].m); got != len(c.nodes)-1 {
+		t.Errorf("%d nodes ping the coordinator, want all others", got)
+	}
+}
