@@ -71,8 +71,8 @@ var mutants = []mutant{
 		`if was&^p.marks&available != 0 && !p.gone && m.proposal`,
 	}}},
 	{"remainder-dropped", "allreduce/chunks.go", []edit{{
-		`return n/world*c + min(c, n%world) }`,
-		`return n / world * c }`,
+		`return n/world*c + min(c, n%world), n/world*(c+1) + min(c+1, n%world)`,
+		`return n / world * c, n / world * (c + 1)`,
 	}}},
 	{"held-frame-not-copied", "allreduce/receive.go", []edit{{
 		`f.Payload, f.More = f.appendPayload(own[:0]), nil`,

@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -77,10 +78,11 @@ func TestInALargeClusterGossipCausesFewPings(t *testing.T) {
 		}
 		return pings
 	}
-	if got := pingsOf(c.nodes[7].m); got != 1 {
+	coordinator := slices.IndexFunc(c.nodes, func(n *node) bool { return n.m.coordinator() == n.m.Self() })
+	if got := pingsOf(c.nodes[(coordinator+1)%len(c.nodes)].m); got != 1 {
 		t.Errorf("%d nodes ping a member, want the coordinator alone", got)
 	}
-	if got := pingsOf(c.nodes[0].m); got != len(c.nodes)-1 {
+	if got := pingsOf(c.nodes[coordinator].m); got != len(c.nodes)-1 {
 		t.Errorf("%d nodes ping the coordinator, want all others", got)
 	}
 }

@@ -325,6 +325,7 @@ func (a *agent) tick(now time.Time) {
 	a.reportEnd(now)
 	if a.statusDue(now) {
 		a.updateStatus(now)
+		a.report.remind(now, a.server.status.Load().Progress)
 	}
 	if a.trained || a.host.Node().Ended() { // before that, Config.Epoch may have no other node to ask
 		a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
