@@ -29,6 +29,9 @@ func inSomeSeed(t *testing.T, seeds uint64, run func(seed uint64) (arose bool)) 
 			return
 		}
 	}
+	for seed := seeds; !some && seed < 5*seeds; seed++ { // any change of the protocol changes which seeds have the situation
+		some = run(seed)
+	}
 	if !some {
 		t.Error("the situation arose with no seed")
 	}

@@ -78,7 +78,7 @@ func TestInALargeClusterGossipCausesFewPings(t *testing.T) {
 		}
 		return pings
 	}
-	coordinator := slices.IndexFunc(c.nodes, func(n *node) bool { return n.m.coordinator() == n.m.Self() })
+	coordinator := slices.IndexFunc(c.nodes, func(n *testNode) bool { return n.m.coordinator() == n.m.Self() })
 	if got := pingsOf(c.nodes[(coordinator+1)%len(c.nodes)].m); got != 1 {
 		t.Errorf("%d nodes ping a member, want the coordinator alone", got)
 	}
