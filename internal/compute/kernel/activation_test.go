@@ -22,11 +22,16 @@ func TestGradientsOfActivationsAreClose(t *testing.T) {
 		s := 1 / (1 + math.Exp(-x))
 		return s + x*s/(1+math.Exp(x))
 	}
+	geluTanh := func(x float64) float64 {
+		c := math.Sqrt(2 / math.Pi)
+		tanh := math.Tanh(c * (x + 0.044715*x*x*x))
+		return (1+tanh)/2 + x/2*(1-tanh*tanh)*c*(1+3*0.044715*x*x)
+	}
 	for _, f := range []struct {
 		name  string
 		f     func(dx, dy, y []float32)
 		truth func(float64) float64
-	}{{"GELUGrad", GELUGrad, gelu}, {"SwishGrad", SwishGrad, swish}} {
+	}{{"GELUGrad", GELUGrad, gelu}, {"SwishGrad", SwishGrad, swish}, {"GELUTanhGrad", GELUTanhGrad, geluTanh}} {
 		worst := 0.0
 		x, dx := make([]float32, 4096), make([]float32, 4096)
 		ones := make([]float32, len(x))

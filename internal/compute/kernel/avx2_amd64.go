@@ -39,6 +39,8 @@ var avx2Functions = []implementation{
 	{"geluGrad", "avx2", geluGradAVX2},
 	{"swish", "avx2", swishAVX2},
 	{"swishGrad", "avx2", swishGradAVX2},
+	{"geluTanh", "avx2", geluTanhAVX2},
+	{"geluTanhGrad", "avx2", geluTanhGradAVX2},
 	{"sigmoidGrad", "avx2", sigmoidGradAVX2},
 	{"tanhGrad", "avx2", tanhGradAVX2},
 	{"multiply", "avx2", multiplyAVX2},
@@ -211,6 +213,12 @@ func swishAVX2(dst, x []float32)
 
 //go:noescape
 func swishGradAVX2(dx, dy, x []float32)
+
+//go:noescape
+func geluTanhAVX2(dst, x []float32)
+
+//go:noescape
+func geluTanhGradAVX2(dx, dy, x []float32)
 
 //go:noescape
 func sigmoidGradAVX2(dx, dy, y []float32)

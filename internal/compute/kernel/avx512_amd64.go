@@ -39,6 +39,8 @@ var avx512Functions = []implementation{
 	{"geluGrad", "avx512", geluGradAVX512},
 	{"swish", "avx512", swishAVX512},
 	{"swishGrad", "avx512", swishGradAVX512},
+	{"geluTanh", "avx512", geluTanhAVX512},
+	{"geluTanhGrad", "avx512", geluTanhGradAVX512},
 	{"sigmoidGrad", "avx512", sigmoidGradAVX512},
 	{"tanhGrad", "avx512", tanhGradAVX512},
 	{"multiply", "avx512", multiplyAVX512},
@@ -208,6 +210,12 @@ func swishAVX512(dst, x []float32)
 
 //go:noescape
 func swishGradAVX512(dx, dy, x []float32)
+
+//go:noescape
+func geluTanhAVX512(dst, x []float32)
+
+//go:noescape
+func geluTanhGradAVX512(dx, dy, x []float32)
 
 //go:noescape
 func sigmoidGradAVX512(dx, dy, y []float32)

@@ -39,6 +39,8 @@ var neonFunctions = []implementation{
 	{"geluGrad", "neon", geluGradNEON},
 	{"swish", "neon", swishNEON},
 	{"swishGrad", "neon", swishGradNEON},
+	{"geluTanh", "neon", geluTanhNEON},
+	{"geluTanhGrad", "neon", geluTanhGradNEON},
 	{"sigmoidGrad", "neon", sigmoidGradNEON},
 	{"tanhGrad", "neon", tanhGradNEON},
 	{"multiply", "neon", multiplyNEON},
@@ -209,6 +211,12 @@ func swishNEON(dst, x []float32)
 
 //go:noescape
 func swishGradNEON(dx, dy, x []float32)
+
+//go:noescape
+func geluTanhNEON(dst, x []float32)
+
+//go:noescape
+func geluTanhGradNEON(dx, dy, x []float32)
 
 //go:noescape
 func sigmoidGradNEON(dx, dy, y []float32)

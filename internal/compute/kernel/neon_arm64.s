@@ -23499,6 +23499,1048 @@ underone:
 done:
 	RET
 
+TEXT ·geluTanhNEON(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst_base+0(FP), R1
+	MOVD x_base+24(FP), R25
+	MOVD x_len+32(FP), R2
+
+many:
+	CMP $8, R2
+	BLT undermany
+	FMOVQ 0(R25), F0
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 16(R25), F3
+	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
+	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
+	FMOVQ 1360(R0), F5
+	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
+	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
+	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
+	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
+	FMOVQ 1376(R0), F5
+	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
+	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
+	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
+	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
+	FMOVQ 1360(R0), F5
+	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
+	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
+	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
+	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
+	FMOVQ 1376(R0), F5
+	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
+	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
+	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
+	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
+	WORD $0x6e68dd05 // fmul v5.2d, v8.2d, v8.2d
+	WORD $0x6e66dcc9 // fmul v9.2d, v6.2d, v6.2d
+	FMOVQ 1392(R0), F11
+	WORD $0x6e6bdca5 // fmul v5.2d, v5.2d, v11.2d
+	WORD $0x6e6bdd29 // fmul v9.2d, v9.2d, v11.2d
+	FMOVQ 1408(R0), F11
+	WORD $0x4e6bd4a5 // fadd v5.2d, v5.2d, v11.2d
+	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
+	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
+	WORD $0x6e66dd29 // fmul v9.2d, v9.2d, v6.2d
+	WORD $0x6e6add4b // fmul v11.2d, v10.2d, v10.2d
+	WORD $0x6e67dcec // fmul v12.2d, v7.2d, v7.2d
+	FMOVQ 1392(R0), F13
+	WORD $0x6e6ddd6b // fmul v11.2d, v11.2d, v13.2d
+	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
+	FMOVQ 1408(R0), F13
+	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x6e6add6b // fmul v11.2d, v11.2d, v10.2d
+	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
+	FMOVQ 432(R0), F13
+	FMOVQ 528(R0), F14
+	WORD $0x6e6edcaf // fmul v15.2d, v5.2d, v14.2d
+	WORD $0x6e6edd2e // fmul v14.2d, v9.2d, v14.2d
+	WORD $0x4e6dd5ef // fadd v15.2d, v15.2d, v13.2d
+	WORD $0x4e6dd5ce // fadd v14.2d, v14.2d, v13.2d
+	WORD $0x4eedd5f0 // fsub v16.2d, v15.2d, v13.2d
+	WORD $0x4eedd5cd // fsub v13.2d, v14.2d, v13.2d
+	FMOVQ 544(R0), F17
+	WORD $0x4ef185ef // add v15.2d, v15.2d, v17.2d
+	WORD $0x4ef185ce // add v14.2d, v14.2d, v17.2d
+	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
+	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
+	FMOVQ 560(R0), F17
+	WORD $0x6e71de12 // fmul v18.2d, v16.2d, v17.2d
+	WORD $0x6e71ddb1 // fmul v17.2d, v13.2d, v17.2d
+	WORD $0x4ef2d4a5 // fsub v5.2d, v5.2d, v18.2d
+	WORD $0x4ef1d529 // fsub v9.2d, v9.2d, v17.2d
+	FMOVQ 576(R0), F17
+	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
+	WORD $0x6e71ddad // fmul v13.2d, v13.2d, v17.2d
+	WORD $0x4ef0d4a5 // fsub v5.2d, v5.2d, v16.2d
+	WORD $0x4eedd529 // fsub v9.2d, v9.2d, v13.2d
+	FMOVQ 432(R0), F13
+	FMOVQ 528(R0), F16
+	WORD $0x6e70dd71 // fmul v17.2d, v11.2d, v16.2d
+	WORD $0x6e70dd90 // fmul v16.2d, v12.2d, v16.2d
+	WORD $0x4e6dd631 // fadd v17.2d, v17.2d, v13.2d
+	WORD $0x4e6dd610 // fadd v16.2d, v16.2d, v13.2d
+	WORD $0x4eedd632 // fsub v18.2d, v17.2d, v13.2d
+	WORD $0x4eedd60d // fsub v13.2d, v16.2d, v13.2d
+	FMOVQ 544(R0), F19
+	WORD $0x4ef38631 // add v17.2d, v17.2d, v19.2d
+	WORD $0x4ef38610 // add v16.2d, v16.2d, v19.2d
+	WORD $0x4f745631 // shl v17.2d, v17.2d, #52
+	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
+	FMOVQ 560(R0), F19
+	WORD $0x6e73de54 // fmul v20.2d, v18.2d, v19.2d
+	WORD $0x6e73ddb3 // fmul v19.2d, v13.2d, v19.2d
+	WORD $0x4ef4d56b // fsub v11.2d, v11.2d, v20.2d
+	WORD $0x4ef3d58c // fsub v12.2d, v12.2d, v19.2d
+	FMOVQ 576(R0), F19
+	WORD $0x6e73de52 // fmul v18.2d, v18.2d, v19.2d
+	WORD $0x6e73ddad // fmul v13.2d, v13.2d, v19.2d
+	WORD $0x4ef2d56b // fsub v11.2d, v11.2d, v18.2d
+	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
+	FMOVQ 592(R0), F13
+	FMOVQ 592(R0), F18
+	WORD $0x6e65ddb3 // fmul v19.2d, v13.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde54 // fmul v20.2d, v18.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 608(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 624(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 640(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 656(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 672(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 688(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 704(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 720(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de73 // fmul v19.2d, v19.2d, v5.2d
+	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
+	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
+	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
+	FMOVQ 736(R0), F21
+	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
+	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
+	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
+	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
+	WORD $0x6e65de65 // fmul v5.2d, v19.2d, v5.2d
+	WORD $0x6e69dda9 // fmul v9.2d, v13.2d, v9.2d
+	WORD $0x6e6bde8b // fmul v11.2d, v20.2d, v11.2d
+	WORD $0x6e6cde4c // fmul v12.2d, v18.2d, v12.2d
+	WORD $0x6e6fdca5 // fmul v5.2d, v5.2d, v15.2d
+	WORD $0x6e6edd29 // fmul v9.2d, v9.2d, v14.2d
+	WORD $0x4e6fd4a5 // fadd v5.2d, v5.2d, v15.2d
+	WORD $0x4e6ed529 // fadd v9.2d, v9.2d, v14.2d
+	FMOVQ 736(R0), F13
+	WORD $0x4e6dd4a5 // fadd v5.2d, v5.2d, v13.2d
+	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
+	WORD $0x6e71dd6b // fmul v11.2d, v11.2d, v17.2d
+	WORD $0x6e70dd8c // fmul v12.2d, v12.2d, v16.2d
+	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
+	WORD $0x4e70d58c // fadd v12.2d, v12.2d, v16.2d
+	FMOVQ 736(R0), F13
+	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
+	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
+	WORD $0x6ee1e44d // fcmgt v13.2d, v2.2d, v1.2d
+	WORD $0x6ee1e40e // fcmgt v14.2d, v0.2d, v1.2d
+	WORD $0x6ead1c48 // bit v8.16b, v2.16b, v13.16b
+	WORD $0x6eae1c06 // bit v6.16b, v0.16b, v14.16b
+	WORD $0x6e65fd00 // fdiv v0.2d, v8.2d, v5.2d
+	WORD $0x6e69fcc2 // fdiv v2.2d, v6.2d, v9.2d
+	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
+	WORD $0x6ee1e461 // fcmgt v1.2d, v3.2d, v1.2d
+	WORD $0x6ea51c8a // bit v10.16b, v4.16b, v5.16b
+	WORD $0x6ea11c67 // bit v7.16b, v3.16b, v1.16b
+	WORD $0x6e6bfd41 // fdiv v1.2d, v10.2d, v11.2d
+	WORD $0x6e6cfce3 // fdiv v3.2d, v7.2d, v12.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616840 // fcvtn2 v0.4s, v2.2d
+	FMOVQ 64(R0), F2
+	WORD $0x4e20e404 // fcmeq v4.4s, v0.4s, v0.4s
+	WORD $0x6ee41c40 // bif v0.16b, v2.16b, v4.16b
+	FMOVQ F0, 0(R1)
+	WORD $0x0e616820 // fcvtn v0.2s, v1.2d
+	WORD $0x4e616860 // fcvtn2 v0.4s, v3.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 16(R1)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	SUB $8, R2, R2
+	JMP many
+
+undermany:
+
+one:
+	CMP $4, R2
+	BLT underone
+	FMOVQ 0(R25), F0
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 1360(R0), F3
+	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
+	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
+	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
+	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
+	FMOVQ 1376(R0), F3
+	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
+	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
+	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
+	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
+	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
+	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
+	FMOVQ 1392(R0), F7
+	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
+	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
+	FMOVQ 1408(R0), F7
+	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
+	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
+	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
+	WORD $0x6e64dca5 // fmul v5.2d, v5.2d, v4.2d
+	FMOVQ 432(R0), F7
+	FMOVQ 528(R0), F8
+	WORD $0x6e68dc69 // fmul v9.2d, v3.2d, v8.2d
+	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
+	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
+	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
+	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
+	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
+	FMOVQ 544(R0), F11
+	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
+	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
+	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
+	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
+	FMOVQ 560(R0), F11
+	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
+	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
+	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
+	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
+	FMOVQ 576(R0), F11
+	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
+	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
+	WORD $0x4eead463 // fsub v3.2d, v3.2d, v10.2d
+	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
+	FMOVQ 592(R0), F7
+	WORD $0x6e63dcea // fmul v10.2d, v7.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 608(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 624(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 640(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 656(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 672(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 688(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 704(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 720(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 736(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd43 // fmul v3.2d, v10.2d, v3.2d
+	WORD $0x6e65dce5 // fmul v5.2d, v7.2d, v5.2d
+	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
+	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
+	WORD $0x4e69d463 // fadd v3.2d, v3.2d, v9.2d
+	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
+	FMOVQ 736(R0), F7
+	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
+	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
+	WORD $0x6ee1e447 // fcmgt v7.2d, v2.2d, v1.2d
+	WORD $0x6ee1e401 // fcmgt v1.2d, v0.2d, v1.2d
+	WORD $0x6ea71c46 // bit v6.16b, v2.16b, v7.16b
+	WORD $0x6ea11c04 // bit v4.16b, v0.16b, v1.16b
+	WORD $0x6e63fcc0 // fdiv v0.2d, v6.2d, v3.2d
+	WORD $0x6e65fc81 // fdiv v1.2d, v4.2d, v5.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 0(R1)
+	ADD $16, R1, R1
+	ADD $16, R25, R25
+	SUB $4, R2, R2
+	JMP one
+
+underone:
+	CBZ R2, done
+	NEG R2, R2
+	ADD R2<<2, R0, R2
+	FMOVQ 32(R2), F0
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R2
+	NEGW R2, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
+	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
+	FMOVQ 1360(R0), F3
+	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
+	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
+	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
+	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
+	FMOVQ 1376(R0), F3
+	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
+	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
+	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
+	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
+	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
+	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
+	FMOVQ 1392(R0), F7
+	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
+	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
+	FMOVQ 1408(R0), F7
+	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
+	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
+	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
+	WORD $0x6e64dca5 // fmul v5.2d, v5.2d, v4.2d
+	FMOVQ 432(R0), F7
+	FMOVQ 528(R0), F8
+	WORD $0x6e68dc69 // fmul v9.2d, v3.2d, v8.2d
+	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
+	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
+	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
+	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
+	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
+	FMOVQ 544(R0), F11
+	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
+	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
+	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
+	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
+	FMOVQ 560(R0), F11
+	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
+	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
+	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
+	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
+	FMOVQ 576(R0), F11
+	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
+	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
+	WORD $0x4eead463 // fsub v3.2d, v3.2d, v10.2d
+	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
+	FMOVQ 592(R0), F7
+	WORD $0x6e63dcea // fmul v10.2d, v7.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 608(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 624(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 640(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 656(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 672(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 688(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 704(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 720(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
+	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
+	FMOVQ 736(R0), F11
+	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
+	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
+	WORD $0x6e63dd43 // fmul v3.2d, v10.2d, v3.2d
+	WORD $0x6e65dce5 // fmul v5.2d, v7.2d, v5.2d
+	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
+	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
+	WORD $0x4e69d463 // fadd v3.2d, v3.2d, v9.2d
+	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
+	FMOVQ 736(R0), F7
+	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
+	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
+	WORD $0x6ee1e407 // fcmgt v7.2d, v0.2d, v1.2d
+	WORD $0x6ee1e441 // fcmgt v1.2d, v2.2d, v1.2d
+	WORD $0x6ea71c06 // bit v6.16b, v0.16b, v7.16b
+	WORD $0x6ea11c44 // bit v4.16b, v2.16b, v1.16b
+	WORD $0x6e63fcc0 // fdiv v0.2d, v6.2d, v3.2d
+	WORD $0x6e65fc81 // fdiv v1.2d, v4.2d, v5.2d
+	WORD $0x0e61681e // fcvtn v30.2s, v0.2d
+	WORD $0x4e61683e // fcvtn2 v30.4s, v1.2d
+	FMOVQ 64(R0), F0
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30
+
+done:
+	RET
+
+TEXT ·geluTanhGradNEON(SB), $0-72
+	MOVD $constants<>(SB), R0
+	MOVD dx_base+0(FP), R1
+	MOVD dy_base+24(FP), R2
+	MOVD x_base+48(FP), R25
+	MOVD x_len+56(FP), R3
+
+many:
+	CMP $8, R3
+	BLT undermany
+	FMOVQ 0(R25), F0
+	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 16(R25), F2
+	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
+	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
+	FMOVQ 1360(R0), F4
+	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
+	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
+	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
+	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
+	FMOVQ 1376(R0), F0
+	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
+	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
+	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
+	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
+	FMOVQ 1360(R0), F0
+	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
+	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
+	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
+	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
+	FMOVQ 1376(R0), F0
+	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
+	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
+	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
+	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
+	WORD $0x6e64dc80 // fmul v0.2d, v4.2d, v4.2d
+	WORD $0x6e65dca3 // fmul v3.2d, v5.2d, v5.2d
+	FMOVQ 1392(R0), F6
+	WORD $0x6e66dc07 // fmul v7.2d, v0.2d, v6.2d
+	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
+	FMOVQ 1408(R0), F8
+	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
+	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
+	WORD $0x6e64dce7 // fmul v7.2d, v7.2d, v4.2d
+	WORD $0x6e65dcc6 // fmul v6.2d, v6.2d, v5.2d
+	WORD $0x6e62dc48 // fmul v8.2d, v2.2d, v2.2d
+	WORD $0x6e61dc29 // fmul v9.2d, v1.2d, v1.2d
+	FMOVQ 1392(R0), F10
+	WORD $0x6e6add0b // fmul v11.2d, v8.2d, v10.2d
+	WORD $0x6e6add2a // fmul v10.2d, v9.2d, v10.2d
+	FMOVQ 1408(R0), F12
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
+	WORD $0x6e61dd4a // fmul v10.2d, v10.2d, v1.2d
+	FMOVQ 432(R0), F12
+	FMOVQ 528(R0), F13
+	WORD $0x6e6ddcee // fmul v14.2d, v7.2d, v13.2d
+	WORD $0x6e6ddccd // fmul v13.2d, v6.2d, v13.2d
+	WORD $0x4e6cd5ce // fadd v14.2d, v14.2d, v12.2d
+	WORD $0x4e6cd5ad // fadd v13.2d, v13.2d, v12.2d
+	WORD $0x4eecd5cf // fsub v15.2d, v14.2d, v12.2d
+	WORD $0x4eecd5ac // fsub v12.2d, v13.2d, v12.2d
+	FMOVQ 544(R0), F16
+	WORD $0x4ef085ce // add v14.2d, v14.2d, v16.2d
+	WORD $0x4ef085ad // add v13.2d, v13.2d, v16.2d
+	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
+	WORD $0x4f7455ad // shl v13.2d, v13.2d, #52
+	FMOVQ 560(R0), F16
+	WORD $0x6e70ddf1 // fmul v17.2d, v15.2d, v16.2d
+	WORD $0x6e70dd90 // fmul v16.2d, v12.2d, v16.2d
+	WORD $0x4ef1d4e7 // fsub v7.2d, v7.2d, v17.2d
+	WORD $0x4ef0d4c6 // fsub v6.2d, v6.2d, v16.2d
+	FMOVQ 576(R0), F16
+	WORD $0x6e70ddef // fmul v15.2d, v15.2d, v16.2d
+	WORD $0x6e70dd8c // fmul v12.2d, v12.2d, v16.2d
+	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
+	WORD $0x4eecd4c6 // fsub v6.2d, v6.2d, v12.2d
+	FMOVQ 432(R0), F12
+	FMOVQ 528(R0), F15
+	WORD $0x6e6fdd70 // fmul v16.2d, v11.2d, v15.2d
+	WORD $0x6e6fdd4f // fmul v15.2d, v10.2d, v15.2d
+	WORD $0x4e6cd610 // fadd v16.2d, v16.2d, v12.2d
+	WORD $0x4e6cd5ef // fadd v15.2d, v15.2d, v12.2d
+	WORD $0x4eecd611 // fsub v17.2d, v16.2d, v12.2d
+	WORD $0x4eecd5ec // fsub v12.2d, v15.2d, v12.2d
+	FMOVQ 544(R0), F18
+	WORD $0x4ef28610 // add v16.2d, v16.2d, v18.2d
+	WORD $0x4ef285ef // add v15.2d, v15.2d, v18.2d
+	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
+	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
+	FMOVQ 560(R0), F18
+	WORD $0x6e72de33 // fmul v19.2d, v17.2d, v18.2d
+	WORD $0x6e72dd92 // fmul v18.2d, v12.2d, v18.2d
+	WORD $0x4ef3d56b // fsub v11.2d, v11.2d, v19.2d
+	WORD $0x4ef2d54a // fsub v10.2d, v10.2d, v18.2d
+	FMOVQ 576(R0), F18
+	WORD $0x6e72de31 // fmul v17.2d, v17.2d, v18.2d
+	WORD $0x6e72dd8c // fmul v12.2d, v12.2d, v18.2d
+	WORD $0x4ef1d56b // fsub v11.2d, v11.2d, v17.2d
+	WORD $0x4eecd54a // fsub v10.2d, v10.2d, v12.2d
+	FMOVQ 592(R0), F12
+	FMOVQ 592(R0), F17
+	WORD $0x6e67dd92 // fmul v18.2d, v12.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde33 // fmul v19.2d, v17.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 608(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 624(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 640(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 656(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 672(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 688(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 704(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 720(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de52 // fmul v18.2d, v18.2d, v7.2d
+	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
+	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
+	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
+	FMOVQ 736(R0), F20
+	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
+	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
+	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
+	WORD $0x4e74d631 // fadd v17.2d, v17.2d, v20.2d
+	WORD $0x6e67de47 // fmul v7.2d, v18.2d, v7.2d
+	WORD $0x6e66dd86 // fmul v6.2d, v12.2d, v6.2d
+	WORD $0x6e6bde6b // fmul v11.2d, v19.2d, v11.2d
+	WORD $0x6e6ade2a // fmul v10.2d, v17.2d, v10.2d
+	WORD $0x6e6edce7 // fmul v7.2d, v7.2d, v14.2d
+	WORD $0x6e6ddcc6 // fmul v6.2d, v6.2d, v13.2d
+	WORD $0x4e6ed4e7 // fadd v7.2d, v7.2d, v14.2d
+	WORD $0x4e6dd4c6 // fadd v6.2d, v6.2d, v13.2d
+	FMOVQ 736(R0), F12
+	WORD $0x4e6cd4e7 // fadd v7.2d, v7.2d, v12.2d
+	WORD $0x4e6cd4c6 // fadd v6.2d, v6.2d, v12.2d
+	WORD $0x6e70dd6b // fmul v11.2d, v11.2d, v16.2d
+	WORD $0x6e6fdd4a // fmul v10.2d, v10.2d, v15.2d
+	WORD $0x4e70d56b // fadd v11.2d, v11.2d, v16.2d
+	WORD $0x4e6fd54a // fadd v10.2d, v10.2d, v15.2d
+	FMOVQ 736(R0), F12
+	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
+	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
+	FMOVQ 1424(R0), F12
+	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
+	WORD $0x6e6cdc63 // fmul v3.2d, v3.2d, v12.2d
+	FMOVQ 1440(R0), F12
+	WORD $0x4e6cd400 // fadd v0.2d, v0.2d, v12.2d
+	WORD $0x4e6cd463 // fadd v3.2d, v3.2d, v12.2d
+	WORD $0x6e64dc00 // fmul v0.2d, v0.2d, v4.2d
+	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
+	FMOVQ 736(R0), F4
+	WORD $0x6e67fc85 // fdiv v5.2d, v4.2d, v7.2d
+	WORD $0x6e66fc86 // fdiv v6.2d, v4.2d, v6.2d
+	WORD $0x4ee5d487 // fsub v7.2d, v4.2d, v5.2d
+	WORD $0x4ee6d48c // fsub v12.2d, v4.2d, v6.2d
+	WORD $0x6e67dc00 // fmul v0.2d, v0.2d, v7.2d
+	WORD $0x6e6cdc63 // fmul v3.2d, v3.2d, v12.2d
+	WORD $0x4e64d400 // fadd v0.2d, v0.2d, v4.2d
+	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
+	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
+	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
+	FMOVQ 1424(R0), F4
+	WORD $0x6e64dd05 // fmul v5.2d, v8.2d, v4.2d
+	WORD $0x6e64dd24 // fmul v4.2d, v9.2d, v4.2d
+	FMOVQ 1440(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
+	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
+	WORD $0x6e61dc81 // fmul v1.2d, v4.2d, v1.2d
+	FMOVQ 736(R0), F4
+	WORD $0x6e6bfc85 // fdiv v5.2d, v4.2d, v11.2d
+	WORD $0x6e6afc86 // fdiv v6.2d, v4.2d, v10.2d
+	WORD $0x4ee5d487 // fsub v7.2d, v4.2d, v5.2d
+	WORD $0x4ee6d488 // fsub v8.2d, v4.2d, v6.2d
+	WORD $0x6e67dc42 // fmul v2.2d, v2.2d, v7.2d
+	WORD $0x6e68dc21 // fmul v1.2d, v1.2d, v8.2d
+	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
+	WORD $0x4e64d421 // fadd v1.2d, v1.2d, v4.2d
+	WORD $0x6e65dc42 // fmul v2.2d, v2.2d, v5.2d
+	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
+	FMOVQ 0(R2), F4
+	WORD $0x0e617885 // fcvtl v5.2d, v4.2s
+	WORD $0x4e617884 // fcvtl2 v4.2d, v4.4s
+	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
+	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
+	FMOVQ 16(R2), F4
+	WORD $0x0e617885 // fcvtl v5.2d, v4.2s
+	WORD $0x4e617884 // fcvtl2 v4.2d, v4.4s
+	WORD $0x6e65dc42 // fmul v2.2d, v2.2d, v5.2d
+	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616860 // fcvtn2 v0.4s, v3.2d
+	FMOVQ 64(R0), F3
+	WORD $0x4e20e404 // fcmeq v4.4s, v0.4s, v0.4s
+	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
+	FMOVQ F0, 0(R1)
+	WORD $0x0e616840 // fcvtn v0.2s, v2.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 16(R1)
+	ADD $32, R1, R1
+	ADD $32, R2, R2
+	ADD $32, R25, R25
+	SUB $8, R3, R3
+	JMP many
+
+undermany:
+
+one:
+	CMP $4, R3
+	BLT underone
+	FMOVQ 0(R25), F0
+	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
+	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
+	FMOVQ 1360(R0), F2
+	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
+	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
+	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
+	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
+	FMOVQ 1376(R0), F0
+	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
+	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
+	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
+	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
+	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
+	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
+	FMOVQ 1392(R0), F4
+	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
+	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
+	FMOVQ 1408(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
+	FMOVQ 432(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
+	WORD $0x6e67dc87 // fmul v7.2d, v4.2d, v7.2d
+	WORD $0x4e66d508 // fadd v8.2d, v8.2d, v6.2d
+	WORD $0x4e66d4e7 // fadd v7.2d, v7.2d, v6.2d
+	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
+	WORD $0x4ee6d4e6 // fsub v6.2d, v7.2d, v6.2d
+	FMOVQ 544(R0), F10
+	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
+	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
+	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
+	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
+	FMOVQ 560(R0), F10
+	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
+	WORD $0x6e6adcca // fmul v10.2d, v6.2d, v10.2d
+	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
+	WORD $0x4eead484 // fsub v4.2d, v4.2d, v10.2d
+	FMOVQ 576(R0), F10
+	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
+	WORD $0x6e6adcc6 // fmul v6.2d, v6.2d, v10.2d
+	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
+	WORD $0x4ee6d484 // fsub v4.2d, v4.2d, v6.2d
+	FMOVQ 592(R0), F6
+	WORD $0x6e65dcc9 // fmul v9.2d, v6.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 608(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 624(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 640(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 656(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 672(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 688(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 704(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 720(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 736(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd25 // fmul v5.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
+	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
+	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
+	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
+	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
+	FMOVQ 736(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
+	FMOVQ 1424(R0), F6
+	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
+	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
+	FMOVQ 1440(R0), F6
+	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
+	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
+	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
+	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
+	FMOVQ 736(R0), F2
+	WORD $0x6e65fc43 // fdiv v3.2d, v2.2d, v5.2d
+	WORD $0x6e64fc44 // fdiv v4.2d, v2.2d, v4.2d
+	WORD $0x4ee3d445 // fsub v5.2d, v2.2d, v3.2d
+	WORD $0x4ee4d446 // fsub v6.2d, v2.2d, v4.2d
+	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
+	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
+	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
+	WORD $0x4e62d421 // fadd v1.2d, v1.2d, v2.2d
+	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
+	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
+	FMOVQ 0(R2), F2
+	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
+	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
+	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
+	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
+	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
+	WORD $0x4e616820 // fcvtn2 v0.4s, v1.2d
+	FMOVQ 64(R0), F1
+	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
+	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
+	FMOVQ F0, 0(R1)
+	ADD $16, R1, R1
+	ADD $16, R2, R2
+	ADD $16, R25, R25
+	SUB $4, R3, R3
+	JMP one
+
+underone:
+	CBZ R3, done
+	NEG R3, R3
+	ADD R3<<2, R0, R3
+	FMOVQ 32(R3), F0
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R3
+	NEGW R3, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
+	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
+	FMOVQ 1360(R0), F2
+	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
+	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
+	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
+	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
+	FMOVQ 1376(R0), F1
+	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
+	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
+	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
+	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
+	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
+	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
+	FMOVQ 1392(R0), F4
+	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
+	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
+	FMOVQ 1408(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
+	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
+	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
+	FMOVQ 432(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
+	WORD $0x6e67dc87 // fmul v7.2d, v4.2d, v7.2d
+	WORD $0x4e66d508 // fadd v8.2d, v8.2d, v6.2d
+	WORD $0x4e66d4e7 // fadd v7.2d, v7.2d, v6.2d
+	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
+	WORD $0x4ee6d4e6 // fsub v6.2d, v7.2d, v6.2d
+	FMOVQ 544(R0), F10
+	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
+	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
+	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
+	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
+	FMOVQ 560(R0), F10
+	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
+	WORD $0x6e6adcca // fmul v10.2d, v6.2d, v10.2d
+	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
+	WORD $0x4eead484 // fsub v4.2d, v4.2d, v10.2d
+	FMOVQ 576(R0), F10
+	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
+	WORD $0x6e6adcc6 // fmul v6.2d, v6.2d, v10.2d
+	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
+	WORD $0x4ee6d484 // fsub v4.2d, v4.2d, v6.2d
+	FMOVQ 592(R0), F6
+	WORD $0x6e65dcc9 // fmul v9.2d, v6.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 608(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 624(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 640(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 656(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 672(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 688(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 704(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 720(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
+	FMOVQ 736(R0), F10
+	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
+	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
+	WORD $0x6e65dd25 // fmul v5.2d, v9.2d, v5.2d
+	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
+	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
+	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
+	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
+	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
+	FMOVQ 736(R0), F6
+	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
+	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
+	FMOVQ 1424(R0), F6
+	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
+	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
+	FMOVQ 1440(R0), F6
+	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
+	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
+	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
+	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
+	FMOVQ 736(R0), F2
+	WORD $0x6e65fc43 // fdiv v3.2d, v2.2d, v5.2d
+	WORD $0x6e64fc44 // fdiv v4.2d, v2.2d, v4.2d
+	WORD $0x4ee3d445 // fsub v5.2d, v2.2d, v3.2d
+	WORD $0x4ee4d446 // fsub v6.2d, v2.2d, v4.2d
+	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
+	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
+	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
+	WORD $0x4e62d421 // fadd v1.2d, v1.2d, v2.2d
+	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
+	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x0e617bc2 // fcvtl v2.2d, v30.2s
+	WORD $0x4e617bc3 // fcvtl2 v3.2d, v30.4s
+	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
+	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
+	WORD $0x0e61681e // fcvtn v30.2s, v0.2d
+	WORD $0x4e61683e // fcvtn2 v30.4s, v1.2d
+	FMOVQ 64(R0), F0
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30
+
+done:
+	RET
+
 TEXT ·sigmoidGradNEON(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
@@ -23514,7 +24556,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
 	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -23546,7 +24588,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edc21 // fmul v1.4s, v1.4s, v30.4s
 	WORD $0x6e3fdc42 // fmul v2.4s, v2.4s, v31.4s
-	FMOVQ 1360(R0), F3
+	FMOVQ 1456(R0), F3
 	WORD $0x4ebed464 // fsub v4.4s, v3.4s, v30.4s
 	WORD $0x4ebfd463 // fsub v3.4s, v3.4s, v31.4s
 	WORD $0x6e24dc3e // fmul v30.4s, v1.4s, v4.4s
@@ -23576,7 +24618,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc63 // fmul v3.4s, v3.4s, v3.4s
 	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -23608,7 +24650,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edfc3 // fmul v3.4s, v30.4s, v30.4s
 	WORD $0x6e3fdfe4 // fmul v4.4s, v31.4s, v31.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc3e // fmul v30.4s, v1.4s, v3.4s
@@ -23688,7 +24730,7 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x4e25d466 // fadd v6.4s, v3.4s, v5.4s
 	WORD $0x4e25d485 // fadd v5.4s, v4.4s, v5.4s
 	WORD $0x6e26dc26 // fmul v6.4s, v1.4s, v6.4s
@@ -23723,7 +24765,7 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1360(R0), F3
+	FMOVQ 1456(R0), F3
 	WORD $0x4e23d7c4 // fadd v4.4s, v30.4s, v3.4s
 	WORD $0x4e23d7e3 // fadd v3.4s, v31.4s, v3.4s
 	WORD $0x6e24dc24 // fmul v4.4s, v1.4s, v4.4s
@@ -23750,7 +24792,7 @@ TEXT ·relu6NEON(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1376(R0), F1
+	FMOVQ 1472(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD x_len+32(FP), R2
 
@@ -23822,7 +24864,7 @@ loop:
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1376(R0), F6
+	FMOVQ 1472(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -23857,7 +24899,7 @@ underloop:
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1376(R0), F4
+	FMOVQ 1472(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -23892,34 +24934,34 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1392(R0), F5
+	FMOVQ 1488(R0), F5
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6ee2e425 // fcmgt v5.2d, v1.2d, v2.2d
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1408(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x6ee0e4a6 // fcmgt v6.2d, v5.2d, v0.2d
 	WORD $0x6e651c06 // bsl v6.16b, v0.16b, v5.16b
 	WORD $0x6ee0e445 // fcmgt v5.2d, v2.2d, v0.2d
 	WORD $0x6e621c05 // bsl v5.16b, v0.16b, v2.16b
-	FMOVQ 1408(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x6e60fcc2 // fdiv v2.2d, v6.2d, v0.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 1392(R0), F5
+	FMOVQ 1488(R0), F5
 	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
 	WORD $0x6ee3e424 // fcmgt v4.2d, v1.2d, v3.2d
 	WORD $0x6e631c24 // bsl v4.16b, v1.16b, v3.16b
-	FMOVQ 1408(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
-	FMOVQ 1408(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e61fc63 // fdiv v3.2d, v3.2d, v1.2d
 	WORD $0x6e61fca1 // fdiv v1.2d, v5.2d, v1.2d
 	WORD $0x0e616842 // fcvtn v2.2s, v2.2d
@@ -23948,19 +24990,19 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1392(R0), F3
+	FMOVQ 1488(R0), F3
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1408(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1408(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x6e60fc21 // fdiv v1.2d, v1.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e616821 // fcvtn v1.2s, v1.2d
@@ -23987,19 +25029,19 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1392(R0), F3
+	FMOVQ 1488(R0), F3
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e621c20 // bsl v0.16b, v1.16b, v2.16b
-	FMOVQ 1408(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6ee1e462 // fcmgt v2.2d, v3.2d, v1.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 1408(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x6e60fc41 // fdiv v1.2d, v2.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -24026,11 +25068,11 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1376(R0), F5
+	FMOVQ 1472(R0), F5
 	WORD $0x6e25fc21 // fdiv v1.4s, v1.4s, v5.4s
 	WORD $0x6e25fc42 // fdiv v2.4s, v2.4s, v5.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -24064,11 +25106,11 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1376(R0), F3
+	FMOVQ 1472(R0), F3
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	WORD $0x6e23fc42 // fdiv v2.4s, v2.4s, v3.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1360(R0), F4
+	FMOVQ 1456(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -24102,40 +25144,40 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1424(R0), F4
+	FMOVQ 1520(R0), F4
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee0e481 // fcmgt v1.2d, v4.2d, v0.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1392(R0), F0
+	FMOVQ 1488(R0), F0
 	WORD $0x4e60d4a4 // fadd v4.2d, v5.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1408(R0), F6
+	FMOVQ 1504(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e404 // fcmgt v4.2d, v0.2d, v6.2d
 	WORD $0x6e601cc4 // bsl v4.16b, v6.16b, v0.16b
 	WORD $0x6e67dca0 // fmul v0.2d, v5.2d, v7.2d
 	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
-	FMOVQ 1408(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x6e64fc00 // fdiv v0.2d, v0.2d, v4.2d
 	WORD $0x6e64fc21 // fdiv v1.2d, v1.2d, v4.2d
-	FMOVQ 1424(R0), F4
+	FMOVQ 1520(R0), F4
 	WORD $0x6ee3e485 // fcmgt v5.2d, v4.2d, v3.2d
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1392(R0), F2
+	FMOVQ 1488(R0), F2
 	WORD $0x4e62d4a4 // fadd v4.2d, v5.2d, v2.2d
 	WORD $0x4e62d462 // fadd v2.2d, v3.2d, v2.2d
-	FMOVQ 1408(R0), F6
+	FMOVQ 1504(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e444 // fcmgt v4.2d, v2.2d, v6.2d
 	WORD $0x6e621cc4 // bsl v4.16b, v6.16b, v2.16b
 	WORD $0x6e67dca2 // fmul v2.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
-	FMOVQ 1408(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x6e64fc42 // fdiv v2.2d, v2.2d, v4.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -24163,22 +25205,22 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1424(R0), F2
+	FMOVQ 1520(R0), F2
 	WORD $0x6ee1e443 // fcmgt v3.2d, v2.2d, v1.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee0e441 // fcmgt v1.2d, v2.2d, v0.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1392(R0), F0
+	FMOVQ 1488(R0), F0
 	WORD $0x4e60d462 // fadd v2.2d, v3.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1408(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e402 // fcmgt v2.2d, v0.2d, v4.2d
 	WORD $0x6e601c82 // bsl v2.16b, v4.16b, v0.16b
 	WORD $0x6e65dc60 // fmul v0.2d, v3.2d, v5.2d
 	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
-	FMOVQ 1408(R0), F2
+	FMOVQ 1504(R0), F2
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -24205,22 +25247,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1424(R0), F2
+	FMOVQ 1520(R0), F2
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee1e440 // fcmgt v0.2d, v2.2d, v1.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1392(R0), F1
+	FMOVQ 1488(R0), F1
 	WORD $0x4e61d462 // fadd v2.2d, v3.2d, v1.2d
 	WORD $0x4e61d401 // fadd v1.2d, v0.2d, v1.2d
-	FMOVQ 1408(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e422 // fcmgt v2.2d, v1.2d, v4.2d
 	WORD $0x6e611c82 // bsl v2.16b, v4.16b, v1.16b
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1408(R0), F2
+	FMOVQ 1504(R0), F2
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -24256,20 +25298,20 @@ many:
 	WORD $0x4e6178a5 // fcvtl2 v5.2d, v5.4s
 	WORD $0x4e62d447 // fadd v7.2d, v2.2d, v2.2d
 	WORD $0x4e60d408 // fadd v8.2d, v0.2d, v0.2d
-	FMOVQ 1392(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dcc7 // fmul v7.2d, v6.2d, v7.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
-	FMOVQ 1408(R0), F9
+	FMOVQ 1504(R0), F9
 	WORD $0x6e69fce7 // fdiv v7.2d, v7.2d, v9.2d
 	WORD $0x6e69fd08 // fdiv v8.2d, v8.2d, v9.2d
-	FMOVQ 1392(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x6e69e44a // fcmge v10.2d, v2.2d, v9.2d
 	WORD $0x6e69e409 // fcmge v9.2d, v0.2d, v9.2d
 	WORD $0x6eaa1cc7 // bit v7.16b, v6.16b, v10.16b
 	WORD $0x6ea91ca8 // bit v8.16b, v5.16b, v9.16b
-	FMOVQ 1424(R0), F5
+	FMOVQ 1520(R0), F5
 	WORD $0x6e62e4a2 // fcmge v2.2d, v5.2d, v2.2d
 	WORD $0x6e60e4a0 // fcmge v0.2d, v5.2d, v0.2d
 	WORD $0x6ea21c27 // bit v7.16b, v1.16b, v2.16b
@@ -24279,20 +25321,20 @@ many:
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
 	WORD $0x4e64d485 // fadd v5.2d, v4.2d, v4.2d
 	WORD $0x4e63d466 // fadd v6.2d, v3.2d, v3.2d
-	FMOVQ 1392(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dc45 // fmul v5.2d, v2.2d, v5.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
-	FMOVQ 1408(R0), F9
+	FMOVQ 1504(R0), F9
 	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
 	WORD $0x6e69fcc6 // fdiv v6.2d, v6.2d, v9.2d
-	FMOVQ 1392(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x6e69e48a // fcmge v10.2d, v4.2d, v9.2d
 	WORD $0x6e69e469 // fcmge v9.2d, v3.2d, v9.2d
 	WORD $0x6eaa1c45 // bit v5.16b, v2.16b, v10.16b
 	WORD $0x6ea91c06 // bit v6.16b, v0.16b, v9.16b
-	FMOVQ 1424(R0), F0
+	FMOVQ 1520(R0), F0
 	WORD $0x6e64e402 // fcmge v2.2d, v0.2d, v4.2d
 	WORD $0x6e63e400 // fcmge v0.2d, v0.2d, v3.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -24329,20 +25371,20 @@ one:
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
 	WORD $0x4e62d445 // fadd v5.2d, v2.2d, v2.2d
 	WORD $0x4e60d406 // fadd v6.2d, v0.2d, v0.2d
-	FMOVQ 1392(R0), F7
+	FMOVQ 1488(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc85 // fmul v5.2d, v4.2d, v5.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1408(R0), F7
+	FMOVQ 1504(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1392(R0), F7
+	FMOVQ 1488(R0), F7
 	WORD $0x6e67e448 // fcmge v8.2d, v2.2d, v7.2d
 	WORD $0x6e67e407 // fcmge v7.2d, v0.2d, v7.2d
 	WORD $0x6ea81c85 // bit v5.16b, v4.16b, v8.16b
 	WORD $0x6ea71c66 // bit v6.16b, v3.16b, v7.16b
-	FMOVQ 1424(R0), F3
+	FMOVQ 1520(R0), F3
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -24378,20 +25420,20 @@ underone:
 	WORD $0x4e617bc4 // fcvtl2 v4.2d, v30.4s
 	WORD $0x4e60d405 // fadd v5.2d, v0.2d, v0.2d
 	WORD $0x4e62d446 // fadd v6.2d, v2.2d, v2.2d
-	FMOVQ 1392(R0), F7
+	FMOVQ 1488(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x6e66dc86 // fmul v6.2d, v4.2d, v6.2d
-	FMOVQ 1408(R0), F7
+	FMOVQ 1504(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1392(R0), F7
+	FMOVQ 1488(R0), F7
 	WORD $0x6e67e408 // fcmge v8.2d, v0.2d, v7.2d
 	WORD $0x6e67e447 // fcmge v7.2d, v2.2d, v7.2d
 	WORD $0x6ea81c65 // bit v5.16b, v3.16b, v8.16b
 	WORD $0x6ea71c86 // bit v6.16b, v4.16b, v7.16b
-	FMOVQ 1424(R0), F3
+	FMOVQ 1520(R0), F3
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6ea01c25 // bit v5.16b, v1.16b, v0.16b
@@ -24604,13 +25646,13 @@ many:
 	WORD $0x6e6bfcc6 // fdiv v6.2d, v6.2d, v11.2d
 	WORD $0x6e67dceb // fmul v11.2d, v7.2d, v7.2d
 	WORD $0x6e66dccc // fmul v12.2d, v6.2d, v6.2d
-	FMOVQ 1440(R0), F13
-	FMOVQ 1440(R0), F14
+	FMOVQ 1536(R0), F13
+	FMOVQ 1536(R0), F14
 	WORD $0x6e68ddaf // fmul v15.2d, v13.2d, v8.2d
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bddd0 // fmul v16.2d, v14.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1456(R0), F17
+	FMOVQ 1552(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -24619,7 +25661,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1472(R0), F17
+	FMOVQ 1568(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -24628,7 +25670,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1488(R0), F17
+	FMOVQ 1584(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -24842,20 +25884,20 @@ one:
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1440(R0), F7
+	FMOVQ 1536(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1456(R0), F9
+	FMOVQ 1552(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1472(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1584(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
@@ -25025,20 +26067,20 @@ underone:
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1440(R0), F7
+	FMOVQ 1536(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1456(R0), F9
+	FMOVQ 1552(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1472(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1584(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
@@ -26107,9 +27149,9 @@ TEXT ·maxKeyNEON(SB), $0-28
 	MOVD x_len+8(FP), R2
 	FMOVQ 64(R0), F0
 	FMOVQ 400(R0), F1
-	FMOVQ 1504(R0), F2
+	FMOVQ 1600(R0), F2
 	VMOV V2.B16, V3.B16
-	FMOVQ 1504(R0), F4
+	FMOVQ 1600(R0), F4
 	VMOV V4.B16, V5.B16
 
 loop:
@@ -26171,7 +27213,7 @@ block:
 	MOVD R4, R5
 	CMP $128, R4
 	BLT slow
-	FMOVQ 1520(R0), F0
+	FMOVQ 1616(R0), F0
 	FMOVQ 0(R0), F1
 	VMOV V1.B16, V2.B16
 	FMOVQ 0(R0), F3
@@ -26226,21 +27268,21 @@ test:
 	CMP $512, R5
 	BLT test
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1536(R0), F7
+	FMOVQ 1632(R0), F7
 	WORD $0x6ea76c28 // umin v8.4s, v1.4s, v7.4s
 	WORD $0x6ea76c47 // umin v7.4s, v2.4s, v7.4s
 	WORD $0x6ea88c21 // cmeq v1.4s, v1.4s, v8.4s
 	WORD $0x6ea78c42 // cmeq v2.4s, v2.4s, v7.4s
 	WORD $0x4ea11c01 // orr v1.16b, v0.16b, v1.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1552(R0), F2
+	FMOVQ 1648(R0), F2
 	WORD $0x6ea26c67 // umin v7.4s, v3.4s, v2.4s
 	WORD $0x6ea26c82 // umin v2.4s, v4.4s, v2.4s
 	WORD $0x6ea78c63 // cmeq v3.4s, v3.4s, v7.4s
 	WORD $0x6ea28c82 // cmeq v2.4s, v4.4s, v2.4s
 	WORD $0x4ea31c21 // orr v1.16b, v1.16b, v3.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1568(R0), F2
+	FMOVQ 1664(R0), F2
 	WORD $0x6ea26ca3 // umin v3.4s, v5.4s, v2.4s
 	WORD $0x6ea26cc2 // umin v2.4s, v6.4s, v2.4s
 	WORD $0x6ea38ca3 // cmeq v3.4s, v5.4s, v3.4s
@@ -26256,11 +27298,11 @@ test:
 slow:
 	SUB R5, R4, R4
 	FMOVQ 64(R0), F0
-	FMOVQ 1520(R0), F1
-	FMOVQ 1536(R0), F2
-	FMOVQ 1552(R0), F3
-	FMOVQ 1520(R0), F4
-	FMOVQ 1552(R0), F5
+	FMOVQ 1616(R0), F1
+	FMOVQ 1632(R0), F2
+	FMOVQ 1648(R0), F3
+	FMOVQ 1616(R0), F4
+	FMOVQ 1648(R0), F5
 
 vector:
 	CMP $8, R5
@@ -27273,32 +28315,32 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R3), (F2, F3)
-	FMOVQ 1584(R0), F4
+	FMOVQ 1680(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x4e611c47 // bic v7.16b, v2.16b, v1.16b
 	WORD $0x4e611c68 // bic v8.16b, v3.16b, v1.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
 	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
-	FMOVQ 1616(R0), F3
+	FMOVQ 1712(R0), F3
 	WORD $0x6ea3e4e9 // fcmgt v9.4s, v7.4s, v3.4s
 	WORD $0x6e671c69 // bsl v9.16b, v3.16b, v7.16b
 	WORD $0x6ea3e507 // fcmgt v7.4s, v8.4s, v3.4s
 	WORD $0x6e681c67 // bsl v7.16b, v3.16b, v8.16b
 	WORD $0x4e29d523 // fadd v3.4s, v9.4s, v9.4s
 	WORD $0x4e27d4e7 // fadd v7.4s, v7.4s, v7.4s
-	FMOVQ 1632(R0), F8
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 1728(R0), F8
+	FMOVQ 1728(R0), F9
+	FMOVQ 1744(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -27306,16 +28348,16 @@ loop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 1760(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 1776(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1696(R0), F8
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 1792(R0), F8
+	FMOVQ 1728(R0), F10
+	FMOVQ 1728(R0), F12
+	FMOVQ 1744(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcc6e // fmla v14.4s, v3.4s, v13.4s
 	WORD $0x4e2dccec // fmla v12.4s, v7.4s, v13.4s
@@ -27323,14 +28365,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 1760(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 1776(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 1792(R0), F10
+	FMOVQ 1808(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cd0f // fmla v15.4s, v8.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -27338,7 +28380,7 @@ loop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e23cd48 // fmla v8.4s, v10.4s, v3.4s
 	WORD $0x4e27cd4d // fmla v13.4s, v10.4s, v7.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 1824(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -27346,7 +28388,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e23cd10 // fmla v16.4s, v8.4s, v3.4s
 	WORD $0x4e27cdaa // fmla v10.4s, v13.4s, v7.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V8.B16, V17.B16
@@ -27354,7 +28396,7 @@ loop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e23ce0f // fmla v15.4s, v16.4s, v3.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 1856(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -27370,7 +28412,7 @@ loop:
 	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
 	WORD $0x4e23cd03 // fmla v3.4s, v8.4s, v3.4s
 	WORD $0x4e27cd47 // fmla v7.4s, v10.4s, v7.4s
-	FMOVQ 1360(R0), F8
+	FMOVQ 1456(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V8.B16, V6.B16
@@ -27386,17 +28428,17 @@ loop:
 	WORD $0x4e24e488 // fcmeq v8.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca0 // bif v0.16b, v5.16b, v6.16b
 	WORD $0x6ee81ca4 // bif v4.16b, v5.16b, v8.16b
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x4ea5d5c6 // fsub v6.4s, v14.4s, v5.4s
 	WORD $0x4ea5d588 // fsub v8.4s, v12.4s, v5.4s
 	WORD $0x4e2ecc66 // fmla v6.4s, v3.4s, v14.4s
 	WORD $0x4e2ccce8 // fmla v8.4s, v7.4s, v12.4s
-	FMOVQ 1776(R0), F3
+	FMOVQ 1872(R0), F3
 	WORD $0x4e23d4c7 // fadd v7.4s, v6.4s, v3.4s
 	WORD $0x4e23d503 // fadd v3.4s, v8.4s, v3.4s
 	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
 	WORD $0x6e23fd03 // fdiv v3.4s, v8.4s, v3.4s
-	FMOVQ 1760(R0), F9
+	FMOVQ 1856(R0), F9
 	WORD $0x6e29dcca // fmul v10.4s, v6.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea6e4a6 // fcmgt v6.4s, v5.4s, v6.4s
@@ -27418,31 +28460,31 @@ loop:
 	WORD $0x6e21dc81 // fmul v1.4s, v4.4s, v1.4s
 	FLDPQ 0(R2), (F2, F3)
 	FLDPQ 0(R4), (F4, F5)
-	FMOVQ 1584(R0), F6
+	FMOVQ 1680(R0), F6
 	WORD $0x6ea2e4c7 // fcmgt v7.4s, v6.4s, v2.4s
 	WORD $0x6ea3e4c6 // fcmgt v6.4s, v6.4s, v3.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 1696(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 1600(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1584(R0), F3
+	FMOVQ 1680(R0), F3
 	WORD $0x6ea4e469 // fcmgt v9.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 1600(R0), F10
+	FMOVQ 1696(R0), F10
 	WORD $0x6eaae48b // fcmgt v11.4s, v4.4s, v10.4s
 	WORD $0x6e641d4b // bsl v11.16b, v10.16b, v4.16b
 	WORD $0x6eaae4a4 // fcmgt v4.4s, v5.4s, v10.4s
 	WORD $0x6e651d44 // bsl v4.16b, v10.16b, v5.16b
-	FMOVQ 1504(R0), F5
+	FMOVQ 1600(R0), F5
 	WORD $0x6e251d6a // eor v10.16b, v11.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 1632(R0), F5
-	FMOVQ 1632(R0), F11
-	FMOVQ 1648(R0), F12
+	FMOVQ 1728(R0), F5
+	FMOVQ 1728(R0), F11
+	FMOVQ 1744(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccd0d // fmla v13.4s, v8.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -27450,16 +28492,16 @@ loop:
 	WORD $0x4ea5d565 // fsub v5.4s, v11.4s, v5.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1664(R0), F14
+	FMOVQ 1760(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1680(R0), F14
+	FMOVQ 1776(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1696(R0), F5
-	FMOVQ 1632(R0), F12
-	FMOVQ 1632(R0), F14
-	FMOVQ 1648(R0), F15
+	FMOVQ 1792(R0), F5
+	FMOVQ 1728(R0), F12
+	FMOVQ 1728(R0), F14
+	FMOVQ 1744(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd50 // fmla v16.4s, v10.4s, v15.4s
 	WORD $0x4e2fcc8e // fmla v14.4s, v4.4s, v15.4s
@@ -27467,14 +28509,14 @@ loop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1664(R0), F17
+	FMOVQ 1760(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1680(R0), F17
+	FMOVQ 1776(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1696(R0), F12
-	FMOVQ 1712(R0), F15
+	FMOVQ 1792(R0), F12
+	FMOVQ 1808(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e28ccb1 // fmla v17.4s, v5.4s, v8.4s
 	VMOV V15.B16, V18.B16
@@ -27482,7 +28524,7 @@ loop:
 	VMOV V15.B16, V5.B16
 	WORD $0x4e2acd85 // fmla v5.4s, v12.4s, v10.4s
 	WORD $0x4e24cd8f // fmla v15.4s, v12.4s, v4.4s
-	FMOVQ 1728(R0), F12
+	FMOVQ 1824(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e28ce33 // fmla v19.4s, v17.4s, v8.4s
 	VMOV V12.B16, V17.B16
@@ -27490,7 +28532,7 @@ loop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e2accb2 // fmla v18.4s, v5.4s, v10.4s
 	WORD $0x4e24cdec // fmla v12.4s, v15.4s, v4.4s
-	FMOVQ 1744(R0), F5
+	FMOVQ 1840(R0), F5
 	VMOV V5.B16, V15.B16
 	WORD $0x4e28ce6f // fmla v15.4s, v19.4s, v8.4s
 	VMOV V5.B16, V19.B16
@@ -27498,7 +28540,7 @@ loop:
 	VMOV V5.B16, V17.B16
 	WORD $0x4e2ace51 // fmla v17.4s, v18.4s, v10.4s
 	WORD $0x4e24cd85 // fmla v5.4s, v12.4s, v4.4s
-	FMOVQ 1760(R0), F12
+	FMOVQ 1856(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e28cdf2 // fmla v18.4s, v15.4s, v8.4s
 	VMOV V12.B16, V15.B16
@@ -27514,7 +28556,7 @@ loop:
 	WORD $0x6e24dd8c // fmul v12.4s, v12.4s, v4.4s
 	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
 	WORD $0x4e24cd84 // fmla v4.4s, v12.4s, v4.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	VMOV V5.B16, V12.B16
 	WORD $0x4e2dcd0c // fmla v12.4s, v8.4s, v13.4s
 	VMOV V5.B16, V8.B16
@@ -27530,7 +28572,7 @@ loop:
 	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
 	WORD $0x6ee71cc2 // bif v2.16b, v6.16b, v7.16b
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e30cd47 // fmla v7.4s, v10.4s, v16.4s
 	VMOV V6.B16, V8.B16
@@ -27559,21 +28601,21 @@ loop:
 	WORD $0x6ee51c40 // bif v0.16b, v2.16b, v5.16b
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 0(R6)
-	FMOVQ 1504(R0), F2
+	FMOVQ 1600(R0), F2
 	WORD $0x4e621c05 // bic v5.16b, v0.16b, v2.16b
 	WORD $0x4e621c26 // bic v6.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 1616(R0), F2
+	FMOVQ 1712(R0), F2
 	WORD $0x6ea2e4a7 // fcmgt v7.4s, v5.4s, v2.4s
 	WORD $0x6e651c47 // bsl v7.16b, v2.16b, v5.16b
 	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
 	WORD $0x6e661c45 // bsl v5.16b, v2.16b, v6.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F6
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 1728(R0), F6
+	FMOVQ 1728(R0), F7
+	FMOVQ 1744(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -27581,26 +28623,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 1760(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 1776(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1696(R0), F6
-	FMOVQ 1712(R0), F8
+	FMOVQ 1792(R0), F6
+	FMOVQ 1808(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccca // fmla v10.4s, v6.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1728(R0), F6
+	FMOVQ 1824(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 1856(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -27608,17 +28650,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1776(R0), F2
+	FMOVQ 1872(R0), F2
 	WORD $0x4e22d505 // fadd v5.4s, v8.4s, v2.4s
 	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e22fd42 // fdiv v2.4s, v10.4s, v2.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 1856(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -27669,32 +28711,32 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F2
+	FMOVQ 1680(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 1696(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x4e611fc5 // bic v5.16b, v30.16b, v1.16b
 	WORD $0x4e611fe6 // bic v6.16b, v31.16b, v1.16b
 	WORD $0x4e3e1c27 // and v7.16b, v1.16b, v30.16b
 	WORD $0x4e3f1c21 // and v1.16b, v1.16b, v31.16b
-	FMOVQ 1616(R0), F8
+	FMOVQ 1712(R0), F8
 	WORD $0x6ea8e4a9 // fcmgt v9.4s, v5.4s, v8.4s
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
 	WORD $0x6ea8e4c5 // fcmgt v5.4s, v6.4s, v8.4s
 	WORD $0x6e661d05 // bsl v5.16b, v8.16b, v6.16b
 	WORD $0x4e29d526 // fadd v6.4s, v9.4s, v9.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F8
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 1728(R0), F8
+	FMOVQ 1728(R0), F9
+	FMOVQ 1744(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -27702,16 +28744,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 1760(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 1776(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1696(R0), F8
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 1792(R0), F8
+	FMOVQ 1728(R0), F10
+	FMOVQ 1728(R0), F12
+	FMOVQ 1744(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccce // fmla v14.4s, v6.4s, v13.4s
 	WORD $0x4e2dccac // fmla v12.4s, v5.4s, v13.4s
@@ -27719,14 +28761,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 1760(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 1776(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 1792(R0), F10
+	FMOVQ 1808(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -27734,7 +28776,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
 	WORD $0x4e25cd4d // fmla v13.4s, v10.4s, v5.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 1824(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -27742,7 +28784,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cd10 // fmla v16.4s, v8.4s, v6.4s
 	WORD $0x4e25cdaa // fmla v10.4s, v13.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -27750,7 +28792,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e26ce0f // fmla v15.4s, v16.4s, v6.4s
 	WORD $0x4e25cd48 // fmla v8.4s, v10.4s, v5.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 1856(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -27766,7 +28808,7 @@ underloop:
 	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
 	WORD $0x4e26cd06 // fmla v6.4s, v8.4s, v6.4s
 	WORD $0x4e25cd45 // fmla v5.4s, v10.4s, v5.4s
-	FMOVQ 1360(R0), F8
+	FMOVQ 1456(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -27782,17 +28824,17 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1360(R0), F3
+	FMOVQ 1456(R0), F3
 	WORD $0x4ea3d5c4 // fsub v4.4s, v14.4s, v3.4s
 	WORD $0x4ea3d588 // fsub v8.4s, v12.4s, v3.4s
 	WORD $0x4e2eccc4 // fmla v4.4s, v6.4s, v14.4s
 	WORD $0x4e2ccca8 // fmla v8.4s, v5.4s, v12.4s
-	FMOVQ 1776(R0), F5
+	FMOVQ 1872(R0), F5
 	WORD $0x4e25d486 // fadd v6.4s, v4.4s, v5.4s
 	WORD $0x4e25d505 // fadd v5.4s, v8.4s, v5.4s
 	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
-	FMOVQ 1760(R0), F9
+	FMOVQ 1856(R0), F9
 	WORD $0x6e29dc8a // fmul v10.4s, v4.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea4e464 // fcmgt v4.4s, v3.4s, v4.4s
@@ -27824,31 +28866,31 @@ underloop:
 	VMOV V31.B16, V3.B16
 	MOVD R4, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F4
+	FMOVQ 1680(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6ea3e484 // fcmgt v4.4s, v4.4s, v3.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x6ea6e447 // fcmgt v7.4s, v2.4s, v6.4s
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
 	WORD $0x6ea6e462 // fcmgt v2.4s, v3.4s, v6.4s
 	WORD $0x6e631cc2 // bsl v2.16b, v6.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 1600(R0), F3
 	WORD $0x6e231ce6 // eor v6.16b, v7.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1584(R0), F3
+	FMOVQ 1680(R0), F3
 	WORD $0x6ebee467 // fcmgt v7.4s, v3.4s, v30.4s
 	WORD $0x6ebfe463 // fcmgt v3.4s, v3.4s, v31.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 1696(R0), F8
 	WORD $0x6ea8e7c9 // fcmgt v9.4s, v30.4s, v8.4s
 	WORD $0x6e7e1d09 // bsl v9.16b, v8.16b, v30.16b
 	WORD $0x6ea8e7ea // fcmgt v10.4s, v31.4s, v8.4s
 	WORD $0x6e7f1d0a // bsl v10.16b, v8.16b, v31.16b
-	FMOVQ 1504(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6e281d29 // eor v9.16b, v9.16b, v8.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F11
-	FMOVQ 1648(R0), F12
+	FMOVQ 1728(R0), F10
+	FMOVQ 1728(R0), F11
+	FMOVQ 1744(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccccd // fmla v13.4s, v6.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -27856,16 +28898,16 @@ underloop:
 	WORD $0x4eaad56a // fsub v10.4s, v11.4s, v10.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1664(R0), F14
+	FMOVQ 1760(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1680(R0), F14
+	FMOVQ 1776(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1632(R0), F14
-	FMOVQ 1648(R0), F15
+	FMOVQ 1792(R0), F10
+	FMOVQ 1728(R0), F12
+	FMOVQ 1728(R0), F14
+	FMOVQ 1744(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd30 // fmla v16.4s, v9.4s, v15.4s
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
@@ -27873,14 +28915,14 @@ underloop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1664(R0), F17
+	FMOVQ 1760(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1680(R0), F17
+	FMOVQ 1776(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1696(R0), F12
-	FMOVQ 1712(R0), F15
+	FMOVQ 1792(R0), F12
+	FMOVQ 1808(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e26cd51 // fmla v17.4s, v10.4s, v6.4s
 	VMOV V15.B16, V18.B16
@@ -27888,7 +28930,7 @@ underloop:
 	VMOV V15.B16, V10.B16
 	WORD $0x4e29cd8a // fmla v10.4s, v12.4s, v9.4s
 	WORD $0x4e28cd8f // fmla v15.4s, v12.4s, v8.4s
-	FMOVQ 1728(R0), F12
+	FMOVQ 1824(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e26ce33 // fmla v19.4s, v17.4s, v6.4s
 	VMOV V12.B16, V17.B16
@@ -27896,7 +28938,7 @@ underloop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e29cd52 // fmla v18.4s, v10.4s, v9.4s
 	WORD $0x4e28cdec // fmla v12.4s, v15.4s, v8.4s
-	FMOVQ 1744(R0), F10
+	FMOVQ 1840(R0), F10
 	VMOV V10.B16, V15.B16
 	WORD $0x4e26ce6f // fmla v15.4s, v19.4s, v6.4s
 	VMOV V10.B16, V19.B16
@@ -27904,7 +28946,7 @@ underloop:
 	VMOV V10.B16, V17.B16
 	WORD $0x4e29ce51 // fmla v17.4s, v18.4s, v9.4s
 	WORD $0x4e28cd8a // fmla v10.4s, v12.4s, v8.4s
-	FMOVQ 1760(R0), F12
+	FMOVQ 1856(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e26cdf2 // fmla v18.4s, v15.4s, v6.4s
 	VMOV V12.B16, V15.B16
@@ -27920,7 +28962,7 @@ underloop:
 	WORD $0x6e28dd8c // fmul v12.4s, v12.4s, v8.4s
 	WORD $0x4e29cd49 // fmla v9.4s, v10.4s, v9.4s
 	WORD $0x4e28cd88 // fmla v8.4s, v12.4s, v8.4s
-	FMOVQ 1360(R0), F10
+	FMOVQ 1456(R0), F10
 	VMOV V10.B16, V12.B16
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
 	VMOV V10.B16, V6.B16
@@ -27936,7 +28978,7 @@ underloop:
 	WORD $0x4e24e48a // fcmeq v10.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca2 // bif v2.16b, v5.16b, v6.16b
 	WORD $0x6eea1ca4 // bif v4.16b, v5.16b, v10.16b
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	VMOV V5.B16, V6.B16
 	WORD $0x4e30cd26 // fmla v6.4s, v9.4s, v16.4s
 	VMOV V5.B16, V9.B16
@@ -27973,21 +29015,21 @@ underloop:
 	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
 	MOVD R6, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1504(R0), F0
+	FMOVQ 1600(R0), F0
 	WORD $0x4e601fc1 // bic v1.16b, v30.16b, v0.16b
 	WORD $0x4e601fe2 // bic v2.16b, v31.16b, v0.16b
 	WORD $0x4e3e1c04 // and v4.16b, v0.16b, v30.16b
 	WORD $0x4e3f1c00 // and v0.16b, v0.16b, v31.16b
-	FMOVQ 1616(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x6ea5e427 // fcmgt v7.4s, v1.4s, v5.4s
 	WORD $0x6e611ca7 // bsl v7.16b, v5.16b, v1.16b
 	WORD $0x6ea5e441 // fcmgt v1.4s, v2.4s, v5.4s
 	WORD $0x6e621ca1 // bsl v1.16b, v5.16b, v2.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e21d421 // fadd v1.4s, v1.4s, v1.4s
-	FMOVQ 1632(R0), F5
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 1728(R0), F5
+	FMOVQ 1728(R0), F7
+	FMOVQ 1744(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cc27 // fmla v7.4s, v1.4s, v8.4s
@@ -27995,26 +29037,26 @@ underloop:
 	WORD $0x4ea5d4e5 // fsub v5.4s, v7.4s, v5.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 1760(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 1776(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1696(R0), F5
-	FMOVQ 1712(R0), F8
+	FMOVQ 1792(R0), F5
+	FMOVQ 1808(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccaa // fmla v10.4s, v5.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1728(R0), F5
+	FMOVQ 1824(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1760(R0), F5
+	FMOVQ 1856(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
@@ -28022,17 +29064,17 @@ underloop:
 	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e21cca1 // fmla v1.4s, v5.4s, v1.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x4ea5d528 // fsub v8.4s, v9.4s, v5.4s
 	WORD $0x4ea5d4ea // fsub v10.4s, v7.4s, v5.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27cc2a // fmla v10.4s, v1.4s, v7.4s
-	FMOVQ 1776(R0), F1
+	FMOVQ 1872(R0), F1
 	WORD $0x4e21d502 // fadd v2.4s, v8.4s, v1.4s
 	WORD $0x4e21d541 // fadd v1.4s, v10.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e21fd41 // fdiv v1.4s, v10.4s, v1.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 1856(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4a8 // fcmgt v8.4s, v5.4s, v8.4s
@@ -28073,8 +29115,8 @@ TEXT ·lstmBackwardNEON(SB), $0-192
 	MOVD squashed_base+120(FP), R6
 	MOVD dh_base+144(FP), R25
 	MOVD dc_base+168(FP), R7
-	FMOVQ 1360(R0), F0
-	FMOVQ 1792(R0), F1
+	FMOVQ 1456(R0), F0
+	FMOVQ 1888(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD c_len+104(FP), R8
 
@@ -28366,31 +29408,31 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R2), (F2, F3)
-	FMOVQ 1584(R0), F4
+	FMOVQ 1680(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F1
+	FMOVQ 1680(R0), F1
 	WORD $0x6ea2e427 // fcmgt v7.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 1696(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 1600(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1632(R0), F3
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 1728(R0), F3
+	FMOVQ 1728(R0), F9
+	FMOVQ 1744(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -28398,16 +29440,16 @@ loop:
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 1760(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 1776(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1696(R0), F3
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 1792(R0), F3
+	FMOVQ 1728(R0), F10
+	FMOVQ 1728(R0), F12
+	FMOVQ 1744(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcd0e // fmla v14.4s, v8.4s, v13.4s
 	WORD $0x4e2dcc4c // fmla v12.4s, v2.4s, v13.4s
@@ -28415,14 +29457,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 1760(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 1776(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 1792(R0), F10
+	FMOVQ 1808(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cc6f // fmla v15.4s, v3.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -28430,7 +29472,7 @@ loop:
 	VMOV V13.B16, V3.B16
 	WORD $0x4e28cd43 // fmla v3.4s, v10.4s, v8.4s
 	WORD $0x4e22cd4d // fmla v13.4s, v10.4s, v2.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 1824(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -28438,7 +29480,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e28cc70 // fmla v16.4s, v3.4s, v8.4s
 	WORD $0x4e22cdaa // fmla v10.4s, v13.4s, v2.4s
-	FMOVQ 1744(R0), F3
+	FMOVQ 1840(R0), F3
 	VMOV V3.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V3.B16, V17.B16
@@ -28446,7 +29488,7 @@ loop:
 	VMOV V3.B16, V15.B16
 	WORD $0x4e28ce0f // fmla v15.4s, v16.4s, v8.4s
 	WORD $0x4e22cd43 // fmla v3.4s, v10.4s, v2.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 1856(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -28462,7 +29504,7 @@ loop:
 	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
 	WORD $0x4e28cc68 // fmla v8.4s, v3.4s, v8.4s
 	WORD $0x4e22cd42 // fmla v2.4s, v10.4s, v2.4s
-	FMOVQ 1360(R0), F3
+	FMOVQ 1456(R0), F3
 	VMOV V3.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V3.B16, V6.B16
@@ -28478,7 +29520,7 @@ loop:
 	WORD $0x4e23e466 // fcmeq v6.4s, v3.4s, v3.4s
 	WORD $0x6ee51c80 // bif v0.16b, v4.16b, v5.16b
 	WORD $0x6ee61c83 // bif v3.16b, v4.16b, v6.16b
-	FMOVQ 1360(R0), F4
+	FMOVQ 1456(R0), F4
 	VMOV V4.B16, V5.B16
 	WORD $0x4e2ecd05 // fmla v5.4s, v8.4s, v14.4s
 	VMOV V4.B16, V6.B16
@@ -28502,21 +29544,21 @@ loop:
 	FLDPQ 0(R3), (F4, F5)
 	WORD $0x4e24d442 // fadd v2.4s, v2.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
-	FMOVQ 1504(R0), F4
+	FMOVQ 1600(R0), F4
 	WORD $0x4e641c45 // bic v5.16b, v2.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1616(R0), F4
+	FMOVQ 1712(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F6
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 1728(R0), F6
+	FMOVQ 1728(R0), F7
+	FMOVQ 1744(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -28524,26 +29566,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 1760(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 1776(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1696(R0), F6
-	FMOVQ 1712(R0), F8
+	FMOVQ 1792(R0), F6
+	FMOVQ 1808(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1728(R0), F6
+	FMOVQ 1824(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 1856(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -28551,17 +29593,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1776(R0), F4
+	FMOVQ 1872(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 1856(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -28578,7 +29620,7 @@ loop:
 	WORD $0x6ee51c82 // bif v2.16b, v4.16b, v5.16b
 	WORD $0x6ee61c81 // bif v1.16b, v4.16b, v6.16b
 	FSTPQ (F2, F1), 0(R3)
-	FMOVQ 1360(R0), F4
+	FMOVQ 1456(R0), F4
 	WORD $0x4ea0d485 // fsub v5.4s, v4.4s, v0.4s
 	WORD $0x4ea3d484 // fsub v4.4s, v4.4s, v3.4s
 	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
@@ -28618,31 +29660,31 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F2
+	FMOVQ 1680(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 1696(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F1
+	FMOVQ 1680(R0), F1
 	WORD $0x6ebee425 // fcmgt v5.4s, v1.4s, v30.4s
 	WORD $0x6ebfe421 // fcmgt v1.4s, v1.4s, v31.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x6ea6e7c7 // fcmgt v7.4s, v30.4s, v6.4s
 	WORD $0x6e7e1cc7 // bsl v7.16b, v6.16b, v30.16b
 	WORD $0x6ea6e7e8 // fcmgt v8.4s, v31.4s, v6.4s
 	WORD $0x6e7f1cc8 // bsl v8.16b, v6.16b, v31.16b
-	FMOVQ 1504(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6e261ce7 // eor v7.16b, v7.16b, v6.16b
 	WORD $0x6e261d06 // eor v6.16b, v8.16b, v6.16b
-	FMOVQ 1632(R0), F8
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 1728(R0), F8
+	FMOVQ 1728(R0), F9
+	FMOVQ 1744(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -28650,16 +29692,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 1760(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 1776(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1696(R0), F8
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 1792(R0), F8
+	FMOVQ 1728(R0), F10
+	FMOVQ 1728(R0), F12
+	FMOVQ 1744(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccee // fmla v14.4s, v7.4s, v13.4s
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
@@ -28667,14 +29709,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 1760(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 1776(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 1792(R0), F10
+	FMOVQ 1808(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -28682,7 +29724,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x4e26cd4d // fmla v13.4s, v10.4s, v6.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 1824(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -28690,7 +29732,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e27cd10 // fmla v16.4s, v8.4s, v7.4s
 	WORD $0x4e26cdaa // fmla v10.4s, v13.4s, v6.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -28698,7 +29740,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e27ce0f // fmla v15.4s, v16.4s, v7.4s
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 1856(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -28714,7 +29756,7 @@ underloop:
 	WORD $0x6e26dd4a // fmul v10.4s, v10.4s, v6.4s
 	WORD $0x4e27cd07 // fmla v7.4s, v8.4s, v7.4s
 	WORD $0x4e26cd46 // fmla v6.4s, v10.4s, v6.4s
-	FMOVQ 1360(R0), F8
+	FMOVQ 1456(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -28730,7 +29772,7 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1360(R0), F3
+	FMOVQ 1456(R0), F3
 	VMOV V3.B16, V4.B16
 	WORD $0x4e2ecce4 // fmla v4.4s, v7.4s, v14.4s
 	VMOV V3.B16, V7.B16
@@ -28762,21 +29804,21 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed463 // fadd v3.4s, v3.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
-	FMOVQ 1504(R0), F4
+	FMOVQ 1600(R0), F4
 	WORD $0x4e641c65 // bic v5.16b, v3.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e231c83 // and v3.16b, v4.16b, v3.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1616(R0), F4
+	FMOVQ 1712(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F6
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 1728(R0), F6
+	FMOVQ 1728(R0), F7
+	FMOVQ 1744(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -28784,26 +29826,26 @@ underloop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 1760(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 1776(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1696(R0), F6
-	FMOVQ 1712(R0), F8
+	FMOVQ 1792(R0), F6
+	FMOVQ 1808(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1728(R0), F6
+	FMOVQ 1824(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 1840(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 1856(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -28811,17 +29853,17 @@ underloop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1776(R0), F4
+	FMOVQ 1872(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 1856(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -28839,7 +29881,7 @@ underloop:
 	WORD $0x6ee41c3f // bif v31.16b, v1.16b, v4.16b
 	MOVD R3, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1360(R0), F1
+	FMOVQ 1456(R0), F1
 	WORD $0x4ea0d423 // fsub v3.4s, v1.4s, v0.4s
 	WORD $0x4ea2d421 // fsub v1.4s, v1.4s, v2.4s
 	WORD $0x6e3edc63 // fmul v3.4s, v3.4s, v30.4s
@@ -28869,8 +29911,8 @@ TEXT ·gruBackwardNEON(SB), $0-144
 	MOVD b_base+72(FP), R4
 	MOVD h_base+96(FP), R5
 	MOVD dh_base+120(FP), R6
-	FMOVQ 1360(R0), F0
-	FMOVQ 1792(R0), F1
+	FMOVQ 1456(R0), F0
+	FMOVQ 1888(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD h_len+104(FP), R7
 
@@ -29146,7 +30188,7 @@ begin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD R7, R11
@@ -29224,7 +30266,7 @@ tailbegin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD w_kh+80(FP), R10
@@ -29305,7 +30347,7 @@ loop:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -29372,7 +30414,7 @@ tail:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1360(R0), F6
+	FMOVQ 1456(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -37264,53 +38306,53 @@ loop:
 	FMOVQ 400(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1808(R0), F4
+	FMOVQ 1904(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1824(R0), F2
+	FMOVQ 1920(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1360(R0), F7
+	FMOVQ 1456(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1840(R0), F7
-	FMOVQ 1856(R0), F8
+	FMOVQ 1936(R0), F7
+	FMOVQ 1952(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1872(R0), F8
-	FMOVQ 1888(R0), F10
+	FMOVQ 1968(R0), F8
+	FMOVQ 1984(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1904(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1920(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1936(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1952(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1968(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1984(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2000(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2016(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2032(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2048(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2064(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2080(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2096(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -37318,12 +38360,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2016(R0), F9
+	FMOVQ 2112(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2032(R0), F9
-	FMOVQ 2048(R0), F10
-	FMOVQ 2064(R0), F11
+	FMOVQ 2128(R0), F9
+	FMOVQ 2144(R0), F10
+	FMOVQ 2160(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -37334,27 +38376,27 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2176(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2096(R0), F11
+	FMOVQ 2192(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2112(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2128(R0), F11
+	FMOVQ 2224(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1360(R0), F10
+	FMOVQ 1456(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2144(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
@@ -37393,53 +38435,53 @@ underloop:
 	FMOVQ 400(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1808(R0), F2
+	FMOVQ 1904(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1824(R0), F0
+	FMOVQ 1920(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1840(R0), F5
-	FMOVQ 1856(R0), F6
+	FMOVQ 1936(R0), F5
+	FMOVQ 1952(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1872(R0), F6
-	FMOVQ 1888(R0), F8
+	FMOVQ 1968(R0), F6
+	FMOVQ 1984(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1904(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1920(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1936(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1952(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1968(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1984(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2000(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2016(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2032(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2048(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2064(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2080(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -37447,12 +38489,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2016(R0), F7
+	FMOVQ 2112(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2032(R0), F7
-	FMOVQ 2048(R0), F8
-	FMOVQ 2064(R0), F9
+	FMOVQ 2128(R0), F7
+	FMOVQ 2144(R0), F8
+	FMOVQ 2160(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -37463,27 +38505,27 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2176(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2096(R0), F9
+	FMOVQ 2192(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2112(R0), F8
+	FMOVQ 2208(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2128(R0), F9
+	FMOVQ 2224(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1360(R0), F8
+	FMOVQ 1456(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2240(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
@@ -37523,53 +38565,53 @@ loop:
 	FMOVQ 400(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1808(R0), F4
+	FMOVQ 1904(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1824(R0), F2
+	FMOVQ 1920(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1360(R0), F7
+	FMOVQ 1456(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1840(R0), F7
-	FMOVQ 1856(R0), F8
+	FMOVQ 1936(R0), F7
+	FMOVQ 1952(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1872(R0), F8
-	FMOVQ 1888(R0), F10
+	FMOVQ 1968(R0), F8
+	FMOVQ 1984(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1904(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1920(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1936(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1952(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1968(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1984(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2000(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2016(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2032(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2048(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2064(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 2080(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 2096(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -37577,12 +38619,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2016(R0), F9
+	FMOVQ 2112(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2032(R0), F9
-	FMOVQ 2048(R0), F10
-	FMOVQ 2064(R0), F11
+	FMOVQ 2128(R0), F9
+	FMOVQ 2144(R0), F10
+	FMOVQ 2160(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -37593,39 +38635,39 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2176(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2096(R0), F11
+	FMOVQ 2192(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2112(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2128(R0), F11
+	FMOVQ 2224(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1360(R0), F10
+	FMOVQ 1456(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2144(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x6e28dda8 // fmul v8.4s, v13.4s, v8.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
-	FMOVQ 2160(R0), F9
+	FMOVQ 2256(R0), F9
 	WORD $0x4ea9cca4 // fmls v4.4s, v5.4s, v9.4s
 	WORD $0x4ea9cc62 // fmls v2.4s, v3.4s, v9.4s
 	WORD $0x6e24dd03 // fmul v3.4s, v8.4s, v4.4s
 	WORD $0x6e22dce2 // fmul v2.4s, v7.4s, v2.4s
-	FMOVQ 1360(R0), F4
+	FMOVQ 1456(R0), F4
 	WORD $0x4ea3d485 // fsub v5.4s, v4.4s, v3.4s
 	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
 	WORD $0x6ea6e400 // fcmgt v0.4s, v0.4s, v6.4s
@@ -37660,53 +38702,53 @@ underloop:
 	FMOVQ 400(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1808(R0), F2
+	FMOVQ 1904(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1824(R0), F0
+	FMOVQ 1920(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1456(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1840(R0), F5
-	FMOVQ 1856(R0), F6
+	FMOVQ 1936(R0), F5
+	FMOVQ 1952(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1872(R0), F6
-	FMOVQ 1888(R0), F8
+	FMOVQ 1968(R0), F6
+	FMOVQ 1984(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1904(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1920(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1936(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1952(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1968(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1984(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2000(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2016(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2032(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2048(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2064(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 2080(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -37714,12 +38756,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2016(R0), F7
+	FMOVQ 2112(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2032(R0), F7
-	FMOVQ 2048(R0), F8
-	FMOVQ 2064(R0), F9
+	FMOVQ 2128(R0), F7
+	FMOVQ 2144(R0), F8
+	FMOVQ 2160(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -37730,39 +38772,39 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2176(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2096(R0), F9
+	FMOVQ 2192(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2112(R0), F8
+	FMOVQ 2208(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2128(R0), F9
+	FMOVQ 2224(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1360(R0), F8
+	FMOVQ 1456(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2240(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
 	WORD $0x6e26dd66 // fmul v6.4s, v11.4s, v6.4s
 	WORD $0x6e25dd05 // fmul v5.4s, v8.4s, v5.4s
-	FMOVQ 2160(R0), F7
+	FMOVQ 2256(R0), F7
 	WORD $0x4ea7cc62 // fmls v2.4s, v3.4s, v7.4s
 	WORD $0x4ea7cc20 // fmls v0.4s, v1.4s, v7.4s
 	WORD $0x6e22dcc1 // fmul v1.4s, v6.4s, v2.4s
 	WORD $0x6e20dca0 // fmul v0.4s, v5.4s, v0.4s
-	FMOVQ 1360(R0), F2
+	FMOVQ 1456(R0), F2
 	WORD $0x4ea1d443 // fsub v3.4s, v2.4s, v1.4s
 	WORD $0x4ea0d442 // fsub v2.4s, v2.4s, v0.4s
 	WORD $0x6ea4e7c5 // fcmgt v5.4s, v30.4s, v4.4s
@@ -37792,10 +38834,10 @@ TEXT ·softmaxRowsNEON(SB), $0-92
 	LSL $2, R3, R3
 	FMOVS scale+88(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2032(R0), F1
-	FMOVQ 2048(R0), F2
+	FMOVQ 2128(R0), F1
+	FMOVQ 2144(R0), F2
 	MOVD stats_base+24(FP), R4
-	FMOVQ 2176(R0), F3
+	FMOVQ 2272(R0), F3
 
 row:
 	VMOV V3.B16, V4.B16
@@ -37903,14 +38945,14 @@ power:
 	WORD $0x4ea4d58c // fsub v12.4s, v12.4s, v4.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2064(R0), F13
+	FMOVQ 2160(R0), F13
 	WORD $0x6ea8e42e // fcmgt v14.4s, v1.4s, v8.4s
 	WORD $0x6e681c2e // bsl v14.16b, v1.16b, v8.16b
 	WORD $0x6eaae428 // fcmgt v8.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c28 // bsl v8.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d50f // fadd v15.4s, v8.4s, v2.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2160(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -37925,7 +38967,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2080(R0), F19
+	FMOVQ 2176(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -37933,7 +38975,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2096(R0), F16
+	FMOVQ 2192(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -37941,7 +38983,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2112(R0), F13
+	FMOVQ 2208(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -37949,7 +38991,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2128(R0), F16
+	FMOVQ 2224(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -37957,7 +38999,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1360(R0), F13
+	FMOVQ 1456(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -37965,14 +39007,14 @@ power:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e31cec8 // fmla v8.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2144(R0), F11
+	FMOVQ 2240(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2144(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -38012,14 +39054,14 @@ powerrest:
 	WORD $0x4ea4d604 // fsub v4.4s, v16.4s, v4.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2160(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2064(R0), F19
+	FMOVQ 2160(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea4e42f // fcmgt v15.4s, v1.4s, v4.4s
@@ -38034,7 +39076,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2080(R0), F22
+	FMOVQ 2176(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -38042,7 +39084,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2096(R0), F19
+	FMOVQ 2192(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -38050,7 +39092,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2112(R0), F16
+	FMOVQ 2208(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -38058,7 +39100,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2128(R0), F19
+	FMOVQ 2224(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -38066,7 +39108,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1360(R0), F16
+	FMOVQ 1456(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -38074,14 +39116,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2144(R0), F15
+	FMOVQ 2240(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2144(R0), F17
+	FMOVQ 2240(R0), F17
 	WORD $0x4eb18484 // add v4.4s, v4.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375484 // shl v4.4s, v4.4s, #23
@@ -38123,7 +39165,7 @@ clearend:
 	FMOVQ 448(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 2192(R0), F5
+	FMOVQ 2288(R0), F5
 	WORD $0x6e24fca7 // fdiv v7.4s, v5.4s, v4.4s
 	VMOV V7.S[0], V5.S[0]
 	WORD $0x4e26e486 // fcmeq v6.4s, v4.4s, v6.4s
@@ -38152,8 +39194,8 @@ TEXT ·softmaxRowsGradNEON(SB), $0-120
 	LSL $2, R4, R4
 	FMOVS scale+112(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2032(R0), F1
-	FMOVQ 2048(R0), F2
+	FMOVQ 2128(R0), F1
+	FMOVQ 2144(R0), F2
 	MOVD stats_base+48(FP), R5
 
 row:
@@ -38182,14 +39224,14 @@ power:
 	WORD $0x4ea3d58c // fsub v12.4s, v12.4s, v3.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2064(R0), F13
+	FMOVQ 2160(R0), F13
 	WORD $0x6ea9e42e // fcmgt v14.4s, v1.4s, v9.4s
 	WORD $0x6e691c2e // bsl v14.16b, v1.16b, v9.16b
 	WORD $0x6eaae429 // fcmgt v9.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c29 // bsl v9.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d52f // fadd v15.4s, v9.4s, v2.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2160(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -38204,7 +39246,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2080(R0), F19
+	FMOVQ 2176(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -38212,7 +39254,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2096(R0), F16
+	FMOVQ 2192(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -38220,7 +39262,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2112(R0), F13
+	FMOVQ 2208(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -38228,7 +39270,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2128(R0), F16
+	FMOVQ 2224(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -38236,7 +39278,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1360(R0), F13
+	FMOVQ 1456(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -38244,14 +39286,14 @@ power:
 	VMOV V13.B16, V9.B16
 	WORD $0x4e31cec9 // fmla v9.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2144(R0), F11
+	FMOVQ 2240(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2144(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -38306,14 +39348,14 @@ powerrest:
 	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2160(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2064(R0), F19
+	FMOVQ 2160(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea3e42f // fcmgt v15.4s, v1.4s, v3.4s
@@ -38328,7 +39370,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2080(R0), F22
+	FMOVQ 2176(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -38336,7 +39378,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2096(R0), F19
+	FMOVQ 2192(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -38344,7 +39386,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2112(R0), F16
+	FMOVQ 2208(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -38352,7 +39394,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2128(R0), F19
+	FMOVQ 2224(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -38360,7 +39402,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1360(R0), F16
+	FMOVQ 1456(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -38368,14 +39410,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2144(R0), F15
+	FMOVQ 2240(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2144(R0), F17
+	FMOVQ 2240(R0), F17
 	WORD $0x4eb18463 // add v3.4s, v3.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375463 // shl v3.4s, v3.4s, #23
@@ -38534,8 +39576,8 @@ TEXT ·dropNEON(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
-	FMOVQ 2208(R0), F0
-	FMOVQ 2224(R0), F1
+	FMOVQ 2304(R0), F0
+	FMOVQ 2320(R0), F1
 	FMOVD first+56(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -38552,12 +39594,12 @@ loop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08485 // add v5.2d, v4.2d, v0.2d
 	WORD $0x4ee18486 // add v6.2d, v4.2d, v1.2d
-	FMOVQ 2240(R0), F7
+	FMOVQ 2336(R0), F7
 	WORD $0x4e8618a5 // uzp1 v5.4s, v5.4s, v6.4s
 	WORD $0x4e8718e6 // uzp1 v6.4s, v7.4s, v7.4s
 	WORD $0x2ea6c0a7 // umull v7.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e841888 // uzp1 v8.4s, v4.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c109 // umull v9.2d, v8.2s, v6.2s
@@ -38574,16 +39616,16 @@ loop:
 	WORD $0x6e231d8c // eor v12.16b, v12.16b, v3.16b
 	WORD $0x6e2b1c8b // eor v11.16b, v4.16b, v11.16b
 	WORD $0x6e2c1c84 // eor v4.16b, v4.16b, v12.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e8a1908 // uzp1 v8.4s, v8.4s, v10.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac10c // umull v12.2d, v8.2s, v10.2s
 	WORD $0x6eaac108 // umull2 v8.2d, v8.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac08b // umull v11.2d, v4.2s, v10.2s
@@ -38600,16 +39642,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2a1ce7 // eor v7.16b, v7.16b, v10.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8a1949 // uzp1 v9.4s, v10.4s, v10.4s
 	WORD $0x2ea9c0ca // umull v10.2d, v6.2s, v9.2s
 	WORD $0x6ea9c0c6 // umull2 v6.2d, v6.4s, v9.4s
-	FMOVQ 2256(R0), F9
+	FMOVQ 2352(R0), F9
 	WORD $0x4e8518e5 // uzp1 v5.4s, v7.4s, v5.4s
 	WORD $0x4e891927 // uzp1 v7.4s, v9.4s, v9.4s
 	WORD $0x2ea7c0a9 // umull v9.2d, v5.2s, v7.2s
@@ -38626,16 +39668,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1d08 // eor v8.16b, v8.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e8418e4 // uzp1 v4.4s, v7.4s, v4.4s
 	WORD $0x4e8c1987 // uzp1 v7.4s, v12.4s, v12.4s
 	WORD $0x2ea7c08c // umull v12.2d, v4.2s, v7.2s
 	WORD $0x6ea7c084 // umull2 v4.2d, v4.4s, v7.4s
-	FMOVQ 2256(R0), F7
+	FMOVQ 2352(R0), F7
 	WORD $0x4e881968 // uzp1 v8.4s, v11.4s, v8.4s
 	WORD $0x4e8718e7 // uzp1 v7.4s, v7.4s, v7.4s
 	WORD $0x2ea7c10b // umull v11.2d, v8.2s, v7.2s
@@ -38652,16 +39694,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -38678,16 +39720,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -38704,16 +39746,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e861906 // uzp1 v6.4s, v8.4s, v6.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0a9 // umull v9.2d, v5.2s, v8.2s
@@ -38730,16 +39772,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1ce7 // eor v7.16b, v7.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e841904 // uzp1 v4.4s, v8.4s, v4.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c08c // umull v12.2d, v4.2s, v8.2s
 	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e871967 // uzp1 v7.4s, v11.4s, v7.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0eb // umull v11.2d, v7.2s, v8.2s
@@ -38756,16 +39798,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -38782,16 +39824,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -38810,15 +39852,15 @@ loop:
 	WORD $0x6e231ca3 // eor v3.16b, v5.16b, v3.16b
 	WORD $0x4f605565 // shl v5.2d, v11.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2304(R0), F9
+	FMOVQ 2400(R0), F9
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
-	FMOVQ 2304(R0), F5
+	FMOVQ 2400(R0), F5
 	WORD $0x6e641c45 // bsl v5.16b, v2.16b, v4.16b
 	WORD $0x4f605582 // shl v2.2d, v12.2d, #32
 	WORD $0x4f6054e4 // shl v4.2d, v7.2d, #32
-	FMOVQ 2304(R0), F7
+	FMOVQ 2400(R0), F7
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
-	FMOVQ 2304(R0), F2
+	FMOVQ 2400(R0), F2
 	WORD $0x6e641c62 // bsl v2.16b, v3.16b, v4.16b
 	WORD $0x4ec73923 // zip1 v3.2d, v9.2d, v7.2d
 	WORD $0x4ec238a4 // zip1 v4.2d, v5.2d, v2.2d
@@ -38862,7 +39904,7 @@ loop:
 	WORD $0x6ee51c83 // bif v3.16b, v4.16b, v5.16b
 	WORD $0x6ee61c82 // bif v2.16b, v4.16b, v6.16b
 	FSTPQ (F3, F2), 32(R1)
-	FMOVQ 2320(R0), F2
+	FMOVQ 2416(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $64, R1, R1
@@ -38897,12 +39939,12 @@ underloop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
 	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
-	FMOVQ 2240(R0), F5
+	FMOVQ 2336(R0), F5
 	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
 	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
 	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
 	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
-	FMOVQ 2256(R0), F1
+	FMOVQ 2352(R0), F1
 	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
 	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
 	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
@@ -38919,16 +39961,16 @@ underloop:
 	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
 	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
 	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2352(R0), F8
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
@@ -38945,16 +39987,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2368(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2336(R0), F8
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
 	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
 	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
-	FMOVQ 2256(R0), F7
+	FMOVQ 2352(R0), F7
 	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
 	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
 	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
@@ -38971,16 +40013,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
 	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
 	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
 	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
-	FMOVQ 2256(R0), F5
+	FMOVQ 2352(R0), F5
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
 	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
@@ -38997,16 +40039,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2368(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2336(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -39023,16 +40065,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -39049,16 +40091,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2368(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2336(R0), F8
 	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
 	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
@@ -39075,16 +40117,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
 	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
@@ -39101,16 +40143,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2368(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2384(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2336(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -39127,16 +40169,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2368(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2384(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2336(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -39155,15 +40197,15 @@ underloop:
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2304(R0), F7
+	FMOVQ 2400(R0), F7
 	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
-	FMOVQ 2304(R0), F3
+	FMOVQ 2400(R0), F3
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
 	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
 	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
-	FMOVQ 2304(R0), F5
+	FMOVQ 2400(R0), F5
 	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
-	FMOVQ 2304(R0), F1
+	FMOVQ 2400(R0), F1
 	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
 	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
 	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
@@ -39989,7 +41031,7 @@ TEXT ·pack64NEON(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2336(R0), F0
+	FMOVQ 2432(R0), F0
 	FMOVQ 0(R0), F1
 	FLDPQ 0(R2), (F2, F3)
 	WORD $0x4e201c44 // and v4.16b, v2.16b, v0.16b
@@ -40223,7 +41265,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2336(R0), F5
+	FMOVQ 2432(R0), F5
 	FLDPQ 0(R2), (F7, F8)
 	WORD $0x4e251ce9 // and v9.16b, v7.16b, v5.16b
 	WORD $0x4e251d0a // and v10.16b, v8.16b, v5.16b
@@ -40606,41 +41648,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d21 // orr v1.16b, v9.16b, v1.16b
 	WORD $0x4ea01d40 // orr v0.16b, v10.16b, v0.16b
-	FMOVQ 2352(R0), F2
-	FMOVQ 2352(R0), F3
+	FMOVQ 2448(R0), F2
+	FMOVQ 2448(R0), F3
 	WORD $0x4e0200e2 // tbl v2.16b, {v7.16b}, v2.16b
 	WORD $0x4e030103 // tbl v3.16b, {v8.16b}, v3.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2464(R0), F4
+	FMOVQ 2480(R0), F5
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 2528(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 2544(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 2496(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 2512(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 2528(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 2544(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2464(R0), F3
-	FMOVQ 2464(R0), F4
+	FMOVQ 2560(R0), F3
+	FMOVQ 2560(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2576(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -40653,7 +41695,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2592(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -40666,7 +41708,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2608(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -40675,41 +41717,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2352(R0), F4
-	FMOVQ 2352(R0), F5
+	FMOVQ 2448(R0), F4
+	FMOVQ 2448(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2464(R0), F4
+	FMOVQ 2480(R0), F5
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 2528(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 2544(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 2496(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 2512(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 2528(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 2544(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2464(R0), F0
-	FMOVQ 2464(R0), F4
+	FMOVQ 2560(R0), F0
+	FMOVQ 2560(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2576(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -40722,7 +41764,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2592(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -40735,7 +41777,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2608(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -40745,7 +41787,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2528, R0, R8
+	ADD $2624, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -40978,7 +42020,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2480(R0), F13
+	FMOVQ 2576(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -40991,7 +42033,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2496(R0), F13
+	FMOVQ 2592(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -41004,7 +42046,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2512(R0), F13
+	FMOVQ 2608(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -41020,7 +42062,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2480(R0), F10
+	FMOVQ 2576(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -41033,7 +42075,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2496(R0), F10
+	FMOVQ 2592(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -41046,7 +42088,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2512(R0), F10
+	FMOVQ 2608(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -41057,7 +42099,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2672, R0, R8
+	ADD $2768, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -41704,7 +42746,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2480(R0), F13
+	FMOVQ 2576(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -41717,7 +42759,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2496(R0), F13
+	FMOVQ 2592(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -41730,7 +42772,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2512(R0), F13
+	FMOVQ 2608(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -41746,7 +42788,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2480(R0), F10
+	FMOVQ 2576(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -41759,7 +42801,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2496(R0), F10
+	FMOVQ 2592(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -41772,7 +42814,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2512(R0), F10
+	FMOVQ 2608(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -41783,7 +42825,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2672, R0, R8
+	ADD $2768, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -42448,7 +43490,7 @@ TEXT ·pack32NEON(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2336(R0), F0
+	FMOVQ 2432(R0), F0
 	FMOVQ 0(R0), F1
 	FMOVQ 0(R2), F2
 	WORD $0x2f20a443 // uxtl v3.2d, v2.2s
@@ -42746,7 +43788,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2336(R0), F5
+	FMOVQ 2432(R0), F5
 	FMOVQ 0(R2), F7
 	WORD $0x2f20a4e8 // uxtl v8.2d, v7.2s
 	WORD $0x6f20a4e7 // uxtl2 v7.2d, v7.4s
@@ -43193,41 +44235,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d41 // orr v1.16b, v10.16b, v1.16b
 	WORD $0x4ea01d20 // orr v0.16b, v9.16b, v0.16b
-	FMOVQ 2352(R0), F2
-	FMOVQ 2352(R0), F3
+	FMOVQ 2448(R0), F2
+	FMOVQ 2448(R0), F3
 	WORD $0x4e020102 // tbl v2.16b, {v8.16b}, v2.16b
 	WORD $0x4e0300e3 // tbl v3.16b, {v7.16b}, v3.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2464(R0), F4
+	FMOVQ 2480(R0), F5
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 2528(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 2544(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 2496(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 2512(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 2528(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 2544(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2464(R0), F3
-	FMOVQ 2464(R0), F4
+	FMOVQ 2560(R0), F3
+	FMOVQ 2560(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2576(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -43240,7 +44282,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2592(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -43253,7 +44295,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2608(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -43262,41 +44304,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2352(R0), F4
-	FMOVQ 2352(R0), F5
+	FMOVQ 2448(R0), F4
+	FMOVQ 2448(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2464(R0), F4
+	FMOVQ 2480(R0), F5
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 2528(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 2544(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 2496(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 2512(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 2528(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 2544(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2464(R0), F0
-	FMOVQ 2464(R0), F4
+	FMOVQ 2560(R0), F0
+	FMOVQ 2560(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2576(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -43309,7 +44351,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2592(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -43322,7 +44364,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2608(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -43332,7 +44374,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2528, R0, R8
+	ADD $2624, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -43569,7 +44611,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2480(R0), F13
+	FMOVQ 2576(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -43582,7 +44624,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2496(R0), F13
+	FMOVQ 2592(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -43595,7 +44637,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2512(R0), F13
+	FMOVQ 2608(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -43611,7 +44653,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2480(R0), F10
+	FMOVQ 2576(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -43624,7 +44666,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2496(R0), F10
+	FMOVQ 2592(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -43637,7 +44679,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2512(R0), F10
+	FMOVQ 2608(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -43648,7 +44690,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2672, R0, R8
+	ADD $2768, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -43686,9 +44728,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 0(R1)
@@ -43723,9 +44765,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 16(R1)
@@ -43760,9 +44802,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 32(R1)
@@ -43797,9 +44839,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 48(R1)
@@ -43834,9 +44876,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 64(R1)
@@ -43871,9 +44913,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 80(R1)
@@ -43908,9 +44950,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 96(R1)
@@ -43945,9 +44987,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 112(R1)
@@ -43982,9 +45024,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 128(R1)
@@ -44019,9 +45061,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 144(R1)
@@ -44056,9 +45098,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 160(R1)
@@ -44093,9 +45135,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 176(R1)
@@ -44130,9 +45172,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 192(R1)
@@ -44167,9 +45209,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 208(R1)
@@ -44204,9 +45246,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 2912(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 2544(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 224(R1)
@@ -44241,9 +45283,9 @@ block:
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
 	WORD $0x6e211c41 // eor v1.16b, v2.16b, v1.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
-	FMOVQ 2816(R0), F2
+	FMOVQ 2912(R0), F2
 	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2448(R0), F3
+	FMOVQ 2544(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x4e021001 // tbx v1.16b, {v0.16b}, v2.16b
 	FMOVQ F1, 240(R1)
@@ -44371,8 +45413,8 @@ loop:
 TEXT ·quantizeNEON(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
-	FMOVQ 2208(R0), F0
-	FMOVQ 2224(R0), F1
+	FMOVQ 2304(R0), F0
+	FMOVQ 2320(R0), F1
 	FMOVD first+32(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -44383,7 +45425,7 @@ loop:
 	CMP $64, R2
 	BLT underloop
 	FMOVQ 400(R0), F2
-	FMOVQ 1792(R0), F3
+	FMOVQ 1888(R0), F3
 	FLDPQ 0(R1), (F4, F5)
 	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
 	WORD $0x4e251c45 // and v5.16b, v2.16b, v5.16b
@@ -44454,12 +45496,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2240(R0), F9
+	FMOVQ 2336(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e83186a // uzp1 v10.4s, v3.4s, v3.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
@@ -44476,16 +45518,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2e1c6e // eor v14.16b, v3.16b, v14.16b
 	WORD $0x6e2f1c6f // eor v15.16b, v3.16b, v15.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2368(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2336(R0), F16
 	WORD $0x4e8d198c // uzp1 v12.4s, v12.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc190 // umull v16.2d, v12.2s, v13.2s
 	WORD $0x6eadc18c // umull2 v12.2d, v12.4s, v13.4s
-	FMOVQ 2256(R0), F13
+	FMOVQ 2352(R0), F13
 	WORD $0x4e8f19ce // uzp1 v14.4s, v14.4s, v15.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc1cf // umull v15.2d, v14.2s, v13.2s
@@ -44502,16 +45544,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2e1d29 // eor v9.16b, v9.16b, v14.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ce // umull v14.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2256(R0), F11
+	FMOVQ 2352(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -44528,16 +45570,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d8c // eor v12.16b, v12.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2368(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2336(R0), F16
 	WORD $0x4e8d1929 // uzp1 v9.4s, v9.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc130 // umull v16.2d, v9.2s, v13.2s
 	WORD $0x6eadc129 // umull2 v9.2d, v9.4s, v13.4s
-	FMOVQ 2256(R0), F13
+	FMOVQ 2352(R0), F13
 	WORD $0x4e8c19ec // uzp1 v12.4s, v15.4s, v12.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc18f // umull v15.2d, v12.2s, v13.2s
@@ -44554,16 +45596,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ae // umull v14.2d, v5.2s, v11.2s
 	WORD $0x6eabc0a5 // umull2 v5.2d, v5.4s, v11.4s
-	FMOVQ 2256(R0), F11
+	FMOVQ 2352(R0), F11
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8b196b // uzp1 v11.4s, v11.4s, v11.4s
 	WORD $0x2eabc0cd // umull v13.2d, v6.2s, v11.2s
@@ -44580,16 +45622,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2368(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2336(R0), F16
 	WORD $0x4e8c196b // uzp1 v11.4s, v11.4s, v12.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2352(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -44606,16 +45648,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e861986 // uzp1 v6.4s, v12.4s, v6.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ce // umull v14.2d, v6.2s, v12.2s
 	WORD $0x6eacc0c6 // umull2 v6.2d, v6.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2352(R0), F12
 	WORD $0x4e8519a5 // uzp1 v5.4s, v13.4s, v5.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0ad // umull v13.2d, v5.2s, v12.2s
@@ -44632,16 +45674,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d6b // eor v11.16b, v11.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2368(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2336(R0), F16
 	WORD $0x4e891989 // uzp1 v9.4s, v12.4s, v9.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc130 // umull v16.2d, v9.2s, v12.2s
 	WORD $0x6eacc129 // umull2 v9.2d, v9.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2352(R0), F12
 	WORD $0x4e8b19eb // uzp1 v11.4s, v15.4s, v11.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc16f // umull v15.2d, v11.2s, v12.2s
@@ -44658,16 +45700,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e851985 // uzp1 v5.4s, v12.4s, v5.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ae // umull v14.2d, v5.2s, v12.2s
 	WORD $0x6eacc0a5 // umull2 v5.2d, v5.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2352(R0), F12
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0cd // umull v13.2d, v6.2s, v12.2s
@@ -44684,16 +45726,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2368(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2384(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2336(R0), F16
 	WORD $0x4e8b198b // uzp1 v11.4s, v12.4s, v11.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2352(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -44712,31 +45754,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055e8 // shl v8.2d, v15.2d, #32
 	WORD $0x4f605529 // shl v9.2d, v9.2d, #32
-	FMOVQ 2304(R0), F13
+	FMOVQ 2400(R0), F13
 	WORD $0x6e681d8d // bsl v13.16b, v12.16b, v8.16b
-	FMOVQ 2304(R0), F8
+	FMOVQ 2400(R0), F8
 	WORD $0x6e691cc8 // bsl v8.16b, v6.16b, v9.16b
 	WORD $0x4f605606 // shl v6.2d, v16.2d, #32
 	WORD $0x4f605569 // shl v9.2d, v11.2d, #32
-	FMOVQ 2304(R0), F11
+	FMOVQ 2400(R0), F11
 	WORD $0x6e661ceb // bsl v11.16b, v7.16b, v6.16b
-	FMOVQ 2304(R0), F6
+	FMOVQ 2400(R0), F6
 	WORD $0x6e691ca6 // bsl v6.16b, v5.16b, v9.16b
 	WORD $0x4ecb39a5 // zip1 v5.2d, v13.2d, v11.2d
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 2832(R0), F8
+	FMOVQ 2928(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1760(R0), F12
+	FMOVQ 1856(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 2848(R0), F12
+	FMOVQ 2944(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -44751,10 +45793,10 @@ loop:
 	FSTPQ (F11, F8), 0(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
-	FMOVQ 1760(R0), F8
+	FMOVQ 1856(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 2848(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -44767,17 +45809,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 2832(R0), F5
+	FMOVQ 2928(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1760(R0), F9
+	FMOVQ 1856(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 2848(R0), F9
+	FMOVQ 2944(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -44792,10 +45834,10 @@ loop:
 	FSTPQ (F7, F5), 32(R1)
 	WORD $0x4e21d905 // scvtf v5.4s, v8.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 1856(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 2848(R0), F7
+	FMOVQ 2944(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -44808,7 +45850,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 160(R1)
-	FMOVQ 2320(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d
 	WORD $0x4ee58425 // add v5.2d, v1.2d, v5.2d
 	FMOVS k0+24(FP), F7
@@ -44817,12 +45859,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2240(R0), F9
+	FMOVQ 2336(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2352(R0), F6
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
 	WORD $0x6ea6c146 // umull2 v6.2d, v10.4s, v6.4s
@@ -44838,16 +45880,16 @@ loop:
 	WORD $0x6e281dce // eor v14.16b, v14.16b, v8.16b
 	WORD $0x6e2d1c6d // eor v13.16b, v3.16b, v13.16b
 	WORD $0x6e2e1c63 // eor v3.16b, v3.16b, v14.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e8c194a // uzp1 v10.4s, v10.4s, v12.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc14e // umull v14.2d, v10.2s, v12.2s
 	WORD $0x6eacc14a // umull2 v10.2d, v10.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2352(R0), F12
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc06d // umull v13.2d, v3.2s, v12.2s
@@ -44864,16 +45906,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2c1d29 // eor v9.16b, v9.16b, v12.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8c198b // uzp1 v11.4s, v12.4s, v12.4s
 	WORD $0x2eabc0cc // umull v12.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2256(R0), F11
+	FMOVQ 2352(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -44890,16 +45932,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d4a // eor v10.16b, v10.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e831923 // uzp1 v3.4s, v9.4s, v3.4s
 	WORD $0x4e8e19c9 // uzp1 v9.4s, v14.4s, v14.4s
 	WORD $0x2ea9c06e // umull v14.2d, v3.2s, v9.2s
 	WORD $0x6ea9c063 // umull2 v3.2d, v3.4s, v9.4s
-	FMOVQ 2256(R0), F9
+	FMOVQ 2352(R0), F9
 	WORD $0x4e8a19aa // uzp1 v10.4s, v13.4s, v10.4s
 	WORD $0x4e891929 // uzp1 v9.4s, v9.4s, v9.4s
 	WORD $0x2ea9c14d // umull v13.2d, v10.2s, v9.2s
@@ -44916,16 +45958,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -44942,16 +45984,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -44968,16 +46010,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e861946 // uzp1 v6.4s, v10.4s, v6.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0cc // umull v12.2d, v6.2s, v10.2s
 	WORD $0x6eaac0c6 // umull2 v6.2d, v6.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0ab // umull v11.2d, v5.2s, v10.2s
@@ -44994,16 +46036,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d29 // eor v9.16b, v9.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e831943 // uzp1 v3.4s, v10.4s, v3.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac06e // umull v14.2d, v3.2s, v10.2s
 	WORD $0x6eaac063 // umull2 v3.2d, v3.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e8919a9 // uzp1 v9.4s, v13.4s, v9.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac12d // umull v13.2d, v9.2s, v10.2s
@@ -45020,16 +46062,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2368(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2384(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2336(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -45046,16 +46088,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2368(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2384(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2336(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2352(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -45074,31 +46116,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055a8 // shl v8.2d, v13.2d, #32
 	WORD $0x4f605463 // shl v3.2d, v3.2d, #32
-	FMOVQ 2304(R0), F11
+	FMOVQ 2400(R0), F11
 	WORD $0x6e681d4b // bsl v11.16b, v10.16b, v8.16b
-	FMOVQ 2304(R0), F8
+	FMOVQ 2400(R0), F8
 	WORD $0x6e631cc8 // bsl v8.16b, v6.16b, v3.16b
 	WORD $0x4f6055c3 // shl v3.2d, v14.2d, #32
 	WORD $0x4f605526 // shl v6.2d, v9.2d, #32
-	FMOVQ 2304(R0), F9
+	FMOVQ 2400(R0), F9
 	WORD $0x6e631ce9 // bsl v9.16b, v7.16b, v3.16b
-	FMOVQ 2304(R0), F3
+	FMOVQ 2400(R0), F3
 	WORD $0x6e661ca3 // bsl v3.16b, v5.16b, v6.16b
 	WORD $0x4ec93965 // zip1 v5.2d, v11.2d, v9.2d
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 2832(R0), F8
+	FMOVQ 2928(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 1856(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 2848(R0), F10
+	FMOVQ 2944(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -45113,10 +46155,10 @@ loop:
 	FSTPQ (F9, F8), 64(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1760(R0), F8
+	FMOVQ 1856(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 2848(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -45129,17 +46171,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 2832(R0), F5
+	FMOVQ 2928(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x6f300463 // ushr v3.4s, v3.4s, #16
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1760(R0), F8
+	FMOVQ 1856(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 2848(R0), F8
+	FMOVQ 2944(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -45154,10 +46196,10 @@ loop:
 	FSTPQ (F6, F5), 96(R1)
 	WORD $0x4e21d8e5 // scvtf v5.4s, v7.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 1856(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 2848(R0), F6
+	FMOVQ 2944(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -45172,7 +46214,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 2864(R0), F2
+	FMOVQ 2960(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -45462,194 +46504,206 @@ DATA constants<>+1328(SB)/8, $0x405c000000000000
 DATA constants<>+1336(SB)/8, $0x405c000000000000
 DATA constants<>+1344(SB)/8, $0xc05c000000000000
 DATA constants<>+1352(SB)/8, $0xc05c000000000000
-DATA constants<>+1360(SB)/8, $0x3f8000003f800000
-DATA constants<>+1368(SB)/8, $0x3f8000003f800000
-DATA constants<>+1376(SB)/8, $0x40c0000040c00000
-DATA constants<>+1384(SB)/8, $0x40c0000040c00000
-DATA constants<>+1392(SB)/8, $0x4008000000000000
-DATA constants<>+1400(SB)/8, $0x4008000000000000
-DATA constants<>+1408(SB)/8, $0x4018000000000000
-DATA constants<>+1416(SB)/8, $0x4018000000000000
-DATA constants<>+1424(SB)/8, $0xc008000000000000
-DATA constants<>+1432(SB)/8, $0xc008000000000000
-DATA constants<>+1440(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1448(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1456(SB)/8, $0x3fb8618618618618
-DATA constants<>+1464(SB)/8, $0x3fb8618618618618
-DATA constants<>+1472(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1480(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1488(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1496(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1504(SB)/8, $0x8000000080000000
-DATA constants<>+1512(SB)/8, $0x8000000080000000
-DATA constants<>+1520(SB)/8, $0x0000000100000001
-DATA constants<>+1528(SB)/8, $0x0000000100000001
-DATA constants<>+1536(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1544(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1552(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1560(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1568(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1576(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1584(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1592(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1600(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1608(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1616(SB)/8, $0x4120000041200000
-DATA constants<>+1624(SB)/8, $0x4120000041200000
-DATA constants<>+1632(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1640(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1648(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1656(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1664(SB)/8, $0x3f3172183f317218
-DATA constants<>+1672(SB)/8, $0x3f3172183f317218
-DATA constants<>+1680(SB)/8, $0xb102e308b102e308
-DATA constants<>+1688(SB)/8, $0xb102e308b102e308
-DATA constants<>+1696(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1704(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1712(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1720(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1728(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1736(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1744(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1752(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1760(SB)/8, $0x3f0000003f000000
-DATA constants<>+1768(SB)/8, $0x3f0000003f000000
-DATA constants<>+1776(SB)/8, $0x4000000040000000
-DATA constants<>+1784(SB)/8, $0x4000000040000000
-DATA constants<>+1792(SB)/8, $0x0d8000000d800000
-DATA constants<>+1800(SB)/8, $0x0d8000000d800000
-DATA constants<>+1808(SB)/8, $0x4168000041680000
-DATA constants<>+1816(SB)/8, $0x4168000041680000
-DATA constants<>+1824(SB)/8, $0x40a0000040a00000
-DATA constants<>+1832(SB)/8, $0x40a0000040a00000
-DATA constants<>+1840(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1848(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1856(SB)/8, $0x41572c2341572c23
-DATA constants<>+1864(SB)/8, $0x41572c2341572c23
-DATA constants<>+1872(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1880(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1888(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1896(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1904(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+1912(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+1920(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+1928(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+1936(SB)/8, $0x3dac97513dac9751
-DATA constants<>+1944(SB)/8, $0x3dac97513dac9751
-DATA constants<>+1952(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+1960(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+1968(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+1976(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+1984(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+1992(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2000(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2008(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2016(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2024(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2032(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2040(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2048(SB)/8, $0x4b4000004b400000
-DATA constants<>+2056(SB)/8, $0x4b4000004b400000
-DATA constants<>+2064(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2072(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2080(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2088(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2096(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2104(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2112(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2120(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2128(SB)/8, $0x3f3172153f317215
-DATA constants<>+2136(SB)/8, $0x3f3172153f317215
-DATA constants<>+2144(SB)/8, $0x0000007f0000007f
-DATA constants<>+2152(SB)/8, $0x0000007f0000007f
-DATA constants<>+2160(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2168(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2176(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2184(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2192(SB)/8, $0x000000003f800000
-DATA constants<>+2200(SB)/8, $0x0000000000000000
-DATA constants<>+2208(SB)/8, $0x0000000000000000
-DATA constants<>+2216(SB)/8, $0x0000000000000002
-DATA constants<>+2224(SB)/8, $0x0000000000000001
-DATA constants<>+2232(SB)/8, $0x0000000000000003
-DATA constants<>+2240(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2248(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2256(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2264(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2272(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2280(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2288(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2296(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2304(SB)/8, $0x00000000ffffffff
-DATA constants<>+2312(SB)/8, $0x00000000ffffffff
-DATA constants<>+2320(SB)/8, $0x0000000000000004
-DATA constants<>+2328(SB)/8, $0x0000000000000004
-DATA constants<>+2336(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2344(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2352(SB)/8, $0x0d0509010c040800
-DATA constants<>+2360(SB)/8, $0x0f070b030e060a02
-DATA constants<>+2368(SB)/8, $0x0000000400000000
-DATA constants<>+2376(SB)/8, $0x0000000500000001
-DATA constants<>+2384(SB)/8, $0x0000000600000002
-DATA constants<>+2392(SB)/8, $0x0000000700000003
-DATA constants<>+2400(SB)/8, $0x0000000700000007
-DATA constants<>+2408(SB)/8, $0x0000000700000007
-DATA constants<>+2416(SB)/8, $0x0404040404040404
-DATA constants<>+2424(SB)/8, $0x0404040404040404
-DATA constants<>+2432(SB)/8, $0x0302010003020100
-DATA constants<>+2440(SB)/8, $0x0302010003020100
-DATA constants<>+2448(SB)/8, $0x1010101010101010
-DATA constants<>+2456(SB)/8, $0x1010101010101010
-DATA constants<>+2464(SB)/8, $0x0706030205040100
-DATA constants<>+2472(SB)/8, $0x0f0e0b0a0d0c0908
-DATA constants<>+2480(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2488(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2496(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2504(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2512(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2520(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2528(SB)/8, $0x8080808080808080
-DATA constants<>+2536(SB)/8, $0x8080808080808080
-DATA constants<>+2544(SB)/8, $0x8080808080800800
-DATA constants<>+2552(SB)/8, $0x8080808080808080
-DATA constants<>+2560(SB)/8, $0x8080808009080100
-DATA constants<>+2568(SB)/8, $0x8080808080808080
-DATA constants<>+2576(SB)/8, $0x80800a0908020100
-DATA constants<>+2584(SB)/8, $0x8080808080808080
-DATA constants<>+2592(SB)/8, $0x0b0a090803020100
-DATA constants<>+2600(SB)/8, $0x8080808080808080
-DATA constants<>+2608(SB)/8, $0x0a09080403020100
-DATA constants<>+2616(SB)/8, $0x8080808080800c0b
-DATA constants<>+2624(SB)/8, $0x0908050403020100
-DATA constants<>+2632(SB)/8, $0x808080800d0c0b0a
-DATA constants<>+2640(SB)/8, $0x0806050403020100
-DATA constants<>+2648(SB)/8, $0x80800e0d0c0b0a09
-DATA constants<>+2656(SB)/8, $0x0706050403020100
-DATA constants<>+2664(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2672(SB)/8, $0x8080808080808080
+DATA constants<>+1360(SB)/8, $0x4026000000000000
+DATA constants<>+1368(SB)/8, $0x4026000000000000
+DATA constants<>+1376(SB)/8, $0xc026000000000000
+DATA constants<>+1384(SB)/8, $0xc026000000000000
+DATA constants<>+1392(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1400(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1408(SB)/8, $0xbff9884533d43651
+DATA constants<>+1416(SB)/8, $0xbff9884533d43651
+DATA constants<>+1424(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1432(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1440(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1448(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1456(SB)/8, $0x3f8000003f800000
+DATA constants<>+1464(SB)/8, $0x3f8000003f800000
+DATA constants<>+1472(SB)/8, $0x40c0000040c00000
+DATA constants<>+1480(SB)/8, $0x40c0000040c00000
+DATA constants<>+1488(SB)/8, $0x4008000000000000
+DATA constants<>+1496(SB)/8, $0x4008000000000000
+DATA constants<>+1504(SB)/8, $0x4018000000000000
+DATA constants<>+1512(SB)/8, $0x4018000000000000
+DATA constants<>+1520(SB)/8, $0xc008000000000000
+DATA constants<>+1528(SB)/8, $0xc008000000000000
+DATA constants<>+1536(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1544(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1552(SB)/8, $0x3fb8618618618618
+DATA constants<>+1560(SB)/8, $0x3fb8618618618618
+DATA constants<>+1568(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1576(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1584(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1592(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1600(SB)/8, $0x8000000080000000
+DATA constants<>+1608(SB)/8, $0x8000000080000000
+DATA constants<>+1616(SB)/8, $0x0000000100000001
+DATA constants<>+1624(SB)/8, $0x0000000100000001
+DATA constants<>+1632(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1640(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1648(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+1656(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+1664(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+1672(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+1680(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+1688(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+1696(SB)/8, $0x42ae000042ae0000
+DATA constants<>+1704(SB)/8, $0x42ae000042ae0000
+DATA constants<>+1712(SB)/8, $0x4120000041200000
+DATA constants<>+1720(SB)/8, $0x4120000041200000
+DATA constants<>+1728(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+1736(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+1744(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+1752(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+1760(SB)/8, $0x3f3172183f317218
+DATA constants<>+1768(SB)/8, $0x3f3172183f317218
+DATA constants<>+1776(SB)/8, $0xb102e308b102e308
+DATA constants<>+1784(SB)/8, $0xb102e308b102e308
+DATA constants<>+1792(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+1800(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+1808(SB)/8, $0x3c091a383c091a38
+DATA constants<>+1816(SB)/8, $0x3c091a383c091a38
+DATA constants<>+1824(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+1832(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+1840(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+1848(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+1856(SB)/8, $0x3f0000003f000000
+DATA constants<>+1864(SB)/8, $0x3f0000003f000000
+DATA constants<>+1872(SB)/8, $0x4000000040000000
+DATA constants<>+1880(SB)/8, $0x4000000040000000
+DATA constants<>+1888(SB)/8, $0x0d8000000d800000
+DATA constants<>+1896(SB)/8, $0x0d8000000d800000
+DATA constants<>+1904(SB)/8, $0x4168000041680000
+DATA constants<>+1912(SB)/8, $0x4168000041680000
+DATA constants<>+1920(SB)/8, $0x40a0000040a00000
+DATA constants<>+1928(SB)/8, $0x40a0000040a00000
+DATA constants<>+1936(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+1944(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+1952(SB)/8, $0x41572c2341572c23
+DATA constants<>+1960(SB)/8, $0x41572c2341572c23
+DATA constants<>+1968(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+1976(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+1984(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+1992(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2000(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2008(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2016(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2024(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2032(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2040(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2048(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2056(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2064(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2072(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2080(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2088(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2096(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2104(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2112(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2120(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2128(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2136(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2144(SB)/8, $0x4b4000004b400000
+DATA constants<>+2152(SB)/8, $0x4b4000004b400000
+DATA constants<>+2160(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2168(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2176(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2184(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2192(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2200(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2208(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2216(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2224(SB)/8, $0x3f3172153f317215
+DATA constants<>+2232(SB)/8, $0x3f3172153f317215
+DATA constants<>+2240(SB)/8, $0x0000007f0000007f
+DATA constants<>+2248(SB)/8, $0x0000007f0000007f
+DATA constants<>+2256(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2264(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2272(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2280(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2288(SB)/8, $0x000000003f800000
+DATA constants<>+2296(SB)/8, $0x0000000000000000
+DATA constants<>+2304(SB)/8, $0x0000000000000000
+DATA constants<>+2312(SB)/8, $0x0000000000000002
+DATA constants<>+2320(SB)/8, $0x0000000000000001
+DATA constants<>+2328(SB)/8, $0x0000000000000003
+DATA constants<>+2336(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2344(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2352(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2360(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2368(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2376(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2384(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2392(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2400(SB)/8, $0x00000000ffffffff
+DATA constants<>+2408(SB)/8, $0x00000000ffffffff
+DATA constants<>+2416(SB)/8, $0x0000000000000004
+DATA constants<>+2424(SB)/8, $0x0000000000000004
+DATA constants<>+2432(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2440(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2448(SB)/8, $0x0d0509010c040800
+DATA constants<>+2456(SB)/8, $0x0f070b030e060a02
+DATA constants<>+2464(SB)/8, $0x0000000400000000
+DATA constants<>+2472(SB)/8, $0x0000000500000001
+DATA constants<>+2480(SB)/8, $0x0000000600000002
+DATA constants<>+2488(SB)/8, $0x0000000700000003
+DATA constants<>+2496(SB)/8, $0x0000000700000007
+DATA constants<>+2504(SB)/8, $0x0000000700000007
+DATA constants<>+2512(SB)/8, $0x0404040404040404
+DATA constants<>+2520(SB)/8, $0x0404040404040404
+DATA constants<>+2528(SB)/8, $0x0302010003020100
+DATA constants<>+2536(SB)/8, $0x0302010003020100
+DATA constants<>+2544(SB)/8, $0x1010101010101010
+DATA constants<>+2552(SB)/8, $0x1010101010101010
+DATA constants<>+2560(SB)/8, $0x0706030205040100
+DATA constants<>+2568(SB)/8, $0x0f0e0b0a0d0c0908
+DATA constants<>+2576(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2584(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2592(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2600(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2608(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2616(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2624(SB)/8, $0x8080808080808080
+DATA constants<>+2632(SB)/8, $0x8080808080808080
+DATA constants<>+2640(SB)/8, $0x8080808080800800
+DATA constants<>+2648(SB)/8, $0x8080808080808080
+DATA constants<>+2656(SB)/8, $0x8080808009080100
+DATA constants<>+2664(SB)/8, $0x8080808080808080
+DATA constants<>+2672(SB)/8, $0x80800a0908020100
 DATA constants<>+2680(SB)/8, $0x8080808080808080
-DATA constants<>+2688(SB)/8, $0x8080808080808000
-DATA constants<>+2696(SB)/8, $0x8080808080808001
-DATA constants<>+2704(SB)/8, $0x8080808080800100
-DATA constants<>+2712(SB)/8, $0x8080808080800302
-DATA constants<>+2720(SB)/8, $0x8080808080020100
-DATA constants<>+2728(SB)/8, $0x8080808080050403
-DATA constants<>+2736(SB)/8, $0x8080808003020100
-DATA constants<>+2744(SB)/8, $0x8080808007060504
-DATA constants<>+2752(SB)/8, $0x8080800403020100
-DATA constants<>+2760(SB)/8, $0x8080800908070605
-DATA constants<>+2768(SB)/8, $0x8080050403020100
-DATA constants<>+2776(SB)/8, $0x80800b0a09080706
-DATA constants<>+2784(SB)/8, $0x8006050403020100
-DATA constants<>+2792(SB)/8, $0x800d0c0b0a090807
-DATA constants<>+2800(SB)/8, $0x0706050403020100
-DATA constants<>+2808(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2816(SB)/8, $0x0f0e0d0c07060504
-DATA constants<>+2824(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+2832(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2840(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2848(SB)/8, $0x3780000037800000
-DATA constants<>+2856(SB)/8, $0x3780000037800000
-DATA constants<>+2864(SB)/8, $0x0000000000000008
-DATA constants<>+2872(SB)/8, $0x0000000000000008
-GLOBL constants<>(SB), RODATA|NOPTR, $2880
+DATA constants<>+2688(SB)/8, $0x0b0a090803020100
+DATA constants<>+2696(SB)/8, $0x8080808080808080
+DATA constants<>+2704(SB)/8, $0x0a09080403020100
+DATA constants<>+2712(SB)/8, $0x8080808080800c0b
+DATA constants<>+2720(SB)/8, $0x0908050403020100
+DATA constants<>+2728(SB)/8, $0x808080800d0c0b0a
+DATA constants<>+2736(SB)/8, $0x0806050403020100
+DATA constants<>+2744(SB)/8, $0x80800e0d0c0b0a09
+DATA constants<>+2752(SB)/8, $0x0706050403020100
+DATA constants<>+2760(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+2768(SB)/8, $0x8080808080808080
+DATA constants<>+2776(SB)/8, $0x8080808080808080
+DATA constants<>+2784(SB)/8, $0x8080808080808000
+DATA constants<>+2792(SB)/8, $0x8080808080808001
+DATA constants<>+2800(SB)/8, $0x8080808080800100
+DATA constants<>+2808(SB)/8, $0x8080808080800302
+DATA constants<>+2816(SB)/8, $0x8080808080020100
+DATA constants<>+2824(SB)/8, $0x8080808080050403
+DATA constants<>+2832(SB)/8, $0x8080808003020100
+DATA constants<>+2840(SB)/8, $0x8080808007060504
+DATA constants<>+2848(SB)/8, $0x8080800403020100
+DATA constants<>+2856(SB)/8, $0x8080800908070605
+DATA constants<>+2864(SB)/8, $0x8080050403020100
+DATA constants<>+2872(SB)/8, $0x80800b0a09080706
+DATA constants<>+2880(SB)/8, $0x8006050403020100
+DATA constants<>+2888(SB)/8, $0x800d0c0b0a090807
+DATA constants<>+2896(SB)/8, $0x0706050403020100
+DATA constants<>+2904(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+2912(SB)/8, $0x0f0e0d0c07060504
+DATA constants<>+2920(SB)/8, $0x1f1e1d1c17161514
+DATA constants<>+2928(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+2936(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+2944(SB)/8, $0x3780000037800000
+DATA constants<>+2952(SB)/8, $0x3780000037800000
+DATA constants<>+2960(SB)/8, $0x0000000000000008
+DATA constants<>+2968(SB)/8, $0x0000000000000008
+GLOBL constants<>(SB), RODATA|NOPTR, $2976

@@ -74,6 +74,8 @@ func functions(s isa) {
 	slopes(s, "geluGrad", "x", geluGrad64)
 	through(s, "swish", swish64)
 	slopes(s, "swishGrad", "x", swishGrad64)
+	through(s, "geluTanh", geluTanh64)
+	slopes(s, "geluTanhGrad", "x", geluTanhGrad64)
 	sigmoidGrad(s)
 	tanhGrad(s)
 	times(s)
