@@ -6,6 +6,7 @@ import "github.com/dlnode/dlnode/nn"
 // token. A tied head uses the table of the layer named "embeddings".
 func (n *network) languageHead(d *directory, vocabulary int, tied bool) {
 	const name = "lm_head"
+	n.Length = min(n.Length, maxLogits/vocabulary)
 	n.languageInput(d)
 	if tied {
 		n.ignore(name + ".weight")
@@ -17,6 +18,9 @@ func (n *network) languageHead(d *directory, vocabulary int, tied bool) {
 	n.add(head)
 	n.tensor(name+".weight", linearAxes, name+"/kernel")
 }
+
+// maxLogits is the limit of package nn on the outputs for one sample. It shortens the context of a model with a large vocabulary.
+const maxLogits = 1 << 30
 
 // minEpsilon is a lower limit of positive numbers that remain positive in float32.
 const minEpsilon = 1e-30

@@ -2,6 +2,8 @@ package family
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/dlnode/dlnode/nn"
 )
@@ -93,7 +95,8 @@ func rotary(c *settings) (wavelength float64, scaling nn.RotaryScaling) {
 	c.only("partial_rotary_factor", 1)
 	s.only("partial_rotary_factor", 1)
 	wavelength = s.number("rope_theta", c.number("rope_theta", 10000, 1, 1e12), 1, 1e12)
-	switch s.oneOf(kind, "default", "default", "linear", "llama3") {
+	switch get(s, kind, "default") {
+	case "default":
 	case "llama3":
 		scaling.OriginalLength = s.size("original_max_position_embeddings", 0)
 		scaling.LowFrequencyFactor = s.number("low_freq_factor", 0, minEpsilon, maxSize)
@@ -101,10 +104,9 @@ func rotary(c *settings) (wavelength float64, scaling nn.RotaryScaling) {
 		fallthrough
 	case "linear":
 		scaling.Factor = s.number("factor", 0, 1, 1e6)
-	default: // an unsupported type is reported once, not with each of its parameters
-		for key := range s.values {
-			s.harmless(key)
-		}
+	default:
+		s.reject(kind, "default, linear, llama3")
+		s.harmless(slices.Collect(maps.Keys(s.values))...) // the type is reported, not each of its parameters
 	}
 	return wavelength, scaling
 }

@@ -1,0 +1,27 @@
+"""Writes the tiny language models. See record.py."""
+
+import transformers as hf
+
+from record import fresh, record, scatter
+
+texts = [{"text": t} for t in ["the", "good food", "the bad soup, the good soup, the fine film"]]
+tokens = ["<|endoftext|>", *"Ġabdefghilmnopstuw,", "oo", "th"]
+vocabulary, merges = {token: i for i, token in enumerate(tokens)}, [("o", "o"), ("t", "h")]
+common = dict(vocab_size=len(tokens) + 2, bos_token_id=0, eos_token_id=0)
+sizes = dict(hidden_size=8, num_hidden_layers=2, num_attention_heads=2, intermediate_size=12, max_position_embeddings=48, **common)
+
+
+def decoder(name, config, tokenizer=hf.GPT2Tokenizer):
+    folder = fresh(name)
+    scatter(hf.AutoModelForCausalLM.from_config(config)).save_pretrained(folder)
+    tokenizer(vocabulary, merges).save_pretrained(folder)
+    model, tokenizer = hf.AutoModelForCausalLM.from_pretrained(folder), hf.AutoTokenizer.from_pretrained(folder)
+    record(folder, texts, lambda x: model(tokenizer(x["text"], return_tensors="pt").input_ids).logits[0, -1].softmax(-1))
+
+
+decoder("gpt2", hf.GPT2Config(n_embd=8, n_layer=2, n_head=2, n_inner=12, n_positions=48, **common))
+scaled = dict(rope_type="llama3", rope_theta=100.0, factor=4.0, low_freq_factor=1.0, high_freq_factor=4.0, original_max_position_embeddings=32)
+decoder("llama", hf.LlamaConfig(**sizes, num_key_value_heads=1, head_dim=8, tie_word_embeddings=True, rope_parameters=scaled))
+linear = dict(rope_type="linear", rope_theta=50.0, factor=2.0)
+decoder("llama-biases", hf.LlamaConfig(**sizes | dict(num_hidden_layers=1), attention_bias=True, mlp_bias=True, hidden_act="gelu", rope_parameters=linear))
+decoder("qwen2", hf.Qwen2Config(**sizes, num_key_value_heads=1, rms_norm_eps=0.01), hf.Qwen2Tokenizer)
