@@ -15,8 +15,10 @@
 //	params [──kernel──|bias|──kernel──|bias]   │  x ─► ops ─► out ─► losses
 //	grads  [──────────|────|──────────|────] ◄─┘         ◄── ready(lo, hi)
 //
-// A [Workspace] preallocates all memory that a batch needs; a single-threaded step allocates nothing. Backward runs the operations
-// in reverse, and reports each layer's part of the gradient as soon as it is final.
+// A [Workspace] owns all memory that a batch needs. The memory for masked sequences grows with the largest number of real timesteps in
+// a batch (output_memory.go); otherwise a single-threaded step allocates nothing. Backward runs the operations in reverse, and reports
+// each layer's part of the gradient as soon as it is final. With [Spec.Recompute], it first recomputes the activations of each residual
+// block (recompute.go).
 //
 // # Reproducibility
 //
