@@ -62,7 +62,8 @@ func TestExamplesOfTheManualAreValid(t *testing.T) {
 	usual := map[string]string{
 		"data": "mnist", "model": "[flatten, dense: {units: 10, activation: softmax}]", "loss": "sparse_categorical_crossentropy",
 	}
-	for _, file := range []string{"../docs/reference/job-file.md", "../docs/reference/data.md", "../docs/guides/pretrained.md"} {
+	for _, file := range []string{"../docs/reference/job-file.md", "../docs/reference/data.md", "../docs/guides/pretrained.md",
+		"../docs/reference/weights.md", "../docs/reference/models.md"} {
 		page, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -73,7 +74,7 @@ func TestExamplesOfTheManualAreValid(t *testing.T) {
 				t.Errorf("%s: %v in\n%s", file, err, text)
 			}
 			for name, section := range usual {
-				if _, several := given["outputs"]; several && name == "loss" {
+				if _, several := given["outputs"]; several && name == "loss" || given["pretrained"] != nil && name == "model" {
 					continue
 				}
 				if _, ok := given[name]; !ok {
@@ -107,6 +108,7 @@ func (m *manual) fields(section string) string {
 	fields := indirectAny(map[string]any{
 		"job": j, "batch": &j.Batch, "checkpoint": &j.Checkpoint, "augment": &a, "weights": &Weights{}, "lora": &nn.Lora{}, "validation": v, "early_stopping": e,
 		"reduce_on_plateau": r, "kernel_regularizer": &nn.Regularizer{}, "learning_rate": &s, "outputs": o, "sync": y,
+		"pretrained": &Pretrained{}, "rotary_scaling": &nn.RotaryScaling{},
 	}[section])
 	if section == "job" {
 		return table(m.rows(fields, required("", j.Validate())))
@@ -447,7 +449,7 @@ var links = map[string][2]string{
 	"Registry.Losses": {"losses", "loss"}, "Registry.Metrics": {"metrics", "metrics"},
 	"Regularizer": {"regularizers", "regularizers"}, "FillModes": {"fill modes", "fill-modes"},
 	"Schedule": {"schedule", "learning-rate-schedules"}, "Schedules": {"schedules", "learning-rate-schedules"},
-	"EarlyStopping": {"early_stopping", "early_stopping"},
+	"EarlyStopping": {"early_stopping", "early_stopping"}, "RotaryScaling": {"rotary scaling", "rotary-scaling"},
 }
 
 var (

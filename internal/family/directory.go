@@ -40,8 +40,17 @@ func openDirectory(path string) *directory {
 // settings reads a JSON object from a file, and keeps the file for the export. A missing file has no settings.
 func (d *directory) settings(name string) *settings { return d.parse(name+": ", d.keep(name)) }
 
-// keep returns the content of a file, or nil if it is missing, and keeps it for the export.
+// keep is like read, and keeps the file for the export.
 func (d *directory) keep(name string) []byte {
+	content := d.read(name)
+	if content != nil {
+		d.kept[name] = content
+	}
+	return content
+}
+
+// read returns the content of a small file, or nil if it is missing.
+func (d *directory) read(name string) []byte {
 	if d.path == "" {
 		return nil
 	}
@@ -55,9 +64,7 @@ func (d *directory) keep(name string) []byte {
 		return nil
 	}
 	content, err := os.ReadFile(path)
-	if err == nil {
-		d.kept[name] = content
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, fs.ErrNotExist) {
 		d.fail(err)
 	}
 	return content

@@ -55,6 +55,9 @@ func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error)
 	case o.Outputs > 0:
 		p.note(true, "the published output layer (%s) is dropped, and a new one is trained (%s)", describeOutputs(o.Outputs, o.Labels), describeOutputs(net.OutputLen(), labels))
 	}
+	if o.Pooling {
+		p.note(false, "the pooling of sentence-transformers is dropped for the classifier of transformers (to keep it, set pretrained.head: embedding)")
+	}
 	if random != nil {
 		p.note(false, "randomly initialized: %s", abbreviate(random))
 	}

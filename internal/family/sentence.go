@@ -12,13 +12,14 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// The library sentence-transformers passes the output of an encoder through the modules in modules.json. Without that file, an embedding
-// is the mean of the tokens' vectors.
+// modulesFile lists the modules through which sentence-transformers passes the output of an encoder. Without it, an embedding is the mean
+// of the tokens' vectors.
+const modulesFile = "modules.json"
 
 // readModules reads the settings of sentence-transformers into the model and its tokenizer. It reports whether texts are lowercased.
 func (n *network) readModules(d *directory, t *text.Tokenizer) (lower bool) {
 	var modules []struct{ Path, Type string }
-	if content := d.keep("modules.json"); content != nil {
+	if content := d.keep(modulesFile); content != nil {
 		if err := json.Unmarshal(content, &modules); err != nil {
 			d.fail(fmt.Errorf("modules.json: %w", err))
 		}

@@ -1,6 +1,7 @@
 package family
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -30,6 +31,8 @@ func (n *network) textInput(d *directory, tokens *nn.TokenAndPositionEmbedding) 
 	lower := false
 	if n.Head == Embedding {
 		lower = n.readModules(d, t)
+	} else {
+		n.Pooling = bytes.Contains(d.read(modulesFile), []byte(".Pooling"))
 	}
 	file, err := openTokenizer(d.path)
 	if err == nil {

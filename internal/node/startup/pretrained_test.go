@@ -164,6 +164,7 @@ func TestAnExportComputesWhatTheRunDoes(t *testing.T) {
 
 func TestAJobThatDoesNotFitItsPublishedModelIsRejected(t *testing.T) {
 	w := newFineTuning(t, "sentences")
+	w.wantNote(w.task(nil, labeled("other"), pretrained, classLoss), "the pooling of sentence-transformers is dropped")
 	w.wantError("the layer classifier is new", nil, labeled("other"), pretrained, classLoss, "lora: {rank: 2, trainable: [pooler]}")
 	w.wantError("without preprocessing of its own", nil, "data: {text_csv: {path: t.csv, label: other, tokenizer: model}}", pretrained, classLoss)
 	w.wantError("one text column or a pair of them, not 3", nil, "data: {csv: {path: t.csv, texts: [text, pair, known], target: other}}", pretrained, classLoss)
