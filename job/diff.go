@@ -135,6 +135,10 @@ func brief(v, other any) string {
 			return kind
 		}
 	}
+	const limit = 1000 // the origin of a published model has many kilobytes
+	if text := show(v); len(text) > limit {
+		return strings.ToValidUTF8(text[:limit], "") + "…"
+	}
 	return show(v)
 }
 

@@ -67,8 +67,10 @@ const maxListedClasses = 12
 // classList lists the classes with their numbers of training samples.
 func classList(info dataset.Info, counts []int) string {
 	var list []string
-	for c, n := range counts[:min(len(counts), maxListedClasses)] {
-		list = append(list, fmt.Sprintf("%s (%d)", info.ClassName(c), n))
+	for c, n := range counts {
+		if len(list) < maxListedClasses && (n > 0 || len(counts) <= maxListedClasses) {
+			list = append(list, fmt.Sprintf("%s (%d)", info.ClassName(c), n))
+		}
 	}
 	if len(counts) > maxListedClasses {
 		list = append(list, "…")
@@ -93,11 +95,14 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 		all = append(all, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 	}
 	info := t.Train.Info()
+	expected := func(class int) bool { // a published head may have more classes than the data
+		return t.Job.Pretrained == nil || train[class] > 0 || len(held) > 0 && held[class] > 0
+	}
 	for _, part := range []struct {
 		name   string
 		counts []int
 	}{{"training", train}, {"validation", held}} {
-		missing, samples := emptyClasses(info, part.counts), 0
+		missing, samples := emptyClasses(info, part.counts, expected), 0
 		for _, n := range part.counts {
 			samples += n
 		}
@@ -172,8 +177,11 @@ func (t *Task) BatchNorms() (all []BatchNorm) {
 	return all
 }
 
-// unusedInputs returns the named inputs of the dataset that no layer reads. A dataset with a single input has no named ones.
+// unusedInputs returns the named inputs of the dataset that no layer reads. The first layer reads a single input without naming it.
 func (t *Task) unusedInputs() (names []string) {
+	if len(t.Train.Info().Inputs) == 1 {
+		return nil
+	}
 	used := map[string]bool{}
 	for _, row := range t.Model.Summary() {
 		for _, name := range row.Inputs {
@@ -203,9 +211,9 @@ func (t *Task) zeroRateWarning() string {
 }
 
 // emptyClasses returns the names of up to five classes without samples.
-func emptyClasses(info dataset.Info, counts []int) (names []string) {
+func emptyClasses(info dataset.Info, counts []int, expected func(class int) bool) (names []string) {
 	for c, n := range counts {
-		if n == 0 && len(names) < 5 {
+		if n == 0 && expected(c) && len(names) < 5 {
 			names = append(names, info.ClassName(c))
 		}
 	}

@@ -20,6 +20,9 @@ import (
 // PlanWeights opens a weights file and matches its tensors to the model's layers, as the job's weights section specifies. If the weights
 // don't fit the model, it returns the file and the plan along with the error. The caller closes the file unless it is nil.
 func (t *Task) PlanWeights(path string) (*weights.File, *fit.Plan, error) {
+	if t.Job.Pretrained != nil {
+		return nil, nil, t.Job.Blame("pretrained", errors.New("the job loads its published model, and no other weights (dlnode job show reports what it loads)"))
+	}
 	f, err := weights.Open(path)
 	if err != nil {
 		return nil, nil, err
