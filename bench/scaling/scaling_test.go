@@ -34,8 +34,8 @@ func TestEveryScheduleIsWorthIt(t *testing.T) {
 		params  int
 	}{
 		{allreduce.Exchange, 2, 8, 1000},
-		{allreduce.Direct, 0, 8, 100_000},
-		{allreduce.Ring, 0, 32, 100_000},
+		{allreduce.Direct, 2, 8, 100_000},
+		{allreduce.Binomial, 2, 32, 100_000},
 		{allreduce.TwoLevel, 3, 8, 100_000},
 		{allreduce.TwoLevel, 3, 32, 100_000},
 	} {
