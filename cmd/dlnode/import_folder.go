@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
@@ -32,22 +30,6 @@ func publishedModel(path string) (model, dir string, ok bool) {
 		return path, path, err == nil && info.IsDir()
 	}
 }
-
-// checkModelPath returns an error if the path of a Hugging Face model does not exist. Users may pass a Hub name, as in Python.
-func checkModelPath(path string) error {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		return nil // whoever reads it reports other errors
-	}
-	name := path
-	if !hubName.MatchString(name) {
-		name = "sentence-transformers/all-MiniLM-L6-v2"
-	}
-	dir := filepath.Base(name)
-	return exit(codeData, fmt.Errorf("%s: no such directory (download the model first, for example with `hf download %s --local-dir %s`)", path, name, dir))
-}
-
-// hubName matches OWNER/MODEL.
-var hubName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*/[A-Za-z0-9][\w.-]*$`)
 
 // importPublished writes the job of dlnode init --from into dir, with placeholders for the data. The model's files stay where they are.
 func (m *Main) importPublished(ctx context.Context, model, dir string) error {

@@ -35,7 +35,7 @@ func methodFor(m *family.Model) method {
 		}
 	}
 	return method{
-		name: "full fine-tuning", rate: "0.00005", batch: 16, micro: 4, epochs: 3, steps: 150, use: "predict %s FILE...",
+		name: "full fine-tuning", rate: "0.00005", batch: 16, micro: 8, epochs: 3, steps: 150, use: "predict %s FILE...",
 		fields: "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001",
 	}
 }
