@@ -1,4 +1,4 @@
-"""Checks the lines in docs/guides/pretrained.md by which weights go back to PyTorch and Keras.
+"""Checks the lines in docs/reference/weights.md by which weights go back to PyTorch and Keras.
 
     pip install torch==2.9.1 keras==3.16.0 safetensors==0.8.0
     python back.py PATH/TO/dlnode
@@ -24,7 +24,7 @@ import torch
 from keras import layers as K
 from torch import nn
 
-page = (pathlib.Path(__file__).parent / "../../../../docs/guides/pretrained.md").resolve().read_text()
+page = (pathlib.Path(__file__).parent / "../../../../docs/reference/weights.md").resolve().read_text()
 blocks = re.findall("```python\n(.*?)```", page, re.S)
 dlnode = os.path.abspath(sys.argv[1])
 

@@ -3,7 +3,7 @@
     pip install torch==2.9.1 keras==3.16.0 safetensors==0.8.0
     python models.py
 
-Models of Keras are saved by the lines in docs/guides/pretrained.md.
+Models of Keras are saved by the lines in docs/reference/weights.md.
 """
 
 import json
@@ -19,7 +19,7 @@ from keras import layers as K
 from torch import nn
 
 here = pathlib.Path(__file__).parent
-page = (here / "../../../../docs/guides/pretrained.md").resolve().read_text()
+page = (here / "../../../../docs/reference/weights.md").resolve().read_text()
 os.makedirs(here / "models", exist_ok=True)
 os.chdir(here / "models")
 keras.utils.set_random_seed(1)
