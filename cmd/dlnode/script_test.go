@@ -56,6 +56,7 @@ func runScripts(t *testing.T, dir string) {
 			"idx":      writeIDX,
 			"npy":      writeNPY,
 			"png":      writePNG,
+			"model":    copyModel,
 			"flip":     flip,
 			"truncate": truncate,
 			"replace":  replace,
@@ -158,6 +159,14 @@ func writePNG(ts *testscript.TestScript, neg bool, args []string) {
 	path := ts.MkAbs(args[0])
 	ts.Check(os.MkdirAll(filepath.Dir(path), 0o755))
 	ts.Check(os.WriteFile(path, stripes(number(ts, w), number(ts, h), number(ts, args[2])), 0o644))
+}
+
+// model NAME DIR copies one of the tiny published models of package family.
+func copyModel(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: model NAME DIR")
+	}
+	ts.Check(os.CopyFS(ts.MkAbs(args[1]), os.DirFS(filepath.Join("..", "..", "internal", "family", "testdata", args[0]))))
 }
 
 // flip FILE OFFSET flips the lowest bit of a byte; a negative offset counts from
