@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -43,6 +44,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		table = table || info.Mode().IsRegular() && !folder.IsArchive(path)
 	}
 	_, chats := job.(*Chats)
+	chats = chats || job == nil && (table || guess.TableIn(path) != "") // a published model has no job
 	switch {
 	case steps.Table != nil:
 		of, ok := job.(*CSV)
