@@ -65,7 +65,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		spec := newTextFolder()
 		spec.Path, spec.OnBroken = path, "skip"
 		o.Spec = &spec
-	case steps.Windows != nil && chats:
+	case steps.Windows != nil && (chats || table && steps.Windows.Model != nil): // the job may have read packed chats, or none
 		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.Length, OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
 	case steps.Windows != nil:
 		o.Spec = &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
