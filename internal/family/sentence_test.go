@@ -26,6 +26,24 @@ func TestSettingsOfAnEncoderAreApplied(t *testing.T) {
 	}
 }
 
+func TestThePaddingTokenIsThatOfTheTokenizersSettings(t *testing.T) {
+	t.Parallel()
+	dir := changed(t, "sentences", tokenizerConfigFile, `{"pad_token": "[MASK]", "padding_side": "left"}`)
+	m, _ := checkOutputs(t, dir, readJSON[[]recorded](t, "testdata/sentences/want.json")...)
+	if id := m.Preprocessing.Preprocess.Text.PaddingID(); id != 4 {
+		t.Errorf("texts are padded with %d, want 4", id)
+	}
+}
+
+func TestSentenceTransformersMayLowercaseTheTextForACasedTokenizer(t *testing.T) {
+	t.Parallel()
+	m, err := Open(changed(t, "multilingual", "sentence_bert_config.json", `{"do_lower_case": true}`), Options{})
+	must(t, err)
+	if tokens := TokenizerOf(m.Preprocessing.Preprocess); tokens.Decode(tokens.Encode(nil, "GOOD Film", true)) != "good film" {
+		t.Error("the text is not lowercased")
+	}
+}
+
 func TestOtherSettingsOfAnEncoderAreRejectedByName(t *testing.T) {
 	t.Parallel()
 	for file, object := range map[string]string{

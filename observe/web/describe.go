@@ -60,6 +60,7 @@ func Settings(canonical []byte) (map[string]any, error) {
 	for name, value := range sections {
 		addSettings(all, name, value)
 	}
+	delete(all, "pretrained.origin") // it holds whole files
 	return all, nil
 }
 
