@@ -68,9 +68,10 @@ def check(load, method):
             bench.report("published, JPEG", f"the least cosine similarity is {cosines.min():.5f}")
         trained = bench.train(method | {
             "pretrained": name, "data": {"image_folder": {"path": "photos"}}, "loss": "sparse_categorical_crossentropy",
-            "optimizer": {"adam": {"learning_rate": 0.0001}}, "batch": 2, "epochs": 1,
+            "optimizer": {"adam": {"learning_rate": 0.00001}}, "batch": 2, "epochs": 1,
         })
-        bench.compare("fine-tuned", bench.predict(trained, *pngs), apply(load(bench, bench.export(trained)), pngs), LIMIT)
+        ours, theirs = bench.predict(trained, *pngs), apply(load(bench, bench.export(trained)), pngs)
+        bench.compare("fine-tuned", np.log(ours), np.log(theirs), LIMIT)  # probabilities near 0 and 1 would hide a difference
 
     return run
 
