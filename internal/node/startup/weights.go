@@ -15,8 +15,11 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// modelFile is the file of a checkpoint that contains the weights.
-const modelFile = "model.safetensors"
+// A checkpoint has its weights in one of these files.
+const (
+	modelFile   = "model.safetensors"
+	trainedFile = "trained.safetensors" // without the frozen tensors
+)
 
 // LoadWeights returns a task that starts from the pretrained weights that its job names. The error is a StateError.
 func LoadWeights(t *step.Task) (*step.Task, error) {
@@ -53,9 +56,14 @@ func WeightsFile(path string) (string, error) {
 		return "", err
 	}
 	for _, e := range slices.Backward(found.Entries) {
-		if e.Err == nil {
-			return filepath.Join(e.Path, modelFile), nil
+		if e.Err != nil {
+			continue
 		}
+		if _, err := os.Stat(filepath.Join(e.Path, trainedFile)); err == nil {
+			return "", fmt.Errorf("the checkpoint %s shares its frozen tensors with the start of its run; use a complete copy, "+
+				"which this command makes in the current directory:\n  dlnode checkpoint tar '%[1]s' | tar x", e.Path)
+		}
+		return filepath.Join(e.Path, modelFile), nil
 	}
 	return "", fmt.Errorf("no intact checkpoint in %s", path)
 }
