@@ -42,6 +42,11 @@ func (b block) part(name string, in *value, layers func(x *value) (*value, error
 	if x, err = layers(x); err != nil {
 		return nil, err
 	}
+	if b.LayerScale {
+		if x, err = b.layerScale(nil, site{tensors: b.name + "/" + name + "_layer_scale", in: []*value{x}}); err != nil {
+			return nil, err
+		}
+	}
 	sum := b.join("Sum", []*value{x, in}, in.shape)
 	sum.mask = in.mask
 	if b.NormalizeFirst {
