@@ -7,6 +7,7 @@ var activations = map[string]func(g *graph, x string) string{
 	"elu":          func(g *graph, x string) string { return g.on("Elu", x) },
 	"exponential":  func(g *graph, x string) string { return g.on("Exp", x) },
 	"gelu":         gelu,
+	"gelu_tanh":    geluTanh,
 	"hard_sigmoid": hardSigmoid,
 	"hard_swish":   func(g *graph, x string) string { return g.on("Mul", x, hardSigmoid(g, x)) },
 	"leaky_relu":   func(g *graph, x string) string { return g.node("LeakyRelu", []string{x}, number("alpha", 0.2)) },
@@ -29,6 +30,12 @@ func hardSigmoid(g *graph, x string) string {
 func gelu(g *graph, x string) string {
 	phi := g.on("Add", g.on("Erf", g.on("Div", x, g.scalar(math.Sqrt2))), g.scalar(1))
 	return g.on("Mul", g.on("Mul", x, phi), g.scalar(0.5))
+}
+
+// geluTanh is x/2·(1 + tanh(√(2/π)·(x + 0.044715·x³))), written with a sigmoid.
+func geluTanh(g *graph, x string) string {
+	slope := g.on("Add", g.on("Mul", g.on("Mul", x, x), g.scalar(0.0713548163)), g.scalar(1.5957691216))
+	return g.on("Mul", x, g.on("Sigmoid", g.on("Mul", x, slope)))
 }
 
 // activate applies an activation function.

@@ -21,8 +21,8 @@ const (
 	NewestOpset  = 23
 )
 
-// fileVersion is the ONNX IR version that goes with opset 17. Newer runtimes read it too.
-const fileVersion = 8
+// irVersions maps an opset version to the oldest ONNX IR version that has it. Older opsets use version 8.
+var irVersions = map[int]int64{19: 9, 20: 9, 21: 10, 22: 10, 23: 11}
 
 // Options configure an export.
 type Options struct {
@@ -49,7 +49,7 @@ func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 		return nil, fmt.Errorf("input shape %v: %w", prep.Input, err)
 	}
 	m := &Model{file: &onnxpb.ModelProto{
-		IrVersion: fileVersion, ProducerName: "dlnode", ProducerVersion: o.Version, Graph: e.GraphProto,
+		IrVersion: cmp.Or(irVersions[opset], 8), ProducerName: "dlnode", ProducerVersion: o.Version, Graph: e.GraphProto,
 		OpsetImport: []*onnxpb.OperatorSetIdProto{{Version: int64(opset)}},
 	}}
 	v := e.inputs(m, spec.Inputs, prep)

@@ -28,9 +28,9 @@ func (e *exporter) multiHeadAttention(l *nn.MultiHeadAttention, at site) (*value
 func (e *exporter) attend(l *nn.MultiHeadAttention, name string, query, values, keys *value) *value {
 	groups, valueDim := cmp.Or(l.NumKeyValueHeads, l.NumHeads), cmp.Or(l.ValueDim, l.KeyDim)
 	steps, seen := query.shape[0], values.shape[0]
-	q := e.heads(query, name+"/query", l.NumHeads, l.KeyDim, l.Rotary)
-	k := e.heads(keys, name+"/key", groups, l.KeyDim, l.Rotary)
-	v := e.heads(values, name+"/value", groups, valueDim, 0)
+	q := e.heads(query, name+"/query", l.NumHeads, l.KeyDim, l.Rotary, l.RotaryScaling)
+	k := e.heads(keys, name+"/key", groups, l.KeyDim, l.Rotary, l.RotaryScaling)
+	v := e.heads(values, name+"/value", groups, valueDim, 0, nn.RotaryScaling{})
 	q = e.on("Mul", q, e.scalar(float32(1/math.Sqrt(float64(l.KeyDim)))))
 	k = e.node("Transpose", []string{k}, integers("perm", 0, 1, 3, 2))
 	together := func(x string, width int) string { // the heads of a group
@@ -83,11 +83,11 @@ func (e *exporter) attentionWeights(scores string, causal bool, queries, keys in
 }
 
 // heads returns a projection [batch, heads, steps, dim], with rotary position embeddings if wavelength is positive.
-func (e *exporter) heads(v *value, name string, heads, dim int, wavelength float64) string {
+func (e *exporter) heads(v *value, name string, heads, dim int, wavelength float64, scaling nn.RotaryScaling) string {
 	steps := v.shape[0]
 	x := e.reshape(e.project(e.asLast(v), name, v.shape[1], heads*dim), steps, heads, dim)
 	if wavelength > 0 {
-		x = e.rotated(x, steps, dim, wavelength)
+		x = e.rotated(x, steps, dim, wavelength, scaling)
 	}
 	return e.node("Transpose", []string{x}, integers("perm", 0, 2, 1, 3))
 }
@@ -104,9 +104,9 @@ func (e *exporter) project(x, name string, in, out int) string {
 
 // rotated applies rotary embeddings to x [batch, steps, heads, dim] as x·cos + swapped·sin, where swapped has the two halves of each
 // vector exchanged and sin includes the sign.
-func (e *exporter) rotated(x string, steps, dim int, wavelength float64) string {
+func (e *exporter) rotated(x string, steps, dim int, wavelength float64, scaling nn.RotaryScaling) string {
 	turns, half := make([]float32, steps*dim), dim/2
-	kernel.RotaryTable(turns, dim, wavelength)
+	kernel.RotaryScaling(scaling).Table(turns, dim, wavelength)
 	var cos, sin []float32
 	for t := range steps {
 		c, s := turns[t*dim:][:half], turns[t*dim+half:][:half]

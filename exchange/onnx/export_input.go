@@ -98,7 +98,13 @@ func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb
 	case p.Text != nil && p.Text.Subwords != nil:
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d tokens, with padding; the entry tokenizer of the metadata is a tokenizer.json", p.Text.MaxLen)
-		in.Example = `numpy.array([tokenizer.encode("TEXT").ids])`
+		in.Example = fmt.Sprintf("numpy.array([tokenizer.encode(%q).ids])", p.Text.Prompt+"TEXT")
+		if pair := p.Text.Pair; pair != nil && pair.Offset != 0 {
+			in.Content += fmt.Sprintf("; for a pair of texts, add %d times the type id to each id", pair.Offset)
+		}
+		if p.Text.Prompt != "" {
+			in.Content += fmt.Sprintf("; each text must begin with the prompt %q", p.Text.Prompt)
+		}
 		return onnxpb.TensorProto_INT64
 	case p.Text != nil:
 		v.ids = in.Name
@@ -116,9 +122,15 @@ func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.Ten
 		kind, white = onnxpb.TensorProto_UINT16, math.MaxUint16
 	}
 	in.Content = fmt.Sprintf("%s pixels from 0 to %v, resized to height %d and width %d with the filter %s", s.Color, white, s.Height, s.Width, s.Filter)
+	image, filter := fmt.Sprintf(`PIL.Image.open("FILE").convert(%q)`, mode), "PIL.Image.Resampling."+strings.ToUpper(s.Filter)
+	resized := fmt.Sprintf("%s.resize((%d, %d), %s)", image, s.Width, s.Height, filter)
+	if s.CropPct != 0 {
+		in.Content = fmt.Sprintf("%s pixels from 0 to %v; the shorter side is resized to %d with the filter %s, and the center is cropped to height %d and width %d",
+			s.Color, white, s.ShortestEdge(), s.Filter, s.Height, s.Width)
+		resized = fmt.Sprintf("torchvision.transforms.CenterCrop((%d, %d))(torchvision.transforms.Resize(%d, %s)(%s))", s.Height, s.Width, s.ShortestEdge(), filter, image)
+	}
 	if s.Levels == 0 {
-		in.Example = fmt.Sprintf(`numpy.asarray(PIL.Image.open("FILE").convert(%q).resize((%d, %d), PIL.Image.Resampling.%s))[None]`,
-			mode, s.Width, s.Height, strings.ToUpper(s.Filter))
+		in.Example = "numpy.asarray(" + resized + ")[None]"
 		if len(in.Shape) == 3 && s.Color == "gray" {
 			in.Example += "[..., None]"
 		}

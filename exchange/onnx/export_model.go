@@ -37,8 +37,10 @@ func (m *Model) Python(file string) string {
 	modules := "numpy, onnxruntime"
 	var feed []string
 	for _, in := range m.Inputs {
-		if strings.Contains(in.Example, "PIL") {
-			modules = "numpy, onnxruntime, PIL.Image"
+		for _, module := range []string{"PIL.Image", "torchvision"} {
+			if strings.Contains(in.Example, module+".") && !strings.Contains(modules, module) {
+				modules += ", " + module
+			}
 		}
 		feed = append(feed, fmt.Sprintf("%q: %s", in.Name, in.Example))
 	}

@@ -1,6 +1,9 @@
 package onnx
 
 import (
+	"math"
+
+	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -21,13 +24,46 @@ func (e *exporter) tokenAndPositionEmbedding(l *nn.TokenAndPositionEmbedding, at
 	token.tensors += "/token_embedding"
 	position.tensors += "/position_embedding"
 	tokens := nn.NewEmbedding(l.VocabularySize, l.EmbeddingDim)
-	tokens.MaskZero = l.MaskZero
+	tokens.MaskZero, tokens.PaddingID = l.MaskZero, l.PaddingID
+	segments := ""
+	if l.NumSegments > 0 { // an input is ID + segment·vocabulary size
+		ids, size := e.asIDs(at.in[0]), e.ints(l.VocabularySize)
+		segments = e.on("Gather", e.constantOf(token, "segment_embeddings"), e.on("Div", ids, size))
+		token.in = []*value{{shape: at.in[0].shape, ids: e.on("Mod", ids, size)}}
+	}
 	v, err := e.embedding(tokens, token)
 	if err != nil {
 		return nil, err
 	}
+	if segments != "" {
+		v.last = e.on("Add", v.last, segments)
+	}
 	position.in = []*value{v}
-	return e.positionEmbedding(nil, position)
+	table, _ := e.tensor(position, "embeddings")
+	return e.addPositions(position, table.Data[l.PositionOffset*l.EmbeddingDim:]), nil
+}
+
+// tokenPooling selects the first or last unmasked timestep, or the maximum of the unmasked timesteps.
+func (e *exporter) tokenPooling(l *nn.TokenPooling, at site) (*value, error) {
+	in := at.in[0]
+	x, m := e.asLast(in), in.mask
+	switch {
+	case l.Mode == "max":
+		if m != nil {
+			x = e.on("Where", e.cast(e.on("Unsqueeze", m.steps, e.ints(2)), onnxpb.TensorProto_BOOL), x, e.scalar(-math.MaxFloat32))
+		}
+		x = e.on("GlobalMaxPool", e.asFirst(&value{shape: in.shape, last: x}))
+	case m == nil:
+		x = e.node("Gather", []string{x, e.ints(map[string]int{"last": -1}[l.Mode])}, integer("axis", 1))
+	default:
+		last := integer("select_last_index", map[string]int{"last": 1}[l.Mode])
+		x = e.at(x, e.node("ArgMax", []string{e.cast(m.steps, floatType)}, integer("axis", 1), last))
+	}
+	x = e.reshape(x, at.output...)
+	if m != nil {
+		x = e.where(x, e.on("Min", m.lengths, e.ints(1)))
+	}
+	return &value{shape: at.output, last: x}, nil
 }
 
 // addPositions adds the first rows of a position table to each sequence.

@@ -1,6 +1,10 @@
 package onnx
 
-import "github.com/dlnode/dlnode/nn"
+import (
+	"cmp"
+
+	"github.com/dlnode/dlnode/nn"
+)
 
 func (e *exporter) transformerEncoder(l *nn.TransformerEncoder, at site) (*value, error) {
 	b := block{e, &l.TransformerBlock, at.tensors}
@@ -66,12 +70,12 @@ func (b block) normalize(part string, x *value) (*value, error) {
 // attended converts cross-attention to other, or self-attention if other is nil.
 func (b block) attended(part, layer string, causal bool, in, other *value) (*value, error) {
 	return b.part(part, in, func(x *value) (*value, error) {
-		a := nn.NewMultiHeadAttention(b.NumHeads, in.shape[1]/b.NumHeads)
+		a := nn.NewMultiHeadAttention(b.NumHeads, cmp.Or(b.KeyDim, in.shape[1]/b.NumHeads))
 		a.NumKeyValueHeads, a.UseCausalMask = b.NumKeyValueHeads, causal
 		if other != nil {
 			return b.attend(a, b.name+"/"+layer, x, other, other), nil
 		}
-		a.Rotary = b.Rotary
+		a.Rotary, a.RotaryScaling = b.Rotary, b.RotaryScaling
 		return b.attend(a, b.name+"/"+layer, x, x, x), nil
 	})
 }
@@ -82,10 +86,22 @@ func (b block) feedForward(in *value) (*value, error) {
 			at := site{tensors: b.name + "/" + name, in: []*value{x}, output: []int{x.shape[0], units}}
 			return b.dense(nn.NewDense(units, activation), at)
 		}
-		x, err := dense(x, "feedforward_intermediate_dense", b.IntermediateDim, b.Activation)
+		const intermediate = "feedforward_intermediate_dense"
+		activated := intermediate
+		if b.Gated {
+			activated = "feedforward_gate_dense"
+		}
+		y, err := dense(x, activated, b.IntermediateDim, b.Activation)
 		if err != nil {
 			return nil, err
 		}
-		return dense(x, "feedforward_output_dense", in.shape[1], "linear")
+		if b.Gated {
+			linear, err := dense(x, intermediate, b.IntermediateDim, "linear")
+			if err != nil {
+				return nil, err
+			}
+			y = b.join("Mul", []*value{y, linear}, y.shape)
+		}
+		return dense(y, "feedforward_output_dense", in.shape[1], "linear")
 	})
 }

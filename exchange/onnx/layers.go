@@ -61,6 +61,7 @@ func init() {
 		"spatial_dropout2d":            of(same[*nn.SpatialDropout2D]),
 		"subtract":                     of(joining[*nn.Subtract]("Sub")),
 		"token_and_position_embedding": of((*exporter).tokenAndPositionEmbedding),
+		"token_pooling":                of((*exporter).tokenPooling),
 		"transformer_decoder":          of((*exporter).transformerDecoder),
 		"transformer_encoder":          of((*exporter).transformerEncoder),
 		"up_sampling1d":                of((*exporter).upSampling1D),
