@@ -1,0 +1,109 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train"
+)
+
+const (
+	chats        = 2048
+	learningRate = 2e-4
+)
+
+const jobText = `name: lora
+pretrained: %q
+data: {chats: {path: %q}}
+lora: {rank: 8, alpha: 16, layers: [query, key, value, attention_output]}
+loss: sparse_categorical_crossentropy
+optimizer: {adam: {learning_rate: %g, epsilon: 1e-8}}
+batch: {global: 8, microbatch: %d}
+steps_per_epoch: %d
+gradient_checkpointing: %t
+checkpoint: {every_steps: 0}
+`
+
+// writeJobs writes the chats and two jobs. The second one takes a step too small to change the initial adapters.
+func (o *options) writeJobs() error {
+	write := func(name string, rate float64, steps int) error {
+		return os.WriteFile(o.path(name), fmt.Appendf(nil, jobText, o.model, o.path("chats.jsonl"), rate, o.microbatch, steps, o.recompute), 0o644)
+	}
+	if err := os.MkdirAll(o.dir, 0o755); err != nil {
+		return err
+	}
+	return errors.Join(o.writeChats(), write("job.yaml", learningRate, o.steps), write("start.yaml", 1e-30, 1))
+}
+
+// The sentences of the chats. Each takes a number.
+var (
+	questions = []string{"Where is my order %d?", "Parcel %d arrived damaged.", "Can I still cancel order %d?", "I was charged twice for invoice %d."}
+	answers   = []string{
+		"I have found order %d in our system.", "It will arrive within %d hours.", "Your ticket has the number %d.",
+		"We will refund %d euros to your account.", "Please quote the code %d if you call us.",
+	}
+)
+
+// writeChats writes conversations of about 30 to 150 tokens.
+func (o *options) writeChats() error {
+	random := rand.New(rand.NewPCG(1, 2))
+	message := func(role string, from []string, most int) map[string]string {
+		var text []string
+		for range 1 + random.IntN(most) {
+			text = append(text, fmt.Sprintf(from[random.IntN(len(from))], 1+random.IntN(99)))
+		}
+		return map[string]string{"role": role, "content": strings.Join(text, " ")}
+	}
+	var lines bytes.Buffer
+	system := map[string]string{"role": "system", "content": "Be brief."}
+	for range chats {
+		chat := map[string]any{"messages": []any{system, message("user", questions, 3), message("assistant", answers, 8)}}
+		if err := json.NewEncoder(&lines).Encode(chat); err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(o.path("chats.jsonl"), lines.Bytes(), 0o644)
+}
+
+// sample is a chat without padding. Y[t] is the token after X[t], or -1 if it belongs to no answer.
+type sample struct{ X, Y []float32 }
+
+// batches returns the samples of each step of the job.
+func (o *options) batches() (all [][]sample, err error) {
+	j, err := job.Load(o.path("job.yaml"))
+	if err != nil {
+		return nil, err
+	}
+	data, test, err := train.OpenData(context.Background(), j, dataset.Env{CacheDir: os.Getenv("DLNODE_DATA")})
+	if err != nil {
+		return nil, err
+	}
+	t, err := step.NewTask(j, data, test)
+	if err != nil {
+		return nil, err
+	}
+	all = make([][]sample, o.steps)
+	for s := range all {
+		for mb := range t.Plan.Microbatches(uint64(s)) {
+			for _, i := range t.Plan.Samples(uint64(s), mb, nil) {
+				x, y := make([]float32, t.Model.InputLen()), make([]float32, t.Model.TargetLen())
+				if _, err := t.Train.Read(i, x, y); err != nil {
+					return nil, err
+				}
+				x = slices.DeleteFunc(x, func(id float32) bool { return id < 0 })
+				all[s] = append(all[s], sample{x, y[:len(x)]})
+			}
+		}
+	}
+	return all, nil
+}
