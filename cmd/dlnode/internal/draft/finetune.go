@@ -40,6 +40,18 @@ func methodFor(m *family.Model) method {
 	}
 }
 
+// shrink adapts a method to a small number of training samples: the batch shrinks to as little as a quarter, and the number of epochs
+// grows up to fivefold.
+func (m *method) shrink(samples float64) {
+	const stepsPerEpoch = 10
+	steps := func() float64 { return math.Ceil(samples / float64(m.batch)) }
+	for least := m.batch / 4; m.batch > least && steps() < stepsPerEpoch; {
+		m.batch /= 2
+	}
+	m.micro = min(m.micro, m.batch/2)
+	m.epochs = min(max(m.epochs, int(math.Ceil(float64(m.steps)/steps()))), 5*m.epochs)
+}
+
 // FineTuning returns the text of a job that fine-tunes a published model. from is its name or directory. If d.Samples is 0, the data
 // is a placeholder.
 func FineTuning(d Data, from string, m *family.Model) string {
@@ -62,16 +74,15 @@ func FineTuning(d Data, from string, m *family.Model) string {
 		b.line("%s", line)
 	}
 	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", how.rate)
-	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", how.batch, how.micro, how.batch/how.micro)
-	epochs, split := how.epochs, validationFor(d.Samples)
+	split := validationFor(d.Samples)
 	if d.Samples > 0 {
-		steps := math.Ceil(float64(d.Samples) * (1 - split) / float64(how.batch))
-		epochs = min(max(epochs, int(math.Ceil(float64(how.steps)/steps))), 5*epochs)
+		how.shrink(float64(d.Samples) * (1 - split))
 	}
-	b.line("epochs: %d", epochs)
+	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", how.batch, how.micro, how.batch/how.micro)
+	b.line("epochs: %d", how.epochs)
 	if d.Samples == 0 || d.Samples >= fewWindows || d.Held {
 		b.line("validation: {split: %v}", split)
-		b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", max(2, epochs/4))
+		b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", max(2, how.epochs/4))
 	}
 	return b.String()
 }
