@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -52,16 +53,26 @@ func (m *Main) showData(ctx context.Context, arg string, f dataShowFlags) error 
 			return err
 		}
 	}
+	var j *job.Job
+	if isJobFile(arg) {
+		if j, err = loadJob(arg); err != nil {
+			return err
+		}
+	}
 	var train, test dataset.Dataset
 	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		train, test, err = dataset.Open(ctx, spec, in(env))
+		if j != nil && j.Pretrained != nil { // the model provides the preprocessing
+			train, test, err = task.OpenData(ctx, j, env)
+		} else {
+			train, test, err = dataset.Open(ctx, spec, in(env))
+		}
 		return err
 	}); err != nil {
 		return err
 	}
 	err = m.printData(train, test, f.samples)
 	if err == nil {
-		err = m.printNotes(ctx, arg, train, test)
+		err = m.printNotes(ctx, j, train, test)
 	}
 	if err == nil && f.sheet != "" {
 		err = drawImages(f.sheet, train, nil, cmp.Or(f.samples, 64))
@@ -191,15 +202,11 @@ func className(info dataset.Info, y []float32) string {
 	return fmt.Sprint(y)
 }
 
-// printNotes prints what the log of a run says about the data: all of it if arg is a job file, else what the
+// printNotes prints what the log of a run says about the data: all of it if j is not nil, else what the
 // reader of the files noted.
-func (m *Main) printNotes(ctx context.Context, arg string, data, test dataset.Dataset) error {
+func (m *Main) printNotes(ctx context.Context, j *job.Job, data, test dataset.Dataset) error {
 	var notes []dataset.Note
-	if isJobFile(arg) {
-		j, err := loadJob(arg)
-		if err != nil {
-			return err
-		}
+	if j != nil {
 		t, err := step.NewTask(j, data, test)
 		if err != nil {
 			return exit(codeUsage, err)
