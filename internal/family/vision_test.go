@@ -54,3 +54,18 @@ func TestImageModelsCanBeFrozenOrAdapted(t *testing.T) {
 		}
 	}
 }
+
+// The names are those of named_parameters in transformers 5.
+func TestAdaptersNameTheModulesOfALoadedModel(t *testing.T) {
+	for _, c := range [][3]string{
+		{"vit", "vit.encoder.layer.0.attention.attention.query.weight", "vit.layers.0.attention.q_proj.weight"},
+		{"vit", "vit.encoder.layer.0.attention.output.dense.weight", "vit.layers.0.attention.o_proj.weight"},
+		{"vit", "vit.encoder.layer.0.output.dense.weight", "vit.layers.0.mlp.fc2.weight"},
+		{"dinov2", "dinov2.encoder.layer.0.attention.attention.value.weight", "dinov2.encoder.layer.0.attention.v_proj.weight"},
+		{"bert", "bert.encoder.layer.0.output.dense.weight", "bert.encoder.layer.0.output.dense.weight"},
+	} {
+		if got := (&Origin{Type: c[0]}).loaded(Tensor{Name: c[1]}).Name; got != c[2] {
+			t.Errorf("%s: %s, want %s", c[1], got, c[2])
+		}
+	}
+}
