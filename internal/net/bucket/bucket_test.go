@@ -2,6 +2,7 @@ package bucket_test
 
 import (
 	"bytes"
+	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"io"
@@ -275,7 +276,9 @@ func TestTheMostSpecificEndpointIsUsed(t *testing.T) {
 }
 
 func TestACABundleIsTrusted(t *testing.T) {
-	server := httptest.NewTLSServer(&fakes3.Server{Bucket: "models"})
+	server := httptest.NewUnstartedServer(&fakes3.Server{Bucket: "models"})
+	server.EnableHTTP2, server.TLS = true, &tls.Config{NextProtos: []string{"h2", "http/1.1"}} // as MinIO, R2 and most proxies
+	server.StartTLS()
 	defer server.Close()
 	path := filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {

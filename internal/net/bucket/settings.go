@@ -46,7 +46,8 @@ func readSettings() (settings, error) {
 			"to use an EC2 instance role, set AWS_EC2_METADATA_DISABLED=false: %w", fs.ErrPermission)
 	}
 	s := settings{endpoint: endpointOf(env, cfg), credentials: credentials.New(provider{cfg.Credentials})}
-	s.tls = cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig
+	// Only the roots: the SDK's configuration also offers HTTP/2, which the transport of a Bucket does not speak.
+	s.tls = &tls.Config{RootCAs: cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig.RootCAs}
 	if cfg.Region != anyRegion {
 		s.region = cfg.Region
 	}
