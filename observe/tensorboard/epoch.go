@@ -36,22 +36,21 @@ func (w *Writer) Epoch(e train.EpochState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.do(func() error {
-		if err := w.writeLosses(); err != nil { // for the time of the epoch
+		if err := w.addLosses(); err != nil { // for the time of the epoch
 			return err
 		}
-		return w.writeEpoch(e, all)
+		return w.addEpoch(e, all)
 	})
 	w.changed()
 }
 
-// knows reports whether an epoch is already in the files.
+// knows reports whether an epoch is already in the logs.
 func (w *Writer) knows(e train.EpochState) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fingerprint = hex.EncodeToString(e.Task.Trajectory[:])
-	w.do(w.writeLosses)
-	if w.err != nil {
-		return true // nothing more is written
+	if w.do(w.addLosses); !w.started {
+		return true // there is no log to add it to
 	}
 	old, ok := w.train.losses[int64(e.Epoch.Epoch)]
 	return ok && sameLoss(old, e)
@@ -138,8 +137,8 @@ func (w *Writer) images(e train.EpochState) (all []entry, err error) {
 	return all, err
 }
 
-// writeEpoch writes an epoch. Its loss comes last, so that the next process completes an epoch that a killed one left incomplete.
-func (w *Writer) writeEpoch(e train.EpochState, all []entry) error {
+// addEpoch adds an epoch. Its loss comes last, so that the next process completes an epoch that a killed one left incomplete.
+func (w *Writer) addEpoch(e train.EpochState, all []entry) error {
 	number, step := int64(e.Epoch.Epoch), int64(e.Step)
 	if old, ok := w.train.losses[number]; ok && !sameLoss(old, e) {
 		if err := w.open(number, step); err != nil { // the epoch was recomputed after a rollback
@@ -147,35 +146,28 @@ func (w *Writer) writeEpoch(e train.EpochState, all []entry) error {
 		}
 	}
 	at := w.timeOf(step)
-	var err error
-	add := func(l *log, step int64, tag string, v value) {
-		if err == nil {
-			err = l.add(at, step, tag, v)
-		}
-	}
 	for _, s := range all {
 		l := w.train
 		if s.validation {
 			l = w.validation
 		}
-		add(l, number, s.tag, s.value)
+		l.add(at, number, s.tag, s.value)
 	}
 	scalars := e.Task.Scalars()
 	if e.Validation != nil {
 		for i, name := range scalars {
 			tag := epochTag(name)
-			add(w.validation, number, tag, scalar(tag, float64(e.Validation[i])))
+			w.validation.add(at, number, tag, scalar(tag, float64(e.Validation[i])))
 			tag = evaluationTag(name)
-			add(w.validation, step, tag, scalar(tag, float64(e.Validation[i])))
+			w.validation.add(at, step, tag, scalar(tag, float64(e.Validation[i])))
 		}
 	}
-	err = errors.Join(err, w.validation.flush())
-	add(w.train, number, epochLearningRate, scalar(epochLearningRate, float64(e.LR)))
+	w.train.add(at, number, epochLearningRate, scalar(epochLearningRate, float64(e.LR)))
 	for i, name := range slices.Backward(scalars) { // the loss is the first
 		tag := epochTag(name)
-		add(w.train, number, tag, scalar(tag, float64(e.Train[i])))
+		w.train.add(at, number, tag, scalar(tag, float64(e.Train[i])))
 	}
-	return errors.Join(err, w.train.flush())
+	return nil
 }
 
 // timeOf returns the completion time of a step in Unix milliseconds, or the current time if that is unknown.

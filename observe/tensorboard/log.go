@@ -18,15 +18,17 @@ import (
 // Each process writes its own file: that of a killed process can't be appended to, since TensorBoard may have read part of its last record.
 // Within a tag, steps only increase, because TensorBoard discards events when it sees an earlier step. To remove events, the remaining ones
 // are rewritten to a file that starts with a SessionLog.START, and the old files are deleted.
+//
+// Events stay in memory until a flush has written them, so a disk that is full for a while leaves no gap.
 type log struct {
 	dir    string
-	file   *os.File      // nil before the first event of this process
-	out    *bufio.Writer // of file
-	newest int64         // time in the name of the newest file, in seconds
+	file   *os.File // nil before the first flush of this process
+	unsent []byte   // records to write; after a failed flush, it may start within a record
+	newest int64    // time in the name of the newest file, in seconds
 	last   map[string]int64
 	losses map[int64]float32 // values of epochLoss, which reveal a recomputed epoch
 
-	event, record []byte // buffers
+	event []byte // buffer
 }
 
 // checker reports whether to keep an event. It receives all events of a log in order.
@@ -35,6 +37,7 @@ type checker func(event) bool
 const (
 	filePrefix = "events.out.tfevents."
 	draftName  = "rewriting"
+	maxUnsent  = 1 << 16 // bytes at which a rewrite flushes
 )
 
 // openLog reads the event files of a directory, and removes the events that a checker rejects. newChecker is called for each pass over
@@ -124,14 +127,18 @@ func (l *log) rewrite(files []string, check checker) error {
 		return err
 	}
 	l.last, l.losses = map[string]int64{}, map[int64]float32{}
-	err := l.write(appendBytes(appendVarint(nil, 2, 0), 7, appendVarint(nil, 1, sessionStart)))
+	l.write(appendBytes(appendVarint(nil, 2, 0), 7, appendVarint(nil, 1, sessionStart)))
+	var err error
 	for _, f := range files {
 		if err == nil {
 			err = readEvents(f, func(e event, message []byte) error {
-				if e.starts || !l.keep(e, check) {
+				if !e.starts && l.keep(e, check) {
+					l.write(message)
+				}
+				if len(l.unsent) < maxUnsent {
 					return nil
 				}
-				return l.write(message)
+				return l.flush()
 			})
 		}
 	}
@@ -144,22 +151,13 @@ func (l *log) rewrite(files []string, check checker) error {
 	return removeAll(files)
 }
 
-// add writes a value, unless the log has it.
-func (l *log) add(at, step int64, tag string, v value) error {
-	if l.has(tag, step) {
-		return nil
+// add adds a value, unless the log has it.
+func (l *log) add(at, step int64, tag string, v value) {
+	if !l.has(tag, step) {
+		l.event = appendEvent(l.event[:0], at, step, v)
+		l.note(parseEvent(l.event))
+		l.write(l.event)
 	}
-	if l.file == nil {
-		if err := os.MkdirAll(l.dir, 0o755); err != nil {
-			return err
-		}
-		if err := l.create(l.nextPath()); err != nil {
-			return err
-		}
-	}
-	l.event = appendEvent(l.event[:0], at, step, v)
-	l.note(parseEvent(l.event))
-	return l.write(l.event)
 }
 
 // nextPath returns a path that sorts after those of all other files.
@@ -168,36 +166,43 @@ func (l *log) nextPath() string {
 	return filepath.Join(l.dir, fmt.Sprintf("%s%010d.dlnode.%d", filePrefix, l.newest, os.Getpid()))
 }
 
-// create begins a file.
+// create opens a new file, and puts its version before the unsent records.
 func (l *log) create(path string) (err error) {
+	if err := os.MkdirAll(l.dir, 0o755); err != nil {
+		return err
+	}
 	if l.file, err = os.Create(path); err != nil {
 		return err
 	}
-	l.out = bufio.NewWriterSize(l.file, 1<<16)
 	at := float64(time.Now().UnixMilli()) / 1000
-	return l.write(appendBytes(appendDouble(nil, 1, at), 3, []byte(fileVersion)))
+	l.unsent = append(appendRecord(nil, appendBytes(appendDouble(nil, 1, at), 3, []byte(fileVersion))), l.unsent...)
+	return nil
 }
 
-func (l *log) write(event []byte) error {
-	l.record = appendRecord(l.record[:0], event)
-	_, err := l.out.Write(l.record)
+func (l *log) write(event []byte) { l.unsent = appendRecord(l.unsent, event) }
+
+// flush writes the unsent records. After an error, the next call continues with the byte at which it failed.
+func (l *log) flush() error {
+	if len(l.unsent) == 0 {
+		return nil
+	}
+	if l.file == nil {
+		if err := l.create(l.nextPath()); err != nil {
+			return err
+		}
+	}
+	n, err := l.file.Write(l.unsent)
+	l.unsent = l.unsent[n:]
 	return err
 }
 
-func (l *log) flush() error {
-	if l.file == nil {
-		return nil
-	}
-	return l.out.Flush()
-}
-
-// close ends the file. The next event begins another one.
+// close ends the file, and drops what it can't write. The next event begins another file.
 func (l *log) close() error {
-	if l.file == nil {
-		return nil
+	err := l.flush()
+	if l.file != nil {
+		err = errors.Join(err, l.file.Close())
 	}
-	err := errors.Join(l.out.Flush(), l.file.Close())
-	l.file = nil
+	l.file, l.unsent = nil, nil
 	return err
 }
 

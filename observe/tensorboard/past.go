@@ -3,7 +3,6 @@ package tensorboard
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io/fs"
 	"path/filepath"
 	"time"
@@ -59,9 +58,6 @@ func (w *Writer) encodePast(epoch int64) (answer []byte, news <-chan struct{}, e
 	}
 	if !w.train.has(epochLoss, epoch) && !w.asking {
 		return nil, w.news, nil
-	}
-	if err := errors.Join(w.train.flush(), w.validation.flush()); err != nil {
-		return nil, nil, err
 	}
 	through := w.train.last[epochLoss]
 	var parts [2]map[int64][]byte // by epoch

@@ -43,7 +43,7 @@ type Config struct {
 	// Ask, if not nil, requests the result of Writer.Past from other nodes. Writer.Attach sets it.
 	Ask func(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool))
 
-	Log *slog.Logger // receives the first error, after which nothing more is written; optional
+	Log *slog.Logger // receives an error whenever writing begins to fail; optional
 }
 
 // Picture is an image that TensorBoard shows for an epoch.
@@ -71,7 +71,7 @@ type Writer struct {
 	validation  *log
 	session     *log      // hyperparameters
 	written     time.Time // when the journal was last read
-	err         error     // the first one, after which nothing more is written
+	err         error     // of the last attempt to write
 
 	asking bool          // Epoch is backfilling from other nodes
 	news   chan struct{} // closed and replaced when asking changes, or an epoch was written
@@ -109,23 +109,40 @@ func (w *Writer) Line(l train.Line) {
 	if l.Ready != nil {
 		w.fingerprint = l.Ready.Trajectory
 	}
-	if l.Ready != nil || w.started && time.Since(w.written) >= writeEvery {
-		w.do(w.writeLosses)
+	if l.Ready != nil || w.tried() && time.Since(w.written) >= writeEvery {
+		w.do(w.addLosses)
 	}
 }
 
-// do calls f unless there was an error, and keeps its error.
-func (w *Writer) do(f func() error) {
-	if w.err != nil {
-		return
+// tried reports whether there was an attempt to write, so that the node is ready.
+func (w *Writer) tried() bool { return w.started || w.err != nil }
+
+// do calls a function that adds events, and writes them. It logs when that begins to fail, and when it works again.
+func (w *Writer) do(add func() error) {
+	err := add()
+	if err == nil {
+		err = w.flush()
 	}
-	if w.err = f(); w.err != nil {
-		w.cfg.Log.Error("event files for TensorBoard cannot be written; training continues without them", "error", w.err)
+	if err != nil && w.err == nil {
+		w.cfg.Log.Error("event files for TensorBoard cannot be written; training continues, and writing is retried", "error", err)
+	} else if err == nil && w.err != nil {
+		w.cfg.Log.Info("event files for TensorBoard are written again")
 	}
+	w.err = err
 }
 
-// writeLosses writes the losses that are new in the journal.
-func (w *Writer) writeLosses() error {
+// flush writes the events of the open logs. The training loss of an epoch marks it as complete, so its log comes last.
+func (w *Writer) flush() error {
+	for _, l := range []*log{w.session, w.validation, w.train} {
+		if err := l.flush(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addLosses adds the losses that are new in the journal. If it succeeds, the logs are open.
+func (w *Writer) addLosses() error {
 	w.written = time.Now()
 	if err := w.journal.Update(); err != nil {
 		return err
@@ -142,17 +159,20 @@ func (w *Writer) writeLosses() error {
 			break // it is still being backfilled
 		}
 		if l.At > 0 {
-			if err := w.train.add(l.At, i+1, batchLoss, scalar(batchLoss, l.Value)); err != nil {
-				return err
-			}
+			w.train.add(l.At, i+1, batchLoss, scalar(batchLoss, l.Value))
 		}
 	}
-	return w.train.flush()
+	return nil
 }
 
 // open opens the logs. It removes the values from the given epoch on, which ended at the given step, and the losses that are not in the
 // journal.
 func (w *Writer) open(epoch, step int64) (err error) {
+	if w.started {
+		if err := w.flush(); err != nil { // closing would drop the events
+			return err
+		}
+	}
 	if err := w.closeLogs(); err != nil {
 		return err
 	}
@@ -177,7 +197,8 @@ func (w *Writer) open(epoch, step int64) (err error) {
 	}
 	w.started, w.changes = true, w.journal.Changes
 	now := time.Now().UnixMilli()
-	return errors.Join(w.session.add(now, 0, startTag, sessionStartInfo(w.cfg.Name+" "+w.fingerprint[:min(len(w.fingerprint), 8)], now, w.cfg.Settings)), w.session.flush())
+	w.session.add(now, 0, startTag, sessionStartInfo(w.cfg.Name+" "+w.fingerprint[:min(len(w.fingerprint), 8)], now, w.cfg.Settings))
+	return nil
 }
 
 // knownLoss returns a checker of losses: each has to be the next one that the journal has.
@@ -200,14 +221,14 @@ func (w *Writer) Close(finished bool) {
 	defer panics.Log(w.cfg.Log, "the TensorBoard writer")
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.started {
+	if !w.tried() {
 		return
 	}
 	w.do(func() error {
-		err := w.writeLosses()
+		err := w.addLosses()
 		if finished && err == nil {
 			now := time.Now().UnixMilli()
-			err = w.session.add(now, 0, endTag, sessionEndInfo(now))
+			w.session.add(now, 0, endTag, sessionEndInfo(now))
 		}
 		return err
 	})
@@ -216,11 +237,14 @@ func (w *Writer) Close(finished bool) {
 	}
 }
 
-func (w *Writer) closeLogs() (err error) {
-	for _, l := range []*log{w.train, w.validation, w.session} {
-		if l != nil {
-			err = errors.Join(err, l.close())
-		}
+func (w *Writer) closeLogs() error {
+	if !w.started {
+		return nil
 	}
-	return err
+	w.started = false
+	err := w.validation.close()
+	if err != nil {
+		w.train.unsent = nil // or else an incomplete epoch would count as complete
+	}
+	return errors.Join(err, w.train.close(), w.session.close())
 }

@@ -315,3 +315,30 @@ func TestHistogramsCountFiniteValues(t *testing.T) {
 		}
 	}
 }
+
+func TestNothingIsMissingAfterTheDiskHasFailed(t *testing.T) {
+	t.Parallel()
+	n := &node{t: t, dir: t.TempDir()}
+	n.begin()
+	n.steps(1, 4, 0)
+	n.look()
+	file := n.events.train.file
+	readOnly, err := os.Open(file.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer readOnly.Close()
+	n.events.train.file = readOnly
+	n.steps(5, 16, 0)
+	if _, err := train.FitStates(t.Context(), smallTask(t), 1, n.events.Epoch); err != nil || n.events.err == nil {
+		t.Fatalf("training: %v; writing: %v, want an error", err, n.events.err)
+	}
+	n.events.train.file = file
+	n.look()
+	n.has(1000, 16)
+	steps, _ := read(t, filepath.Join(n.dir, trainRun))
+	if !slices.Equal(steps[epochLoss], []int64{1, 2, 3, 4}) || !slices.Equal(steps["dense/kernel/histogram"], []int64{1, 3, 4}) {
+		t.Errorf("losses of the epochs %v and histograms of %v, want all", steps[epochLoss], steps["dense/kernel/histogram"])
+	}
+	n.kill()
+}
