@@ -3,16 +3,20 @@ package infer_test
 import (
 	"errors"
 	"math"
+	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/infer"
 )
 
+// tinyBERT is resolved before TestMain changes the working directory.
+var tinyBERT = must(filepath.Abs("../internal/family/testdata/bert"))
+
 // The expected values are those of Transformers, from want.json in the model's directory.
 func TestAPublishedModelPredictsWithItsOwnHead(t *testing.T) {
 	t.Parallel()
-	model, err := infer.Load("../internal/family/testdata/bert")
+	model, err := infer.Load(tinyBERT)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,13 +67,10 @@ func (m *Main) draftFineTuning(ctx context.Context, data string, f initFlags) (s
 }
 
 // detect returns the spec with which the model reads files, and sets its preprocessing in env.
-func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *dataset.Env) (g *dataset.Guess, err error) {
-	if b.input() == languageInput && (tabular.IsTable(data) || guess.TableIn(data) != "") {
-		g = &dataset.Guess{Spec: b.chats(data)}
-	} else if g, err = dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: b.input()}, *env); err != nil {
+func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *dataset.Env) (*dataset.Guess, error) {
+	g, err := b.guess(ctx, data, f, *env)
+	if err != nil {
 		return nil, err
-	} else if !b.adapt(g.Spec) {
-		return nil, fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[g.Spec.Kind()], f.from, modelNeeds[b.input()])
 	}
 	steps := b.Preprocessing
 	if table, ok := g.Spec.(*dataset.CSV); b.input() == imageInput {
@@ -82,6 +79,18 @@ func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *da
 		steps, err = steps.OfColumns(table.Texts, table.TextOptions.MaxLen)
 	}
 	env.Fitted = steps.WithoutLabels()
+	return g, err
+}
+
+// guess detects the format of files. It fails if the model cannot be trained on them.
+func (b baseModel) guess(ctx context.Context, data string, f initFlags, env dataset.Env) (*dataset.Guess, error) {
+	if b.input() == languageInput && (tabular.IsTable(data) || guess.TableIn(data) != "") {
+		return &dataset.Guess{Spec: b.chats(data)}, nil
+	}
+	g, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: b.input()}, env)
+	if err == nil && !b.adapt(g.Spec) {
+		err = fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[g.Spec.Kind()], f.from, modelNeeds[b.input()])
+	}
 	return g, err
 }
 

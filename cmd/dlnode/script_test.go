@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // update rewrites the expected output of the scripts, and adds new names to the lists of
@@ -51,6 +52,7 @@ func runScripts(t *testing.T, dir string) {
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup:               isolate,
+		Condition:           longtest.Condition,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":    exits,
 			"idx":      writeIDX,
