@@ -253,7 +253,11 @@ func (m *Machine) Tick(now time.Time) {
 // the node indirectly when this node cannot.
 func (m *Machine) Up(now time.Time, f Fact) {
 	m.advance(now)
-	if p := m.peers[f.Node()]; p != nil && p.pinging {
+	p := m.peers[f.Node()]
+	if p != nil {
+		p.down = false
+	}
+	if p != nil && p.pinging {
 		m.hearGeneration(f.Generation)
 		p.fact = p.newest(f)
 		m.update(p)
@@ -279,7 +283,9 @@ func (m *Machine) Down(now time.Time, f Fact, left bool) {
 	watches := m.count(available) <= manyNodes || m.coordinator() == m.Self() || m.coordinator() == n
 	if watches && (m.inGroup(n) || !left && (m.phase == idle || m.accepted != nil)) {
 		m.suspect(n, Node{})
-	} else if !p.gone && !m.inGroup(n) {
+	} else if m.inGroup(n) {
+		p.down = true // see install
+	} else if !p.gone {
 		m.markDead(p)
 	}
 	m.react()

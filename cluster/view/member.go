@@ -267,6 +267,7 @@ func (m *Machine) onStart(from Node, s Start) {
 func (m *Machine) install(v *View, s Start) {
 	rank := v.Rank(m.Self())
 	entered := m.self.Entry != v.Members[rank].Entry
+	m.confirmDown(v)
 	m.proposal, m.accepted = nil, nil
 	m.phase, m.last = running, v
 	m.self.Generation, m.self.Entry, m.self.Following = v.Generation, v.Members[rank].Entry, false
@@ -295,4 +296,16 @@ func (m *Machine) install(v *View, s Start) {
 		m.announceProgress()
 	}
 	m.emit(Install{v, rank, s})
+}
+
+// confirmDown marks the members as dead that gossip has lost and that the next view omits. Gossip reports a death only once.
+func (m *Machine) confirmDown(next *View) {
+	if m.last == nil {
+		return
+	}
+	for _, w := range m.last.Members {
+		if p := m.peers[w.Node()]; p != nil && p.down && !p.gone && next.Rank(w.Node()) < 0 {
+			m.markDead(p)
+		}
+	}
 }

@@ -86,3 +86,35 @@ func TestInALargeClusterGossipCausesFewPings(t *testing.T) {
 		t.Errorf("%d nodes ping the coordinator, want all others", got)
 	}
 }
+
+func TestInALargeClusterAllNodesLearnOfDeathsThatGossipFoundFirst(t *testing.T) {
+	c := newCluster(1, 2*manyNodes)
+	c.settle(t, time.Minute)
+	first := slices.Index(c.nodes, c.coordinator())
+	for _, offset := range []int{5, 10, 20} { // a group ends with the blame on only one of them
+		dead := c.nodes[(first+offset)%len(c.nodes)]
+		c.kill(dead)
+		for _, n := range c.nodes {
+			if n.alive {
+				c.happen(n, func(m *Machine, now time.Time) { m.Down(now, dead.m.Fact(), false) })
+			}
+		}
+	}
+	clear(c.news) // gossip does not repeat itself
+	c.settle(t, time.Minute)
+	for _, n := range c.nodes {
+		if got := len(n.m.Peers()); n.alive && got != c.living-1 {
+			t.Fatalf("%s knows %d live peers, want %d", n.m.self.ID, got, c.living-1)
+		}
+	}
+}
+
+func TestTheOverloadOfBothEndsCountsOnce(t *testing.T) {
+	m, _ := aMachine(2)
+	m.Overloaded(4) // the clock runs at a fifth
+	for its, want := range map[uint8]time.Duration{0: m.cfg.Patience, 4: m.cfg.Patience, 9: 2 * m.cfg.Patience} {
+		if got := m.patience(&peer{fact: Fact{Overload: its}}); got != want {
+			t.Errorf("overload %d: patience %s, want %s", its, got, want)
+		}
+	}
+}

@@ -14,6 +14,7 @@ type peer struct {
 	marks marks
 	gone  bool // left, or found dead; any later sign of life clears it
 	left  bool // gossip delivered its announcement to leave only together with its exit
+	down  bool // gossip lost it while it was in the group, and this node left it to the coordinator to verify that
 
 	pinging     bool // suspected: the answer to a ping is awaited
 	reporter    Node // the node that reported a broken link to it, while pinging; zero if none did
@@ -273,9 +274,9 @@ func (m *Machine) allowMoreTime(p *peer) {
 	m.strain(p)
 }
 
-// patience returns how long p may go without progress in an exchange.
+// patience returns how long p may go without progress in an exchange, by the coordinator's clock, which its own overload has slowed already.
 func (m *Machine) patience(p *peer) time.Duration {
-	return p.fact.Stretch(m.cfg.Patience << min(p.losses, 2))
+	return m.slower(p).Stretch(m.cfg.Patience<<min(p.losses, 2)) / m.self.Stretch(1)
 }
 
 // strain notes that p has longer timeouts than usual, for relaxTimeouts.
