@@ -154,7 +154,7 @@ func (m *Main) runNode(ctx context.Context, j *job.Job, f runFlags) error {
 	defer out.close()
 	log := out.log
 	if f.listen {
-		if err := m.setListening(&f, j); err != nil {
+		if err := m.setListening(&f); err != nil {
 			return err
 		}
 	}
@@ -200,7 +200,7 @@ func (m *Main) runNode(ctx context.Context, j *job.Job, f runFlags) error {
 	}
 	cfg.Mirror = uploads.mirror
 	bridge.Of(&cfg).Add(func(c *startup.Config) error {
-		c.Loader, c.Joined = m.loader(cfg.Data, uploads), f.joined
+		c.Loader, c.Joined, c.LabelByRun = m.loader(cfg.Data, uploads), f.joined, f.listen && f.label == ""
 		if !f.named {
 			c.BaseName = f.name
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"net"
@@ -11,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/job"
 )
 
 // The ports of a node that other machines join.
@@ -37,11 +35,9 @@ func nodeAddress(text string) (string, error) {
 func (f *runFlags) bindHost() string { return strings.Trim(hostOf(cluster.Bracket(f.bind)), "[]") }
 
 // setListening sets the defaults of --listen.
-func (m *Main) setListening(f *runFlags, j *job.Job) (err error) {
+func (m *Main) setListening(f *runFlags) (err error) {
 	f.grpc = cmp.Or(f.grpc, net.JoinHostPort(f.bindHost(), grpcPort))
 	f.bind = cmp.Or(f.bind, ":"+gossipPort)
-	// Joined nodes keep training, and keep contacting this address, after this node has ended. They must not disturb its next job.
-	f.label = cmp.Or(f.label, fmt.Sprintf("job %x", sha256.Sum256(j.Canonical())))
 	f.secretFile, err = m.secretToListen(f.secretFile, f.insecure)
 	return err
 }

@@ -23,6 +23,7 @@ type Invitation struct {
 
 	Gossip string // gossip address of the node
 	Label  string // of the cluster
+	Nodes  int    // as in cluster.Config
 
 	EverySteps, Keep, Replicas, MinNodes int // as in job.Running
 }
@@ -64,7 +65,7 @@ func (s *server) firstInvitation() Invitation {
 	close(s.invited)
 	a, j := s.agent, s.agent.task.Job
 	return Invitation{
-		Run: a.task.Trajectory, Job: string(j.Canonical()), Forked: a.task.ForkStart() != nil, Label: a.cfg.Gossip.Label,
+		Run: a.task.Trajectory, Job: string(j.Canonical()), Forked: a.task.ForkStart() != nil, Label: a.cfg.Gossip.Label, Nodes: a.expectedNodes(),
 		EverySteps: j.Checkpoint.EverySteps, Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
 	}
 }
@@ -83,6 +84,15 @@ func (a *agent) joined() *Joined {
 		return nil
 	}
 	return a.cfg.FromPeers.Joined
+}
+
+// expectedNodes returns cluster.Config.Nodes. A joined node has no --expect, and takes the number from its invitation.
+func (a *agent) expectedNodes() int {
+	nodes := max(a.cfg.Expect, a.cfg.MinNodes)
+	if j := a.joined(); j != nil {
+		nodes = max(nodes, j.Nodes)
+	}
+	return nodes
 }
 
 // metInterval is the minimum time between two calls of Joined.Met.

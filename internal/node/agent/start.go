@@ -229,7 +229,7 @@ func (a *agent) announce() (err error) {
 		return nil
 	}
 	cfg := a.cfg.Gossip
-	cfg.Reached, cfg.Nodes = a.reached, max(a.cfg.Expect, a.cfg.MinNodes)
+	cfg.Reached, cfg.Nodes = a.reached, a.expectedNodes()
 	a.gossip, err = cluster.Start(cfg, a.self, a.onGossip)
 	return err
 }

@@ -58,7 +58,7 @@ func startInviter(w *workspace, lines ...string) *inviter {
 	in := &inviter{model: fmt.Sprintf("%x", alone.Model), copied: make(chan string, 1)}
 	addr := make(chan string, 1)
 	c := w.node("inviter", nil, lines...)
-	c.ExpectFor = time.Hour
+	c.ExpectFor, c.LabelByRun = time.Hour, true
 	c.Line = func(l agent.Line) {
 		if l.Ready != nil {
 			addr <- l.Ready.GRPC
@@ -102,6 +102,15 @@ func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
 	w := newWorkspace(t, reviews)
 	w.trained(texts("a"), textModel(3))
 	in := startInviter(w, texts("a"), textModel(3), "weights: $/first")
+
+	if inv := in.invitation; inv.Label != fmt.Sprintf("run %x", inv.Run) || inv.Nodes != 3 {
+		t.Errorf("the invitation has the label %q and %d nodes, want the run fingerprint and 3", inv.Label, inv.Nodes)
+	}
+	without := w.node("without", []string{in.invitation.Gossip}, texts("a"), textModel(3), "weights: $/absent")
+	without.LabelByRun = true
+	if _, err := Run(t.Context(), without); err == nil || !strings.Contains(err.Error(), "use 'dlnode join'") {
+		t.Errorf("a node that can't know the label ends with %v", err)
+	}
 
 	other := *in.invitation
 	other.Run[0]++

@@ -26,6 +26,7 @@ type Config struct {
 	Fork          string
 	DataFromPeers bool
 	Joined        *agent.Joined // set if Job is the JoinedJob of an invitation
+	LabelByRun    bool          // the label of the cluster is the run fingerprint
 	ReserveProc   bool
 	BaseName      string           // if not empty, a node whose name is taken restarts as BaseName-2, BaseName-3, ...
 	Built         func(*step.Task) // called with each task that is built from Job
@@ -67,6 +68,9 @@ func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
 	}
 	if n.Task != nil && ctx.Err() != nil { // building the model and loading weights ignore ctx
 		return result, DataError{context.Cause(ctx)}
+	}
+	if err := n.setLabel(); err != nil {
+		return result, err
 	}
 	result, err = n.train(ctx)
 	if other, ok := errors.AsType[*replica.IncompatibleError](err); ok && n.Joined == nil && n.Job.CanResume(other.Numerics) {
@@ -115,6 +119,19 @@ func (n *node) setDefaults() error {
 		n.Loader.Notify = func(text string) { n.Log.Info(text) }
 	}
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
+	return nil
+}
+
+// setLabel applies LabelByRun. Joined nodes keep training, and keep contacting the address of the first node, after that has ended.
+// If they reached its next run, which may differ only in data or weights, the nodes of one of the runs would exit.
+func (n *node) setLabel() error {
+	switch {
+	case !n.LabelByRun:
+	case n.Task == nil:
+		return &agent.ConfigError{Err: errors.New("--listen needs the data and the weights on this machine: use 'dlnode join' instead, or set --label on all nodes")}
+	default:
+		n.Gossip.Label = fmt.Sprintf("run %x", n.Task.Trajectory)
+	}
 	return nil
 }
 
