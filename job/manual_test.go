@@ -309,6 +309,8 @@ func typeText(t reflect.Type, name string) string {
 		return "map of names"
 	case reflect.TypeFor[nn.Regularizer]():
 		return "[map](#regularizers)"
+	case reflect.TypeFor[nn.RotaryScaling]():
+		return "[map](#rotary-scaling)"
 	case sectionType:
 		return link("section")
 	case reflect.TypeFor[[]Section]():

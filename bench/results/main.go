@@ -1,8 +1,8 @@
 // Command results measures the speed tables of docs/results.md on this machine, and writes them into that page.
 //
-//	cd bench && sudo go run ./results -python PYTHON    # an interpreter with torch, torchvision, torchft, transformers, jax and optax
+//	cd bench && sudo go run ./results -python PYTHON    # an interpreter with torch, torchvision, torchft, transformers, peft, jax and optax
 //
-// That takes about 40 minutes. The output of each benchmark is kept in the directory of -dir, and a benchmark whose output is there is
+// That takes about an hour. The output of each benchmark is kept in the directory of -dir, and a benchmark whose output is there is
 // not run again: so the command resumes after an interruption. Delete a file to repeat its measurement.
 package main
 
@@ -24,7 +24,7 @@ import (
 func main() {
 	r := &runner{}
 	flag.StringVar(&r.dir, "dir", "results/out", "`directory` for the output of the benchmarks")
-	flag.StringVar(&r.python, "python", "python3", "`interpreter` with torch, torchvision, torchft, jax and optax")
+	flag.StringVar(&r.python, "python", "python3", "`interpreter` with torch, torchvision, torchft, transformers, peft, jax and optax")
 	page := flag.String("page", "../docs/results.md", "Markdown `file` that gets the tables")
 	only := flag.String("tables", "", "write only the tables whose name matches this `regexp`")
 	flag.Parse()
@@ -98,6 +98,17 @@ func (r *runner) output(name string, args ...string) string {
 	}
 	r.err = err
 	return string(text)
+}
+
+// program builds dlnode and returns its path.
+func (r *runner) program() string {
+	path, err := filepath.Abs(filepath.Join(r.dir, "dlnode"))
+	if err != nil {
+		r.fail("%w", err)
+	} else if out, err := exec.CommandContext(r.ctx, "go", "build", "-C", "..", "-o", path, "./cmd/dlnode").CombinedOutput(); err != nil {
+		r.fail("building dlnode: %w\n%s", err, out)
+	}
+	return path
 }
 
 // find returns the groups of the first match of a pattern in an output.
