@@ -181,7 +181,7 @@ func TestALearnerPredictsThatItCannotCatchUp(t *testing.T) {
 	}
 }
 
-// If a learner can't catch up, the others admit it anyway after some attempts or seconds, and wait for its copy.
+// If a learner finds that it can't catch up, the others admit it anyway, and wait for its copy.
 func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
 	longtest.Only(t)
 	for name, limit := range map[string]func(f *Faults){
@@ -197,7 +197,7 @@ func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
 					s := c.countServed()
 					c.startLate("late")
 					c.await(time.Minute, "a view of all, after a copy", func() bool { return len(c.running()) == 4 && c.inOneView() && s.states > 0 })
-					if s.pieces < 9 || s.states != 1 {
+					if s.pieces == 0 || s.states != 1 {
 						c.failf("%d pieces were sent, and %d states while all waited", s.pieces, s.states)
 					}
 					c.advance(3)

@@ -82,6 +82,8 @@ func TestOneOfTwoCoordinatorsWins(t *testing.T) {
 		o := quietOptions(1+seed, longWorkload(t), 4+int(seed%3))
 		o.Compute = 100 * time.Millisecond
 		o.Algorithm = allreduce.Direct
+		o.Faults.MinDelay, o.Faults.MaxDelay = 30*time.Millisecond, 34*time.Millisecond // so that neither view change is over before the other begins
+		o.EndBound *= 2
 		mustRun(t, o, func(c *Cluster) {
 			c.begin(3)
 			two := c.observeTwoProposals()

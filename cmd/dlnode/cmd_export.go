@@ -21,7 +21,7 @@ func (m *Main) newExportCommand() *cobra.Command {
 	adapter := false
 	c := &cobra.Command{
 		Use:   "export CHECKPOINT FILE|DIR/",
-		Short: "Export a model to ONNX, to safetensors, or to a Hugging Face directory",
+		Short: "Export a model to ONNX, safetensors or Hugging Face format",
 		Long: "Export the model of a checkpoint. The name of the output selects the format:\n\n" +
 			"  FILE.onnx         the model for inference in Python, C++, browsers and on phones, including the scaling\n" +
 			"                    of pixels and numeric columns\n" +
