@@ -60,7 +60,9 @@ func (n *node) awaitCheckpoint() {
 }
 
 // stop asks the node to leave.
-func (n *node) stop() { n.stopped = n.cmd.Process != nil && n.cmd.Process.Signal(syscall.SIGTERM) == nil }
+func (n *node) stop() {
+	n.stopped = n.cmd.Process != nil && n.cmd.Process.Signal(syscall.SIGTERM) == nil
+}
 
 func (n *node) wait() error {
 	if <-n.exited; n.err != nil && !(n.stopped && n.cmd.ProcessState.Exited()) {

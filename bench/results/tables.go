@@ -18,13 +18,19 @@ var tables = []struct {
 	{"two-nodes", func(r *runner) table {
 		return firstTable(r.output("two-nodes", "run", "./cluster", "-table", "-links", "100mbit"))
 	}},
-	{"many-nodes", func(r *runner) table { return firstTable(r.output("many-nodes", "run", "./nodes", "-dlnode", r.program())) }},
+	{"many-nodes", func(r *runner) table {
+		return firstTable(r.output("many-nodes", "run", "./nodes", "-dlnode", r.program()))
+	}},
 	{"one-process", func(r *runner) table {
 		out := r.output("one-process", "run", "./training", "-python", r.python, "-jax", r.python, "-beside", "fit", "-rounds", "1", "-seconds", "3")
 		return firstTable(out).without("microbatch", "middle half", "CPUs used", "switches")
 	}},
-	{"lora", func(r *runner) table { return firstTable(r.output("lora", "run", "./lora", "-python", r.python, r.program())) }},
-	{"memory", func(r *runner) table { return firstTable(r.output("memory", "run", "./memory", "-program", r.program())) }},
+	{"lora", func(r *runner) table {
+		return firstTable(r.output("lora", "run", "./lora", "-python", r.python, r.program()))
+	}},
+	{"memory", func(r *runner) table {
+		return firstTable(r.output("memory", "run", "./memory", "-program", r.program()))
+	}},
 	{"threads", func(r *runner) table {
 		return firstTable(r.output("threads", "run", "./training", "-sharing", "2", "-rounds", "1", "-seconds", "3", "-rows", "^(wide|mnist|cats|resnet|char)"))
 	}},
