@@ -38,7 +38,7 @@ func main() {
 	flag.StringVar(&o.model, "model", "HuggingFaceTB/SmolLM2-135M-Instruct", "`name` of the model on the hub")
 	flag.StringVar(&o.gguf, "gguf", "", "compare generation, with this `file` of the model in float32")
 	flag.StringVar(&o.dir, "dir", "", "`directory` for the job and its runs, which is kept (default a temporary one)")
-	flag.IntVar(&o.steps, "steps", 50, "number of steps, at least 2; the first is not timed")
+	flag.IntVar(&o.steps, "steps", 50, "number of steps, at least 3; the first two are not timed")
 	flag.IntVar(&o.rounds, "rounds", 1, "number of turns of each program")
 	flag.IntVar(&o.threads, "threads", 2, "number of threads")
 	flag.IntVar(&o.microbatch, "microbatch", 2, "dlnode's microbatch size")
@@ -53,8 +53,8 @@ func main() {
 
 func (o *options) run() (err error) {
 	switch {
-	case o.steps < 2 || o.rounds < 1 || o.dlnode == "" && o.dir == "":
-		return errors.New("usage: lora [flags] DLNODE, with at least 2 steps and 1 round")
+	case o.steps <= warmup || o.rounds < 1 || o.dlnode == "" && o.dir == "":
+		return errors.New("usage: lora [flags] DLNODE, with at least 3 steps and 1 round")
 	case o.gguf != "":
 		return o.compareGeneration()
 	case o.dir == "":

@@ -10,12 +10,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 //go:embed peer.py
 var peer string
+
+// warmup is the number of steps that are not timed. In them, PyTorch allocates memory, and dlnode finds the ranges of the gradients.
+const warmup = 2
 
 // result is what one program did in one round.
 type result struct {
@@ -34,7 +38,7 @@ func (o *options) compareTraining() error {
 		return err
 	}
 	var lengths []float64
-	for _, s := range slices.Concat(batches[1:]...) {
+	for _, s := range slices.Concat(batches[warmup:]...) {
 		lengths = append(lengths, float64(len(s.X)))
 	}
 	var speeds, peaks [2][]float64
@@ -48,7 +52,7 @@ func (o *options) compareTraining() error {
 			if len(r.Losses) != o.steps {
 				return fmt.Errorf("got the losses of %d steps, want %d", len(r.Losses), o.steps)
 			}
-			losses[i], speeds[i], peaks[i] = r.Losses, append(speeds[i], sum(lengths)/sum(r.Seconds[1:])), append(peaks[i], r.peak/1e6)
+			losses[i], speeds[i], peaks[i] = r.Losses, append(speeds[i], sum(lengths)/sum(r.Seconds[warmup:])), append(peaks[i], r.peak/1e6)
 		}
 	}
 	difference := 0.0
@@ -98,9 +102,11 @@ func (o *options) trainOurs(job string) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
+	var last time.Time
 	for _, record := range file.Records {
 		if record.T == "step" && record.Loss != nil && int(record.Step) > len(r.Losses) {
-			r.Losses, r.Seconds = append(r.Losses, float64(*record.Loss)), append(r.Seconds, record.Millis/1000)
+			r.Losses, r.Seconds = append(r.Losses, float64(*record.Loss)), append(r.Seconds, record.Time.Sub(last).Seconds())
+			last = record.Time
 		}
 	}
 	return r, nil
