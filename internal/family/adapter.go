@@ -62,7 +62,7 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 	}
 	var adapters []checkpoint.Tensor
 	for _, t := range r.Tensors {
-		adapters = append(adapters, c.adapter(t, r.Weights)...)
+		adapters = append(adapters, c.adapter(r.loaded(t), r.Weights)...)
 	}
 	tensors, err := safetensors.NewEncoderWithMetadata(append(adapters, head...), map[string]string{"format": "pt"})
 	if err != nil {

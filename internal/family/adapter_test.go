@@ -97,6 +97,17 @@ func TestAnAdapterTurnsThePublishedModelIntoTheExportedOne(t *testing.T) {
 	}
 }
 
+func TestAnAdapterOfAVisionTransformerTargetsTheRenamedModules(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, err := adaptedRun(t, "vit", nn.Lora{Rank: 2, Layers: []string{"query"}}).ExportAdapter(dir)
+	must(t, err)
+	want := []string{"vit.layers.0.attention.q_proj", "vit.layers.1.attention.q_proj"}
+	if got := readJSON[peftConfig](t, filepath.Join(dir, "adapter_config.json")).Targets; !slices.Equal(got, want) {
+		t.Errorf("target_modules is %v, want %v", got, want)
+	}
+}
+
 func TestWhatAnAdapterCannotHoldIsRejected(t *testing.T) {
 	t.Parallel()
 	r := adaptedRun(t, "llama", nn.Lora{Rank: 2, Trainable: []string{"output_norm"}})
