@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/bridge"
 	"github.com/dlnode/dlnode/internal/sys/panics"
@@ -110,7 +111,7 @@ func (e EpochState) Tensors() []EpochTensor {
 }
 
 // Predictor returns the model at the end of the epoch. It is nil if only the results of the epoch are known.
-func (e EpochState) Predictor() *Predictor { return publicPredictor(bridge.Of(&e).Predictor()) }
+func (e EpochState) Predictor() *Predictor { return e.public(bridge.Of(&e).Predictor()) }
 
 // Last reports whether the run ends with this epoch, as far as this process knows.
 func (e EpochState) Last() bool { return bridge.Of(&e).Last() }
@@ -118,7 +119,15 @@ func (e EpochState) Last() bool { return bridge.Of(&e).Last() }
 // Restored returns the final model and its epoch if early stopping restores the best weights after this epoch. Otherwise m is nil.
 func (e EpochState) Restored() (m *Predictor, epoch int) {
 	best, epoch := bridge.Of(&e).Restored()
-	return publicPredictor(best), epoch
+	return e.public(best), epoch
+}
+
+// public returns p with the task's architecture, which lists the frozen tensors too.
+func (e EpochState) public(p *inference.Predictor) *Predictor {
+	if p == nil {
+		return nil
+	}
+	return &Predictor{bridge.Of(&e).Task.Model, p}
 }
 
 // An EpochTensor is one parameter tensor of a layer.

@@ -90,9 +90,12 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 		o := output{classes: len(e.Confusion), names: e.Task.ClassNames()}
 		now.Classes, now.Confusion = o.classNames(), &observe.Confusion{Counts: e.Confusion}
 	}
-	m := e.Predictor()
 	info := e.Task.Train.Info()
-	if chats := info.Padded && info.Sequence; m == nil || chats || !e.Last() && !r.predictions.due() { // a chat has no next token to show
+	if chats := info.Padded && info.Sequence; chats || !e.Last() && !r.predictions.due() { // a chat has no next token to show
+		return now, nil
+	}
+	m := e.Predictor() // may copy the model
+	if m == nil {
 		return now, nil
 	}
 	outputs := outputsOf(e.Task, m)

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // adaptedTask returns a task in which adapters of some layers and the last layer learn.
@@ -65,6 +66,23 @@ func TestStatesHaveOnlyAdapters(t *testing.T) {
 }
 
 func inputOf(t *testing.T) int { return adaptedTask(t).Model.InputLen() }
+
+func TestTheModelOfAnEpochSharesItsFrozenTensors(t *testing.T) {
+	t.Parallel()
+	task := adaptedTask(t, "dense", "value")
+	s := task.Start()
+	for i := range s.params {
+		s.params[i] = float32(i%7) / 8
+	}
+	p := NewEpochState(task, report.Epoch{}, s, nil).Predictor()
+	if got := p.Model.NumParams(); got != len(s.params) {
+		t.Errorf("the predictor has a vector of %d parameters, want the %d of the state", got, len(s.params))
+	}
+	x := slices.Repeat([]float32{0.5}, task.Model.InputLen())
+	if got, want := must(p.Predict(t.Context(), x))(t), must(task.Predict(t.Context(), task.WholeParams(s.params), x))(t); !slices.Equal(got, want) {
+		t.Errorf("it predicts %v, the whole model %v", got, want)
+	}
+}
 
 func TestACheckpointHasTheFrozenTensors(t *testing.T) {
 	t.Parallel()

@@ -77,14 +77,15 @@ func epochTensors(m *nn.Model, params, gradient []float32) (all []EpochTensor) {
 	return all
 }
 
-// Predictor returns the model at the end of the epoch, without copying its parameters. It is nil if only the results of the epoch are known.
+// Predictor returns the model at the end of the epoch. It is nil if only the results of the epoch are known. It copies the parameters
+// only if the task has a backbone.
 func (e EpochState) Predictor() *inference.Predictor { return e.predictor(e.params) }
 
 func (e EpochState) predictor(params []float32) *inference.Predictor {
 	if params == nil {
 		return nil
 	}
-	return inference.OfTask(&e.Task.Task, e.Task.WholeParams(params))
+	return inference.OfTask(e.Task.Runnable(params))
 }
 
 // EpochMemory holds reusable buffers for a copy of an EpochState that outlives the training state.

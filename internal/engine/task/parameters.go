@@ -97,6 +97,16 @@ func (t *Task) WholeParams(params []float32) []float32 {
 	return whole
 }
 
+// Runnable returns a task whose Model computes all layers, and that model's parameters, given those of the trained part. It copies the
+// frozen tensors only if there is a backbone: otherwise the trained part holds them itself.
+func (t *Task) Runnable(params []float32) (*Task, []float32) {
+	whole := *t
+	if t.Backbone == nil {
+		whole.Model = t.Trained
+	}
+	return &whole, whole.WholeParams(params)
+}
+
 // ModelTensors lists all tensors of the model in order, without copying. params holds the parameters of the trained part.
 func (t *Task) ModelTensors(params []float32) []checkpoint.Tensor {
 	all := append(t.Backbone.Tensors(), tensors.Of(t.Trained, "", params)...)
