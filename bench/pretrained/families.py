@@ -14,8 +14,10 @@ import pathlib
 import subprocess
 import sys
 import tempfile
+import traceback
 
 import numpy as np
+import peft
 import torch
 import transformers
 
@@ -31,7 +33,7 @@ class Bench:
         env = os.environ | {"GOMAXPROCS": str(self.threads), "DLNODE_DATA": os.path.abspath("cache")}
         done = subprocess.run([self.program, *map(str, args)], capture_output=True, text=True, env=env)
         if done.returncode != 0:
-            sys.exit(f"dlnode {' '.join(map(str, args))}:\n{done.stderr}")
+            raise RuntimeError(f"dlnode {' '.join(map(str, args))}:\n{done.stderr}")
         return done.stdout
 
     def predict(self, model, *args):
@@ -54,6 +56,15 @@ class Bench:
         model, info = auto.from_pretrained(folder, output_loading_info=True, dtype=torch.float32)
         wrong = {kind: names for kind, names in info.items() if names}
         self.report("tensors", wrong or "none missing or unexpected", not wrong)
+        return model.eval()
+
+    def adapt(self, base, run):
+        """Exports the adapter of a run, applies it to a model with PEFT, and checks that no tensor is missing or unexpected."""
+        self.dlnode("export", run, "adapter", "--adapter")
+        model = peft.PeftModel.from_pretrained(base, "adapter")
+        loaded = model.load_adapter("adapter", "default")
+        wrong = loaded.missing_keys + loaded.unexpected_keys
+        self.report("adapter's tensors", wrong or "none missing or unexpected", not wrong)
         return model.eval()
 
     def compare(self, what, ours, theirs, limit=1e-4):
@@ -83,7 +94,11 @@ def main():
             if any(text in name for text in args.only):
                 with tempfile.TemporaryDirectory() as work:
                     os.chdir(work)
-                    check(bench := Bench(program, args.threads, name), name)
+                    bench = Bench(program, args.threads, name)
+                    try:
+                        check(bench, name)
+                    except Exception:  # the other models are still checked
+                        bench.report("error", traceback.format_exc(), False)
                     failed |= bench.failed
                     os.chdir(file.parent)
     sys.exit(failed)

@@ -2,6 +2,7 @@
 import io
 import os
 import pathlib
+import shutil
 import tarfile
 
 import numpy as np
@@ -12,7 +13,8 @@ from PIL import Image
 from transformers import AutoImageProcessor, AutoModel, AutoModelForImageClassification
 
 LIMIT = 1e-3
-LORA, FULL = {"lora": {"rank": 4}}, {}
+LORA = {"lora": {"rank": 4}, "optimizer": {"adam": {"learning_rate": 0.001}}}
+FULL = {"optimizer": {"adam": {"learning_rate": 0.00001}}}
 
 
 def write_photos():
@@ -41,11 +43,15 @@ def of_timm(bench, folder):
 def of_transformers(bench, folder):
     """Returns a function from an image to its class probabilities, or to its embedding if the model has no classifier."""
     classifier = "ForImageClassification" in pathlib.Path(folder, "config.json").read_text()
-    model, processor = bench.load(AutoModelForImageClassification if classifier else AutoModel, folder), AutoImageProcessor.from_pretrained(folder)
+    return with_processor(bench.load(AutoModelForImageClassification if classifier else AutoModel, folder), folder)
+
+
+def with_processor(model, folder):
+    processor = AutoImageProcessor.from_pretrained(folder)
 
     def outputs(image):
         y = model(**processor(image, return_tensors="pt"))
-        return y.logits.softmax(-1) if classifier else y.pooler_output
+        return y.logits.softmax(-1) if "logits" in y else y.pooler_output
 
     return outputs
 
@@ -54,7 +60,19 @@ def apply(model, files):
     return torch.cat([model(Image.open(f).convert("RGB")) for f in files]).numpy()
 
 
-def check(load, method):
+def fine_tune(bench, name, load, method, pngs):
+    """Compares a run with its export, and with its adapter if it has one. Probabilities near 0 and 1 would hide a difference; their logarithms don't."""
+    run = bench.train(method | {"pretrained": name, "data": {"image_folder": {"path": "photos"}}, "loss": "sparse_categorical_crossentropy", "batch": 2, "epochs": 1})
+    ours, folder = np.log(bench.predict(run, *pngs)), bench.export(run)
+    bench.compare("fine-tuned" + (" with LoRA" if method is LORA else ""), ours, np.log(apply(load(bench, folder), pngs)), LIMIT)
+    if method is LORA:
+        base = AutoModelForImageClassification.from_pretrained(name, num_labels=2, ignore_mismatched_sizes=True)
+        bench.compare("adapter", ours, np.log(apply(with_processor(bench.adapt(base, run), name), pngs)), LIMIT)
+    shutil.rmtree(run)
+    shutil.rmtree(folder)
+
+
+def check(load, *methods):
     def run(bench, name):
         jpegs, pngs = write_photos()
         model = load(bench, snapshot_download(name, allow_patterns=["*.json", "*.safetensors"]))
@@ -66,12 +84,8 @@ def check(load, method):
         else:
             cosines = (ours * theirs).sum(1) / np.linalg.norm(ours, axis=1) / np.linalg.norm(theirs, axis=1)
             bench.report("published, JPEG", f"the least cosine similarity is {cosines.min():.5f}")
-        trained = bench.train(method | {
-            "pretrained": name, "data": {"image_folder": {"path": "photos"}}, "loss": "sparse_categorical_crossentropy",
-            "optimizer": {"adam": {"learning_rate": 0.00001}}, "batch": 2, "epochs": 1,
-        })
-        ours, theirs = bench.predict(trained, *pngs), apply(load(bench, bench.export(trained)), pngs)
-        bench.compare("fine-tuned", np.log(ours), np.log(theirs), LIMIT)  # probabilities near 0 and 1 would hide a difference
+        for method in methods:
+            fine_tune(bench, name, load, method, pngs)
 
     return run
 
@@ -80,5 +94,5 @@ CHECKS = {
     "timm/resnet18.a1_in1k": check(of_timm, FULL),
     "microsoft/resnet-50": check(of_transformers, LORA),
     "google/vit-base-patch16-224": check(of_transformers, LORA),
-    "facebook/dinov2-small": check(of_transformers, FULL),
+    "facebook/dinov2-small": check(of_transformers, FULL, LORA),
 }

@@ -1,0 +1,66 @@
+"""The checks of families.py for language models. They also need Go, since dlnode predict prints no probabilities of tokens."""
+import json
+import pathlib
+import subprocess
+
+import numpy as np
+import torch
+import transformers
+from transformers import AutoModelForCausalLM, AutoTokenizer
+
+PROMPT = "The Café in München opens at 9:30. Это"
+CHATS = [{"prompt": f"Where is parcel {i}?", "completion": f"It arrives in {i} days." + " Sorry!" * i} for i in range(4)]
+SMOLLM2 = "HuggingFaceTB/SmolLM2-135M-Instruct"
+
+
+def probabilities(model, ids):
+    """Returns dlnode's probabilities after each token, in one row."""
+    program = pathlib.Path("probabilities").resolve()
+    if not program.exists():
+        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", program, "./probabilities"], cwd=pathlib.Path(__file__).parent, check=True)
+    return np.frombuffer(subprocess.run([program, model, *map(str, ids)], stdout=subprocess.PIPE, check=True).stdout, "<f4")[None]
+
+
+def compare(bench, what, ours, model, tokenizer):
+    """Compares the probabilities after each token of the prompt, and the text that greedy decoding appends to it."""
+    ids = tokenizer(PROMPT, return_tensors="pt").input_ids
+    theirs = model(ids).logits.softmax(-1).reshape(1, -1)
+    bench.compare(what, probabilities(ours, ids[0].tolist()), theirs)
+    want = tokenizer.decode(model.generate(ids, do_sample=False, max_new_tokens=8)[0], skip_special_tokens=True)
+    text = bench.dlnode("generate", ours, "--prompt", PROMPT, "--temperature", 0, "--max-tokens", 8).rstrip("\n")
+    same = text == want.rstrip("\n")
+    bench.report(what + ", text", "the same" if same else f"{text!r}, want {want!r}", same)
+    return theirs
+
+
+def language(bench, name):
+    """A model as it is, fine-tuned with LoRA and merged, and as an adapter."""
+    base, tokenizer = AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32), AutoTokenizer.from_pretrained(name)
+    before = compare(bench, "published", name, base, tokenizer)
+    pathlib.Path("chats.jsonl").write_text("".join(json.dumps(c) + "\n" for c in CHATS))
+    run = bench.train({
+        "pretrained": name, "data": {"chats": {"path": "chats.jsonl", "sequence_length": 64}}, "loss": "sparse_categorical_crossentropy",
+        "lora": {"rank": 4, "alpha": 8, "layers": ["query", "value", "attention_output", "feedforward_*"]},
+        "optimizer": {"adam": {"learning_rate": 0.001}}, "batch": 2,
+    })
+    folder = bench.export(run)
+    after = compare(bench, "fine-tuned", run, bench.load(AutoModelForCausalLM, folder), AutoTokenizer.from_pretrained(folder))
+    change = (after - before).abs().max() / before.max()
+    bench.report("change by training", f"{change:.1e}", change > 1e-3)
+    compare(bench, "adapter", run, bench.adapt(base, run), tokenizer)
+
+
+def random_qwen2(bench, _):
+    """Qwen 2 with random weights, an untied head, and the tokenizer of SmolLM2."""
+    torch.manual_seed(1)
+    sizes = dict(hidden_size=128, intermediate_size=256, num_hidden_layers=3, num_attention_heads=4, num_key_value_heads=2)
+    model = transformers.Qwen2ForCausalLM(transformers.Qwen2Config(**sizes, vocab_size=49200, initializer_range=0.1, eos_token_id=2))
+    for name, tensor in model.named_parameters():
+        if name.endswith("bias"):
+            tensor.normal_(std=0.3)
+    model.to(torch.bfloat16).save_pretrained("qwen2", max_shard_size="10MB")
+    transformers.Qwen2Tokenizer.from_pretrained(SMOLLM2).save_pretrained("qwen2")
+    language(bench, "qwen2")
+
+
+CHECKS = {SMOLLM2: language, "distilbert/distilgpt2": language, "random Qwen 2": random_qwen2}
