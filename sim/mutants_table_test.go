@@ -44,9 +44,9 @@ var mutants = []mutant{
 		`} else if n.state.Transition != n.gen.start.Transition {`,
 	}}},
 	{"early-stopping-forgotten", "internal/engine/step/snapshot.go", []edit{{
-		`	s := StateFor(t, m)`,
+		`	s.setMeta(m)`,
 		`	m.Stopping.Wait = 0
-	s := StateFor(t, m)`,
+	s.setMeta(m)`,
 	}}},
 	{"incarnation-ignored", "cluster/view/view.go", []edit{{
 		`func(m Member) bool { return m.Node() == n })`,
@@ -191,10 +191,10 @@ var mutants = []mutant{
 		`return c.Digest != claims[0].Digest })`,
 		`return c.Rank < 0 })`,
 	}}},
-	{"no-rollback", "internal/node/replica/expel.go", []edit{{
-		`step.CopyState(n.state, k.spare, n.parallel)
+	{"no-rollback", "internal/node/replica/snapshots.go", []edit{{
+		`step.CopyState(n.state, n.snapshots.spare, n.parallel)
 `,
-		`k.version = n.state.Transition
+		`n.snapshots.version = n.state.Transition
 `,
 	}}},
 	{"piece-of-a-repeated-attempt", "internal/node/replica/transfer.go", []edit{{
