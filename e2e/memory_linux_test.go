@@ -36,7 +36,7 @@ checkpoint: {every_steps: 0}
 		t.Errorf("an attempt to copy the state failed: %s", failed.Text)
 	}
 	for _, p := range []*process{donor, joining} {
-		if got := (peakResident(t, p.PID()) - program) / params; got > 36 {
+		if got := (peakResident(t, p.PID()) - program) / params; got > 32 {
 			t.Errorf("%s has needed %.1f bytes per parameter", p.ID, got)
 		}
 	}

@@ -180,6 +180,9 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 		switch {
 		case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
 		case microbatches == 1 && ready != nil && e.mean != nil:
+			if !e.grad.Short() && e.task.StateBytes() > LargeState { // the node had more microbatches before
+				pages.Release(e.grad.Memory())
+			}
 			e.grad.ResetShort(a.GradExps, e.mean)
 		default:
 			e.grad.Reset(a.GradExps)

@@ -20,6 +20,7 @@ type generation struct {
 	name  view.Name
 	rank  int
 	start view.Start // the state that the view starts from, and which members have it
+	large bool       // the state is large: see large.go
 
 	costs    stepCosts
 	pace     *shard.Pace // how many microbatches each rank gets
@@ -66,7 +67,7 @@ type generation struct {
 // first, or applies the last log entries if it has followed the others.
 func (n *Node) install(now time.Time, in view.Install) {
 	g := &generation{
-		view: in.View, name: in.View.Name(), rank: in.Rank, start: in.Start, open: true, stop: n.leaving,
+		view: in.View, name: in.View.Name(), rank: in.Rank, start: in.Start, open: true, stop: n.leaving, large: n.snapshots.large(),
 		pace: shard.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion,
 	}
 	for i, m := range in.View.Members {
@@ -147,9 +148,10 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 
 // assign returns the microbatches of each rank. In the first step of a view, members that have to copy the state get none: the
 // others compute meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it.
+// So is a step with a large state, since unequal shares need more memory.
 func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) []shard.Range {
 	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
-	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round {
+	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round || g.large {
 		if costs := g.costs.of(a); costs != nil {
 			return g.pace.AssignByCost(costs, a.NonfiniteRetries)
 		}
