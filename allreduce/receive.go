@@ -209,18 +209,23 @@ func (r *Reducer) hold(from int, f Frame) error {
 	return nil
 }
 
+// maxFreePayloadBytes limits the memory that is kept for held frames. Their summands move to segment.partial, and a large vector should
+// not occupy both.
+const maxFreePayloadBytes = 32 << 20
+
 // acceptHeld processes the held frames of the op that was just started. On an error it returns the peer that violated the protocol.
 func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
-	for _, e := range r.held {
+	for i, e := range r.held {
 		if !r.busy {
 			return e.from, reject(e.frame, "op %d is complete", r.seq)
 		}
 		if err := r.accept(e.from, e.frame, emit); err != nil {
 			return e.from, err
 		}
-		r.freePayloads = append(r.freePayloads, e.frame.Payload)
+		if r.held[i] = (heldFrame{}); len(r.freePayloads) < maxFreePayloadBytes/r.cfg.SegmentBytes {
+			r.freePayloads = append(r.freePayloads, e.frame.Payload)
+		}
 	}
-	clear(r.held)
 	clear(r.heldFrom)
 	r.held = r.held[:0]
 	return 0, nil

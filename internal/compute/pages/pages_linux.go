@@ -5,10 +5,12 @@ import (
 	"unsafe"
 )
 
-// advise requests huge pages. It ignores the error of a system that doesn't provide them.
+// advise requests huge pages for new zeros, and returns their memory until they are written: the runtime has touched all of it if any part
+// had been in use before. Errors affect only speed and memory use.
 func advise(p unsafe.Pointer, n uintptr) {
 	if b := whole(p, n); b != nil {
 		_ = syscall.Madvise(b, syscall.MADV_HUGEPAGE)
+		_ = syscall.Madvise(b, syscall.MADV_DONTNEED)
 	}
 }
 
