@@ -137,7 +137,7 @@ func (b *bench) join(ctx context.Context) error {
 	joining.awaitCheckpoint()
 	donor.stop()
 	joining.stop()
-	return errors.Join(b.finish(donor, "donor", b.estimates[2]), b.finish(joining, "joining", b.estimates[2]))
+	return errors.Join(b.finish(donor, "donor", b.estimates[1]), b.finish(joining, "joining", b.estimates[1]))
 }
 
 // lora trains adapters for the result of another run, and keeps 20 checkpoints.

@@ -2,6 +2,7 @@ package step
 
 import (
 	"fmt"
+	"math/bits"
 
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
@@ -72,9 +73,20 @@ func (t *Task) Resident(threads, nodes int) int64 {
 	}
 	if share == 1 && (nodes == 2 || m.Mean == 0) { // see Engine.begin
 		m.Sum = 0
+	} else if m.Mean == 0 && t.sumsInFloat32() {
+		m.Sum /= 2
 	}
 	early := 8 * int64(SumLen(t)) * int64(nodes-1) / int64(nodes) // summands of other nodes that arrive before this node's are complete
 	return programBytes + early + m.Total(min(threads, share))
+}
+
+// sumsInFloat32 reports whether a single node can use exact.Sum.ResetDirect in every step.
+func (t *Task) sumsInFloat32() bool {
+	direct := func(step uint64) bool {
+		terms := t.Plan.Microbatches(step)
+		return terms == 1 || terms == 2 && bits.OnesCount(uint(t.Plan.Count(step))) == 1
+	}
+	return direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
 }
 
 // CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.
