@@ -62,7 +62,9 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 	}
 	var adapters []checkpoint.Tensor
 	for _, t := range r.Tensors {
-		adapters = append(adapters, c.adapter(r.loaded(t), r.Weights)...)
+		if !t.isNew() {
+			adapters = append(adapters, c.adapter(r.loaded(t), r.Weights)...)
+		}
 	}
 	tensors, err := safetensors.NewEncoderWithMetadata(append(adapters, head...), map[string]string{"format": "pt"})
 	if err != nil {
@@ -90,10 +92,12 @@ func (r *Run) trainedHead(c *peftConfig, spec nn.Spec) (head []checkpoint.Tensor
 	}
 	scaleOutputs(trained, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
 	for _, t := range r.Tensors {
-		if !slices.ContainsFunc(trained, func(x checkpoint.Tensor) bool { return slices.Contains(t.Ours, x.Name) }) {
+		switch learned := slices.ContainsFunc(trained, func(x checkpoint.Tensor) bool { return slices.Contains(t.Ours, x.Name) }); {
+		case !learned && t.isNew():
+			return nil, fmt.Errorf("%s is neither in the published model nor in lora.trainable, so an adapter would lack it (export the whole model instead)", path.Dir(t.Ours[0]))
+		case !learned:
 			continue
-		}
-		if !t.Head {
+		case !t.Head:
 			return nil, fmt.Errorf("%s was trained in full, but an adapter holds only low-rank updates and the head (export the whole model instead)", path.Dir(t.Ours[0]))
 		}
 		x, err := t.published(trained)
@@ -106,6 +110,9 @@ func (r *Run) trainedHead(c *peftConfig, spec nn.Spec) (head []checkpoint.Tensor
 	c.Saved = slices.Compact(c.Saved)
 	return head, nil
 }
+
+// isNew reports whether the tensor belongs to a head that the published model lacks.
+func (t Tensor) isNew() bool { return t.Head && t.Shape == nil }
 
 // module returns the name of the module that the published tensor belongs to.
 func (t Tensor) module() string { return strings.TrimSuffix(t.Name, path.Ext(t.Name)) }

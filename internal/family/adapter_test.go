@@ -108,6 +108,25 @@ func TestAnAdapterOfAVisionTransformerTargetsTheRenamedModules(t *testing.T) {
 	}
 }
 
+func TestAnAdapterHoldsANewHead(t *testing.T) {
+	t.Parallel()
+	r, dir := adaptedRun(t, "dinov2", nn.Lora{Rank: 2}), t.TempDir()
+	for i, row := range r.Tensors {
+		if row.Head {
+			r.Tensors[i].Shape = nil // as if the published file lacked it
+		}
+	}
+	_, err := r.ExportAdapter(dir)
+	must(t, err)
+	if got := readJSON[peftConfig](t, filepath.Join(dir, "adapter_config.json")).Saved; !slices.Equal(got, []string{"classifier"}) {
+		t.Errorf("modules_to_save is %v, want the classifier", got)
+	}
+	r.Job.Lora.Trainable = nil
+	if _, err := r.ExportAdapter(t.TempDir()); err == nil || !strings.HasPrefix(err.Error(), OutputLayer+" is neither in the published model") {
+		t.Errorf("with a new head that was not trained: got %v", err)
+	}
+}
+
 func TestWhatAnAdapterCannotHoldIsRejected(t *testing.T) {
 	t.Parallel()
 	r := adaptedRun(t, "llama", nn.Lora{Rank: 2, Trainable: []string{"output_norm"}})
