@@ -1,9 +1,10 @@
 // Command lora fine-tunes a published language model with LoRA adapters, in dlnode and in transformers with PEFT, and compares losses,
-// speed and memory. With -gguf it compares text generation with llama.cpp instead.
+// speed and memory. With -gguf it compares text generation with llama.cpp instead, and with -kill one node with four, of which it kills one.
 //
 //	pip install torch transformers peft
 //	cd bench && go run ./lora -python PYTHON DLNODE            # 50 steps of 8 chats on two threads
 //	go run ./lora -gguf MODEL.gguf -llama-bench PATH DLNODE    # from convert_hf_to_gguf.py --outtype f32
+//	go run ./lora -kill -steps 4 DLNODE                        # the SHA-256 of both models
 //	go run ./lora -dir DIR                                     # only writes DIR/job.yaml and its chats, for ../cluster
 //
 // Both trainers start from the adapters that dlnode initializes and exports, and get the same batches. PyTorch pads a batch to its
@@ -28,7 +29,7 @@ type options struct {
 	model, gguf, dir           string
 	steps, rounds, threads     int
 	microbatch                 int
-	recompute                  bool
+	recompute, kill            bool
 }
 
 func main() {
@@ -43,6 +44,7 @@ func main() {
 	flag.IntVar(&o.threads, "threads", 2, "number of threads")
 	flag.IntVar(&o.microbatch, "microbatch", 2, "dlnode's microbatch size")
 	flag.BoolVar(&o.recompute, "gradient-checkpointing", false, "recompute activations in both programs")
+	flag.BoolVar(&o.kill, "kill", false, "compare the model of one node with that of four, of which one is killed")
 	flag.Parse()
 	o.dlnode = flag.Arg(0)
 	if err := o.run(); err != nil {
@@ -68,6 +70,9 @@ func (o *options) run() (err error) {
 	}
 	if err := o.writeJobs(); err != nil || o.dlnode == "" {
 		return err
+	}
+	if o.kill {
+		return o.compareWithKill()
 	}
 	return o.compareTraining()
 }
