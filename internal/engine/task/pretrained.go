@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -77,8 +78,17 @@ func sameInput(model, data *dataset.Preprocess) bool {
 	if a == nil || b == nil || (model.Windows == nil) != (data.Windows == nil) {
 		return false
 	}
-	x, errA := a.MarshalJSON()
-	y, errB := b.MarshalJSON()
+	if model.Windows != nil { // the data may have its own chat template
+		return sameJSON(a, b)
+	}
+	own := *data.Tokenizer() // with its prompt, its template for pairs, and the side on which it truncates
+	own.MaxLen = model.Tokenizer().MaxLen
+	return sameJSON(&own, model.Tokenizer())
+}
+
+func sameJSON(a, b any) bool {
+	x, errA := json.Marshal(a)
+	y, errB := json.Marshal(b)
 	return errA == nil && errB == nil && bytes.Equal(x, y)
 }
 

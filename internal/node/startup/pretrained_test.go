@@ -102,9 +102,11 @@ func TestARunNeedsItsPublishedModelOnlyToStart(t *testing.T) {
 	for name, lines := range map[string][]string{
 		"kept head": {labeled("known"), pretrained, classLoss, "lora: 2"},
 		"pairs":     {"data: {csv: {path: t.csv, texts: [text, pair], target: other}}", pretrained, classLoss, "trainable_from: pooler"},
+		"chats":     {"data: {chats: {path: chats.jsonl, sequence_length: 16}}", pretrained, classLoss, "lora: 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newFineTuning(t, "bert")
+			w := newFineTuning(t, map[bool]string{true: "llama", false: "bert"}[name == "chats"])
+			w.write("chats.jsonl", []byte(strings.Repeat(`{"prompt": "the", "completion": " soup"}`+"\n", 3)))
 			first := w.task(nil, lines...)
 			saveIn(t, w.at("run"), first.ForkStart())
 			w.must(os.RemoveAll(w.at("model")))
