@@ -13,9 +13,13 @@ import (
 )
 
 // IsPublished reports whether path refers to a published model and not to checkpoints: it is a name on the Hugging Face Hub, or a
-// directory with a model's configuration.
+// directory with a model's configuration. A run stays a run if its user keeps a config.json in it.
 func IsPublished(path string) bool {
-	return hub.IsName(path, "") || exists(filepath.Join(path, family.ConfigFile))
+	if !exists(filepath.Join(path, family.ConfigFile)) {
+		return hub.IsName(path, "")
+	}
+	_, noRun := Find(path)
+	return noRun != nil
 }
 
 // Published is a published model in the form of a checkpoint, so that inference treats it like a trained one.
