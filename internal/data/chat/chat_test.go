@@ -125,6 +125,8 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 		{"{{ {'b': 1, 'a': 2} | tojson }}", twice, "the order of its keys is lost"},
 		{"{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}", twice, "recursion limit"},
 		{"{% for i in range(99) %}{{ 'a' * 999999 }}{% endfor %}", twice, "the text is longer than 16 MiB"},
+		{"{{ 'a' | indent(-1) }}", twice, "invalid operation"},
+		{"{{ [0] * 999999999999999999 }}", twice, "invalid operation"},
 		{"{% include 'testdata/record.py' %}", twice, "not found"},
 		{"{{ strftime_now('%Y') }}", twice, "unknown"},
 		{"{{ 'a'.zfill(3) }}", twice, "the string method zfill is not supported"},

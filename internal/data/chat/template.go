@@ -3,7 +3,8 @@
 //
 //	messages ─► Template ─► text ─► tokenizer ─► ids, of which some ranges are answers
 //
-// A template comes from a model's repository. It has no access to files or to the clock, and its work is limited.
+// A template comes from a model's repository. It has no access to files or to the clock. Its operations, its time and the length of its
+// text are limited, but the memory of its intermediate values is not.
 package chat
 
 import (
@@ -68,7 +69,7 @@ func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), orderKey{}, c.order), t.timeout)
 	defer cancel()
 	var text limitedText
-	err := t.compiled.RenderToWriteCtx(ctx, variables, &text)
+	err := t.execute(ctx, variables, &text)
 	if cause, ok := errors.AsType[*minijinja.Error](err); ok && cause.Kind == minijinja.ErrOutOfFuel || err != nil && ctx.Err() != nil {
 		err = ErrLimit
 	} else if text.exceeded {
@@ -78,6 +79,16 @@ func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
 		return "", fmt.Errorf("chat template: %w", err)
 	}
 	return text.b.String(), nil
+}
+
+// execute renders the template. MiniJinja panics for some arguments, such as a negative indentation or an impossible length of a list.
+func (t *Template) execute(ctx context.Context, variables value.Value, text *limitedText) (err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("invalid operation: %v", reason)
+		}
+	}()
+	return t.compiled.RenderToWriteCtx(ctx, variables, text)
 }
 
 var errTooLong = fmt.Errorf("the text is longer than %d MiB", maxTextBytes>>20)
