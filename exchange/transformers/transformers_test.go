@@ -131,3 +131,36 @@ func TestAnEncoderAppliesItsPromptAndTruncatesAfterNormalizing(t *testing.T) {
 		}
 	}
 }
+
+func TestAShardedEncoderComputesTheSameEmbeddings(t *testing.T) {
+	t.Parallel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	embed := func() []float32 {
+		e, err := Open(dir)
+		must(err)
+		vectors, err := e.Embed(t.Context(), []string{"the good film"}, 1)
+		must(err)
+		return vectors[0]
+	}
+	must(os.CopyFS(dir, os.DirFS("../../internal/family/testdata/sentences")))
+	want, whole := embed(), filepath.Join(dir, "model.safetensors")
+
+	f, err := weights.Open(whole)
+	must(err)
+	shardOf := map[string]string{}
+	for i, tensor := range f.Tensors() {
+		shardOf[tensor.Name] = []string{"a.safetensors", "b.safetensors"}[i%2]
+	}
+	index, err := json.Marshal(map[string]any{"weight_map": shardOf})
+	must(cmp.Or(err, f.Close(), os.WriteFile(whole+".index.json", index, 0o644),
+		os.Link(whole, filepath.Join(dir, "a.safetensors")), os.Rename(whole, filepath.Join(dir, "b.safetensors"))))
+	if got := embed(); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

@@ -108,6 +108,9 @@ func describe(d *directory, o Options) (*Model, error) {
 	if own == Classifier && n.Head == Language {
 		c.reject("architectures", "a causal language model")
 	}
+	if n.Head == Language && n.Preprocessing != nil {
+		checkCausalTokenizer(d, TokenizerOf(n.Preprocessing.Preprocess))
+	}
 	if err := d.check(); err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
 	case m.Head == Embedding:
 		j.Loss = regressionLoss
 	case m.Head == Language:
-		j.Metrics = []string{"accuracy", "perplexity"}
+		j.Metrics, j.Batch.Microbatch = []string{"accuracy", "perplexity"}, 1 // the logits of one full context can take gigabytes
 	case j.Loss == classLoss:
 		j.Metrics = []string{"accuracy"}
 	}

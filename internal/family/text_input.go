@@ -14,7 +14,12 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-const tokenizerConfigFile = "tokenizer_config.json"
+// The files with the settings of a tokenizer.
+const (
+	tokenizerConfigFile = "tokenizer_config.json"
+	specialTokensFile   = "special_tokens_map.json"
+	addedTokensFile     = "added_tokens.json"
+)
 
 // textInput sets the preprocessing of an encoder whose first layer is tokens, and returns the id of the padding token. As in transformers,
 // tokenizer_config.json overrides tokenizer.json.
@@ -23,7 +28,7 @@ func (n *network) textInput(d *directory, tokens *nn.TokenAndPositionEmbedding) 
 		return get(d.config, "pad_token_id", 0)
 	}
 	c := d.settings(tokenizerConfigFile)
-	c.inherit(d.settings("special_tokens_map.json"))
+	c.inherit(d.settings(specialTokensFile))
 	t := &text.Tokenizer{Options: text.Default()}
 	t.MaxLen = int(max(1, min(float64(n.Length), get(c, "model_max_length", get(c, "max_len", float64(n.Length))))))
 	lower := false
@@ -41,7 +46,12 @@ func (n *network) textInput(d *directory, tokens *nn.TokenAndPositionEmbedding) 
 		c.harmless(slices.Collect(maps.Keys(c.values))...)
 		return 0
 	}
-	checkTokens(c, d.settings("added_tokens.json"), t.Subwords)
+	checkTokens(c, d.settings(addedTokensFile), t.Subwords)
+	for _, key := range []string{"cls_token", "sep_token"} {
+		if id, _ := t.Subwords.ID(c.token(key)); c.has(key) && !isGeneric(c) && !slices.Contains(t.Subwords.Encode(nil, "", true), id) {
+			c.reject(key, wantOwnToken)
+		}
+	}
 	if t.Subwords.Size() > tokens.VocabularySize {
 		d.config.reject("vocab_size", "at least %d, the size of the tokenizer", t.Subwords.Size())
 	}
@@ -74,14 +84,14 @@ func (s *settings) token(key string) string {
 	return get(s, key, "")
 }
 
-// checkTokens rejects the settings from which transformers would add tokens to the tokenizer, or put other ones around a text.
+const wantOwnToken = "the token that tokenizer.json has for it"
+
+// checkTokens rejects the settings from which transformers would add tokens to the tokenizer.
 func checkTokens(c, added *settings, t *tokenizer.Tokenizer) {
 	const want = "tokens that the tokenizer has; load and save the tokenizer with transformers to update tokenizer.json"
 	for _, key := range []string{"bos_token", "eos_token", "unk_token", "mask_token", "cls_token", "sep_token"} {
-		id, ok := t.ID(c.token(key))
-		around := key != "cls_token" && key != "sep_token" || isGeneric(c) || slices.Contains(t.Encode(nil, "", true), id)
-		if c.has(key) && (!ok || !around) {
-			c.reject(key, "the token that tokenizer.json has for it")
+		if _, ok := t.ID(c.token(key)); c.has(key) && !ok {
+			c.reject(key, wantOwnToken)
 		}
 	}
 	for _, key := range []string{"additional_special_tokens", "extra_special_tokens"} {

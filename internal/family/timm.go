@@ -40,6 +40,8 @@ func timm(d *directory, n *network) {
 	}
 	if n.residualNetwork(r); n.Head == Classifier {
 		n.classifier("fc")
+	} else { // so that timm expects no fc in an export
+		n.edits["num_classes"], n.edits["label_names"], n.edits["label_descriptions"] = 0, nil, nil
 	}
 	if kept := get[map[string]any](c, "model_args", nil); kept != nil {
 		delete(kept, "num_classes") // the head may be replaced

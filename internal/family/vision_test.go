@@ -22,6 +22,16 @@ func TestTimm(t *testing.T) {
 	checkRejects(t, "timm", ConfigFile, `{"architecture": "resnet50d", "global_pool": "max", "label_names": ["cat"]}`)
 }
 
+func TestATimmModelWithoutItsHeadHasNoClasses(t *testing.T) {
+	t.Parallel()
+	m, err := Open("testdata/timm", Options{Head: Embedding})
+	must(t, err)
+	exported, err := FromConfig([]byte(m.Files[ConfigFile]), Options{})
+	if must(t, err); exported.Head != Embedding {
+		t.Errorf("the exported configuration has the head %s", exported.Head)
+	}
+}
+
 func TestViT(t *testing.T) {
 	t.Parallel()
 	checkFamily(t, "vit")
