@@ -193,7 +193,7 @@ func (c *Corpus) write(ctx context.Context, w *setWriter, f *corpus.Encoder, set
 	}
 	train.text.Held = train.text.Tokens - trained
 	if _, held := train.text.samples(c.SequenceLength); held == 0 && len(f.Validation) > 0 {
-		return fmt.Errorf("validation: %s: %w", f.Validation[0].Name, tooShort(train.text.Held, c.SequenceLength))
+		return fmt.Errorf("validation: %s: %w", f.Validation[0].Name, tooShort{train.text.Held, c.SequenceLength})
 	}
 	if err := f.Encode(ctx, f.Test, 0, c.EndToken, nil, test.add); err != nil {
 		return err

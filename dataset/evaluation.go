@@ -67,6 +67,8 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		o.Spec = &spec
 	case steps.Windows != nil && (chats || table && steps.Windows.Model != nil): // the job may have read packed chats, or none
 		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.Length, OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
+	case steps.Windows != nil && steps.Windows.Model != nil && job == nil: // no end token is appended, as in Transformers
+		o.Spec = &Corpus{Path: path, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Windows != nil:
 		o.Spec = &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Image != nil && !table:
@@ -104,9 +106,7 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		if steps.Windows == nil {
 			return nil, nil, o.wrongKind("a text corpus")
 		}
-		same := *s
-		same.SequenceLength, same.EndToken = steps.Windows.Length, steps.Windows.EndToken
-		return same.decode(ctx, env, o, steps.Windows)
+		return o.openCorpus(ctx, env, *s, steps.Windows)
 	case *Chats:
 		if steps.Windows == nil {
 			return nil, nil, o.wrongKind("chats")
@@ -124,6 +124,20 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		return o.openRows(ctx, env, s)
 	}
 	return o.openRaw(ctx, env)
+}
+
+// openCorpus cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
+// text is one shorter window.
+func (o *Other) openCorpus(ctx context.Context, env Env, c Corpus, model *Windows) (train, test Dataset, err error) {
+	if c.SequenceLength = model.Length; model.Model == nil {
+		c.EndToken = model.EndToken
+	}
+	train, test, err = c.decode(ctx, env, o, model)
+	if short, ok := errors.AsType[tooShort](err); ok && model.Model != nil && short.tokens > 1 {
+		c.SequenceLength = short.tokens - 1
+		return c.decode(ctx, env, o, model)
+	}
+	return train, test, err
 }
 
 func (o *Other) wrongKind(have string) error {

@@ -58,14 +58,16 @@ func (s *stream) validate(info Info, records int) error {
 		return fmt.Errorf("inconsistent token counts: %d tokens, %d of them for validation, in %d records of %d tokens each", s.Tokens, s.Held, records, recordTokens)
 	}
 	if train, _ := s.samples(info.Input[0]); train < 1 {
-		return tooShort(s.Tokens-s.Held, info.Input[0])
+		return tooShort{s.Tokens - s.Held, info.Input[0]}
 	}
 	return nil
 }
 
-// tooShort returns the error for a text that is shorter than one sample.
-func tooShort(tokens, length int) error {
-	return fmt.Errorf("the text is too short: it has %d tokens, but needs more than sequence_length (%d)", tokens, length)
+// tooShort is the error for a text that is shorter than one sample.
+type tooShort struct{ tokens, length int }
+
+func (e tooShort) Error() string {
+	return fmt.Sprintf("the text is too short: it has %d tokens, but needs more than sequence_length (%d)", e.tokens, e.length)
 }
 
 // window fills x and y with the tokens starting at offset begin.

@@ -108,9 +108,20 @@ func trainedOn(p *dataset.Preprocessing) string {
 	return csvKind
 }
 
+// isLanguage reports whether p belongs to a language model. p may be nil.
+func isLanguage(p *dataset.Preprocessing) bool {
+	return p != nil && p.Preprocess != nil && p.Preprocess.Windows != nil
+}
+
+// needsTokens returns the error for a file of texts or chats, since a language model predicts only from token IDs.
+func (r *Reader) needsTokens(path string) error {
+	return inference.Incompatible(fmt.Errorf("%s: %s is a language model: use Model.Generate, or Model.Evaluate on %[1]s to compute the loss",
+		path, r.ModelName))
+}
+
 // TrainingData names a model's training data for messages. p may be nil.
 func TrainingData(p *dataset.Preprocessing) string {
-	if p != nil && p.Preprocess != nil && p.Preprocess.Windows != nil {
+	if isLanguage(p) {
 		return "a text corpus"
 	}
 	return map[string]string{jsonKind: "numeric arrays", imageKind: "images", textKind: "texts", csvKind: "tables"}[trainedOn(p)]
@@ -138,9 +149,8 @@ func (r *Reader) checkKind(path, kind string) error {
 		return noColumns(path, kind)
 	case slices.Contains(accepted, kind):
 		return nil
-	case p != nil && p.Preprocess != nil && p.Preprocess.Windows != nil:
-		return inference.Incompatible(fmt.Errorf("%s: %s is a language model: use Model.Generate, or Model.Evaluate on %[1]s to compute the loss",
-			path, r.ModelName))
+	case isLanguage(p):
+		return r.needsTokens(path)
 	}
 	return inference.Incompatible(fmt.Errorf("%s: the file is of kind %s, but %s was trained on %s (accepted kinds: %s)",
 		path, kind, r.ModelName, TrainingData(p), strings.Join(accepted, ", ")))

@@ -234,6 +234,8 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	switch {
 	case kind == csvKind, kind == tsvKind, kind == jsonKind && r.takesTables() && startsWith(b, "{", "[{"):
 		return r.rows(ctx, path, kind, b)
+	case isLanguage(r.Preprocessing) && startsWith(b, "{", "[{"):
+		return r.needsTokens(path)
 	case kind == linesKind:
 		return r.lines(path, b)
 	case len(r.Keep) > 0:
