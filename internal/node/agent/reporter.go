@@ -133,7 +133,7 @@ func (r *reporter) flushJournal() {
 	case err != nil && !r.journalFailed:
 		r.log.Error("the journal cannot be written; training continues, and the writes are retried", "error", err)
 	case err == nil && r.journalFailed:
-		r.log.Info("the journal is written again")
+		r.log.Info("journal writes have resumed")
 	}
 	r.journalFailed = err != nil
 }
