@@ -130,7 +130,7 @@ To load it into your own model, add weights: {from: %s} to the job. To import th
 }
 
 // readModel reads an ONNX file.
-func readModel(file string, o onnx.ImportOptions) (model *onnx.Imported, err error) {
+func readModel(file string, o onnx.ImportOptions) (*onnx.Imported, error) {
 	if losses := job.Standard().Losses; o.Loss != "" && !slices.Contains(losses, o.Loss) {
 		return nil, usage("--loss: %q is not allowed (want %s)", o.Loss, strings.Join(losses, ", "))
 	}
@@ -138,12 +138,11 @@ func readModel(file string, o onnx.ImportOptions) (model *onnx.Imported, err err
 	if err != nil {
 		return nil, exit(codeData, err)
 	}
-	root, err := os.OpenRoot(filepath.Dir(file))
+	files, err := onnx.ExternalData(file)
 	if err != nil {
 		return nil, exit(codeData, err)
 	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	model, err = onnx.Import(content, root.FS(), o)
+	model, err := onnx.Import(content, files, o)
 	if open := (*onnx.OpenShape)(nil); errors.As(err, &open) {
 		return nil, usage("%s: %w (specify it with --shape, such as 224,224,3)", file, err)
 	}

@@ -10,8 +10,8 @@
 //
 //	image [N, H, W, C] ─Transpose─► Conv ─► Relu ─► MaxPool ─► Conv ─► Relu ─Transpose─► Flatten ─► Gemm
 //
-// On import, activations are never transposed. The importer tracks the layout of each value in the file, and permutes the weights that
-// apply to it.
+// On import, the importer tracks the layout of each value in the file, and permutes the weights that apply to it. Operators that only
+// change a shape return a view (import_view.go), so activations are permuted only if the next operator needs another layout.
 //
 // # Untrusted files
 //

@@ -290,3 +290,17 @@ func TestInvalidExportsAreRejected(t *testing.T) {
 		}
 	}
 }
+
+// The versions are those of onnx.helper.find_min_ir_version_for, but at least 8.
+func TestIRVersionSupportsTheOpset(t *testing.T) {
+	snap := snapshotOf(t, "data: synthetic\nloss: mean_squared_error\nmodel: [{dense: {units: 2}}]\n", []int{3}, nil)
+	for opset, want := range map[int]int64{13: 8, 18: 8, 19: 9, 20: 9, 21: 10, 22: 10, 23: 11} {
+		file, err := mustExport(t, snap, Options{Input: []int{3}, Opset: opset}).Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m, err := onnxpb.Decode(file); err != nil || m.IrVersion != want {
+			t.Errorf("opset %d: got IR version %d, %v, want %d", opset, m.GetIrVersion(), err, want)
+		}
+	}
+}

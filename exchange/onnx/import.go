@@ -24,6 +24,8 @@ type Imported struct {
 	Outputs []ImportedOutput    // set if there are several
 	Weights []checkpoint.Tensor // with the names and shapes of [nn.Model.Tensors]
 	Notes   []string            // remarks for the user, such as changes to the model
+
+	pixels bool // the file takes values from 0 to 255, and Layers take them divided by 255
 }
 
 // ImportedOutput is one of several outputs.
@@ -43,16 +45,21 @@ type ImportOptions struct {
 // maxNodes is the maximum number of nodes. The largest vision models have about 2000.
 const maxNodes = 1 << 12
 
-// Import converts the graph in an ONNX file to layers. files is the file's directory, from which external tensor data is read. If the
+// Import converts the graph in an ONNX file to layers. External tensor data is read from files, see [ExternalData]. If the
 // graph has unsupported operators, the error lists all of them.
 func Import(file []byte, files fs.FS, o ImportOptions) (*Imported, error) {
 	m, err := onnxpb.Decode(file)
 	if err != nil {
 		return nil, err
 	}
-	r := &importer{graph: m.Graph, files: files, terms: map[string]*term{}, uses: map[string]int{}, names: names{},
-		counted: map[*onnxpb.TensorProto]bool{}}
-	r.findGelus()
+	r := &importer{graph: m.Graph, files: files, terms: map[string]*term{}, uses: map[string]int{}, needed: map[string]bool{},
+		names: names{}, arrangements: map[arrangement]*term{}, counted: map[*onnxpb.TensorProto]bool{}}
+	for _, set := range m.OpsetImport {
+		if set.Domain == "" || set.Domain == "ai.onnx" {
+			r.opset = int(set.Version)
+		}
+	}
+	r.rewrite()
 	r.live()
 	if len(r.nodes) > maxNodes {
 		return nil, fmt.Errorf("the model has %d nodes, at most %d are supported", len(r.nodes), maxNodes)
@@ -65,22 +72,31 @@ func Import(file []byte, files fs.FS, o ImportOptions) (*Imported, error) {
 	}
 	for _, n := range r.nodes {
 		if err := r.node(n); err != nil {
-			return nil, fmt.Errorf("node %q, %s: %w", n.Name, n.OpType, err)
+			return nil, fmt.Errorf("node %q, %s: %w\n%s", cmp.Or(n.Name, n.Output[0]), n.OpType, err, remedy)
 		}
 	}
 	return r.finish(o.Loss)
 }
 
+// remedy ends the errors about a node.
+const remedy = "Change this part of the model and export it again, or write the layers in a job file and load the weights with weights.from"
+
+// isStandard reports whether a node's operator belongs to the ONNX standard.
+func isStandard(n *onnxpb.NodeProto) bool { return n.Domain == "" || n.Domain == "ai.onnx" }
+
 // checkOperators returns an error that lists all unsupported operators.
 func checkOperators(nodes []*onnxpb.NodeProto) error {
-	unknown := map[string]int{}
+	unknown, example := map[string]int{}, ""
 	for _, n := range nodes {
 		switch {
-		case n.Domain != "" && n.Domain != "ai.onnx":
+		case !isStandard(n):
 			unknown[n.Domain+"."+n.OpType]++
 		case operators[n.OpType] == nil:
 			unknown[n.OpType]++
+		default:
+			continue
 		}
+		example = cmp.Or(example, n.Name, n.Output[0])
 	}
 	if len(unknown) == 0 {
 		return nil
@@ -93,7 +109,7 @@ func checkOperators(nodes []*onnxpb.NodeProto) error {
 	if len(list) > limit {
 		list = append(list[:limit], fmt.Sprintf("and %d more", len(list)-limit))
 	}
-	return fmt.Errorf("unsupported ONNX operators: %s", strings.Join(list, ", "))
+	return fmt.Errorf("unsupported ONNX operators: %s; the first is node %q\n%s", strings.Join(list, ", "), example, remedy)
 }
 
 // importer converts nodes to layers, in graph order.
@@ -101,14 +117,20 @@ type importer struct {
 	graph *onnxpb.GraphProto
 	files fs.FS
 	nodes []*onnxpb.NodeProto // those that the output depends on
+	opset int                 // 0 if the file declares none
+	batch int                 // the batch size with which the file was exported; 0 if it is dynamic
 
 	terms   map[string]*term // the values converted so far, by name
-	uses    map[string]int   // number of node inputs and graph outputs that refer to each value
+	uses    map[string]int   // number of node inputs and graph outputs that read the elements of each value
+	needed  map[string]bool  // the values that the output depends on, if only by their shape
 	layers  []importedLayer
 	names   names // of layers
 	weights []checkpoint.Tensor
 	notes   []string
 	inputs  []nn.Input
+	pixels  bool // whether a division of the input by 255 was omitted
+
+	arrangements map[arrangement]*term
 
 	counted          map[*onnxpb.TensorProto]bool
 	distinct, copied int // elements of constants: counted once per constant, and once per use
@@ -128,14 +150,17 @@ const dataName = "input"
 func (r *importer) live() {
 	for _, out := range r.graph.Output {
 		r.uses[out.Name]++
+		r.needed[out.Name] = out.Name != ""
 	}
 	for _, n := range slices.Backward(r.graph.Node) {
-		if !slices.ContainsFunc(n.Output, func(out string) bool { return r.uses[out] > 0 }) {
+		if !slices.ContainsFunc(n.Output, func(out string) bool { return r.needed[out] }) {
 			continue
 		}
 		r.nodes = append(r.nodes, n)
 		for _, in := range n.Input {
-			r.uses[in]++
+			if r.needed[in] = in != ""; n.OpType != "Shape" {
+				r.uses[in]++
+			}
 		}
 	}
 	slices.Reverse(r.nodes)
@@ -184,11 +209,12 @@ func inputName(name string, inputs int, shape []int) string {
 
 // data returns the term of an input. shape is that of a sample, if the user specified it.
 func (r *importer) data(in *onnxpb.ValueInfoProto, shape []int) (*term, error) {
-	t := &term{data: true}
+	t := &term{name: in.Name, data: true}
 	dims := in.GetType().GetTensorType().GetShape().GetDim()
 	if len(dims) < 2 {
 		return nil, fmt.Errorf("input %q has %d dimensions, expected a batch dimension and at least one more", in.Name, len(dims))
 	}
+	r.batch = int(dims[0].GetDimValue())
 	for _, d := range dims[1:] {
 		t.shape = append(t.shape, int(d.GetDimValue()))
 	}
@@ -233,11 +259,6 @@ func (r *importer) node(p *onnxpb.NodeProto) error {
 			return fmt.Errorf("value %q is defined twice", out)
 		}
 	}
-	for _, out := range p.Output[1:] { // such as the mask of Dropout
-		if r.uses[out] > 0 {
-			return fmt.Errorf("its additional output %q is used, but only the first output is supported", out)
-		}
-	}
 	out, err := n.fold()
 	if out == nil && err == nil {
 		out, err = operators[p.OpType](r, n)
@@ -250,11 +271,33 @@ func (r *importer) node(p *onnxpb.NodeProto) error {
 			return fmt.Errorf("the attribute %s is not supported", a.Name)
 		}
 	}
-	if out.name == "" {
-		out.name = p.Output[0]
+	for _, other := range p.Output[1:] { // such as the mask of Dropout
+		if r.needed[other] && r.terms[other] == nil {
+			return fmt.Errorf("its additional output %q is used, which is not supported", other)
+		}
 	}
-	r.terms[p.Output[0]] = out
+	if p.Output[0] != "" {
+		r.define(p.Output[0], out)
+	}
 	return nil
+}
+
+// define registers the term of a value. A term that already has a name is an earlier value, or a view of one: the uses of the new value
+// count as uses of that one.
+func (r *importer) define(name string, t *term) {
+	if t.name != "" {
+		r.uses[t.name] += r.uses[name] - 1
+	} else if t.name = name; t.order == viewed {
+		t.base.name = name
+	}
+	r.terms[name] = t
+}
+
+// note adds a remark for the user, unless it has been made.
+func (r *importer) note(text string) {
+	if !slices.Contains(r.notes, text) {
+		r.notes = append(r.notes, text)
+	}
 }
 
 // push appends a layer with the given inputs and returns its name, which is derived from name.

@@ -3,6 +3,7 @@ package onnx
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/nn"
@@ -13,8 +14,8 @@ func (r *importer) sum(n *node) (*term, error) {
 	if err != nil || x == nil {
 		return r.joined(n, &nn.Add{}, err)
 	}
-	if len(c) > 1 && r.uses[x.name] == 1 && r.addBias(x, c) {
-		return r.same(n, x), nil
+	if r.uses[x.name] == 1 && r.addBias(x, c) {
+		return x, nil
 	}
 	return r.affine(n, x, []float32{1}, c)
 }
@@ -68,10 +69,6 @@ func (r *importer) quotient(n *node) (*term, error) {
 	if x == nil || n.isConstant(0) {
 		return nil, errors.New("the divisor must be a constant")
 	}
-	if x.data && len(c) == 1 && c[0] == 255 {
-		r.notes = append(r.notes, "the file divides pixels by 255; this is omitted, because dlnode already does it when it loads images")
-		return r.same(n, x), nil
-	}
 	inverse := make([]float32, len(c))
 	for i, v := range c {
 		inverse[i] = 1 / v
@@ -89,12 +86,15 @@ func (r *importer) withConstant(n *node) (x *term, c []float32, err error) {
 	if i < 0 || len(n.Input) != 2 {
 		return nil, nil, nil
 	}
-	if x, err = n.values(1 - i); err != nil {
+	if x, err = n.samples(1 - i); err != nil {
 		return nil, nil, err
 	}
 	c, shape, err := n.constant(i)
 	if err != nil || len(c) == 1 {
-		return x, c, err
+		return r.settled(x), c, err
+	}
+	if x.order == viewed {
+		x = r.arranged(x, orderFor(shape[len(shape)-1] > 1))
 	}
 	for len(shape) > 0 && shape[0] == 1 {
 		shape = shape[1:]
@@ -118,7 +118,17 @@ func (r *importer) withConstant(n *node) (x *term, c []float32, err error) {
 func (r *importer) affine(n *node, x *term, factor, shift []float32) (*term, error) {
 	isNot := func(v float32) func(float32) bool { return func(x float32) bool { return x != v } }
 	if !slices.ContainsFunc(factor, isNot(1)) && !slices.ContainsFunc(shift, isNot(0)) {
-		return r.same(n, x), nil
+		return x, nil
+	}
+	switch {
+	case x.data && r.uses[x.name] == 1 && len(factor) == 1 && math.Abs(float64(factor[0])*255-1) < 1e-6:
+		r.note("the file divides pixels by 255; this is omitted, because dlnode already does it when it loads images")
+		r.pixels = true
+		return &term{layer: x.layer, order: x.order, shape: x.shape}, nil
+	case x.data && len(x.shape) == 3:
+		r.note("the file rescales its input; dlnode loads pixels from 0 to 1, so uncomment the first rescaling layer of the job if the file expects pixels from 0 to 255")
+	case len(factor) > 1 || len(shift) > 1:
+		r.note("per-channel constants, such as those of a folded batch normalization, became rescaling layers, which are not trained")
 	}
 	l := &nn.Rescaling{Scale: numbersOf(x.reorder(factor, 1)), Offset: numbersOf(x.reorder(shift, 1))}
 	return r.as(l, moduleOf(n.Name), x.order, x.shape, x), nil
@@ -142,7 +152,7 @@ func (r *importer) joined(n *node, l nn.LayerSpec, err error) (*term, error) {
 		return nil, err
 	}
 	if len(terms) == 1 {
-		return r.same(n, terms[0]), nil
+		return terms[0], nil
 	}
 	x := *terms[0]
 	for _, t := range terms[1:] {
@@ -167,8 +177,8 @@ func (r *importer) joined(n *node, l nn.LayerSpec, err error) (*term, error) {
 
 // compatible reports whether the elements of two terms correspond in both ONNX's layout and dlnode's.
 func compatible(a, b *term) bool {
-	images := func(t *term) bool { return t.order == first || t.order == pooled }
-	if images(a) && images(b) {
+	images := func(t *term) bool { return t.order == first || t.order == pooled || t.order == unitColumn }
+	if images(a) && images(b) && len(a.dims()) == len(b.dims()) {
 		return true
 	}
 	return a.order == b.order && len(a.shape) == len(b.shape) && (a.order == plain || slices.Equal(a.shape, b.shape))

@@ -26,12 +26,33 @@ const (
 	counted               // zeros that count, although the corresponding layer ignores padding
 )
 
+// sliding is like spatial, for an operator with a sliding window. TensorFlow treats sequences as images of height 1. If such an image is
+// a view and the window has height 1 too, the node becomes a 1D layer.
+func sliding(convert conversionOf) operator {
+	return batched(func(r *importer, n *node, x *term) (*term, error) {
+		dims, kernel, pads := x.dims(), n.attribute("kernel_shape").GetInts(), n.attribute("pads").GetInts()
+		if x.order != viewed || len(dims) != 3 || dims[1] != 1 || len(kernel) != 2 || kernel[0] != 1 || len(pads) == 4 && pads[0]|pads[2] != 0 {
+			return spatial(convert)(r, n)
+		}
+		for _, name := range []string{"kernel_shape", "strides", "dilations", "pads"} {
+			switch a := n.attribute(name); len(a.GetInts()) {
+			case 2:
+				a.Ints = a.Ints[1:]
+			case 4:
+				a.Ints = []int64{a.Ints[1], a.Ints[3]}
+			}
+		}
+		y, err := convert(r, n, r.arranged(r.view(n, x, []int{dims[0], dims[2]}, 0), first))
+		if err != nil {
+			return nil, err
+		}
+		return r.view(n, y, slices.Insert(y.dims(), 1, 1), 0), nil
+	})
+}
+
 // windows reads the window attributes of a node. Padding that Keras can't express becomes a separate layer.
 func (r *importer) windows(n *node, x *term, size []int, outside border) (f window, err error) {
-	f.size = size
-	if f.in, err = r.image(x); err != nil {
-		return f, err
-	}
+	f.size, f.in = size, x
 	axes := len(f.in.shape) - 1
 	if len(size) != axes {
 		return f, fmt.Errorf("input shape %v does not match a kernel with %d dimensions", x.dims(), len(size))
@@ -130,7 +151,7 @@ func (r *importer) zeroPadded(x *term, n *node, pads []int) *term {
 	} else {
 		l = &nn.ZeroPadding2D{Padding: nn.Borders{{pads[0], pads[2]}, {pads[1], pads[3]}}}
 	}
-	return r.signPreserving(l, nameOf(n)+".padding", first, shape, x)
+	return r.signPreserving(l, nameOf(n)+".padding", x.order, shape, x)
 }
 
 func (r *importer) conv(n *node, x *term) (*term, error) {
@@ -141,7 +162,9 @@ func (r *importer) conv(n *node, x *term) (*term, error) {
 	if len(shape) != 3 && len(shape) != 4 || len(w) == 0 {
 		return nil, fmt.Errorf("weights must have shape [filters, channels, height, width] or [filters, channels, steps], got %v", shape)
 	}
-	n.attribute("kernel_shape") // implied by the weights
+	if len(shape) == 4 && len(x.shape) == 2 && shape[2] == 1 { // see sliding
+		shape = slices.Delete(shape, 2, 3)
+	}
 	f, err := r.windows(n, x, shape[2:], zeros)
 	if err != nil {
 		return nil, err
@@ -262,7 +285,7 @@ func global(how [2]func() nn.LayerSpec) operator {
 
 // reduction returns the conversion of a reduction operator.
 func reduction(how [2]func() nn.LayerSpec) operator {
-	return unary(func(r *importer, n *node, x *term) (*term, error) { return r.reduced(n, x, how) })
+	return batched(func(r *importer, n *node, x *term) (*term, error) { return r.reduced(n, x, how) })
 }
 
 // globalPool appends a global pooling layer.
@@ -287,21 +310,28 @@ func (r *importer) reduced(n *node, x *term, how [2]func() nn.LayerSpec) (*term,
 	}
 	keep := n.integer("keepdims", 1) != 0
 	n.integer("noop_with_empty_axes", 0)
-	var before, after []int // the spatial axes for channels-last and for channels-first
-	for i := range len(x.shape) - 1 {
-		before, after = append(before, i+1), append(after, i+2)
-	}
-	inFront := x.order == plain && len(before) > 0 && slices.Equal(axes, before)
-	if !inFront && (x.order != first || !slices.Equal(axes, after)) {
+	rank := len(x.dims())
+	if rank < 2 || rank > 3 || !slices.Equal(axes, span(1, rank-1)) && !slices.Equal(axes, span(2, rank)) {
 		return nil, fmt.Errorf("unsupported reduction of shape %v over axes %v: expected all spatial axes of images or sequences", x.dims(), axes)
 	}
-	switch {
-	case keep && inFront:
-		return nil, errors.New("keepdims is not supported for channels-last input")
-	case keep:
-		return r.globalPool(x, moduleOf(n.Name), how, pointOf(x)), nil
+	x = r.arranged(x, orderFor(axes[0] == 1))
+	out := r.globalPool(x, moduleOf(n.Name), how, plain)
+	if !keep {
+		return out, nil
 	}
-	return r.globalPool(x, moduleOf(n.Name), how, plain), nil
+	dims := slices.Clone(x.dims())
+	for _, axis := range axes {
+		dims[axis-1] = 1
+	}
+	return r.view(n, out, dims, 0), nil
+}
+
+// orderFor returns the order of an image or a sequence, depending on whether its ONNX axis 1 is spatial.
+func orderFor(spatial bool) order {
+	if spatial {
+		return plain
+	}
+	return first
 }
 
 // pad imports the zero padding of images or sequences.
@@ -320,9 +350,16 @@ func (r *importer) pad(n *node, x *term) (_ *term, err error) {
 	if mode != "constant" || value != 0 || n.has(3) {
 		return nil, fmt.Errorf("unsupported mode %s with value %v: only zero padding of the spatial axes is supported", mode, value)
 	}
-	half := len(x.shape) + 1 // with the batch
-	if len(pads) != 2*half || pads[0]|pads[1]|pads[half]|pads[half+1] != 0 || slices.Min(pads) < 0 || slices.Max(pads) > maxWindow {
-		return nil, fmt.Errorf("unsupported pads %v: only the spatial axes can be padded, by 0 to %d", pads, maxWindow)
+	rank := len(x.dims())
+	if rank < 2 || rank > 3 || len(pads) != 2*(rank+1) || pads[0]|pads[rank+1] != 0 || slices.Min(pads) < 0 || slices.Max(pads) > maxWindow {
+		return nil, fmt.Errorf("unsupported pads %v for shape %v: only images and sequences can be padded, by 0 to %d", pads, x.dims(), maxWindow)
 	}
-	return r.zeroPadded(x, n, slices.Concat(pads[2:half], pads[half+2:])), nil
+	before, after := pads[1:rank+1], pads[rank+2:]
+	switch front, back := before[0]|after[0] != 0, before[rank-1]|after[rank-1] != 0; {
+	case front && back:
+		return nil, fmt.Errorf("unsupported pads %v: only the spatial axes can be padded", pads)
+	case front || !back && x.order == plain:
+		return r.zeroPadded(r.arranged(x, plain), n, slices.Concat(before[:rank-1], after[:rank-1])), nil
+	}
+	return r.zeroPadded(r.arranged(x, first), n, slices.Concat(before[1:], after[1:])), nil
 }

@@ -1,6 +1,7 @@
 package onnx
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -12,13 +13,16 @@ import (
 
 // finish returns the model once all nodes are converted.
 func (r *importer) finish(loss string) (*Imported, error) {
-	m := &Imported{Weights: r.weights}
+	m := &Imported{Weights: r.weights, pixels: r.pixels}
 	for _, out := range r.graph.Output {
 		t := r.terms[out.Name]
-		if t == nil || t.constant != nil || t.sizes != nil {
+		if t == nil || t.constant != nil {
 			return nil, fmt.Errorf("the output %q does not depend on the input", out.Name)
 		}
-		if len(t.shape) != 1 {
+		if t.order == viewed && len(t.base.shape) == 1 && (len(t.shape) == 0 || slices.Max(t.shape) == t.base.shape[0]) {
+			t = t.base // a vector with more or fewer axes of size 1
+		}
+		if len(t.shape) != 1 || t.order == viewed {
 			return nil, fmt.Errorf("the output must be a vector per sample, got shape %v", t.dims())
 		}
 		o := ImportedOutput{Name: out.Name, Loss: loss, Len: t.shape[0]}
@@ -136,13 +140,19 @@ var weightNames = []string{".weight", "/kernel", "/gamma", "/embeddings"}
 // nameOf derives a layer name for a node with weights, without the weight suffix or the operator.
 func nameOf(n *node) string {
 	if len(n.Input) > 1 {
-		for _, end := range weightNames {
-			if layer, ok := strings.CutSuffix(n.Input[1], end); ok {
-				return layer
-			}
-		}
+		return cmp.Or(layerOf(n.Input[1]), moduleOf(n.Name))
 	}
 	return moduleOf(n.Name)
+}
+
+// layerOf returns the name of a weight without its suffix, or "" if the suffix is not one of weightNames.
+func layerOf(weight string) string {
+	for _, end := range weightNames {
+		if layer, ok := strings.CutSuffix(weight, end); ok {
+			return layer
+		}
+	}
+	return ""
 }
 
 // moduleOf returns the module path in the name of a node or value, without the operator.

@@ -1,6 +1,7 @@
 package onnx
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,22 +9,25 @@ import (
 	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 )
 
-// Constant folding. PyTorch's older exporter computes the padding of a layer from constants, in a dozen nodes.
+// Constant folding. Exporters compute paddings and target shapes from constants and from the shapes of values, in dozens of nodes.
 
 // array is a small row-major integer constant.
 type array struct{ shape, data []int }
 
 // folds maps each operator that can be constant-folded to its implementation.
 var folds = map[string]func(n *node, in []array) (array, error){
-	"Add":             elementwise(func(a, b int) int { return a + b }),
+	"Add":             arithmetic(func(a, b int) int { return a + b }),
 	"Concat":          concatenated,
 	"ConstantOfShape": constantOfShape,
+	"Div":             divided,
+	"Equal":           elementwise(2, func(v []int) int { return map[bool]int{true: 1}[v[0] == v[1]] }),
 	"Gather":          gathered,
-	"Mul":             elementwise(func(a, b int) int { return a * b }),
+	"Mul":             arithmetic(func(a, b int) int { return a * b }),
 	"Shape":           func(_ *node, in []array) (array, error) { return listOf(in[0].shape...), nil },
 	"Slice":           sliced,
-	"Sub":             elementwise(func(a, b int) int { return a - b }),
+	"Sub":             arithmetic(func(a, b int) int { return a - b }),
 	"Transpose":       transposed,
+	"Where":           elementwise(3, func(v []int) int { return v[2-v[0]&1] }),
 }
 
 func listOf(data ...int) array { return array{[]int{len(data)}, data} }
@@ -66,31 +70,42 @@ func (n *node) array(i int) (a array, ok bool) {
 	return array{shape, toInts(data)}, err == nil
 }
 
-// elementwise folds a binary operator on two arrays of the same shape, or on an array and a scalar.
-func elementwise(f func(a, b int) int) func(n *node, in []array) (array, error) {
+// elementwise folds an operator on count arrays, each of which has the shape of the result or a single element. Booleans are 0 and 1.
+func elementwise(count int, f func(v []int) int) func(n *node, in []array) (array, error) {
 	return func(_ *node, in []array) (array, error) {
-		if len(in) != 2 {
-			return array{}, fmt.Errorf("got %d inputs, expected 2", len(in))
+		if len(in) != count {
+			return array{}, fmt.Errorf("got %d inputs, expected %d", len(in), count)
 		}
-		a, b := in[0], in[1]
-		out := array{shape: a.shape}
-		if len(b.shape) > len(a.shape) {
-			out.shape = b.shape
-		}
-		if !slices.Equal(a.shape, b.shape) && len(a.data) != 1 && len(b.data) != 1 {
-			return out, fmt.Errorf("incompatible constant shapes %v and %v", a.shape, b.shape)
-		}
-		if len(a.data) == 0 || len(b.data) == 0 {
-			return out, errors.New("an input constant is empty")
-		}
-		if len(a.shape) == len(b.shape) && len(b.data) > 1 {
-			out.shape = b.shape
-		}
-		for i := range max(len(a.data), len(b.data)) {
-			out.data = append(out.data, f(a.data[i%len(a.data)], b.data[i%len(b.data)]))
+		largest := slices.MaxFunc(in, func(a, b array) int { return cmp.Or(len(a.data)-len(b.data), len(a.shape)-len(b.shape)) })
+		out, v := array{shape: largest.shape}, make([]int, count)
+		for i := range largest.data {
+			for j, a := range in {
+				if len(a.data) != 1 && !slices.Equal(a.shape, out.shape) {
+					return out, fmt.Errorf("incompatible constant shapes %v and %v", a.shape, out.shape)
+				}
+				v[j] = a.data[i%len(a.data)]
+			}
+			out.data = append(out.data, f(v))
 		}
 		return out, nil
 	}
+}
+
+// arithmetic folds a binary operator whose inputs must be known numbers.
+func arithmetic(f func(a, b int) int) func(n *node, in []array) (array, error) {
+	return func(n *node, in []array) (array, error) {
+		if slices.ContainsFunc(in, func(a array) bool { return slices.Contains(a.data, batchSize) }) {
+			return array{}, errBatchSize
+		}
+		return elementwise(2, func(v []int) int { return f(v[0], v[1]) })(n, in)
+	}
+}
+
+func divided(n *node, in []array) (array, error) {
+	if slices.Contains(in[len(in)-1].data, 0) {
+		return array{}, errors.New("division by zero")
+	}
+	return arithmetic(func(a, b int) int { return a / b })(n, in)
 }
 
 func concatenated(n *node, in []array) (array, error) {

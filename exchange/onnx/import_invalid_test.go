@@ -53,7 +53,7 @@ func op(kind, out, in string, attributes ...*attribute) *onnxpb.NodeProto {
 func TestUnsupportedGraphsAreRejectedWithTheCause(t *testing.T) {
 	pooled := op("GlobalAveragePool", "y", "a")
 	for want, nodes := range map[string][]*onnxpb.NodeProto{
-		"unsupported ONNX operators: CumSum (2), STFT (1), other.Relu (1)": {
+		"unsupported ONNX operators: CumSum (2), STFT (1), other.Relu (1); the first is node \"n\"\nChange this part of the model": {
 			op("CumSum", "a", "x"), op("CumSum", "b", "a"), op("STFT", "c", "b"), {OpType: "Relu", Domain: "other", Input: []string{"c"}, Output: []string{"y"}},
 		},
 		`node "n", Relu: input 0, "a", is undefined: it is missing, or the graph has a cycle`: {op("Relu", "b", "a"), op("Relu", "a", "b"), op("Add", "y", "a b")},
@@ -77,9 +77,18 @@ func TestUnsupportedGraphsAreRejectedWithTheCause(t *testing.T) {
 		"output_padding is [-1 0], expected 2 integers between 0 and 4096": {op("ConvTranspose", "a", "x w", integers("output_padding", -1, 0)), pooled},
 		"output_padding: [0, 1]":                                           {op("ConvTranspose", "a", "x w", integers("output_padding", 0, 1)), pooled},
 		"sample shape [-4 -4 2] is empty or too large":                     {op("ConvTranspose", "a", "x w", integers("pads", 5, 5, 5, 5)), pooled},
-		"unsupported normalization of shape [2 4 4] from axis -1":          {op("LayerNormalization", "a", "x w"), pooled},
+		"unsupported normalization of shape [2 4 4] from axis 1":           {op("LayerNormalization", "a", "x w", integer("axis", 1)), pooled},
+		"a cast to INT64 changes the values":                               {op("Cast", "a", "x", integer("to", 7)), pooled},
+		"keep_aspect_ratio_policy must be stretch":                         {op("Resize", "a", "x half half twice", str("keep_aspect_ratio_policy", "not_larger")), pooled},
+		"the model computes with the batch size":                           {op("Shape", "s", "x", integer("end", 1)), op("Div", "a", "x s"), pooled},
+		"mixes the batch axis with other axes":                             {list("s", 4, -1), op("Reshape", "y", "x s")},
+		"the batch must be the first axis":                                 {op("Transpose", "a", "x", integers("perm", 1, 0, 2, 3)), pooled},
+		"only the first or last step of a sequence can be selected":        {op("Gather", "a", "x index1", integer("axis", 2)), pooled},
+		"in PyTorch, set batch_first=True":                                 {op("LSTM", "y", "x w w")},
+		"unsupported repeats [1 2 8 8]":                                    {op("Tile", "a", "x twice"), pooled},
+		"division by zero":                                                 {list("zero", 0), op("Div", "s", "index1 zero"), op("Reshape", "y", "x s")},
 		"input shape [2 4 4] does not match slopes of shape [1 1 3]":       {op("PRelu", "a", "x slopes"), pooled},
-		"unsupported slice of shape [2 4 4] along axes [1]":                {op("Slice", "a", "x index1 index1 index1"), pooled},
+		"unsupported slice of shape [2 4 4] along axes [1]":                {op("Slice", "a", "x index1 index2 index1"), pooled},
 		"the slice of shape [2 4 4] is empty":                              {op("Slice", "a", "x index1 index1 index2"), pooled},
 		"input 1 is missing":                                               {op("Conv", "y", "x")},
 	} {

@@ -3,7 +3,6 @@ package onnx
 import (
 	"fmt"
 	"io"
-	"path"
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
@@ -23,12 +22,16 @@ func (m *Imported) Job(name, file, command string) string {
 	line("name: %s\n", name)
 	line("%s\n", m.data())
 	line("# If you change the units of the last layer to match your classes, that layer is trained from scratch.\nmodel:")
+	if len(m.Input) == 3 && !m.pixels {
+		line("  # dlnode loads pixels from 0 to 1. If the model expects pixels from 0 to 255, uncomment the next line:")
+		line("  # - rescaling: {scale: 255}")
+	}
 	if len(m.Input) == 3 && m.Input[2] == 3 {
 		line("  # Models pretrained on ImageNet usually expect normalized pixels. If so, uncomment the next line:")
 		line("  # - normalization: {mean: [0.485, 0.456, 0.406], variance: [0.052441, 0.050176, 0.050625]}")
 	}
 	for _, l := range m.Layers {
-		line("  - %s", jobtext.Layer(l))
+		line("  - %s", layerText(l))
 	}
 	if last := m.lastLayer(); last != "" {
 		line("# trainable_from: %s # train only the last layer: faster, and enough for a small dataset; try a learning rate of 0.003", jobtext.Text(last))
@@ -47,12 +50,24 @@ func (m *Imported) Job(name, file, command string) string {
 	return b.String()
 }
 
+// layerText formats a layer, including the one that a bidirectional layer wraps.
+func layerText(l nn.LayerSpec) string {
+	both, ok := l.(*nn.Bidirectional)
+	if !ok {
+		return jobtext.Layer(l)
+	}
+	wrapper := *both // it has a name, so its text has braces
+	wrapper.Layer = nil
+	return strings.Replace(jobtext.Layer(&wrapper), "{", "{layer: {"+jobtext.Layer(both.Layer)+"}, ", 1)
+}
+
 // lastLayer returns the name of the last layer with weights, or "" if it is the only one or the model has several outputs.
 func (m *Imported) lastLayer() string {
 	if len(m.Weights) == 0 || len(m.Outputs) > 0 {
 		return ""
 	}
-	first, last := path.Dir(m.Weights[0].Name), path.Dir(m.Weights[len(m.Weights)-1].Name)
+	first, _, _ := strings.Cut(m.Weights[0].Name, "/")
+	last, _, _ := strings.Cut(m.Weights[len(m.Weights)-1].Name, "/")
 	if first == last {
 		return ""
 	}
@@ -103,7 +118,11 @@ func (m *Imported) data() string {
 		color := map[int]string{1: "gray", 3: "rgb"}[m.Input[2]]
 		return fmt.Sprintf("data: {image_folder: {path: photos, size: [%d, %d], color: %s}} # replace with your data: one folder per class", m.Input[0], m.Input[1], color)
 	}
-	return fmt.Sprintf("data: {npz: {path: data.npz}} # replace with your data: samples of shape %v", m.Input)
+	scale := ""
+	if m.pixels {
+		scale = ", scale: 255"
+	}
+	return fmt.Sprintf("data: {npz: {path: data.npz%s}} # replace with your data: samples of shape %v", scale, m.Input)
 }
 
 // WriteWeights writes the weights as a safetensors file.

@@ -20,7 +20,7 @@ const (
 // channelsFirst reports whether an input with the given sample dimensions has its channels before the spatial or time axes. An input
 // with two dimensions need not be a sequence.
 func (r *importer) channelsFirst(input string, axes []int) bool {
-	switch r.layoutOf(input) {
+	switch r.layoutOf(input, len(axes)) {
 	case front:
 		return true
 	case back:
@@ -31,7 +31,7 @@ func (r *importer) channelsFirst(input string, axes []int) bool {
 }
 
 // layoutOf follows an input through the operators that preserve its axes.
-func (r *importer) layoutOf(input string) layout {
+func (r *importer) layoutOf(input string, rank int) layout {
 	same := map[string]bool{input: true} // values with the axes of the input
 	for _, n := range r.nodes {
 		if !slices.ContainsFunc(n.Input, func(in string) bool { return same[in] }) {
@@ -45,11 +45,15 @@ func (r *importer) layoutOf(input string) layout {
 		case "MatMul":
 			return back
 		case "Concat":
-			if axis := (&node{NodeProto: n, read: map[string]bool{}}).integer("axis", 1); axis != 1 {
+			if axis := inspect(n).integer("axis", 1); axis != 1 {
 				return back
 			}
 			same[n.Output[0]] = true // axis 1 may also be the time axis
-		case "Flatten", "Gemm", "ReduceMax", "ReduceMean", "Reshape", "Shape", "Squeeze", "Unsqueeze": // these discard the layout
+		case "Unsqueeze":
+			if rank == 3 { // Keras adds an axis to images for upsampling
+				return back
+			}
+		case "Flatten", "Gemm", "ReduceMax", "ReduceMean", "Reshape", "Shape", "Squeeze": // these discard the layout
 		default:
 			same[n.Output[0]] = true
 		}

@@ -16,6 +16,9 @@ type node struct {
 	read map[string]bool
 }
 
+// inspect returns a node for reading attributes before the conversion.
+func inspect(p *onnxpb.NodeProto) *node { return &node{NodeProto: p, read: map[string]bool{}} }
+
 func (n *node) attribute(name string) *onnxpb.AttributeProto {
 	n.read[name] = true
 	for _, a := range n.Attribute {
@@ -89,13 +92,36 @@ func (n *node) term(i int) (*term, error) {
 	return n.r.terms[n.Input[i]], nil
 }
 
-// values returns an input that is not a constant.
-func (n *node) values(i int) (*term, error) {
+// anyValues returns an input that is not a constant. It may be any view.
+func (n *node) anyValues(i int) (*term, error) {
 	t, err := n.term(i)
-	if err == nil && (t.constant != nil || t.sizes != nil) {
+	if err == nil && t.constant != nil {
 		err = fmt.Errorf("input %d must be the output of a layer, not a constant", i)
 	}
 	return t, err
+}
+
+// samples is like anyValues, but the batch must be the first axis.
+func (n *node) samples(i int) (*term, error) {
+	t, err := n.anyValues(i)
+	if err == nil && (t.batch > 0 || len(t.dims()) == 0) {
+		err = errors.New("the batch must be the first axis of the input, followed by at least one more")
+	}
+	return t, err
+}
+
+// values is like samples, but the result is not a view.
+func (n *node) values(i int) (*term, error) {
+	t, err := n.samples(i)
+	if err != nil {
+		return nil, err
+	}
+	return n.r.settled(t), nil
+}
+
+// isLast reports whether the node's output is an output of the graph, and no other node reads it.
+func (n *node) isLast() bool {
+	return n.r.uses[n.Output[0]] == 1 && slices.ContainsFunc(n.r.graph.Output, func(o *onnxpb.ValueInfoProto) bool { return o.Name == n.Output[0] })
 }
 
 // isConstant reports whether an input is a constant.
@@ -114,10 +140,22 @@ func (n *node) constant(i int) ([]float32, []int, error) {
 	if err == nil {
 		err = n.r.count(t.constant, len(v))
 	}
+	if err == nil && isInteger(t.constant) && slices.Contains(v, batchSize) {
+		err = errBatchSize
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("constant %q: %w", n.Input[i], err)
 	}
 	return v, toInts(t.constant.Dims), nil
+}
+
+var errBatchSize = errors.New("the model computes with the batch size, but each sample must be independent of its batch")
+
+// indexTypes are the types of shapes and indices.
+var indexTypes = []onnxpb.TensorProto_DataType{onnxpb.TensorProto_INT32, onnxpb.TensorProto_INT64}
+
+func isInteger(t *onnxpb.TensorProto) bool {
+	return slices.Contains(indexTypes, onnxpb.TensorProto_DataType(t.DataType))
 }
 
 // count tracks how many elements were copied from constants. It fails if that far exceeds what the file holds: thousands of layers may
@@ -157,14 +195,12 @@ func (n *node) scalar(i int, attribute string, fallback float32) (float32, error
 	return v[0], nil
 }
 
-// list returns an input that is an integer constant or was computed from a shape.
+// list returns an input that is a short integer constant.
 func (n *node) list(i int) ([]int, error) {
 	t, err := n.term(i)
 	switch {
 	case err != nil:
 		return nil, err
-	case t.sizes != nil:
-		return t.sizes, nil
 	case t.constant == nil:
 		return nil, fmt.Errorf("input %d must be a constant", i)
 	}

@@ -8,27 +8,35 @@ import (
 )
 
 func (r *importer) layerNormalization(n *node, x *term) (*term, error) {
-	n.attribute("stash_type") // precision of the sums
-	x = r.withUnitAxis(x)
-	dims := x.dims()
-	if axis := n.integer("axis", -1); x.order != plain && x.order != flat || axis != -1 && axis != len(dims) {
-		return nil, fmt.Errorf("unsupported normalization of shape %v from axis %d: only the last axis is supported", dims, axis)
-	}
 	l := nn.NewLayerNormalization()
 	l.Epsilon, l.Center = shortest(n.number("epsilon", 1e-5)), n.has(2)
-	width := dims[len(dims)-1]
-	gamma, err := n.vector(1, width)
-	if err != nil {
-		return nil, err
+	if l.Center {
+		return r.normalized(n, x, l, "gamma", "beta")
+	}
+	return r.normalized(n, x, l, "gamma")
+}
+
+func (r *importer) rmsNormalization(n *node, x *term) (*term, error) {
+	l := nn.NewRMSNormalization()
+	l.Epsilon = shortest(n.number("epsilon", 1e-5))
+	return r.normalized(n, x, l, "scale")
+}
+
+// normalized appends a layer that normalizes the last axis. Its tensors are the node's further inputs.
+func (r *importer) normalized(n *node, x *term, l nn.LayerSpec, tensors ...string) (*term, error) {
+	n.attribute("stash_type") // precision of the sums
+	x = r.channelsLast(x)
+	dims := x.dims()
+	if axis := n.integer("axis", -1); axis != -1 && axis != len(dims) {
+		return nil, fmt.Errorf("unsupported normalization of shape %v from axis %d: only the last axis is supported", dims, axis)
 	}
 	out := r.as(l, nameOf(n), x.order, x.shape, x)
-	r.weight(out.layer, "gamma", x.reorder(gamma, 1), width)
-	if l.Center {
-		beta, err := n.vector(2, width)
+	for i, what := range tensors {
+		v, err := n.vector(1+i, dims[len(dims)-1])
 		if err != nil {
 			return nil, err
 		}
-		r.weight(out.layer, "beta", x.reorder(beta, 1), width)
+		r.weight(out.layer, what, x.reorder(v, 1), len(v))
 	}
 	return out, nil
 }

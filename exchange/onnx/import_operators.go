@@ -19,10 +19,13 @@ var operators map[string]operator
 // operator converts a node and returns its output.
 type operator func(r *importer, n *node) (*term, error)
 
-// unary adapts the conversion of an operator whose first input, x, must not be a constant.
-func unary(convert func(r *importer, n *node, x *term) (*term, error)) operator {
+// conversionOf converts a node whose first input, x, is not a constant.
+type conversionOf func(r *importer, n *node, x *term) (*term, error)
+
+// reading returns an operator that reads x with input: [node.anyValues], [node.samples] or [node.values].
+func reading(input func(n *node, i int) (*term, error), convert conversionOf) operator {
 	return func(r *importer, n *node) (*term, error) {
-		x, err := n.values(0)
+		x, err := input(n, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -30,9 +33,14 @@ func unary(convert func(r *importer, n *node, x *term) (*term, error)) operator 
 	}
 }
 
+// anyShape, batched and unary adapt a conversion for which x may be any view, a view that starts with the batch axis, or no view.
+func anyShape(convert conversionOf) operator { return reading((*node).anyValues, convert) }
+func batched(convert conversionOf) operator  { return reading((*node).samples, convert) }
+func unary(convert conversionOf) operator    { return reading((*node).values, convert) }
+
 // spatial is like unary, but x must be an image or a sequence.
-func spatial(convert func(r *importer, n *node, x *term) (*term, error)) operator {
-	return unary(func(r *importer, n *node, x *term) (*term, error) {
+func spatial(convert conversionOf) operator {
+	return batched(func(r *importer, n *node, x *term) (*term, error) {
 		x, err := r.image(x)
 		if err != nil {
 			return nil, err
@@ -44,20 +52,23 @@ func spatial(convert func(r *importer, n *node, x *term) (*term, error)) operato
 func init() {
 	operators = map[string]operator{
 		"Add":                (*importer).sum,
-		"AveragePool":        unary((*importer).averagePool),
-		"BatchNormalization": unary((*importer).batchNormalization),
+		"AveragePool":        sliding((*importer).averagePool),
+		"BatchNormalization": batched((*importer).batchNormalization),
 		"Cast":               (*importer).cast,
-		"Clip":               unary((*importer).clip),
+		"Clip":               anyShape((*importer).clip),
 		"Concat":             (*importer).concat,
 		"Constant":           (*importer).constant,
 		"ConstantOfShape":    (*importer).onlyFolded,
-		"Conv":               unary((*importer).conv),
+		"Conv":               sliding((*importer).conv),
 		"ConvTranspose":      spatial((*importer).convTranspose),
 		"Div":                (*importer).quotient,
-		"Dropout":            unary((*importer).dropout),
+		"Dropout":            anyShape((*importer).dropout),
 		"Elu":                (*importer).elu,
+		"Equal":              (*importer).onlyFolded,
 		"Exp":                function("exponential"),
-		"Flatten":            unary((*importer).flatten),
+		"Expand":             batched((*importer).expand),
+		"Flatten":            batched((*importer).flatten),
+		"GRU":                (*importer).recurrent,
 		"Gather":             (*importer).gather,
 		"Gelu":               (*importer).gelu,
 		"Gemm":               (*importer).gemm,
@@ -66,39 +77,43 @@ func init() {
 		"HardSigmoid":        (*importer).hardSigmoid,
 		"HardSwish":          function("hard_swish"),
 		"Identity":           (*importer).identity,
+		"LSTM":               (*importer).recurrent,
 		"LayerNormalization": unary((*importer).layerNormalization),
 		"LeakyRelu":          unary((*importer).leakyRelu),
 		"LogSoftmax":         unary((*importer).logSoftmax),
 		"MatMul":             (*importer).matMul,
 		"Max":                (*importer).max,
-		"MaxPool":            unary((*importer).maxPool),
+		"MaxPool":            sliding((*importer).maxPool),
 		"Mean":               (*importer).mean,
 		"Mul":                (*importer).product,
 		"PRelu":              unary((*importer).prelu),
-		"Pad":                spatial((*importer).pad),
+		"Pad":                batched((*importer).pad),
+		"RMSNormalization":   unary((*importer).rmsNormalization),
 		"ReduceMax":          reduction(maximum),
 		"ReduceMean":         reduction(average),
 		"Relu":               function("relu"),
 		"Reshape":            (*importer).reshape,
 		"Resize":             spatial((*importer).resize),
-		"Shape":              unary((*importer).shapeOf),
+		"Shape":              anyShape((*importer).shapeOf),
 		"Sigmoid":            function("sigmoid"),
-		"Slice":              (*importer).slice,
+		"Slice":              anyShape((*importer).slice),
 		"Softmax":            unary((*importer).softmax),
 		"Softplus":           function("softplus"),
 		"Squeeze":            (*importer).squeeze,
 		"Sub":                (*importer).difference,
 		"Sum":                (*importer).sum,
 		"Tanh":               function("tanh"),
+		"Tile":               batched((*importer).tile),
 		"Transpose":          (*importer).transpose,
 		"Unsqueeze":          (*importer).unsqueeze,
 		"Upsample":           spatial((*importer).resize),
+		"Where":              (*importer).onlyFolded,
 	}
 }
 
 // function returns the conversion of an activation function.
 func function(name string) operator {
-	return unary(func(r *importer, _ *node, x *term) (*term, error) { return r.apply(name, x), nil })
+	return anyShape(func(r *importer, _ *node, x *term) (*term, error) { return r.apply(name, x), nil })
 }
 
 // withParameters imports an activation function whose parameters must have the fixed values of package nn.
@@ -128,10 +143,12 @@ func (r *importer) hardSigmoid(n *node) (*term, error) {
 }
 
 func (r *importer) gelu(n *node) (*term, error) {
-	if n.str("approximate", "none") != "none" {
-		return nil, errors.New("only the exact GELU is supported, not an approximation")
+	approximation := n.str("approximate", "none")
+	name, ok := map[string]string{"none": "gelu", "tanh": "gelu_tanh"}[approximation]
+	if !ok {
+		return nil, fmt.Errorf("approximate must be none or tanh, got %q", approximation)
 	}
-	return function("gelu")(r, n)
+	return function(name)(r, n)
 }
 
 // clip imports Clip as relu or relu6.
@@ -150,8 +167,11 @@ func (r *importer) clip(n *node, x *term) (*term, error) {
 }
 
 func (r *importer) softmax(n *node, x *term) (*term, error) {
-	rank := len(x.dims())
-	if axis := n.integer("axis", -1); x.order != plain || axis != rank && axis != -1 {
+	rank, usual := len(x.dims()), -1
+	if 0 < r.opset && r.opset < 13 {
+		usual = 1
+	}
+	if axis := n.integer("axis", usual); x.order != plain || axis != rank && axis != -1 {
 		return nil, fmt.Errorf("unsupported softmax of shape %v over axis %d: only the last axis is supported", x.dims(), axis)
 	}
 	return r.apply("softmax", x), nil
@@ -159,26 +179,46 @@ func (r *importer) softmax(n *node, x *term) (*term, error) {
 
 // logSoftmax imports a final LogSoftmax as softmax, because the losses expect probabilities.
 func (r *importer) logSoftmax(n *node, x *term) (*term, error) {
-	if r.uses[n.Output[0]] != 1 || !slices.ContainsFunc(r.graph.Output, func(o *onnxpb.ValueInfoProto) bool { return o.Name == n.Output[0] }) {
+	if !n.isLast() {
 		return nil, errors.New("this operator is supported only at the end of the model")
 	}
-	r.notes = append(r.notes, "the file outputs log-probabilities; the imported model outputs probabilities, which the losses expect")
+	r.note("the file outputs log-probabilities; the imported model outputs probabilities, which the losses expect")
 	return r.softmax(n, x)
 }
 
 func (r *importer) identity(n *node) (*term, error) {
-	t, err := n.term(0)
+	return n.term(0)
+}
+
+// cast converts a constant. For other values it is the identity, because they are all float32 in dlnode.
+func (r *importer) cast(n *node) (*term, error) {
+	n.attribute("saturate") // affects only 8-bit floats
+	x, err := n.term(0)
 	if err != nil {
 		return nil, err
 	}
-	return r.same(n, t), nil
-}
-
-// cast is the identity: all values are float32 in dlnode.
-func (r *importer) cast(n *node) (*term, error) {
-	n.attribute("to")
-	n.attribute("saturate")
-	return r.identity(n)
+	to := onnxpb.TensorProto_DataType(n.integer("to", 0))
+	half := to == onnxpb.TensorProto_FLOAT16 || to == onnxpb.TensorProto_BFLOAT16
+	if half {
+		r.note("the file casts values to 16 bits; the imported model computes in float32")
+	}
+	toFloat := half || to == floatType || to == onnxpb.TensorProto_DOUBLE
+	switch {
+	case !toFloat && (x.constant == nil || !slices.Contains(indexTypes, to)):
+		return nil, fmt.Errorf("a cast to %v changes the values, and no layer does that", to)
+	case x.constant == nil || isInteger(x.constant) != toFloat:
+		return x, nil
+	}
+	v, shape, err := n.constant(0)
+	out := floatConstant(v, shape...)
+	if !toFloat {
+		out = intConstant(make([]int64, len(v)), shape...)
+		for i := range v {
+			out.constant.Int64Data[i] = int64(v[i])
+		}
+	}
+	r.counted[out.constant] = true // its source is already counted
+	return out, err
 }
 
 func (r *importer) constant(n *node) (*term, error) {
@@ -210,7 +250,10 @@ func (r *importer) dropout(n *node, x *term) (*term, error) {
 	n.attribute("seed")
 	rate, err := n.scalar(1, "ratio", 0)
 	if err != nil || rate == 0 {
-		return r.same(n, x), err
+		return x, err
+	}
+	if x, err = n.values(0); err != nil {
+		return nil, err
 	}
 	return r.signPreserving(nn.NewDropout(float64(rate)), moduleOf(n.Name), x.order, x.shape, x), nil
 }
@@ -278,9 +321,9 @@ func (r *importer) dense(n *node, w []float32, shape []int) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	x = r.withUnitAxis(x)
+	x = r.channelsLast(x)
 	last := len(x.dims()) - 1
-	if len(shape) != 2 || len(w) == 0 || x.dims()[last] != shape[0] || x.order == first || x.order == pooled {
+	if len(shape) != 2 || len(w) == 0 || x.dims()[last] != shape[0] {
 		return nil, fmt.Errorf("input shape %v does not match weights of shape %v: the weights must apply to the last axis", x.dims(), shape)
 	}
 	l := nn.NewDense(shape[1], "linear")
@@ -304,8 +347,11 @@ func (r *importer) addBias(t *term, bias []float32) bool {
 func (r *importer) batchNormalization(n *node, x *term) (*term, error) {
 	n.integer("spatial", 1)
 	n.integer("training_mode", 0)
-	if x.order == plain && len(x.shape) > 1 {
-		return nil, fmt.Errorf("unsupported input shape %v: expected images or vectors", x.shape)
+	if (x.order == plain || x.order == viewed) && len(x.shape) > 1 {
+		var err error
+		if x, err = r.image(x); err != nil {
+			return nil, err
+		}
 	}
 	l := nn.NewBatchNormalization()
 	l.Epsilon, l.Momentum = shortest(n.number("epsilon", 1e-5)), shortest(n.number("momentum", 0.9))

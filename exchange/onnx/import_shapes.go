@@ -1,6 +1,7 @@
 package onnx
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,9 +11,9 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// shapeOf imports Shape as a list of sizes. Exporters compute the target of a Reshape from it with Gather, Concat and so on.
+// shapeOf imports Shape as a constant. Exporters compute the target of a Reshape from it with Gather, Concat and so on.
 func (r *importer) shapeOf(n *node, x *term) (*term, error) {
-	all := append([]int{openSize}, x.dims()...)
+	all := x.full()
 	start, end := n.integer("start", 0), n.integer("end", len(all))
 	if start < 0 {
 		start += len(all)
@@ -23,42 +24,49 @@ func (r *importer) shapeOf(n *node, x *term) (*term, error) {
 	if start < 0 || end > len(all) || start >= end {
 		return nil, fmt.Errorf("invalid axis range [%d, %d)", start, end)
 	}
-	return &term{sizes: all[start:end]}, nil
+	return intConstant(toInt64s(all[start:end]), end-start), nil
 }
 
+// gather imports Gather as an embedding layer, or as the selection of one step.
 func (r *importer) gather(n *node) (*term, error) {
-	from, err := n.list(0)
+	axis := n.integer("axis", 0)
+	if n.isConstant(0) {
+		return r.embedding(n, axis)
+	}
+	x, err := n.anyValues(0)
 	if err != nil {
 		return nil, err
 	}
-	which, err := n.list(1)
-	if err != nil {
-		return nil, err
+	index, ok := n.array(1)
+	if !ok || len(index.data) != 1 || len(index.shape) > 1 {
+		return nil, errors.New("the index must be a single constant")
 	}
-	if n.integer("axis", 0) != 0 {
-		return nil, errors.New("only axis 0 is supported")
-	}
-	sizes, err := pick(from, which)
-	return &term{sizes: sizes}, err
+	return r.selected(n, x, axis, index.data[0], len(index.shape) == 1)
 }
 
-// concat concatenates lists of sizes, or layer outputs along their channels.
+// embedding appends an embedding layer, which looks up the model's input in a constant table.
+func (r *importer) embedding(n *node, axis int) (*term, error) {
+	ids, err := n.values(1)
+	if err != nil {
+		return nil, err
+	}
+	table, shape, err := n.constant(0)
+	if err != nil {
+		return nil, err
+	}
+	if axis != 0 || len(shape) != 2 || len(table) == 0 || !ids.data || ids.order != plain {
+		return nil, fmt.Errorf("unsupported lookup along axis %d of a constant of shape %v: the model's input must select the rows of a matrix", axis, shape)
+	}
+	out := r.as(nn.NewEmbedding(shape[0], shape[1]), cmp.Or(layerOf(n.Input[0]), moduleOf(n.Name)), plain, append(slices.Clone(ids.shape), shape[1]), ids)
+	r.weight(out.layer, "embeddings", table, shape...)
+	return out, checkShape(out.shape)
+}
+
+// concat concatenates float constants, or layer outputs along their channels.
 func (r *importer) concat(n *node) (*term, error) {
 	axis := n.integer("axis", 0)
-	if t, err := n.term(0); err == nil && t.constant != nil && t.constant.DataType == int32(onnxpb.TensorProto_FLOAT) {
+	if n.isConstant(0) {
 		return n.factorList()
-	} else if err == nil && (t.sizes != nil || t.constant != nil) {
-		sizes := []int{}
-		for i := range n.Input {
-			list, err := n.list(i)
-			if err != nil {
-				return nil, err
-			}
-			if sizes = append(sizes, list...); len(sizes) > maxAxes {
-				return nil, errors.New("the list is too long")
-			}
-		}
-		return &term{sizes: sizes}, nil
 	}
 	terms, err := r.all(n)
 	if err != nil {
@@ -83,7 +91,7 @@ func (r *importer) concat(n *node) (*term, error) {
 		nonNegative = nonNegative && t.nonNegative
 	}
 	if len(terms) == 1 {
-		return r.same(n, x), nil
+		return x, nil
 	}
 	out := r.as(nn.NewConcat(), moduleOf(n.Name), x.order, shape, terms...)
 	out.nonNegative = nonNegative
@@ -105,17 +113,26 @@ func (n *node) factorList() (*term, error) {
 	return floatConstant(list, len(list)), nil
 }
 
-// all returns all inputs, none of which may be a constant.
+// all returns all inputs, none of which may be a constant. Those whose layout differs get the layout of the largest one.
 func (r *importer) all(n *node) (all []*term, err error) {
+	var largest *term
 	for i := range n.Input {
-		t, err := n.values(i)
+		t, err := n.samples(i)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, t)
+		if all = append(all, t); t.order != viewed && (largest == nil || volume(t.shape) > volume(largest.shape)) {
+			largest = t
+		}
 	}
 	if len(all) == 0 {
 		return nil, errors.New("the node has no inputs")
+	}
+	for i, t := range all {
+		if largest != nil && (largest.order == first || largest.order == plain) && len(t.dims()) == len(largest.dims()) && !compatible(largest, t) {
+			t = r.arranged(t, largest.order)
+		}
+		all[i] = r.settled(t)
 	}
 	return all, nil
 }
@@ -124,18 +141,20 @@ func (r *importer) flatten(n *node, x *term) (*term, error) {
 	if axis := n.integer("axis", 1); axis != 1 && axis != -len(x.dims()) {
 		return nil, fmt.Errorf("axis must be 1, got %d", axis)
 	}
-	return r.shaped(n, x, []int{volume(x.shape)})
+	return r.view(n, x, []int{volume(x.shape)}, 0), nil
 }
 
 func (r *importer) reshape(n *node) (*term, error) {
 	n.integer("allowzero", 0)
 	x, err := n.term(0)
-	if err != nil || x.sizes != nil {
-		return r.same(n, x), err
-	}
-	to, err := n.list(1)
 	if err != nil {
 		return nil, err
+	}
+	to := toInts(n.attribute("shape").GetInts())
+	if len(to) == 0 {
+		if to, err = n.list(1); err != nil {
+			return nil, err
+		}
 	}
 	if x.constant != nil {
 		from, size, err := x.constant.Shape()
@@ -145,14 +164,21 @@ func (r *importer) reshape(n *node) (*term, error) {
 		shape, err := resolveShape(to, from, size)
 		return r.reshaped(x, shape), err
 	}
-	if len(to) < 2 {
-		return nil, fmt.Errorf("target shape %v must have a batch dimension and at least one more", to)
+	batch := slices.Index(to, batchSize)
+	if batch < 0 {
+		batch = x.batch
 	}
-	shape, err := resolveShape(to[1:], x.dims(), volume(x.shape)) // to[0] is the batch
+	if batch >= len(to) {
+		return nil, fmt.Errorf("target shape %v has no batch axis", to)
+	}
+	dims, err := resolveShape(slices.Delete(slices.Clone(to), batch, batch+1), x.dims(), volume(x.shape))
 	if err != nil {
 		return nil, err
 	}
-	return r.shaped(n, x, shape)
+	if volume(dims[:batch]) != volume(x.dims()[:x.batch]) || to[batch] > 1 && to[batch] != r.batch && slices.Contains(to, -1) {
+		return nil, fmt.Errorf("the reshape from %v to %v mixes the batch axis with other axes", x.dims(), to)
+	}
+	return r.view(n, x, dims, batch), nil
 }
 
 // resolveShape resolves the target shape of a Reshape of size elements. 0 copies the input dimension, and -1 is inferred.
@@ -192,108 +218,54 @@ func (r *importer) reshaped(x *term, shape []int) *term {
 	return &term{constant: t}
 }
 
-// squeeze and unsqueeze remove and insert axes of size 1. They don't change lists of sizes.
+// squeeze removes axes of size 1. The batch axis remains.
 func (r *importer) squeeze(n *node) (*term, error) {
-	return r.changeUnitAxes(n, func(dims, axes []int) []int {
-		var left []int
-		for i, d := range dims {
-			if axes == nil && d != 1 || axes != nil && !slices.Contains(axes, i+1) {
+	return r.changeUnitAxes(n, func(shape []int) (left []int, err error) {
+		axes, err := n.axes(1, len(shape))
+		for i, d := range shape {
+			switch listed := slices.Contains(axes, i); {
+			case d == batchSize && n.isLast():
+				left = append(left, d)
+			case listed && d != 1:
+				return nil, fmt.Errorf("axis %d is the batch, or its size is not 1", i)
+			case !listed && (d != 1 || axes != nil):
 				left = append(left, d)
 			}
 		}
-		return left
-	}, 0)
+		return left, err
+	})
 }
 
+// unsqueeze inserts axes of size 1.
 func (r *importer) unsqueeze(n *node) (*term, error) {
-	return r.changeUnitAxes(n, func(dims, axes []int) []int {
-		for _, axis := range axes {
-			if axis < 1 || axis > len(dims)+1 {
-				return nil
-			}
-			dims = slices.Insert(slices.Clone(dims), axis-1, 1)
+	return r.changeUnitAxes(n, func(shape []int) ([]int, error) {
+		axes, err := n.axes(1, maxAxes) // only to count them: they refer to the rank of the output
+		if err == nil {
+			axes, err = n.axes(1, len(shape)+len(axes))
 		}
-		return dims
-	}, 1)
+		for _, axis := range axes {
+			shape = slices.Insert(shape, min(axis, len(shape)), 1)
+		}
+		return shape, err
+	})
 }
 
-// changeUnitAxes reshapes samples by f, which receives their shape and the node's axes. If more is 1, the axes refer to the output
-// rank.
-func (r *importer) changeUnitAxes(n *node, f func(dims, axes []int) []int, more int) (*term, error) {
+// changeUnitAxes gives a constant or a value the ONNX shape that f derives from its present one.
+func (r *importer) changeUnitAxes(n *node, f func(shape []int) ([]int, error)) (*term, error) {
 	x, err := n.term(0)
 	if err != nil {
 		return nil, err
 	}
-	if x.sizes != nil {
-		n.attribute("axes")
-		return r.same(n, x), nil
-	}
-	dims, batch := []int(nil), 1
 	if x.constant != nil {
-		dims, batch = toInts(x.constant.Dims), 0
-	} else {
-		dims = x.dims()
+		shape, err := f(toInts(x.constant.Dims))
+		return r.reshaped(x, shape), err
 	}
-	rank := batch + len(dims)
-	if a := n.attribute("axes"); a != nil && more > 0 {
-		rank += len(a.Ints)
-	} else if more > 0 {
-		list, err := n.list(1)
-		if err != nil {
-			return nil, err
-		}
-		rank += len(list)
-	}
-	axes, err := n.axes(1, rank)
+	full, err := f(x.full())
 	if err != nil {
 		return nil, err
 	}
-	if x.constant != nil {
-		for i := range axes {
-			axes[i]++ // as if there were a batch axis
-		}
-		return r.reshaped(x, f(dims, axes)), nil
-	}
-	shape := f(dims, axes)
-	if len(shape) == 0 {
-		return nil, fmt.Errorf("cannot apply the operator to input shape %v with axes %v", x.dims(), axes)
-	}
-	return r.shaped(n, x, shape)
-}
-
-// shaped returns a term with the same elements in the same order, but a different ONNX shape.
-func (r *importer) shaped(n *node, x *term, dims []int) (*term, error) {
-	if volume(dims) != volume(x.shape) || checkShape(dims) != nil {
-		return nil, fmt.Errorf("target shape %v does not match input shape %v", dims, x.dims())
-	}
-	if slices.Equal(dims, x.dims()) {
-		return r.same(n, x), nil
-	}
-	vector := len(x.shape) == 1 // even if it has more axes in ONNX
-	view, ok := map[int]order{1: plain, 2: unitColumn, 3: pooled}[len(dims)]
-	switch {
-	case vector && ok && dims[0] == x.shape[0]: // plus axes of size 1
-		out := *x // another view of the same layer
-		out.name, out.maker = "", nil
-		r.output(x)
-		out.layer = x.layer
-		out.order = view
-		return &out, nil
-	case len(dims) == 1:
-		return r.flattened(n, x), nil
-	case x.order == plain, x.order == unitColumn:
-		return r.signPreserving(nn.NewReshape(dims...), moduleOf(n.Name), plain, dims, x), nil
-	}
-	return nil, fmt.Errorf("unsupported reshape to %v from images of shape %v", dims, x.dims())
-}
-
-// flattened flattens each sample.
-func (r *importer) flattened(n *node, x *term) *term {
-	out := r.signPreserving(nn.NewFlatten(), moduleOf(n.Name), plain, []int{volume(x.shape)}, x)
-	if last := len(x.shape) - 1; x.order == first && x.shape[last] > 1 && volume(x.shape[:last]) > 1 {
-		out.order, out.shape = flat, x.shape
-	}
-	return out
+	dims, batch := withoutBatch(full)
+	return r.view(n, x, dims, batch), nil
 }
 
 // transposedWeights transposes a constant weight matrix.
@@ -308,42 +280,4 @@ func (r *importer) transposedWeights(n *node) (*term, error) {
 	t := floatConstant(ndarray.Permute(w, shape, 1, 0), shape[1], shape[0])
 	r.counted[t.constant] = true // its source is already counted
 	return t, nil
-}
-
-// transpose switches between channels-first and channels-last in ONNX. No data moves in dlnode.
-func (r *importer) transpose(n *node) (*term, error) {
-	if n.isConstant(0) {
-		return r.transposedWeights(n)
-	}
-	x, err := n.values(0)
-	if err != nil {
-		return nil, err
-	}
-	if x.order == pooled || x.order == unitColumn {
-		if x, err = r.image(x); err != nil {
-			return nil, err
-		}
-	}
-	var axes []int
-	if a := n.attribute("perm"); a != nil {
-		axes = toInts(a.Ints)
-	}
-	out := *x
-	toFront, toBack := []int{0, 3, 1, 2}, []int{0, 2, 3, 1}
-	if len(x.shape) == 2 {
-		toFront, toBack = []int{0, 2, 1}, []int{0, 2, 1}
-	}
-	switch {
-	case x.order == plain && len(x.shape) > 1 && slices.Equal(axes, toFront):
-		out.order = first
-	case x.order == first && slices.Equal(axes, toBack):
-		out.order = plain
-	default:
-		return nil, fmt.Errorf("unsupported permutation of shape %v to axes %v: only moving the channel axis to the front or back is supported", x.dims(), axes)
-	}
-	if r.uses[x.name] > 1 {
-		out.maker = nil // another layer uses its current output, so nothing may be fused into it
-	}
-	out.name, out.layer = "", r.output(x)
-	return &out, nil
 }

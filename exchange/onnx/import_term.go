@@ -13,11 +13,13 @@ import (
 type term struct {
 	name     string // in the graph
 	constant *onnxpb.TensorProto
-	sizes    []int // an integer list computed from a shape; the batch size is openSize
 
 	layer string // the layer that produces it; "" while it is a pending activation (see function)
 	order order
 	shape []int // of a sample, as the layer returns it
+
+	base  *term // the term whose elements a view has; it is not a view itself
+	batch int   // the position of the batch among the ONNX axes; 0 except in views
 
 	data        bool // it is the input of the model
 	nonNegative bool // no element is negative
@@ -28,8 +30,8 @@ type term struct {
 	of       *term
 }
 
-// openSize stands for the batch size.
-const openSize = -1
+// batchSize stands for the size of the batch in ONNX shapes, and in constants that are computed from them. It is exact in float32.
+const batchSize = -1<<30 + 1<<7
 
 // order describes how the axes of a sample in ONNX map to those of a layer's output.
 type order byte
@@ -40,6 +42,7 @@ const (
 	pooled                  // [channels, 1, 1] in ONNX, [channels] in dlnode
 	unitColumn              // [channels, 1] in ONNX, [channels] in dlnode; an intermediate step to or from pooled
 	flat                    // a flattened image or sequence: channels-first in ONNX, channels-last in dlnode
+	viewed                  // a view, which no layer produces; its shape is that of a sample in ONNX
 )
 
 // dims returns the shape of a sample in ONNX.
@@ -56,6 +59,15 @@ func (t *term) dims() []int {
 		return []int{volume(t.shape)}
 	}
 	return t.shape
+}
+
+// full returns the ONNX shape, including batchSize.
+func (t *term) full() []int { return slices.Insert(slices.Clone(t.dims()), t.batch, batchSize) }
+
+// withoutBatch is the inverse of [term.full].
+func withoutBatch(full []int) (dims []int, batch int) {
+	batch = slices.Index(full, batchSize)
+	return slices.Concat(full[:batch], full[batch+1:]), batch
 }
 
 // volume returns the number of elements of a shape that checkShape has accepted.
@@ -108,17 +120,14 @@ func fusable(l nn.LayerSpec) (activation *string, useBias *bool) {
 
 // apply returns a pending activation function of a term.
 func (r *importer) apply(function string, t *term) *term {
+	if t.order == viewed {
+		return &term{order: viewed, base: r.apply(function, t.base), shape: t.shape, batch: t.batch}
+	}
 	r.output(t)
 	return &term{
 		function: function, of: t, order: t.order, shape: t.shape,
 		nonNegative: slices.Contains([]string{"relu", "relu6", "sigmoid", "hard_sigmoid", "softmax", "softplus", "exponential"}, function),
 	}
-}
-
-// same returns the term for a node that is the identity.
-func (r *importer) same(n *node, t *term) *term {
-	r.uses[t.name] += r.uses[n.Output[0]] - 1
-	return t
 }
 
 // as appends a layer with the given inputs and returns its output.
@@ -130,31 +139,6 @@ func (r *importer) as(l nn.LayerSpec, name string, order order, shape []int, fro
 func (r *importer) signPreserving(l nn.LayerSpec, name string, order order, shape []int, x *term) *term {
 	out := r.as(l, name, order, shape, x)
 	out.nonNegative = x.nonNegative
-	return out
-}
-
-// image returns a term as an image or a sequence, as convolutions require.
-func (r *importer) image(t *term) (*term, error) {
-	switch t.order {
-	case first:
-		return t, nil
-	case pooled, unitColumn:
-		shape := append(slices.Repeat([]int{1}, len(t.dims())-1), t.shape[0])
-		image := r.as(nn.NewReshape(shape...), moduleOf(t.name), first, shape, t)
-		image.name, image.nonNegative = t.name, t.nonNegative
-		return image, nil
-	}
-	return nil, fmt.Errorf("expected images or sequences, got input shape %v", t.dims())
-}
-
-// withUnitAxis reshapes a term that is [channels, 1] in ONNX to the same shape in dlnode.
-func (r *importer) withUnitAxis(t *term) *term {
-	if t.order != unitColumn {
-		return t
-	}
-	shape := []int{t.shape[0], 1}
-	out := r.as(nn.NewReshape(shape...), moduleOf(t.name), plain, shape, t)
-	out.name, out.nonNegative = t.name, t.nonNegative
 	return out
 }
 

@@ -45,8 +45,8 @@ func furthest(a, b []float32) float64 {
 	return largest / scale
 }
 
-// sequences matches the names of models that are exported with known operators, but can't be imported: those of sequences.
-var sequences = regexp.MustCompile("embedding|permute|attention|lora|transformer|position|rms")
+// oneWay matches the names of models that are exported with known operators, but can't be imported.
+var oneWay = regexp.MustCompile("attention|bidirectional|lora|transformer|position")
 
 // What is exported and imported again computes the same. That also tests both without another framework.
 func TestModelsRoundTrip(t *testing.T) {
@@ -72,7 +72,7 @@ func TestModelsRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := Import(file, nil, ImportOptions{})
-		if err != nil && (strings.Contains(err.Error(), "unsupported ONNX operators") || sequences.MatchString(f.Name)) {
+		if err != nil && (strings.Contains(err.Error(), "unsupported ONNX operators") || oneWay.MatchString(f.Name)) {
 			continue
 		}
 		if err != nil {
@@ -86,6 +86,9 @@ func TestModelsRoundTrip(t *testing.T) {
 		x := make([]float32, 3*volume(input))
 		for i := range x {
 			x[i] = float32(rand.NormFloat64())
+			if l, ok := m.Layers[0].(*nn.Embedding); ok {
+				x[i] = float32(rand.IntN(l.InputDim))
+			}
 		}
 		want, got := run(t, spec.Layers, input, snap.Model, x), run(t, m.Layers, m.Input, m.Weights, x)
 		if d := furthest(want, got); !(d < 1e-5) {
@@ -93,7 +96,7 @@ func TestModelsRoundTrip(t *testing.T) {
 		}
 		same++
 	}
-	if same < 75 {
-		t.Errorf("%d models came back, want at least 75", same)
+	if same < 100 {
+		t.Errorf("%d models came back, want at least 100", same)
 	}
 }

@@ -79,8 +79,11 @@ func (n *node) transposedPadding(l *nn.Conv2DTranspose, in []int) (out []int, cu
 
 // resize imports the upsampling of images or sequences by integer factors.
 func (r *importer) resize(n *node, x *term) (*term, error) {
-	for _, other := range []string{"cubic_coeff_a", "exclude_outside", "extrapolation_value"} { // these only affect unsupported modes
+	for _, other := range []string{"antialias", "cubic_coeff_a", "exclude_outside", "extrapolation_value"} { // these only affect unsupported modes
 		n.attribute(other)
+	}
+	if policy := n.str("keep_aspect_ratio_policy", "stretch"); policy != "stretch" {
+		return nil, fmt.Errorf("keep_aspect_ratio_policy must be stretch, got %s", policy)
 	}
 	factors, err := n.factors(x)
 	if err != nil {
@@ -90,6 +93,11 @@ func (r *importer) resize(n *node, x *term) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
+	return r.upsampled(n, x, factors, how)
+}
+
+// upsampled appends an upsampling layer, with one factor per spatial axis.
+func (r *importer) upsampled(n *node, x *term, factors []int, how string) (*term, error) {
 	shape := slices.Clone(x.shape)
 	for i, f := range factors {
 		shape[i] *= f
@@ -103,7 +111,7 @@ func (r *importer) resize(n *node, x *term) (*term, error) {
 	default:
 		return nil, errors.New("sequences can only be resized with mode nearest")
 	}
-	return r.signPreserving(l, moduleOf(n.Name), first, shape, x), checkShape(shape)
+	return r.signPreserving(l, moduleOf(n.Name), x.order, shape, x), checkShape(shape)
 }
 
 // factors returns the integer scale factor of each spatial axis of x.
@@ -152,13 +160,61 @@ func (n *node) interpolation(limit int) (string, error) {
 	}
 	mode, coordinates := n.str("mode", "nearest"), n.str("coordinate_transformation_mode", usual)
 	rounding = n.str("nearest_mode", rounding)
-	centered := strings.Contains(coordinates, "half_pixel")
+	centered := slices.Contains([]string{"half_pixel", "half_pixel_symmetric", "pytorch_half_pixel"}, coordinates)
 	switch {
 	case mode == "linear" && centered:
 		return "bilinear", nil
 	case mode == "nearest" && centered && strings.HasPrefix(rounding, "round"),
+		mode == "nearest" && coordinates == "tf_half_pixel_for_nn" && rounding == "floor",
 		mode == "nearest" && coordinates == "asymmetric" && (rounding == "floor" || rounding == "round_prefer_floor" && limit <= 2):
 		return "nearest", nil
 	}
 	return "", fmt.Errorf("unsupported mode %s with coordinate transformation %s and rounding %s (expected mode nearest with pixel repetition, or mode linear with half_pixel)", mode, coordinates, rounding)
+}
+
+// expand imports Expand, whose second input is a shape to which x is broadcast.
+func (r *importer) expand(n *node, x *term) (*term, error) {
+	repeats, err := n.list(1)
+	if err != nil {
+		return nil, err
+	}
+	full := x.full()
+	for i := range min(len(repeats), len(full)) {
+		if repeats[i] == full[i] || i == 0 && repeats[i] == r.batch {
+			repeats[i] = 1
+		}
+	}
+	return r.repeated(n, x, repeats)
+}
+
+func (r *importer) tile(n *node, x *term) (*term, error) {
+	repeats, err := n.list(1)
+	if err != nil {
+		return nil, err
+	}
+	return r.repeated(n, x, repeats)
+}
+
+// repeated repeats one ONNX axis of size 1. This repeats a vector, or it upsamples the preceding axis, as Keras does.
+func (r *importer) repeated(n *node, x *term, repeats []int) (*term, error) {
+	dims := slices.Clone(x.dims())
+	axis, factor := slices.IndexFunc(repeats, func(k int) bool { return k != 1 }), volume(repeats)
+	switch rank := len(dims); {
+	case len(repeats) != rank+1:
+	case axis < 0:
+		return x, nil
+	case axis == 0 || axis == rank || dims[axis-1] != 1 || repeats[axis] != factor || factor < 1 || factor > maxWindow:
+	case axis == 1 && rank == 2:
+		dims[0] = factor
+		return r.signPreserving(&nn.RepeatVector{N: factor}, moduleOf(n.Name), plain, dims, r.arranged(r.view(n, x, dims[1:], 0), plain)), checkShape(dims)
+	case axis > 1 && rank <= 4:
+		factors := slices.Repeat([]int{1}, rank-2)
+		factors[axis-2], dims[axis-1] = factor, factor
+		y, err := r.upsampled(n, r.arranged(r.view(n, x, slices.Concat(dims[:axis-1], dims[axis:]), 0), plain), factors, "nearest")
+		if err != nil {
+			return nil, err
+		}
+		return r.view(n, y, dims, 0), nil
+	}
+	return nil, fmt.Errorf("unsupported repeats %v for shape %v: only a vector, or the pixels or steps of one axis, can be repeated", repeats, x.dims())
 }
