@@ -154,6 +154,22 @@ func TestTheRateIsThatOfTheLastSeconds(t *testing.T) {
 	}
 }
 
+// The count is reported five times per second, and training starts after a minute of waiting.
+func TestSlowStepsHaveASteadyRate(t *testing.T) {
+	const wait = time.Minute
+	for _, step := range []time.Duration{3400 * time.Millisecond, 40 * time.Second} {
+		var m Meter
+		start := time.Unix(1000, 0)
+		for d := time.Duration(0); d < wait+20*step; d += 200 * time.Millisecond {
+			n := uint64(max(d-wait, 0) / step)
+			m.Add(start.Add(d), n)
+			if got := m.Rate(start.Add(d)) * step.Seconds(); n >= 2 && (got < 0.999 || got > 1.001) {
+				t.Fatalf("steps of %v, after %v: the rate is %v times the true rate", step, d, got)
+			}
+		}
+	}
+}
+
 // terminal emulates a terminal with one line and its scrollback.
 type terminal struct {
 	scrolled []string
