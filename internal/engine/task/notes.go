@@ -83,7 +83,7 @@ const (
 	imbalance = 20
 	// fewPerClass is the mean number of samples per class below which a class may be empty by chance.
 	fewPerClass = 5
-	// fewSteps is the number of steps per epoch below which there is a warning.
+	// fewSteps is the number of steps per epoch below which there is a warning, unless the job fine-tunes pretrained weights.
 	fewSteps = 10
 	// maxInitial is the share of its initial value that a moving average may have at the end of a run.
 	maxInitial = 0.1
@@ -138,7 +138,7 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 			warn("%s", warning)
 		}
 	}
-	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > 1 && t.Job.StepsPerEpoch == 0 {
+	if n := t.StepsPerEpoch(); n < fewSteps && t.Plan.Global > 1 && t.Job.StepsPerEpoch == 0 && t.Job.Weights == nil {
 		warn("few steps per epoch: %d, with a batch size of %d (reduce batch.global to increase the number of steps)", n, t.Plan.Global)
 	}
 	for _, l := range t.BatchNorms() {

@@ -144,3 +144,11 @@ func notesOf(t *testing.T, task *Task) (all []string) {
 	}
 	return all
 }
+
+func TestFewStepsSufficeForFineTuning(t *testing.T) {
+	task := classTask(t, []string{"no", "yes"}, []float32{0, 1, 0, 1, 0, 1, 0, 1})
+	task.Job.Weights = &job.Weights{From: "base.safetensors"}
+	if got := strings.Join(notesOf(t, task), "\n"); strings.Contains(got, "few steps") {
+		t.Errorf("notes of a job with pretrained weights:\n%s", got)
+	}
+}
