@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
+	"regexp"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/dataset"
@@ -19,6 +21,9 @@ const (
 	textLength = 256
 	chatLength = 1024
 )
+
+// jsonFile matches the names of files that can contain chats.
+var jsonFile = regexp.MustCompile(`(?i)\.(json|jsonl|ndjson)(\.gz)?$`)
 
 // baseModel is a published model in the form in which a job trains it.
 type baseModel struct {
@@ -84,12 +89,20 @@ func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *da
 
 // guess detects the format of files. It fails if the model cannot be trained on them.
 func (b baseModel) guess(ctx context.Context, data string, f initFlags, env dataset.Env) (*dataset.Guess, error) {
-	if b.input() == languageInput && (tabular.IsTable(data) || guess.TableIn(data) != "") {
-		return &dataset.Guess{Spec: b.chats(data)}, nil
+	mismatch := func(kind string) error {
+		return fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[kind], f.from, modelNeeds[b.input()])
+	}
+	if b.input() == languageInput {
+		switch file := cmp.Or(guess.TableIn(data), data); {
+		case jsonFile.MatchString(file):
+			return &dataset.Guess{Spec: b.chats(data)}, nil
+		case tabular.IsTable(file):
+			return nil, mismatch("csv")
+		}
 	}
 	g, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: b.input()}, env)
 	if err == nil && !b.adapt(g.Spec) {
-		err = fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[g.Spec.Kind()], f.from, modelNeeds[b.input()])
+		err = mismatch(g.Spec.Kind())
 	}
 	return g, err
 }
