@@ -72,6 +72,8 @@ func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot)
 			closeData(t)
 		}
 		return loaded, err
+	case j.Pretrained != nil && j.Pretrained.From != "":
+		l.notify("the run already has its initial state; pretrained.from, %s, is not read", j.Pretrained.From)
 	case j.Weights != nil && j.Weights.From != "":
 		l.notify("the run already has its initial state; weights.from, %s, is not read", j.Weights.From)
 	}
