@@ -43,7 +43,11 @@ def outputs(model, folder, pairs):
 def round_trip(bench, trained, pairs=False):
     run = bench.train(trained)
     folder = bench.export(run)
-    bench.compare("fine-tuned", bench.predict(run, "table.csv"), outputs(bench.load(AutoModelForSequenceClassification, folder), folder, pairs))
+    ours = bench.predict(run, "table.csv")
+    bench.compare("fine-tuned", ours, outputs(bench.load(AutoModelForSequenceClassification, folder), folder, pairs))
+    if "lora" in trained:
+        base = AutoModelForSequenceClassification.from_pretrained(trained["pretrained"], num_labels=ours.shape[1])
+        bench.compare("adapter", ours, outputs(bench.adapt(base, run), folder, pairs))
 
 
 SINGLE = {"text_csv": {"path": "table.csv", "maxlen": 32}}
