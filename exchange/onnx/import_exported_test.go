@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -100,6 +102,44 @@ func TestExportedModelsComputeWhatONNXRuntimeDoes(t *testing.T) {
 				t.Errorf("the output is %v, want %v", got, recorded.Y)
 			}
 		})
+	}
+}
+
+// Nodes of exported models get other operators, inputs and attributes, and nothing panics.
+func TestMiswiredGraphsAreImportedOrRejected(t *testing.T) {
+	const seed = 1
+	t.Log("seed", seed)
+	random, kinds := rand.New(rand.NewPCG(seed, 0)), slices.Sorted(maps.Keys(operators))
+	for _, name := range slices.Sorted(maps.Keys(exportedLayers)) {
+		good := exported(t, name)
+		for range *corruptions / 10 {
+			m, err := onnxpb.Decode(good)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 1 + random.IntN(2) {
+				n, other := m.Graph.Node[random.IntN(len(m.Graph.Node))], m.Graph.Node[random.IntN(len(m.Graph.Node))]
+				switch values := slices.Concat(other.Input, other.Output, []string{""}); random.IntN(4) {
+				case 0:
+					n.OpType = kinds[random.IntN(len(kinds))]
+				case 1:
+					n.Attribute = other.Attribute
+				case 2:
+					n.OpType, n.Attribute = other.OpType, other.Attribute
+				case 3:
+					if len(n.Input) > 0 {
+						n.Input[random.IntN(len(n.Input))] = values[random.IntN(len(values))]
+					}
+				}
+			}
+			file, err := proto.Marshal(m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if m, err := Import(file, nil, ImportOptions{}); err == nil && len(m.Layers) == 0 {
+				t.Errorf("%s became a model without layers", name)
+			}
+		}
 	}
 }
 

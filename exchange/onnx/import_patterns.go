@@ -164,7 +164,7 @@ func toInteger(x pattern) pattern {
 func meanOf(x pattern) pattern {
 	return func(g *graphIndex, value string, b bindings) (all []bindings) {
 		n := g.producer[g.source(value)]
-		if n == nil || n.OpType != "ReduceMean" || len(n.Input) == 0 || inspect(n).integer("keepdims", 1) == 0 {
+		if n == nil || n.OpType != "ReduceMean" || !isStandard(n) || len(n.Input) == 0 || inspect(n).integer("keepdims", 1) == 0 {
 			return nil
 		}
 		axes := inspect(n).attribute("axes").GetInts()
