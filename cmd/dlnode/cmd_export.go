@@ -50,6 +50,9 @@ func (m *Main) newExportCommand() *cobra.Command {
 
 func (m *Main) export(path, file string, o onnx.Options) error {
 	ext := filepath.Ext(file)
+	if ext == ".gguf" {
+		return usage("%s: to get a GGUF file, export to a directory, such as tuned/, and convert that with convert_hf_to_gguf.py of llama.cpp", file)
+	}
 	if ext != ".onnx" && ext != ".safetensors" {
 		if ext != "" { // it may be something that the user did not want to replace
 			return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights, or in / for a directory", file)

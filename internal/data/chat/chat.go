@@ -67,10 +67,15 @@ func (c *Chat) add(field string, text []byte, role string) error {
 		return fmt.Errorf("%s: got %s, want %s", field, diag.Short(string(text)), want)
 	}
 	for i, m := range list {
-		if !slices.Contains(roles, m.GetAttr("role").String()) {
-			return fmt.Errorf(`%s[%d]: got %s, want an object whose "role" is one of %s`, field, i, diag.Short(c.order.encode(m)), strings.Join(roles, ", "))
-		}
-		if content := m.GetAttr("content"); content.Kind() != value.KindString && !m.GetAttr("tool_calls").IsTrue() {
+		switch role, content := m.GetAttr("role"), m.GetAttr("content"); {
+		case role.IsUndefined():
+			return fmt.Errorf(`%s[%d]: the key "role" is missing from %s`, field, i, diag.Short(c.order.encode(m)))
+		case !slices.Contains(roles, role.String()):
+			return fmt.Errorf("%s[%d].role: got %s, want one of %s", field, i, diag.Short(c.order.encode(role)), strings.Join(roles, ", "))
+		case content.Kind() == value.KindString || m.GetAttr("tool_calls").IsTrue():
+		case content.IsUndefined():
+			return fmt.Errorf(`%s[%d]: the key "content" is missing`, field, i)
+		default:
 			return fmt.Errorf("%s[%d].content: got %s, want a string", field, i, diag.Short(c.order.encode(content)))
 		}
 	}

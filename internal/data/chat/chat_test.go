@@ -118,8 +118,10 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 		{turns, `{"prompt": "a"}`, `want either "messages", or both "prompt" and "completion"`},
 		{turns, `{"prompt": "a", "completion": 4}`, "completion: got 4, want a string or a list"},
 		{turns, `{"messages": "a"}`, `messages: got "a", want a list`},
-		{turns, `{"messages": [{"from": "human"}]}`, `messages[0]: got {"from": "human"}, want an object whose "role" is one of`},
-		{turns, `{"messages": [` + a + `, {"role": "assistant"}]}`, "messages[1].content: got null, want a string"},
+		{turns, `{"messages": [{"from": "human"}]}`, `messages[0]: the key "role" is missing from {"from": "human"}`},
+		{turns, `{"messages": [{"role": "Assistant"}]}`, `messages[0].role: got "Assistant", want one of`},
+		{turns, `{"messages": [{"role": "user", "content": null}]}`, "messages[0].content: got null, want a string"},
+		{turns, `{"messages": [` + a + `, {"role": "assistant"}]}`, `messages[1]: the key "content" is missing`},
 		{turns, `{"messages": [` + a + `], "tools": "x"}`, `tools: got "x", want a list`},
 
 		{"{{ {'b': 1, 'a': 2} | tojson }}", twice, "the order of its keys is lost"},
