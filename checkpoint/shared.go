@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
@@ -82,7 +82,8 @@ func (s *Store) openShared(dir string) (io.ReadCloser, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	path := join(dir[:strings.LastIndexAny(dir, `/\`)+1]+versionName(0), modelFile)
+	run, _ := filepath.Split(clean(dir)) // filepath.Dir would alter a URL
+	path := join(run+versionName(0), modelFile)
 	base, size, err := s.fs.Open(path)
 	if err != nil {
 		_ = trained.Close() // read-only

@@ -52,6 +52,9 @@ func TestACheckpointThatSharesTensorsReadsAsAWholeOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireSame(t, got, snap)
+	if err := store.Verify(saved.Path + "/"); err != nil {
+		t.Error(err)
+	}
 	if !save(t, store, got).Kept {
 		t.Error("the same state, saved whole, replaces the checkpoint")
 	}

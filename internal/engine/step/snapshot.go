@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -26,9 +27,9 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 const minSharedBytes = 4 << 20
 
 // sharedTensors returns the frozen tensors that the checkpoint of s shares with the stored initial state. The final one shares none, so
-// that other programs can read it.
+// that other programs can read it. Nor do those of older numerics versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
-	if t.from == nil || s.Transition == 0 || s.Next == Done {
+	if t.from == nil || s.Transition == 0 || s.Next == Done || numerics.Of(t.Job.Numerics) <= numerics.Second {
 		return nil
 	}
 	names, size := map[string]bool{}, int64(0)

@@ -44,6 +44,11 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	if err := a.restore(ctx); err != nil {
 		return nil, err
 	}
+	if versions, err := saver.store.Versions(a.task.Trajectory); err != nil {
+		return nil, err
+	} else if len(versions) > 0 { // they may share tensors with an initial state that was deleted
+		a.keepStart()
+	}
 	state, err := replica.LoadState(a.task, saver.store, func(e report.Event) {
 		e.Time = time.Now()
 		if e.EventKind() == report.EventCorrupt {
@@ -52,12 +57,19 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 			a.Record(e)
 		}
 	})
-	if start := a.task.ForkStart(); start != nil && err == nil {
-		if err := saver.store.KeepStart(start); err != nil {
+	if err == nil {
+		a.keepStart()
+	}
+	return state, err
+}
+
+// keepStart writes the initial state of a fork, unless the store has it.
+func (a *agent) keepStart() {
+	if start := a.task.ForkStart(); start != nil {
+		if err := a.saver.store.KeepStart(start); err != nil {
 			a.log.Warn("the initial state of the fork could not be written; to resume, repeat --fork", "error", err)
 		}
 	}
-	return state, err
 }
 
 // resumeNumerics switches the task to the numerics version of a run in the directory that differs in nothing else.
