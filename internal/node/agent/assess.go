@@ -63,11 +63,8 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 
 // savedModel returns the final model with its validation set and metrics, or else with the training set.
 func savedModel(t *step.Task, s *step.State) diagnose.Subject {
-	whole := t.Task
-	if t.Backbone == nil { // the trained part holds all frozen tensors itself, so they need no copy
-		whole.Model = t.Trained
-	}
-	m := diagnose.Subject{Task: &whole, Params: whole.WholeParams(s.Params()), Data: t.Train, Split: "train", History: s.History}
+	whole, params := t.Runnable(s.Params())
+	m := diagnose.Subject{Task: whole, Params: params, Data: t.Train, Split: "train", History: s.History}
 	if epoch := savedEpoch(s); t.Validation != nil && epoch > 0 {
 		m.Data, m.Split = t.Validation, "validation"
 		for i, v := range s.History[epoch-1].Validation {

@@ -9,7 +9,7 @@ import (
 // checkMemory returns a *memlimit.Error if this node can't fit into memory, in the smallest cluster that it is started for.
 func (a *agent) checkMemory() error {
 	a.freeMemory() // of building the task, and of an earlier incarnation
-	world := max(1, a.cfg.Expect, a.cfg.MinNodes, a.task.Job.MinNodes)
+	world := max(1, a.expectedNodes(), a.task.Job.MinNodes)
 	if len(a.cfg.Gossip.Join) > 0 {
 		world = max(world, 2)
 	}
