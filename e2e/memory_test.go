@@ -54,10 +54,11 @@ checkpoint: {every_steps: 2}
 // data. An eighth is allowed for garbage that is not collected yet.
 func TestMemoryIsAsPredicted(t *testing.T) {
 	longtest.Only(t)
+	const smallExtra = 5e6 // the peak of the smallest model has 3 to 8 MB that larger ones don't need in addition to their vectors
 	for _, net := range footprints {
 		for threads := 1; threads <= 2; threads++ {
 			predicted := predictedMemory(t, net.job(net.model), threads) - predictedMemory(t, net.job(net.least), threads)
-			used := resident(t, net.job(net.model), threads) - resident(t, net.job(net.least), threads)
+			used := resident(t, net.job(net.model), threads) - resident(t, net.job(net.least), threads) + smallExtra
 			t.Logf("%s, threads %d: predicted %.1f MB, used %.1f MB (%+.1f %%)", net.name, threads, predicted/1e6, used/1e6, 100*(used/predicted-1))
 			if !longtest.Raced && math.Abs(used-predicted) > predicted/8 {
 				t.Errorf("%s, threads %d: used %.1f MB, predicted %.1f MB", net.name, threads, used/1e6, predicted/1e6)

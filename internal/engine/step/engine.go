@@ -175,18 +175,8 @@ func (e *Engine) totalReadTime() (sum time.Duration) {
 // begin resets the sums for an attempt in which this rank computes the given microbatches. If ready is not nil, a worker calls
 // it with each range of the gradient sum that is complete.
 func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
-	microbatches := share.Len()
 	if a.Kind == Update {
-		switch {
-		case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
-		case microbatches == 1 && ready != nil && e.mean != nil:
-			if !e.grad.Short() && e.task.StateBytes() > LargeState { // the node had more microbatches before
-				pages.Release(e.grad.Memory())
-			}
-			e.grad.ResetShort(a.GradExps, e.mean)
-		default:
-			e.grad.Reset(a.GradExps)
-		}
+		e.resetSum(a, share.Len(), ready != nil)
 	}
 	e.share, e.ready = share, ready
 	for i := range e.buckets {
@@ -199,6 +189,23 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 	e.spotDigests = make([]uint64, len(a.SpotChecks))
 	e.spotCheckTime.Store(0)
 	e.overflow = overflow{}
+}
+
+// resetSum empties the gradient sum, in the smallest form that the attempt allows. It returns the memory of a larger form if the state is
+// large, and in the first step, whose first attempt only finds the grids. Otherwise forms may alternate, and page faults would cost time.
+func (e *Engine) resetSum(a *Attempt, microbatches int, open bool) {
+	wasDirect, wasShort := e.grad.Direct(), e.grad.Short()
+	switch {
+	case a.Alone && !e.task.hasVirtualWorkers(a) && e.grad.ResetDirect(a.GradExps, microbatches, float64(e.task.Plan.Count(a.Step)), e.workers[0].grads):
+	case microbatches == 1 && open && e.mean != nil:
+		e.grad.ResetShort(a.GradExps, e.mean)
+	default:
+		e.grad.Reset(a.GradExps)
+	}
+	shrunk := e.grad.Direct() && !wasDirect || e.grad.Short() && !wasShort
+	if shrunk && (a.Step == 0 || e.task.StateBytes() > LargeState) {
+		pages.Release(e.grad.Memory())
+	}
 }
 
 // add adds a block of a microbatch's gradient to the sum. It returns how far the block exceeds

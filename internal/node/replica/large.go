@@ -60,6 +60,7 @@ func (n *Node) stopWaitingForDisk(now time.Time) {
 // reloadSound replaces a large state by the newest checkpoint up to the last sound version, and reports whether there is one.
 func (n *Node) reloadSound() bool {
 	k := &n.snapshots
+	n.sums.Release() // makes room for the checkpoint
 	snap := k.reload(k.version)
 	if snap == nil {
 		return false
