@@ -54,7 +54,7 @@ var (
 	}
 )
 
-// writeChats writes conversations of about 30 to 150 tokens.
+// writeChats writes conversations of about 30 to 110 tokens.
 func (o *options) writeChats() error {
 	random := rand.New(rand.NewPCG(1, 2))
 	message := func(role string, from []string, most int) map[string]string {
@@ -67,7 +67,7 @@ func (o *options) writeChats() error {
 	var lines bytes.Buffer
 	system := map[string]string{"role": "system", "content": "Be brief."}
 	for range chats {
-		chat := map[string]any{"messages": []any{system, message("user", questions, 3), message("assistant", answers, 8)}}
+		chat := map[string]any{"messages": []any{system, message("user", questions, 3), message("assistant", answers, 5)}}
 		if err := json.NewEncoder(&lines).Encode(chat); err != nil {
 			return err
 		}

@@ -7,6 +7,12 @@
 //	go run ./lora -kill -steps 4 DLNODE                        # the SHA-256 of both models
 //	go run ./lora -dir DIR                                     # only writes DIR/job.yaml and its chats, for ../cluster
 //
+// A step of 8 chats is too short to exchange exact gradients on 100 Mbit/s, so the scale model uses rounds of local steps:
+//
+//	go run ./lora -dir DIR -steps 256
+//	sudo go run ./cluster -machines 4 -link 100mbit -updates 1 -duration 80s \
+//		-set '{epochs: 3, sync: {virtual_workers: 4, local_steps: 50}}' DIR/job.yaml
+//
 // Both trainers start from the adapters that dlnode initializes and exports, and get the same batches. PyTorch pads a batch to its
 // longest chat, as its usual collator does. The programs take turns, each in a new process.
 package main
