@@ -153,15 +153,20 @@ def summaries(directory):
 
 
 def check_summaries(run):
-    """Epochs that have histograms are chosen by the job; so the nodes have to have the same ones."""
+    """Epochs that have histograms are chosen by the job; so the nodes have to have the same ones.
+
+    Training never waits for the writer. On a busy machine all nodes can therefore skip the same epoch, but only a few.
+    """
     histograms = {("train", f"{layer}/{name}{part}/histogram", epoch) for layer in ("dense", "dense_1") for name in ("kernel", "bias")
                   for part in ("", "/gradient") for epoch in range(1, EPOCHS + 1)}
     images = {("validation", "confusion_matrix", epoch) for epoch in range(1, EPOCHS + 1) if epoch == 1 or epoch % 3 == 0}
-    first, bad = None, 0
-    for node in sorted(run.glob("node-*")):
-        found, number = summaries(node)
+    nodes = {node: summaries(node) for node in sorted(run.glob("node-*"))}
+    skipped = set(range(1, EPOCHS + 1)) - {epoch for found, _ in nodes.values() for _, _, epoch in found}
+    print(f"{len(skipped)} of {EPOCHS} epochs were skipped by all nodes")
+    first, bad = None, int(len(skipped) > EPOCHS // 4)
+    for node, (found, number) in nodes.items():
         first = first or found
-        missing = (histograms | images) - found.keys()
+        missing = {key for key in histograms | images if key[2] not in skipped} - found.keys()
         others = sum(found[key] != first.get(key) for key in found)
         print(f"{node.name}: {number} histograms and images")
         if number != len(found) or missing or others:
