@@ -1,6 +1,9 @@
 package view
 
-import "time"
+import (
+	"math/bits"
+	"time"
+)
 
 // On an overloaded machine every message is late. With fixed timeouts, nodes would repeat their messages and give each other up, and
 // the view changes would add to the load. So a node measures how late its process is scheduled, and all of its timeouts grow by that
@@ -32,5 +35,12 @@ func (m *Machine) slower(p *peer) *Fact {
 	return &m.self
 }
 
-// pingTimeout returns how long a ping of p may take, in the caller's time.
-func (m *Machine) pingTimeout(p *peer) time.Duration { return m.slower(p).Stretch(p.pingTimeout) }
+// pingTimeout returns how long a ping of p may take, in the caller's time. In a large view it grows with the logarithm of the size: a ping
+// competes with more links that are being set up, and a false suspicion restarts the setup on all members.
+func (m *Machine) pingTimeout(p *peer) time.Duration {
+	timeout := m.slower(p).Stretch(p.pingTimeout)
+	if m.last != nil {
+		timeout *= time.Duration(1 + bits.Len(uint(len(m.last.Members)-1)/manyNodes))
+	}
+	return timeout
+}

@@ -118,3 +118,13 @@ func TestTheOverloadOfBothEndsCountsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestPingsMayTakeLongerInALargeView(t *testing.T) {
+	m, _ := aMachine(2)
+	for size, factor := range map[int]time.Duration{2: 1, 16: 1, 17: 2, 64: 3, 128: 4} {
+		m.last = &View{Members: make([]Member, size)}
+		if got := m.pingTimeout(&peer{pingTimeout: time.Second}); got != factor*time.Second {
+			t.Errorf("%d members: the timeout is %s, want %s", size, got, factor*time.Second)
+		}
+	}
+}
