@@ -94,7 +94,7 @@ func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 
 // restartExpelled restarts an expelled node, as dlnode does.
 func (c *Cluster) restartExpelled(p *process) {
-	if !replica.Returns(p.exit.Err, p.expulsions) {
+	if p.leaving && c.checks.allEnded || !replica.Returns(p.exit.Err, p.expulsions) {
 		return
 	}
 	c.restarting++

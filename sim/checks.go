@@ -231,7 +231,11 @@ func (k *checks) committed(p *process, c replica.Committed) {
 func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	p.closedGracefully = note.Ending == allreduce.Orderly
 	p.closedAt = p.state().Transition
-	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done {
+	// On a slow link, a member may find that another one has left before the closing note of that one arrives.
+	overtaken := slices.ContainsFunc(k.c.processes, func(q *process) bool {
+		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && (view.Node{ID: q.id, Incarnation: q.incarnation}).String() == note.Blame
+	})
+	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done && !overtaken {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
 	}
 }

@@ -50,8 +50,8 @@ func (l *learner) nextRequest(i int) (request, bool) {
 
 // mayHave reports whether a donor may have an item.
 func (l *learner) mayHave(donor int, t *transfer) bool {
-	if t.isState {
-		return donor == l.stateDonor || l.final()
+	if t.isState { // a second attempt takes the final state from one donor, since any of them may have spoiled the first
+		return donor == l.stateDonor || l.final() && l.node.learning.tries == 0
 	}
 	return l.donors[donor].entriesFrom <= t.version
 }
