@@ -40,7 +40,7 @@ var schemes = []struct {
 	epochs     int
 }{
 	{"exact", "", 3},
-	{"local", "sync: {virtual_workers: 128, local_steps: 4}", 8},
+	{"local", "sync: {virtual_workers: 128, local_steps: 4}", 12},
 }
 
 func main() {

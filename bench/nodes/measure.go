@@ -76,17 +76,20 @@ func measure(ctx context.Context, program, job, dir string, n int) (r result, er
 		r.hash = hash
 	}
 	journals, _, err := proc.ReadJournals(dir, names)
-	r.read(journals, n, began, killed, victims)
+	if r.read(journals, n, began, killed, victims); err == nil && n > 1 && r.pause == 0 {
+		err = errors.New("the run ended before the nodes were killed")
+	}
 	return r, err
 }
 
+// start starts the nodes with a low priority, so that this process sees their progress in time.
 func start(net *proc.Namespaces, program, job, dir string, n int) (nodes []*proc.Process, err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	for i := range n {
 		name := fmt.Sprintf("node-%03d", i+1)
-		argv := append(net.Exec(i), program, "run", job, "--name", name, "--dir", filepath.Join(dir, name), "--bind", net.IP(i)+":7946",
+		argv := append(net.Exec(i), "nice", program, "run", job, "--name", name, "--dir", filepath.Join(dir, name), "--bind", net.IP(i)+":7946",
 			"--expect", strconv.Itoa(n), "--expect-for", "2m", "--threads", "1", "--no-standby", "--events", "--supervised")
 		if i > 0 {
 			argv = append(argv, "--join", net.IP(0)+":7946")
@@ -165,8 +168,12 @@ func (r *result) read(journals []proc.Incarnation, n int, began, killed time.Tim
 				r.form = rec.Time.Sub(began)
 			case rec.T == "step" && rec.World < n && rec.Time.After(killed) && (r.pause == 0 || rec.Time.Sub(killed) < r.pause):
 				r.pause = rec.Time.Sub(killed)
-			case rec.EventKind() == report.EventLost && (rec.Time.Before(killed) || rec.About != "the ring" && !slices.Contains(victims, rec.About)):
-				healthy = append(healthy, rec.About)
+			case rec.EventKind() == report.EventLost:
+				for name := range strings.SplitSeq(rec.About, ", ") {
+					if rec.Time.Before(killed) || name != "the ring" && !slices.Contains(victims, name) {
+						healthy = append(healthy, name)
+					}
+				}
 			}
 		}
 	}
