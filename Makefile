@@ -15,7 +15,7 @@ RACED ?= ./allreduce/rpc ./internal/net/samehost ./infer ./chaos ./checkpoint ./
 	./cmd/dlnode ./cmd/dlnode/internal/bench ./internal/launch/...
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
-UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|errors|fork|homes|resume)$$|^TestEveryTestJobEndsInTheRecordedBits$$
+UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|errors|fork|homes|resume)$$|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
 
 # Number of schedules of make sim.
 SEEDS ?= 2000
@@ -61,14 +61,16 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 	done
 
 # The packages that compute the values of a training step.
-EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./dataset/picture/pixel ./internal/data/... ./optim ./nn ./tune ./internal/engine/...
+EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./dataset/picture/pixel ./internal/data/... ./optim
 
 # What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer again and again.
 # The tests of the kernels compare NEON with the portable code, so they need no second run with that.
+ON_ARM = GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -exec qemu-aarch64-static
+
 .PHONY: arm64
 arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-static)
-	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -skip 'Allocat|LaterNumerics|ThreadsThatShareMicrobatches/^layer-|./^generic$$' -exec qemu-aarch64-static $(filter-out ./tune,$(EXACT))
-	GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -exec qemu-aarch64-static -run Recorded ./tune
+	$(ON_ARM) -skip 'Allocat|./^generic$$' $(EXACT)
+	$(ON_ARM) -run 'Recorded|NamesTheseBits|StepByStep|EveryInstructionSet' ./tune ./nn ./internal/engine/step # each layer has a test job with recorded bits
 
 # Nehalem has no AVX and no fused multiply-add, Haswell has both but no AVX-512.
 .PHONY: oldcpus
