@@ -60,17 +60,17 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 		GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 go build -o /dev/null ./cmd/dlnode; \
 	done
 
-# The packages that compute the values of a training step.
+# The packages below the layers that compute the values of a training step.
 EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./dataset/picture/pixel ./internal/data/... ./optim
 
-# What is allocated is the same on each processor, and the emulator takes minutes to count it, or to train each layer again and again.
-# The tests of the kernels compare NEON with the portable code, so they need no second run with that.
 ON_ARM = GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -exec qemu-aarch64-static
 
+# What is allocated is the same on each processor, and the emulator takes minutes to count it. The tests of the kernels compare NEON with
+# the portable code, so they need no second run with that. Each layer has a test job with recorded bits.
 .PHONY: arm64
 arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-static)
 	$(ON_ARM) -skip 'Allocat|./^generic$$' $(EXACT)
-	$(ON_ARM) -run 'Recorded|NamesTheseBits|StepByStep|EveryInstructionSet' ./tune ./nn ./internal/engine/step # each layer has a test job with recorded bits
+	$(ON_ARM) -run 'Recorded|NamesTheseBits|StepByStep|EveryInstructionSet' ./tune ./nn ./internal/engine/step
 
 # Nehalem has no AVX and no fused multiply-add, Haswell has both but no AVX-512.
 .PHONY: oldcpus
