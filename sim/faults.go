@@ -534,6 +534,9 @@ func (c *Cluster) heal() {
 	c.trace.logf(c.now, "faults", "end")
 	c.healCuts()
 	clear(c.linkRates)
+	if slices.ContainsFunc(c.running(), func(p *process) bool { return p.slowdown > 1 }) {
+		c.opt.FormBound *= 2 // the step in progress stays slow, and nodes join only after it
+	}
 	for _, p := range c.processes {
 		p.disk.recover()
 		p.slowdown, p.flipNextSum = 1, false
