@@ -129,36 +129,82 @@ func required(path string, err error) map[string]bool {
 	return names
 }
 
-// kinds describes each kind of a family under a heading of its own.
+// principal lists the kinds whose tables are preferred for the fields that several kinds share.
+var principal = []string{"image_folder", "text_folder", "csv", "dense", "conv2d", "lstm", "transformer_encoder", "adam"}
+
+// kinds describes each kind of a family under a heading of its own. A field that several kinds share is described once.
 func (m *manual) kinds(noun string) string {
-	var all []string
-	for _, s := range m.family(noun) {
-		c := &checker{reg: Standard(), skip: func(string) bool { return false }}
-		c.section("", s, Family{})
-		needed := required(s.Kind()+".", c.errs)
-		rows := m.rows(indirect(s), needed)
-		if noun == "layer" {
-			rows = slices.DeleteFunc(rows, func(r string) bool { return isCommon(r) && !needed["inputs"] })
+	family, rows := m.family(noun), map[string][]row{}
+	order := slices.Clone(principal)
+	for _, s := range family {
+		rows[s.Kind()] = m.kindRows(s, noun)
+		order = append(order, s.Kind())
+	}
+	home := map[row]string{} // the kind whose table describes a field
+	for _, kind := range order {
+		for _, r := range rows[kind] {
+			home[r] = cmp.Or(home[r], kind)
 		}
+	}
+	var all []string
+	for _, s := range family {
 		text := "### " + s.Kind() + "\n\n" + m.typeDoc(reflect.TypeOf(s).Elem(), s.Kind())
 		if base := m.base(s); base != nil {
-			same := m.rows(indirect(base), nil)
-			rows = slices.DeleteFunc(rows, func(r string) bool { return slices.Contains(same, r) })
-			if len(rows) > 0 {
-				text += " The following fields have different defaults:"
-			}
-		}
-		if len(rows) > 0 {
-			text += "\n\n" + table(rows)
+			text += otherDefaults(rows[s.Kind()], rows[base.Kind()])
+		} else {
+			text += describe(s.Kind(), rows[s.Kind()], home)
 		}
 		all = append(all, text)
 	}
 	return strings.Join(all, "\n\n")
 }
 
-// isCommon reports whether a row is about a field that all layers have, which the manual describes once.
-func isCommon(row string) bool {
-	return slices.ContainsFunc([]string{"inputs", "name", "trainable"}, func(name string) bool { return strings.HasPrefix(row, "| `"+name+"` ") })
+// kindRows describes the fields of a kind, except those that all layers have.
+func (m *manual) kindRows(s Section, noun string) []row {
+	c := &checker{reg: Standard(), skip: func(string) bool { return false }}
+	c.section("", s, Family{})
+	return slices.DeleteFunc(m.rows(indirect(s), required(s.Kind()+".", c.errs)), func(r row) bool {
+		return noun == "layer" && slices.Contains([]string{"inputs", "name", "trainable"}, r.name)
+	})
+}
+
+// otherDefaults lists the defaults in which a kind differs from the kind that it consists of.
+func otherDefaults(rows, base []row) string {
+	var values []string
+	for _, r := range rows {
+		if strings.HasPrefix(r.usual, "`") && !slices.Contains(base, r) {
+			values = append(values, "`"+r.name+": "+r.usual[1:])
+		}
+	}
+	if len(values) == 0 {
+		return ""
+	}
+	return " Different defaults: " + strings.Join(values, ", ") + "."
+}
+
+// describe returns the table of a kind's fields, followed by links for the fields that the tables of other kinds describe.
+// The first field, which the short form sets, and the required fields always stay in the table.
+func describe(kind string, rows []row, home map[row]string) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	own, shared := []row{rows[0]}, map[string][]string{}
+	for _, r := range rows[1:] {
+		if r.usual == "required" || home[r] == kind {
+			own = append(own, r)
+		} else {
+			shared[home[r]] = append(shared[home[r]], "`"+r.name+"`")
+		}
+	}
+	text := "\n\n" + table(own)
+	var groups []string
+	for _, other := range slices.Sorted(maps.Keys(shared)) {
+		groups = append(groups, fmt.Sprintf("%s as in [%s](#%[2]s)", strings.Join(shared[other], ", "), other))
+	}
+	if len(groups) > 0 {
+		text += "\n\nOther fields: " + strings.Join(groups, "; ") + "."
+	}
+	return text
 }
 
 // family returns a section of each kind.
@@ -211,12 +257,19 @@ func (m *manual) names(what string) string {
 	return text
 }
 
-func table(rows []string) string {
-	return "| field | type | default | meaning |\n|---|---|---|---|\n" + strings.Join(rows, "\n")
+// A row describes a field, in Markdown.
+type row struct{ name, typ, usual, meaning string }
+
+func table(rows []row) string {
+	text := "| field | type | default | meaning |\n|---|---|---|---|"
+	for _, r := range rows {
+		text += fmt.Sprintf("\n| `%s` | %s | %s | %s |", r.name, r.typ, r.usual, r.meaning)
+	}
+	return text
 }
 
 // rows describes each field of a struct.
-func (m *manual) rows(v reflect.Value, required map[string]bool) (rows []string) {
+func (m *manual) rows(v reflect.Value, required map[string]bool) (rows []row) {
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		name, opts, _ := strings.Cut(f.Tag.Get("yaml"), ",")
@@ -231,7 +284,7 @@ func (m *manual) rows(v reflect.Value, required map[string]bool) (rows []string)
 			usual = "required"
 			meaning, _, _ = strings.Cut(meaning, ". By default ")
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |", name, typeText(f.Type, name), usual, meaning+synonymText(name)))
+		rows = append(rows, row{name, typeText(f.Type, name), usual, meaning + synonymText(name)})
 	}
 	return rows
 }
@@ -319,6 +372,8 @@ func typeText(t reflect.Type, name string) string {
 		return "layer"
 	}
 	switch t.Kind() {
+	case reflect.Bool:
+		return "boolean"
 	case reflect.Pointer, reflect.Struct:
 		return link("map")
 	case reflect.Slice:
