@@ -24,7 +24,6 @@ type merged struct {
 	newest   time.Time      // time of the latest record
 	over     bool           // the run is finished
 	result   Result         // if it is
-	spans    []*span
 	steps    curve
 	epochs   epochs
 	events   events
@@ -73,10 +72,8 @@ func (h *History) journal(s *journal.Source) *nodeJournal {
 // nodeJournal summarizes the journal of one node.
 type nodeJournal struct {
 	*journal.Source
-	span  *span     // in which the node is running
 	step  time.Time // when the state changed last; zero if the process has not changed it yet
 	world int       // number of nodes in the last step
-	ended bool      // its last process exited cleanly
 
 	first int     // its first microbatch in the last step, which increases with its rank
 	work  float64 // microbatches that it computes in a step, as a moving average
@@ -84,8 +81,9 @@ type nodeJournal struct {
 
 func (h *History) add(s *journal.Source, r *journal.Record) {
 	j := h.journal(s)
-	h.measure(j, r)
-	j.ended = r.T == "end"
+	if r.Time.After(h.newest) {
+		h.newest = r.Time
+	}
 	switch r.T {
 	case "start":
 		j.step = time.Time{}
@@ -112,7 +110,7 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 }
 
 func (h *History) addStep(j *nodeJournal, r *journal.Record) {
-	took := time.Duration(r.Millis * float64(time.Millisecond))
+	took := r.Took()
 	if !j.step.IsZero() {
 		took = max(took, r.Time.Sub(j.step)) // with attempts that a failure has interrupted
 	}

@@ -13,34 +13,24 @@ type span struct{ begin, end time.Time }
 // minPause is the shortest gap without a running node that counts as a pause. A shorter gap is a restart of a node.
 const minPause = 10 * time.Second
 
-// measure extends the span of a journal's node, or begins another one.
-func (m *merged) measure(j *nodeJournal, r *journal.Record) {
-	began := r.T == "open" || r.T == "start"
-	if j.span == nil || began && r.Time.Sub(j.span.end) >= minPause {
-		j.span = &span{r.Time, r.Time}
-		m.spans = append(m.spans, j.span)
-	}
-	if r.Time.After(j.span.end) {
-		j.span.end = r.Time
-	}
-	if r.Time.After(m.newest) {
-		m.newest = r.Time
-	}
-}
-
 // clock converts wall-clock time to run time, which starts at 0 and excludes pauses.
 type clock struct {
 	begin  time.Time
 	pauses []span
 }
 
-// clockOf returns the clock of a run, given the spans in which its nodes were running.
-func clockOf(spans []*span) (c clock) {
+// clockOf returns the clock of a run. A process counts as running from the start of training, since it may first wait long for its data.
+func clockOf(processes []*journal.Process) (c clock) {
+	var spans []span
+	for _, p := range processes {
+		if spans = append(spans, span{p.First, p.First}); !p.Started.IsZero() {
+			spans = append(spans, span{p.Started, p.Last})
+		}
+	}
 	if len(spans) == 0 {
 		return c
 	}
-	spans = slices.Clone(spans)
-	slices.SortFunc(spans, func(a, b *span) int { return a.begin.Compare(b.begin) })
+	slices.SortFunc(spans, func(a, b span) int { return a.begin.Compare(b.begin) })
 	c.begin = spans[0].begin
 	end := spans[0].end
 	for _, s := range spans {

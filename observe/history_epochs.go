@@ -88,7 +88,7 @@ type Ended struct {
 
 // Epochs returns the completed epochs.
 func (h *History) Epochs() (all []Ended) {
-	clock := clockOf(h.spans)
+	clock := clockOf(h.merger.Processes)
 	before, known := h.steps.begin(clock)
 	for i, e := range h.epochs.list(clock, func(*epoch) bool { return true }) {
 		from := h.epochs[i]

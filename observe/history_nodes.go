@@ -52,11 +52,11 @@ func (h *History) nodes(state string, p *Progress) []Node {
 // role returns the role of a node according to its journal.
 func (h *History) role(j *nodeJournal, state string) string {
 	switch {
-	case state == finished && j.ended:
+	case state == finished && j.Process.Ended:
 		return finished
-	case j.ended:
+	case j.Process.Ended:
 		return leaving
-	case state != training, h.newest.Sub(j.span.end) > h.silence():
+	case state != training, h.newest.Sub(j.Process.Last) > h.silence():
 		return lost
 	}
 	return worker

@@ -17,7 +17,7 @@ const (
 // Run returns the whole run: each epoch and event once, regardless of failures, its steps downsampled to at most 2,000 points, its progress
 // and its nodes. Fields that only the job or a running node can provide, such as Layers, are not set.
 func (h *History) Run() Run {
-	clock := clockOf(h.spans)
+	clock := clockOf(h.merger.Processes)
 	r := h.summary(clock)
 	r.Scalars = h.epochs.scalars()
 	r.Epochs = h.epochs.list(clock, func(*epoch) bool { return true })
@@ -28,7 +28,7 @@ func (h *History) Run() Run {
 
 // changes returns what has changed since the last call.
 func (h *History) changes() Run {
-	clock := clockOf(h.spans)
+	clock := clockOf(h.merger.Processes)
 	if !clock.continues(h.clock) {
 		h.touch()
 	}
@@ -91,7 +91,7 @@ func (h *History) state() string {
 	if h.over {
 		return finished
 	}
-	alive := slices.ContainsFunc(h.journals, func(j *nodeJournal) bool { return !j.ended })
+	alive := slices.ContainsFunc(h.journals, func(j *nodeJournal) bool { return !j.Process.Ended })
 	if alive && h.now().Sub(h.newest) < h.silence() {
 		return training
 	}

@@ -1,6 +1,7 @@
 package runlog
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -16,12 +17,10 @@ import (
 // Summary describes what happened in a run, and what its failures cost.
 type Summary struct {
 	Fingerprint string
-	Begin, End  time.Time     // of the first and the last record
-	Events      []Event       // by time
-	Changes     []Change      // by time
-	Interval    time.Duration // median time between two state changes
-	Updates     int           // number of distinct ones; likewise the next two
-	Checkpoints int
+	Begin, End  time.Time // of the first and the last record
+	Events      []Event   // by time
+	journal.Progress
+	Checkpoints int  // number of distinct ones
 	Shares      int  // how often the nodes' shares of a step changed
 	Virtual     bool // the nodes computed virtual workers, which Node.Microbatches counts
 	Rounds      bool // of several steps
@@ -33,17 +32,6 @@ type Summary struct {
 type Event struct {
 	At   time.Time
 	Text string
-}
-
-// Change is a membership change. It lies between two state changes.
-type Change struct {
-	At         time.Time // of the state change before
-	What       string
-	Failure    bool
-	Noticed    time.Duration // from At until the other nodes noticed the loss; 0 if no node was lost
-	Pause      time.Duration // from At until the next state change
-	Idle       time.Duration // part of Pause in which no node ran, or fewer than min_nodes
-	Recomputed int           // state changes that had to be recomputed
 }
 
 // Retries counts the repeated attempts of all state changes, by reason.
@@ -62,204 +50,69 @@ type Node struct {
 }
 
 // Explain summarizes a run. It reads the journals again, and its memory use depends only on the number of events.
-func Explain(l *Log) (*Summary, error) {
-	s := &Summary{Fingerprint: l.Fingerprint}
-	if len(l.Records) == 0 {
-		return s, nil
+func Explain(l *Log) (s *Summary, err error) {
+	t := l.timeline
+	s = &Summary{Fingerprint: l.Fingerprint, Begin: t.Begin, End: t.End, Events: eventsOf(t)}
+	for _, source := range t.Sources {
+		s.Nodes = append(s.Nodes, Node{Name: source.Node})
 	}
-	s.Begin, s.End = l.Records[0].Time, l.Records[len(l.Records)-1].Time
-	processes := processesOf(l)
-	sessions := sessionsOf(processes)
-	s.Events = eventsOf(l, processes, sessions)
-	for _, name := range l.Nodes {
-		s.Nodes = append(s.Nodes, Node{Name: name})
-	}
-	counts := &counter{Summary: s, retries: map[uint64]Retries{}, checkpoints: map[uint64]bool{}}
-	changes := &changeFinder{Summary: s, sessions: sessions, why: openingsOf(l, sessions), seen: map[generation]bool{}, intervals: durations{}}
-	err := l.merger.Interleave(func(from *journal.Source, r *journal.Record) {
-		counts.add(&s.Nodes[slices.Index(l.Nodes, from.Node)], r)
-		changes.add(r)
-	})
-	for _, p := range processes {
-		counts.addProcess(&s.Nodes[slices.Index(l.Nodes, p.node)], p)
-	}
-	s.Interval = changes.intervals.median()
-	return s, err
-}
-
-// process is one process of a node.
-type process struct {
-	node        string
-	first, last time.Time // of its records
-	step        uint64    // the last one
-	started     bool      // started training; false if it was rejected or failed to start
-	ended       bool      // cleanly
-}
-
-// processesOf lists the processes that have written to the journals, by the time of their first
-// record.
-func processesOf(l *Log) (all []*process) {
-	current := map[string]*process{}
-	for _, r := range l.Records {
-		p := current[r.Node]
-		// Journals of old versions have no open record.
-		if p == nil || r.T == "open" || r.T == "start" && p.started {
-			p = &process{node: r.Node, first: r.Time}
-			current[r.Node] = p
-			all = append(all, p)
-		}
-		p.started = p.started || r.T == "start"
-		p.last, p.ended, p.step = r.Time, p.ended || r.T == "end", max(p.step, r.Step)
-	}
-	return all
-}
-
-// silentFor is how long before the end of the journals a process must have stopped writing to count
-// as dead. A node that trains writes every few milliseconds.
-const silentFor = 2 * time.Second
-
-// died reports whether a process ended without an end record, before the end of the journals.
-func (p *process) died(end time.Time) bool { return !p.ended && end.Sub(p.last) > silentFor }
-
-// howItEnded describes the end of a process that has no end record.
-func (p *process) howItEnded() string {
-	if !p.started {
-		return p.node + " did not start training: see its log"
-	}
-	return fmt.Sprintf("last record of %s, after step %d: the process died", p.node, p.step)
-}
-
-// session is an interval in which at least one node was training. Each session counts its generations from 1.
-type session struct {
-	begin   time.Time
-	resumes bool // the last process before it exited cleanly
-}
-
-func sessionsOf(processes []*process) (all []session) {
-	last := &process{} // the one with the last record so far
-	for _, p := range processes {
-		if !p.started {
+	nodeOf := func(source *journal.Source) *Node { return &s.Nodes[slices.Index(t.Sources, source)] }
+	for _, p := range t.Processes {
+		n := nodeOf(p.Source)
+		if n.Last = p.Last; p.Started.IsZero() {
 			continue
 		}
-		if len(all) == 0 || p.first.After(last.last) {
-			all = append(all, session{p.first, last.ended})
-		}
-		if p.last.After(last.last) {
-			last = p
+		if n.Starts++; t.Died(p) {
+			n.Deaths++
 		}
 	}
-	return all
-}
-
-// sessionAt returns the index, from 1, of the session at a time.
-func sessionAt(sessions []session, at time.Time) int {
-	n, found := slices.BinarySearchFunc(sessions, at, func(s session, at time.Time) int { return s.begin.Compare(at) })
-	if found {
-		n++
-	}
-	return n
-}
-
-// generation identifies a generation in a run with several sessions.
-type generation struct {
-	session int
-	number  uint64
-}
-
-// openingsOf returns, for each generation, the event that best explains why it started.
-func openingsOf(l *Log, sessions []session) map[generation]Record {
-	why := map[generation]Record{}
-	for _, r := range l.Records {
-		if opening, vague := journal.Opening(r.EventKind(), r.About); opening {
-			g := generation{sessionAt(sessions, r.Time), r.Generation}
-			if old := why[g]; old.T == "" || isVague(old) && !vague {
-				why[g] = r
-			}
-		}
-	}
-	return why
-}
-
-// isVague reports whether the opening of a generation doesn't say why it began.
-func isVague(r Record) bool {
-	_, vague := journal.Opening(r.EventKind(), r.About)
-	return vague
-}
-
-// eventKey is equal for the records that several nodes have of one event.
-type eventKey struct {
-	kind, about, node string
-	generation        generation
-	step              uint64
-}
-
-func keyOf(r Record, g generation) eventKey {
-	k := eventKey{r.Kind, r.About, r.Node, g, r.Step}
-	if journal.Shared(r.EventKind()) || r.EventKind() == report.EventCheckpoint {
-		k.node = ""
-	}
-	if r.EventKind() == report.EventCheckpoint {
-		k.generation.number = 0
-	}
-	if r.EventKind() == report.EventStandby && r.Generation > 0 { // the members learn of it in different steps
-		k.step = 0
-	}
-	return k
+	counts := &counter{Summary: s, retries: map[uint64]Retries{}, checkpoints: map[uint64]bool{}}
+	s.Progress, err = t.Progress(func(from *journal.Source, r *journal.Record) { counts.add(nodeOf(from), r) })
+	return s, err
 }
 
 // eventList writes events. It collects frequent ones until another event comes, and writes them as
 // one line.
 type eventList struct {
 	lines       []Event
-	checkpoints []Record
-	ends        []Record
+	checkpoints []*journal.Record
+	ends        []*journal.Record
 }
 
-func eventsOf(l *Log, processes []*process, sessions []session) []Event {
+func eventsOf(timeline *journal.Timeline) []Event {
 	t := &eventList{}
-	seen := map[eventKey]bool{}
-	why := openingsOf(l, sessions)
 	starts := map[string]int{}
-	for _, r := range l.Records {
-		switch r.T {
-		case "start":
+	for _, r := range timeline.Distinct() {
+		switch kind := r.EventKind(); {
+		case r.T == "start":
 			again := ""
 			if starts[r.Node]++; starts[r.Node] > 1 {
 				again = fmt.Sprintf(" again (start %d)", starts[r.Node])
 			}
 			t.add(r.Time, "%s starts%s with the state of step %d", r.Node, again, r.Step)
-		case "end":
+		case r.T == "end":
 			t.ends = append(t.ends, r)
-		case "event":
-			g := generation{sessionAt(sessions, r.Time), r.Generation}
-			k := keyOf(r, g)
-			if seen[k] || journal.Routine(r.EventKind()) || isVague(r) && !isVague(why[g]) {
-				continue
-			}
-			seen[k] = true
-			t.addEvent(r)
+		case r.T != "event", journal.Routine(kind):
+		case kind == report.EventCheckpoint:
+			t.checkpoints = append(t.checkpoints, r)
+		case journal.Shared(kind):
+			t.add(r.Time, "%s", r.Text)
+		default:
+			t.add(r.Time, "%s: %s", r.Node, r.Text)
 		}
 	}
 	t.flush()
-	end := l.Records[len(l.Records)-1].Time
-	for i, p := range processes {
-		if restarted := slices.ContainsFunc(processes[i+1:], func(q *process) bool { return q.node == p.node }); !p.ended && (restarted || p.died(end)) {
-			t.lines = append(t.lines, Event{p.last, p.howItEnded()})
+	for _, p := range timeline.Processes {
+		switch {
+		case !timeline.Died(p):
+		case p.Started.IsZero():
+			t.add(p.Last, "%s did not start training: see its log", p.Node)
+		default:
+			t.add(p.Last, "last record of %s, after step %d: the process died", p.Node, p.Step)
 		}
 	}
 	slices.SortStableFunc(t.lines, func(a, b Event) int { return a.At.Compare(b.At) })
 	return t.lines
-}
-
-func (t *eventList) addEvent(r Record) {
-	switch {
-	case r.EventKind() == report.EventCheckpoint:
-		t.checkpoints = append(t.checkpoints, r)
-	case journal.Shared(r.EventKind()):
-		t.add(r.Time, "%s", r.Text)
-	default:
-		t.add(r.Time, "%s: %s", r.Node, r.Text)
-	}
 }
 
 func (t *eventList) add(at time.Time, format string, args ...any) {
@@ -280,7 +133,7 @@ func (t *eventList) flush() {
 	for len(t.ends) > 0 {
 		first := t.ends[0]
 		var nodes []string
-		t.ends = slices.DeleteFunc(t.ends, func(r Record) bool {
+		t.ends = slices.DeleteFunc(t.ends, func(r *journal.Record) bool {
 			same := r.Text == first.Text && r.Step == first.Step
 			if same {
 				nodes = append(nodes, r.Node)
@@ -295,7 +148,6 @@ func (t *eventList) flush() {
 // counter fills in the counters of the run and of its nodes.
 type counter struct {
 	*Summary
-	updates     spans[bool]        // the steps so far
 	retries     map[uint64]Retries // by state version, if there were any
 	checkpoints map[uint64]bool    // by step
 	pace        string             // text of the last such event
@@ -303,9 +155,6 @@ type counter struct {
 
 // add counts a record of a node.
 func (c *counter) add(n *Node, r *journal.Record) {
-	if r.Time.After(n.Last) {
-		n.Last = r.Time
-	}
 	switch {
 	case r.EventKind() == report.EventCheckpoint:
 		c.checkpoints[r.Step] = true
@@ -314,20 +163,14 @@ func (c *counter) add(n *Node, r *journal.Record) {
 		c.Shares, c.pace = c.Shares+1, r.Text
 	case r.T == "step":
 		c.addRetries(r)
-		n.InSteps += time.Duration(r.Millis * float64(time.Millisecond))
+		n.InSteps += r.Took()
 		n.Waited += time.Duration(r.Waited * float64(time.Millisecond))
 	}
-	if !IsUpdate(*r) {
-		return
+	if r.IsUpdate() {
+		c.Virtual, c.Rounds = c.Virtual || r.Round > 0, c.Rounds || r.Round > 1
+		n.Updates += int(r.UpdateSteps())
+		n.Microbatches += r.Hi - r.Lo
 	}
-	for i := range r.UpdateSteps() {
-		if _, known := c.updates.put(r.Step-r.UpdateSteps()+1+i, true); !known {
-			c.Updates++
-		}
-		n.Updates++
-	}
-	c.Virtual, c.Rounds = c.Virtual || r.Round > 0, c.Rounds || r.Round > 1
-	n.Microbatches += r.Hi - r.Lo
 }
 
 // addRetries counts, for each state version, the most retries that any node has recorded.
@@ -342,88 +185,21 @@ func (c *counter) addRetries(r *journal.Record) {
 	}
 }
 
-// addProcess counts a process of a node, after all records.
-func (c *counter) addProcess(n *Node, p *process) {
-	if !p.started {
-		return
-	}
-	n.Starts++
-	if !p.ended && (n.Last.After(p.last) || p.died(c.End)) {
-		n.Deaths++
-	}
-}
-
-// changeFinder finds where the generation changes between two state changes.
-type changeFinder struct {
-	*Summary
-	sessions  []session
-	why       map[generation]Record
-	seen      map[generation]bool
-	done      spans[generation] // the last one that made a state version
-	intervals durations         // between two state changes of a generation
-	last      time.Time         // of the last state change; zero before the first
-	idle      time.Time         // since when too few nodes have been running; zero while they train
-}
-
-// add takes the records of all nodes, by time.
-func (f *changeFinder) add(r *journal.Record) {
-	if f.idle.IsZero() && r.EventKind() == report.EventWaiting && strings.Contains(r.Text, "min_nodes") {
-		f.idle = r.Time
-	}
-	if r.T != "step" {
-		return
-	}
-	g := generation{sessionAt(f.sessions, r.Time), r.Generation}
-	before, known := f.done.put(r.Transition, g)
-	switch {
-	case f.last.IsZero():
-	case !f.seen[g]:
-		f.Changes = append(f.Changes, f.change(g, r.Time))
-	case !known:
-		f.intervals.add(r.Time.Sub(f.last))
-	}
-	if known && before != g && len(f.Changes) > 0 {
-		f.Changes[len(f.Changes)-1].Recomputed++
-	}
-	if f.seen[g] = true; !known || before != g {
-		f.last = r.Time
-	}
-	f.idle = time.Time{}
-}
-
-// change returns the change that led to a generation, whose first state change was at the given time.
-func (f *changeFinder) change(g generation, at time.Time) Change {
-	c, idle := Change{At: f.last, Pause: at.Sub(f.last)}, f.idle
-	if g.session == sessionAt(f.sessions, f.last) {
-		c.describe(f.why[g], g)
-	} else {
-		idle = f.last // until somebody started nodes again
-		if c.What = "all nodes had left; resumed"; g.session == 0 || !f.sessions[g.session-1].resumes {
-			c.What, c.Failure = "all nodes were lost; restarted", true
-		}
-	}
-	if !idle.IsZero() {
-		c.Idle = at.Sub(idle)
-	}
-	return c
-}
-
-// describe says why a generation began, by the event that opened it.
-func (c *Change) describe(why Record, g generation) {
-	switch {
-	case why.EventKind() == report.EventLost, why.EventKind() == report.EventLink:
-		c.What, c.Failure = why.About+" lost", true
-		if why.EventKind() == report.EventLink {
-			c.What = "a link broke"
-		}
-		c.Noticed = max(0, why.Time.Add(-time.Duration(why.Millis*float64(time.Millisecond))).Sub(c.At))
+// describeChange says why the membership changed.
+func describeChange(c journal.Change) string {
+	switch why := cmp.Or(c.Cause, &journal.Record{}); {
+	case c.Restart && c.Failure:
+		return "all nodes were lost; restarted"
+	case c.Restart:
+		return "all nodes had left; resumed"
+	case why.EventKind() == report.EventLink:
+		return "a link broke"
 	case why.EventKind() == report.EventView && why.About != "":
-		c.What = why.About + " on standby"
-	case why.About != "":
-		c.What = why.About + " " + why.Kind
-	default:
-		c.What = fmt.Sprintf("generation %d", g.number)
+		return why.About + " on standby"
+	case why.About != "" || c.Failure:
+		return why.About + " " + why.Kind
 	}
+	return fmt.Sprintf("generation %d", c.Generation)
 }
 
 // Cost returns the number of failures, the delay that they caused beyond the usual time between state changes, and the number of recomputed
@@ -479,7 +255,7 @@ func (s *Summary) writeChanges(w io.Writer) {
 		if c.Recomputed > 0 {
 			again = ui.Plural(c.Recomputed, "state change")
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.clock(c.At), c.What, noticed, seconds(c.Pause), again)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.clock(c.At), describeChange(c), noticed, seconds(c.Pause), again)
 	}
 	t.Flush() // the last Flush reports any error of w
 }
@@ -502,7 +278,7 @@ func (s *Summary) writeTotals(w io.Writer) {
 	if s.Rounds {
 		grouped = " in rounds"
 	}
-	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s recomputed after failures\n", s.Updates, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
+	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s recomputed after failures\n", s.Steps, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
 	fmt.Fprintf(w, "retries      %d with larger exponents, %d for results that were not finite, %d for sums that did not match\n", s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
 	if s.Shares > 0 {
 		fmt.Fprintf(w, "shares       changed %s; computed in total: %s\n", ui.Plural(s.Shares, "time"), s.computedShares())

@@ -140,7 +140,7 @@ func TestAPauseIsNotAFailure(t *testing.T) {
 		`{"t":"open",@3600000}`, `{"t":"start",@3600001,"node":"a","step":2,"text":"0123456789abcdef"}`,
 		update(3600010, 3, 1, 1, 0, 4, ""), `{"t":"end",@3600020,"step":3,"text":"finished"}`)
 	s := explain(t, dir)
-	if failures, delay, _ := s.Cost(); failures != 0 || delay != 0 || len(s.Changes) != 1 || s.Changes[0].What != "all nodes had left; resumed" {
+	if failures, delay, _ := s.Cost(); failures != 0 || delay != 0 || len(s.Changes) != 1 || describeChange(s.Changes[0]) != "all nodes had left; resumed" {
 		t.Errorf("%d failures cost %v: %+v", failures, delay, s.Changes)
 	}
 }
@@ -240,11 +240,11 @@ func TestTheStepsOfALongRunAreNotKept(t *testing.T) {
 		}
 		writeJournal(t, dir, node, lines...)
 	}
-	if l, err := Outline(dir); err != nil || len(l.Records) != 6 {
-		t.Fatalf("want the first two records and the last one of each node, got %d (%v)", len(l.Records), err)
+	if l, err := Outline(dir); err != nil || len(l.timeline.Records) != 2 {
+		t.Fatalf("want only the start of each node, got %+v (%v)", l, err)
 	}
 	s := explain(t, dir)
-	if s.Updates != steps || s.Interval != 10*time.Millisecond || s.computedShares() != "a 25 %, b 75 %" {
-		t.Errorf("%d steps, %v apart, shares %s", s.Updates, s.Interval, s.computedShares())
+	if s.Steps != steps || s.Interval != 10*time.Millisecond || s.computedShares() != "a 25 %, b 75 %" {
+		t.Errorf("%d steps, %v apart, shares %s", s.Steps, s.Interval, s.computedShares())
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 )
 
 // Replay recomputes a part of a run and compares it with the journals and checkpoints.
@@ -62,7 +63,7 @@ func (p *Replay) To(ctx context.Context, last uint64) (*Difference, error) {
 	return nil, nil
 }
 
-func (p *Replay) count(records []Record) {
+func (p *Replay) count(records []*journal.Record) {
 	if len(records) == 0 {
 		p.Unrecorded++
 		return
@@ -74,18 +75,18 @@ func (p *Replay) count(records []Record) {
 }
 
 // compare compares a recomputed state change with the records of the nodes.
-func (p *Replay) compare(ctx context.Context, got step.Recomputed, records []Record) (*Difference, error) {
+func (p *Replay) compare(ctx context.Context, got step.Recomputed, records []*journal.Record) (*Difference, error) {
 	d := &Difference{Step: firstStep(got)}
 	d.add("%s (state version %d) differs", title(got), got.Transition)
 	same := true
 	for _, f := range []struct {
 		name string
-		of   func(Record) string
+		of   func(*journal.Record) string
 		want string
 	}{
-		{"state before", func(r Record) string { return r.Watch }, got.Watch},
-		{"samples", func(r Record) string { return strconv.FormatUint(r.Samples, 10) }, strconv.FormatUint(got.Samples, 10)},
-		{"gradient", func(r Record) string { return r.Gradient }, got.Gradient},
+		{"state before", func(r *journal.Record) string { return r.Watch }, got.Watch},
+		{"samples", func(r *journal.Record) string { return strconv.FormatUint(r.Samples, 10) }, strconv.FormatUint(got.Samples, 10)},
+		{"gradient", func(r *journal.Record) string { return r.Gradient }, got.Gradient},
 	} {
 		if by := nodesByValue(records, f.of); len(by) > 1 || len(by) == 1 && by[f.want] == nil {
 			same = false
@@ -123,7 +124,7 @@ func title(got step.Recomputed) string {
 }
 
 // nodesByValue groups the nodes by a value in their records. It ignores records without the value.
-func nodesByValue(records []Record, of func(Record) string) map[string][]string {
+func nodesByValue(records []*journal.Record, of func(*journal.Record) string) map[string][]string {
 	by := map[string][]string{}
 	for _, r := range records {
 		if x := of(r); x != "" {
@@ -143,8 +144,8 @@ func describe(by map[string][]string) string {
 
 // groups partitions the records of a state change by the group of nodes that computed it. Several groups can compute the same one: in a
 // network partition, or after a restart from an older checkpoint.
-func groups(records []Record) map[string][]Record {
-	by := map[string][]Record{}
+func groups(records []*journal.Record) map[string][]*journal.Record {
+	by := map[string][]*journal.Record{}
 	for _, r := range records {
 		key := fmt.Sprint(r.Generation, r.World)
 		if r.World == 1 {
@@ -156,7 +157,7 @@ func groups(records []Record) map[string][]Record {
 }
 
 // partsAddUp reports whether the nodes' parts add up to the recorded gradient, for each group whose journals are all present.
-func partsAddUp(records []Record) bool {
+func partsAddUp(records []*journal.Record) bool {
 	for _, group := range groups(records) {
 		if len(group) != group[0].World || group[0].Gradient == "" {
 			continue
@@ -177,11 +178,11 @@ func partsAddUp(records []Record) bool {
 }
 
 // compareParts recomputes each node's part of a gradient, and adds to d which parts are incorrect.
-func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recomputed, records []Record) error {
+func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recomputed, records []*journal.Record) error {
 	all := groups(records)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		group := all[key]
-		slices.SortStableFunc(group, func(a, b Record) int { return a.Lo - b.Lo })
+		slices.SortStableFunc(group, func(a, b *journal.Record) int { return a.Lo - b.Lo })
 		d.add("  generation %d, %s:", group[0].Generation, ui.Plural(group[0].World, "node"))
 		at := 0
 		for _, r := range group {
@@ -200,7 +201,7 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recom
 	return nil
 }
 
-func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomputed, r Record) error {
+func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomputed, r *journal.Record) error {
 	where := fmt.Sprintf("    %s, %s [%d, %d)", r.Node, units(got), r.Lo, r.Hi)
 	switch {
 	case r.Lo < 0 || r.Hi < r.Lo || r.Hi > got.Microbatches:
@@ -234,7 +235,7 @@ func (p *Replay) compareState(got step.Recomputed) *Difference {
 		}
 		p.Identical = append(p.Identical, version)
 	}
-	by := nodesByValue(p.Log.steps[version+1], func(r Record) string { return r.Watch })
+	by := nodesByValue(p.Log.steps[version+1], func(r *journal.Record) string { return r.Watch })
 	if watch := p.Run.Watch(); len(by) > 1 || len(by) == 1 && by[watch] == nil {
 		d.add("the state after %s differs, but its gradient does not: the update was incorrect, or memory was corrupted", title(got))
 		d.add("  state after   %s; recomputed %s", describe(by), watch)

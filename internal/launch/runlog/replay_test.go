@@ -49,17 +49,17 @@ func recomputer(t *testing.T, task *step.Task) *step.Solo {
 // microbatch of each step, b the others.
 func recorded(t *testing.T, task *step.Task) *Log {
 	t.Helper()
-	l := &Log{Nodes: []string{"a", "b"}, steps: map[uint64][]Record{}}
+	l := &Log{steps: map[uint64][]*journal.Record{}}
 	for run := recomputer(t, task); !run.Done(); run.Commit() {
 		got, err := run.Compute(context.Background())
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, node := range l.Nodes {
-			r := Record{Node: node, Record: journal.Record{
-				T: "step", Kind: string(got.Kind), Transition: got.Transition, Step: got.Step, Generation: 1, World: 2, Samples: got.Samples,
+		for i, node := range []string{"a", "b"} {
+			r := &journal.Record{
+				Node: node, T: "step", Kind: string(got.Kind), Transition: got.Transition, Step: got.Step, Generation: 1, World: 2, Samples: got.Samples,
 				Watch: got.Watch, Gradient: got.Gradient, Lo: i, Hi: 1 + i*(got.Microbatches-1),
-			}}
+			}
 			if got.Kind == step.Update {
 				if r.Own, err = run.Part(context.Background(), r.Lo, r.Hi); err != nil {
 					t.Fatal(err)
@@ -77,35 +77,37 @@ func TestTheFirstDifferenceIsNamed(t *testing.T) {
 	task := small(t)
 	tests := []struct {
 		name   string
-		change func(s map[uint64][]Record)
+		change func(s map[uint64][]*journal.Record)
 		step   uint64   // where it differs, 0 if nowhere
 		lines  []string // parts of the description
 	}{
-		{"nothing", func(map[uint64][]Record) {}, 0, nil},
-		{"a missing journal", func(s map[uint64][]Record) {
+		{"nothing", func(map[uint64][]*journal.Record) {}, 0, nil},
+		{"a missing journal", func(s map[uint64][]*journal.Record) {
 			for at := range s {
 				s[at] = s[at][:1]
 			}
 		}, 0, nil},
-		{"a missing record", func(s map[uint64][]Record) { delete(s, 2) }, 0, nil},
-		{"a journal without digests", func(s map[uint64][]Record) {
+		{"a missing record", func(s map[uint64][]*journal.Record) { delete(s, 2) }, 0, nil},
+		{"a journal without digests", func(s map[uint64][]*journal.Record) {
 			for at := range s {
 				s[at][0].Gradient, s[at][0].Own = "", ""
 				s[at] = s[at][:1]
 			}
 		}, 0, nil},
-		{"a gradient", func(s map[uint64][]Record) { s[2][0].Gradient, s[2][1].Gradient, s[2][1].Own = "a1", "a1", "b1" }, 2,
+		{"a gradient", func(s map[uint64][]*journal.Record) {
+			s[2][0].Gradient, s[2][1].Gradient, s[2][1].Own = "a1", "a1", "b1"
+		}, 2,
 			[]string{"step 2 (state version 2) differs", "recorded a1 by a, b; recomputed ", "a, microbatches [0, 1): correct, ", "b, microbatches [1, 4): WRONG, recorded b1, recomputed "}},
-		{"the gradient of one node", func(s map[uint64][]Record) { s[2][1].Gradient = "a1" }, 2, []string{"recorded a1 by b", "a, microbatches [0, 1): correct, "}},
-		{"a part alone", func(s map[uint64][]Record) { s[3][0].Own = "b1" }, 3, []string{"a, microbatches [0, 1): WRONG, recorded b1, recomputed "}},
-		{"a part, with one journal missing", func(s map[uint64][]Record) { s[3] = s[3][1:]; s[3][0].Gradient = "a1" }, 3,
+		{"the gradient of one node", func(s map[uint64][]*journal.Record) { s[2][1].Gradient = "a1" }, 2, []string{"recorded a1 by b", "a, microbatches [0, 1): correct, "}},
+		{"a part alone", func(s map[uint64][]*journal.Record) { s[3][0].Own = "b1" }, 3, []string{"a, microbatches [0, 1): WRONG, recorded b1, recomputed "}},
+		{"a part, with one journal missing", func(s map[uint64][]*journal.Record) { s[3] = s[3][1:]; s[3][0].Gradient = "a1" }, 3,
 			[]string{"microbatches [0, 1) are not recorded in any journal", "b, microbatches [1, 4): correct, "}},
-		{"microbatches that don't exist", func(s map[uint64][]Record) { s[3][0].Hi, s[3][0].Own = 9, "1" }, 3, []string{"a, microbatches [0, 9): invalid, the step has only 4"}},
-		{"samples", func(s map[uint64][]Record) { s[1][0].Samples++; s[1][1].Samples++ }, 1, []string{"samples       recorded 33 by a, b; recomputed 32"}},
-		{"the first state", func(s map[uint64][]Record) { s[1][0].Watch, s[1][1].Watch = "a1", "a1" }, 1, []string{"state before  recorded a1 by a, b; recomputed "}},
-		{"a state after a correct gradient", func(s map[uint64][]Record) { s[3][0].Watch, s[3][1].Watch = "a1", "a1" }, 2,
+		{"microbatches that don't exist", func(s map[uint64][]*journal.Record) { s[3][0].Hi, s[3][0].Own = 9, "1" }, 3, []string{"a, microbatches [0, 9): invalid, the step has only 4"}},
+		{"samples", func(s map[uint64][]*journal.Record) { s[1][0].Samples++; s[1][1].Samples++ }, 1, []string{"samples       recorded 33 by a, b; recomputed 32"}},
+		{"the first state", func(s map[uint64][]*journal.Record) { s[1][0].Watch, s[1][1].Watch = "a1", "a1" }, 1, []string{"state before  recorded a1 by a, b; recomputed "}},
+		{"a state after a correct gradient", func(s map[uint64][]*journal.Record) { s[3][0].Watch, s[3][1].Watch = "a1", "a1" }, 2,
 			[]string{"the state after step 2 differs, but its gradient does not", "state after   recorded a1 by a, b; recomputed "}},
-		{"a state of one node", func(s map[uint64][]Record) { s[3][1].Watch = "a1" }, 2, []string{"recorded a1 by b"}},
+		{"a state of one node", func(s map[uint64][]*journal.Record) { s[3][1].Watch = "a1" }, 2, []string{"recorded a1 by b"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"iter"
 )
 
-// Interleave reads the journals again, as far as ReadAll has read them, and calls each for their intact records. It merges the
+// interleave reads the journals again, as far as ReadAll has read them, and calls each for their intact records. It merges the
 // journals by time and keeps the order within each. Steps that a later run has superseded are left out. Only one record of each
 // journal is in memory at a time; it is valid during the call.
-func (m *Merger) Interleave(each func(*Source, *Record)) (err error) {
+func (m *Merger) interleave(each func(*Source, *Record)) (err error) {
 	next, heads := make([]func() (*Record, bool), len(m.Sources)), make([]*Record, len(m.Sources))
 	for i, s := range m.Sources {
 		var stop func()
@@ -34,7 +34,7 @@ func (m *Merger) Interleave(each func(*Source, *Record)) (err error) {
 	}
 }
 
-// reread yields the records of one journal for Interleave.
+// reread yields the records of one journal for interleave.
 func (m *Merger) reread(s *Source, yield func(*Record) bool) error {
 	run, more := "", true
 	return NewTail(s.path).next(true, func(r *Record) {

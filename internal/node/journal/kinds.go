@@ -17,8 +17,11 @@ var (
 
 // Opening reports whether an event of this kind, about this node, starts a generation. It is vague if it doesn't name the cause.
 func Opening(kind report.EventKind, node string) (opening, vague bool) {
-	failure := kind == report.EventLost || kind == report.EventLink
-	return slices.Contains(openings, kind), kind == report.EventView || failure && (node == "" || node == "the ring")
+	return slices.Contains(openings, kind), kind == report.EventView || isFailure(kind) && (node == "" || node == "the ring")
+}
+
+func isFailure(kind report.EventKind) bool {
+	return kind == report.EventLost || kind == report.EventLink
 }
 
 // Shared reports whether all nodes report the same event of this kind, so that a merged list needs it only once.

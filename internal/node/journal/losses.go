@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -39,7 +38,7 @@ func (l *Losses) Update() error {
 func (l *Losses) take(r *Record) {
 	switch {
 	case r.Flawed: // its step could be any number
-	case r.T == "step" && r.Kind == string(step.Update):
+	case r.IsUpdate():
 		loss := Loss{At: -r.Time.UnixMilli()}
 		if r.Loss != nil {
 			loss = Loss{-loss.At, float64(*r.Loss)}

@@ -13,7 +13,8 @@ import (
 // Merger reads the journals of all nodes in a run directory, even while they are being written. It tracks which run each record
 // belongs to, and which state changes were undone later.
 type Merger struct {
-	Sources []*Source // in the order in which they were found
+	Sources   []*Source  // in the order in which they were found
+	Processes []*Process // of all nodes
 
 	dir string
 	lineage
@@ -25,6 +26,8 @@ type Source struct {
 	Dir  string // of the node
 	Node string // name in the last start record read so far, or else the name of Dir
 	Run  string // fingerprint in that record; "" before the first start
+
+	Process *Process // the one that wrote the last record read so far
 
 	continues string // fingerprint of the run that the next start continues
 }
@@ -47,7 +50,7 @@ func (m *Merger) Update(reset func(), each func(*Source, *Record)) error {
 		m.lineage, again, err = lineage{}, true, nil
 	}
 	for again && err == nil {
-		m.Sources = nil
+		m.Sources, m.Processes = nil, nil
 		reset()
 		again, err = m.read(false, each)
 	}
@@ -86,6 +89,11 @@ func (m *Merger) source(path string) *Source {
 
 // add reports whether a record undoes state changes.
 func (m *Merger) add(s *Source, r *Record) (undone bool) {
+	if s.Process.begins(r) {
+		s.Process = &Process{Source: s, First: r.Time}
+		m.Processes = append(m.Processes, s.Process)
+	}
+	s.Process.add(r)
 	switch {
 	case r.T == "open":
 		s.continues = ""

@@ -1,6 +1,8 @@
 // Package journal writes, reads and merges the nodes' journal.jsonl files, which record what each node did as one JSON object per line.
 // Everything that depends on time and machine is stored only there, so that checkpoints depend only on the run and the step.
 // docs/reference/journal.md describes the format.
+//
+// A [Tail] reads one journal, and a [Merger] those of all nodes, while they are being written. A [Timeline] holds the whole history.
 package journal
 
 import (
@@ -9,6 +11,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -82,6 +85,12 @@ type Record struct {
 	Line   int  `json:"-"` // line number in the file, starting at 1
 	Flawed bool `json:"-"` // the checksum doesn't match
 }
+
+// IsUpdate reports whether r is the record of a training step, not of an evaluation or the like.
+func (r *Record) IsUpdate() bool { return r.T == "step" && r.Kind == string(step.Update) }
+
+// Took returns Millis as a duration.
+func (r *Record) Took() time.Duration { return time.Duration(r.Millis * float64(time.Millisecond)) }
 
 // maxRound limits the time and memory that a corrupt line can cost. No job has such long rounds.
 const maxRound = 1 << 16
