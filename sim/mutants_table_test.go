@@ -28,9 +28,9 @@ var mutants = []mutant{
 		`return m, kept, s.fs.SyncDir(parent)`,
 		`return m, kept, nil`,
 	}}},
-	{"smallest-version", "cluster/view/coordinator.go", []edit{{
+	{"smallest-version", "cluster/view/proposal.go", []edit{{
 		`start := Start{View: p.view.Name()}`,
-		`start := Start{View: p.view.Name(), Transition: p.responses[p.view.Rank(m.Self())].ack.Transition}`,
+		`start := Start{View: p.view.Name(), Transition: p.responses[p.view.Rank(c.me)].ack.Transition}`,
 	}, {
 		`start.Transition = max(start.Transition, r.ack.Transition)`,
 		`start.Transition = min(start.Transition, r.ack.Transition)`,
@@ -63,12 +63,12 @@ var mutants = []mutant{
 	n.emit(CloseGroup{View: g.name})`,
 	}}},
 	{"excluded-forever", "cluster/view/detection.go", []edit{{
-		`p.excludedUntil = m.now.Add(m.cfg.Retry << min(p.losses, 8))`,
-		`p.excludedUntil = m.now.Add(m.cfg.Retry << 24)`,
+		`p.excludedUntil = ps.now.Add(ps.cfg.Retry << min(p.losses, 8))`,
+		`p.excludedUntil = ps.now.Add(ps.cfg.Retry << 24)`,
 	}}},
 	{"dead-member-waited-for", "cluster/view/peers.go", []edit{{
-		`if was&^p.marks&available != 0 && m.proposal`,
-		`if was&^p.marks&available != 0 && !p.gone && m.proposal`,
+		`if was&^p.marks&available != 0 {`,
+		`if was&^p.marks&available != 0 && !p.gone {`,
 	}}},
 	{"remainder-dropped", "allreduce/chunks.go", []edit{{
 		`return n/world*c + min(c, n%world), n/world*(c+1) + min(c+1, n%world)`,
@@ -124,13 +124,15 @@ var mutants = []mutant{
 		`	m.endGroup("another view was accepted")
 	if m.phase != running {`,
 	}}},
-	{"suspicion-never-cleared", "cluster/view/detection.go", []edit{{
+	{"suspicion-never-cleared", "cluster/view/peers.go", []edit{{
 		`p.fact, p.gone, p.pinging, p.reporter = f, false, false, Node{}`,
 		`p.fact, p.gone, p.reporter = f, false, Node{}`,
 	}}},
 	{"loss-ignored-while-stopping", "cluster/view/detection.go", []edit{{
-		`	if m.inGroup(n) {`,
-		`	if m.phase == running && m.inGroup(n) {`,
+		`	ps.strain(p)
+	if ps.inGroup(n) {`,
+		`	ps.strain(p)
+	if ps.phase == running && ps.inGroup(n) {`,
 	}}},
 	{"trains-after-the-end", "cluster/view/peers.go", []edit{{
 		`if p.fact.Finished {`,
@@ -141,8 +143,8 @@ var mutants = []mutant{
 		`if s.Transition > 0 && h.savedVersion > s.Transition {`,
 	}}},
 	{"min-nodes-only-at-start", "cluster/view/coordinator.go", []edit{{
-		`case here < m.cfg.MinNodes:`,
-		`case m.last == nil && here < m.cfg.MinNodes:`,
+		`case here < c.cfg.MinNodes:`,
+		`case c.last == nil && here < c.cfg.MinNodes:`,
 	}}},
 	{"prune-keeps-the-oldest", "checkpoint/policy.go", []edit{{
 		`return older[:max(0, len(older)-p.Keep)]`,

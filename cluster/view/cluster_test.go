@@ -490,7 +490,7 @@ func (c *testCluster) why() (text string) {
 // coordinator returns the living node that takes itself for the coordinator.
 func (c *testCluster) coordinator() *testNode {
 	for _, n := range c.nodes {
-		if n.alive && n.m.coordinator() == n.m.Self() {
+		if n.alive && n.m.peers.coordinator() == n.m.Self() {
 			return n
 		}
 	}

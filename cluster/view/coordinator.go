@@ -8,370 +8,155 @@ import (
 	"time"
 )
 
+// coordinator is the role of the most senior node: it decides when the view changes and who is in the next one, and proposes that
+// view (proposal.go). Every node has the role, and acts in it while peers elects it.
+type coordinator struct {
+	*local
+	peers  *peers
+	member *member
+
+	proposal   *proposal // nil if there is none; otherwise this node is idle and not leaving, and member has accepted its view
+	lastStart  Start     // of the last view that this node proposed and started; repeated to members that missed it
+	rejections int       // proposals in a row that were rejected or omitted this node; 0 again when one starts
+
+	started     time.Time // when the machine was made, or with Config.Await when it was Ready
+	othersFound bool      // gossip has found other nodes, or there are none to find; set by Ready, never cleared
+	joinsSince  time.Time // since when nodes wait for a view; zero again when a group starts or ends, and while another role acts
+
+	graceUntil   time.Time // no proposal until then: another member ended the group and is about to propose
+	fruitless    int       // views installed since the last completed step
+	proposeAfter time.Time // no proposal until then: a pause from the third of these views on, each time twice as long
+}
+
+// onReady is Machine.Ready.
+func (c *coordinator) onReady() {
+	if c.cfg.Await && !c.othersFound {
+		c.started = c.now
+	}
+	c.othersFound = true
+}
+
+// onInstall follows the start of a view, whichever node proposed it.
+func (c *coordinator) onInstall() {
+	c.resetGathering()
+	if c.fruitless++; c.fruitless > 2 {
+		c.proposeAfter = c.now.Add(c.cfg.Retry << min(c.fruitless-2, 4))
+	}
+}
+
+func (c *coordinator) onProgress() { c.fruitless = 0 }
+
+// onQuiet follows the end of a group; unexplained means that another member ended it, for a reason that this node does not know.
+func (c *coordinator) onQuiet(unexplained bool) {
+	c.resetGathering()
+	if unexplained {
+		c.graceUntil = c.now.Add(2 * c.cfg.Retry)
+	}
+}
+
+func (c *coordinator) resetGathering() { c.joinsSince = time.Time{} }
+
 // considerJoins ends the running group once nodes have waited long enough to join, or too few are left.
-func (m *Machine) considerJoins() {
+func (c *coordinator) considerJoins() {
 	switch {
-	case m.belowMinNodes():
-		m.endGroup("too few nodes are left")
-	case m.count(joining) == 0 || m.final:
-		m.joinsSince = time.Time{}
-	case m.joinsSince.IsZero():
-		m.joinsSince = m.now
-	case m.since(m.joinsSince) < m.cfg.Gather || m.moreAreJoining():
-	case m.noneCanJoin():
-		m.joinsSince = time.Time{}
+	case c.belowMinNodes():
+		c.endGroup("too few nodes are left")
+	case c.peers.count(joining) == 0 || c.final:
+		c.resetGathering()
+	case c.joinsSince.IsZero():
+		c.joinsSince = c.now
+	case c.since(c.joinsSince) < c.cfg.Gather || c.moreAreJoining():
+	case c.noneCanJoin():
+		c.resetGathering()
 	default:
-		m.endGroup("nodes are waiting to join")
+		c.endGroup("nodes are waiting to join")
 	}
 }
 
 // moreAreJoining reports whether so many nodes have just arrived that more probably follow. Waiting briefly is then cheaper
 // than changing the view repeatedly.
-func (m *Machine) moreAreJoining() bool {
-	return m.count(joining) > 8 && m.since(m.lastJoin) < m.cfg.Gather && m.since(m.joinsSince) < 10*m.cfg.Gather
+func (c *coordinator) moreAreJoining() bool {
+	return c.peers.count(joining) > 8 && c.since(c.peers.lastJoin) < c.cfg.Gather && c.since(c.joinsSince) < 10*c.cfg.Gather
 }
 
-// endGroup asks training to end the running group after the current step.
-func (m *Machine) endGroup(reason string) {
-	if m.phase == running {
-		m.phase = stopping
-		m.emit(Boundary{reason})
+// noneCanJoin reports whether a bad link would keep all joining nodes out of the next view.
+func (c *coordinator) noneCanJoin() bool {
+	if len(c.peers.links.bad) == 0 {
+		return false
 	}
+	ring, _ := arrange(c.peers.candidates(), c.peers.links.isBad)
+	return !slices.ContainsFunc(ring, func(w Member) bool { return w.Node() != c.me && c.last.Rank(w.Node()) < 0 })
+}
+
+// belowMinNodes reports whether the running view has relied on nodes on standby for MinNodes, and these are gone.
+func (c *coordinator) belowMinNodes() bool {
+	return c.last.World() < c.cfg.MinNodes && !c.final && c.here()+c.peers.count(learner) < c.cfg.MinNodes
 }
 
 // considerProposing proposes the next view unless there is a reason to wait.
-func (m *Machine) considerProposing() {
-	if m.joinsSince.IsZero() {
-		m.joinsSince = m.now
+func (c *coordinator) considerProposing() {
+	if c.joinsSince.IsZero() {
+		c.joinsSince = c.now
 	}
-	m.callUnreached()
-	reason := m.whyWait()
-	m.waitFor(reason)
+	c.peers.callUnreached()
+	reason := c.whyWait()
+	c.waitFor(reason)
 	if reason == "" {
-		m.propose(m.candidates())
+		c.propose(c.peers.candidates())
 	}
 }
 
-// shortWait is a reason to wait that is not worth a log line.
-const shortWait = "a moment"
-
-// ForOthers is the reason to wait until Ready. Gossip knows more about it, so the caller logs it.
-const ForOthers = "another node to answer"
-
 // whyWait returns what is missing before a view can be proposed, or "".
-func (m *Machine) whyWait() string {
-	foreigner := m.first(foreign, func(p *peer) bool { return m.givesWayTo(p.fact) })
-	m.callLearners()
-	here := m.here()
+func (c *coordinator) whyWait() string {
+	strangers := c.peers.marked(foreign)
+	senior := slices.IndexFunc(strangers, c.peers.givesWayTo)
+	if c.here() < c.cfg.MinNodes { // no node trains on while learners copy
+		c.peers.callLearners()
+	}
+	here := c.here()
 	switch {
-	case foreigner != nil:
-		return foreigner.fact.ID + ", which belongs to another run, to report how the jobs differ"
-	case m.count(pinged) > 0, m.now.Before(m.proposeAfter), m.now.Before(m.graceUntil), !m.yieldUntil.IsZero(), m.awaitsStandbys():
+	case senior >= 0:
+		return strangers[senior].ID + ", which belongs to another run, to report how the jobs differ"
+	case c.peers.count(pinged) > 0, c.now.Before(c.proposeAfter), c.now.Before(c.graceUntil), !c.peers.yieldUntil.IsZero(), c.awaitsStandbys():
 		return shortWait
-	case m.final: // no step is left to be computed
-	case here < m.cfg.MinNodes:
-		return fmt.Sprintf("%d nodes (min_nodes), %s", m.cfg.MinNodes, m.present())
-	case m.hasTrained():
-	case !m.othersFound && (m.cfg.Await || m.since(m.started) < m.cfg.ExpectFor):
+	case c.final: // no step is left to be computed
+	case here < c.cfg.MinNodes:
+		return fmt.Sprintf("%d nodes (min_nodes), %s", c.cfg.MinNodes, c.present())
+	case c.hasTrained():
+	case !c.othersFound && (c.cfg.Await || c.since(c.started) < c.cfg.ExpectFor):
 		return ForOthers
-	case len(m.unreached) > 0:
-		n := slices.MinFunc(slices.Collect(maps.Keys(m.unreached)), Node.compare)
-		return fmt.Sprintf("%s to answer at %s: it was discovered by gossip, but its gRPC port is unreachable", n.ID, m.unreached[n])
-	case here < m.cfg.Expect && m.since(m.started) < m.cfg.ExpectFor:
-		return fmt.Sprintf("%d nodes before the first step, %s", m.cfg.Expect, m.present())
-	case m.moreAreJoining() && (here < m.cfg.Expect || m.cfg.Expect == 0):
+	case len(c.peers.unreached) > 0:
+		n := slices.MinFunc(slices.Collect(maps.Keys(c.peers.unreached)), Node.compare)
+		return fmt.Sprintf("%s to answer at %s: it was discovered by gossip, but its gRPC port is unreachable", n.ID, c.peers.unreached[n])
+	case here < c.cfg.Expect && c.since(c.started) < c.cfg.ExpectFor:
+		return fmt.Sprintf("%d nodes before the first step, %s", c.cfg.Expect, c.present())
+	case c.moreAreJoining() && (here < c.cfg.Expect || c.cfg.Expect == 0):
 		return shortWait
 	}
 	return ""
 }
 
 // here returns the number of nodes that count for MinNodes and Expect.
-func (m *Machine) here() int { return 1 + m.count(available) + m.count(reserve) }
-
-// callUnreached calls nodes again that gossip finds and calls did not reach, each after a longer pause.
-func (m *Machine) callUnreached() {
-	if m.last != nil {
-		clear(m.unreached)
-	}
-	for _, n := range slices.SortedFunc(maps.Keys(m.unreached), Node.compare) {
-		if p := m.peers[n]; p != nil && p.gone && p.excludedUntil.IsZero() {
-			m.learn(p.fact)
-			m.suspect(n, Node{})
-		}
-	}
-}
-
-// callLearners counts learners as available if there are too few nodes to train without them: then no node trains on
-// while they copy.
-func (m *Machine) callLearners() {
-	if m.count(learner) == 0 || m.here() >= m.cfg.MinNodes {
-		return
-	}
-	for _, p := range m.peers {
-		if p.marks&learner != 0 {
-			p.called = true
-			m.update(p)
-		}
-	}
-}
+func (c *coordinator) here() int { return 1 + c.peers.count(available|reserve) }
 
 // present returns the number of nodes, and their names if there are few.
-func (m *Machine) present() string {
-	here := m.here()
+func (c *coordinator) present() string {
+	here := c.here()
 	if here > 16 {
 		return fmt.Sprintf("%d so far", here)
 	}
 	ids := make([]string, 0, here)
-	for _, w := range m.candidates() {
+	for _, w := range c.peers.candidates() {
 		ids = append(ids, w.ID)
 	}
-	for _, f := range m.Standbys() {
+	for _, f := range c.peers.marked(reserve) {
 		ids = append(ids, f.ID)
 	}
 	return fmt.Sprintf("%d so far (%s)", here, strings.Join(ids, ", "))
 }
 
-// waitFor notes what a view is waiting for, "" for nothing, and logs it once if that lasts.
-func (m *Machine) waitFor(reason string) {
-	if (reason == "") != (m.waitingFor == "") || m.waitingSince.IsZero() {
-		m.waitingSince, m.waitingLogged = m.now, false
-	}
-	m.waitingFor = reason
-	if reason != "" && reason != shortWait && reason != ForOthers && !m.waitingLogged && m.since(m.waitingSince) >= 2*time.Second {
-		m.waitingLogged = true
-		m.emit(Note{"waiting", m.Self(), "waiting for " + reason})
-	}
-}
-
-// proposal is a view that this node has proposed and that has not started yet.
-type proposal struct {
-	view      *View
-	change    *Change    // from this node's last view; nil if all members need the whole view
-	reminder  *Change    // for members that have the view
-	responses []response // by rank
-	missing   int        // members that have not acknowledged
-	broken    bool       // a member was lost or leaves
-	sent      time.Time
-	pause     time.Duration // until it is sent again; longer if there is much to send
-	checked   time.Time     // time of the last check for silent members
-	stop      string        // why the run ends instead of starting the view; "" if it does not
-}
-
-// response is a member's progress on a proposal.
-type response struct {
-	peer         *peer // nil for this node
-	hasView      bool  // it has accepted the view
-	needsWhole   bool  // it does not have the view that the change starts from
-	acknowledged bool
-	ack          Ack
-	heard        time.Time // last sign of progress
-}
-
-// propose makes a view of these nodes and proposes it.
-func (m *Machine) propose(members []Member) {
-	generation := m.generation + 1
-	for i := range members {
-		if members[i].Entry == 0 || m.last == nil {
-			members[i].Entry = generation
-		}
-	}
-	ring, _ := arrange(members, m.isBad)
-	if len(ring)+m.count(reserve) < m.cfg.MinNodes && !m.final { // a bad link is better than fewer nodes than the user wants
-		ring, _ = arrange(members, noneBad)
-	}
-	v := (&View{Trajectory: m.self.Trajectory, Generation: generation, Proposer: m.Self(), MinNodes: m.cfg.MinNodes, Members: ring}).sealed()
-	if v.Rank(m.Self()) < 0 {
-		m.yield()
-		return
-	}
-	m.proposal = m.newProposal(v)
-	m.accept(v)
-	m.pursue()
-}
-
-func (m *Machine) newProposal(v *View) *proposal {
-	p := &proposal{view: v, reminder: reminder(v), responses: make([]response, v.World()), missing: v.World(), checked: m.now}
-	if m.last != nil {
-		p.change = changeOf(m.last, v)
-	}
-	for rank, w := range v.Members {
-		p.responses[rank] = response{peer: m.peers[w.Node()], heard: m.now, needsWhole: p.change == nil || m.last.Rank(w.Node()) < 0}
-	}
-	return p
-}
-
-// pursue advances a proposal: it resends it to members that have not acknowledged, drops it when a member is lost,
-// and starts the view when all have acknowledged.
-func (m *Machine) pursue() {
-	p := m.proposal
-	if p.stop != "" {
-		m.stopMembers(p)
-		return
-	}
-	m.findSilent(p)
-	switch {
-	case p.broken:
-		m.dropProposal()
-		m.proposeAgain()
-	case p.missing == 0:
-		m.startView()
-	case p.sent.IsZero() || m.since(p.sent) >= p.pause:
-		m.sendProposal(p)
-	}
-}
-
-// findSilent pings members that have been silent for longer than sending takes, and evicts those that make no progress.
-func (m *Machine) findSilent(p *proposal) {
-	if m.since(p.checked) < m.cfg.Retry/4 {
-		return
-	}
-	p.checked = m.now
-	sending := p.pause - m.cfg.Retry // a round of messages
-	for i := range p.responses {
-		r := &p.responses[i]
-		if r.acknowledged || r.peer == nil {
-			continue
-		}
-		switch silent := m.since(r.heard); {
-		case silent > m.patience(r.peer)+sending:
-			m.lose(r.peer.fact.Node(), fmt.Sprintf("no answer to a proposed view for %s", m.patience(r.peer)))
-			r.peer.lostSilent = true
-		case silent > 2*(m.cfg.Retry+sending) && m.since(r.peer.pinged) >= m.cfg.Retry:
-			m.suspect(r.peer.fact.Node(), Node{})
-		}
-	}
-}
-
-// A node that exchanges messages with n others repeats its own so slowly that it need not hear more than 5000 of them a
-// second, nor send more than half of what a link of 1 Gbit/s carries. Up to 1000 nodes Retry is longer than that.
-const (
-	timePerAnswer   = 200 * time.Microsecond
-	repeatPerSecond = 60_000_000 // bytes
-)
-
-// pace is the time between two repetitions of a message to n nodes, or of n nodes to one.
-func (m *Machine) pace(n int) time.Duration { return max(m.cfg.Retry, time.Duration(n)*timePerAnswer) }
-
-func (m *Machine) sendProposal(p *proposal) {
-	bytes := 0
-	for rank := range p.responses {
-		if r := &p.responses[rank]; !r.acknowledged && r.peer != nil {
-			bytes += m.sendTo(p, rank)
-		}
-	}
-	p.sent = m.now
-	p.pause = max(m.pace(len(p.responses)), time.Duration(bytes)*time.Second/repeatPerSecond)
-}
-
-// sendTo sends a member the smallest message from which it can reconstruct the view, and returns the number of bytes.
-func (m *Machine) sendTo(p *proposal, rank int) (bytes int) {
-	r, w := &p.responses[rank], p.view.Members[rank]
-	switch {
-	case r.hasView:
-		m.send(w.Node(), w.Addr, Msg{Change: p.reminder})
-		return len(p.reminder.wire)
-	case r.needsWhole:
-		m.send(w.Node(), w.Addr, Msg{Propose: p.view})
-		return len(p.view.packed())
-	}
-	m.send(w.Node(), w.Addr, Msg{Change: p.change})
-	return len(p.change.wire)
-}
-
-func (m *Machine) dropProposal() { m.proposal, m.accepted = nil, nil }
-
-// proposeAgain proposes another view at once if this node is the coordinator.
-func (m *Machine) proposeAgain() {
-	if m.phase == idle && m.coordinator() == m.Self() {
-		m.considerProposing()
-	}
-}
-
-// onAsk sends the whole view to a member that could not reconstruct it from a change.
-func (m *Machine) onAsk(from Node, a Ask) {
-	if p, rank := m.proposed(a.View, from); p != nil {
-		r := &p.responses[rank]
-		r.hasView, r.needsWhole, r.heard = false, true, m.now
-		m.sendTo(p, rank)
-	}
-}
-
-func (m *Machine) onHold(from Node, h Hold) {
-	if p, rank := m.proposed(h.View, from); p != nil {
-		r := &p.responses[rank]
-		r.hasView, r.heard = true, m.now
-	}
-}
-
-func (m *Machine) onAck(from Node, a Ack) {
-	p, rank := m.proposed(a.View, from)
-	switch {
-	case p != nil:
-		p.acknowledged(rank, a, m.now)
-	case m.phase != idle && m.lastStart.View == a.View && m.last.Name() == a.View: // the Start was lost
-		start := m.lastStart
-		m.send(from, m.peers[from].fact.Addr, Msg{Start: &start})
-	default:
-		m.reject(from, a.View, "that view is no longer proposed")
-	}
-}
-
-// proposed returns this node's proposal and n's rank in it, if it is of that name and n is a member.
-func (m *Machine) proposed(name Name, n Node) (*proposal, int) {
-	if m.proposal == nil || m.proposal.view.Name() != name {
-		return nil, -1
-	}
-	rank := m.proposal.view.Rank(n)
-	if rank < 0 {
-		return nil, -1
-	}
-	return m.proposal, rank
-}
-
-func (p *proposal) acknowledged(rank int, a Ack, now time.Time) {
-	r := &p.responses[rank]
-	if !r.acknowledged {
-		p.missing--
-	}
-	r.acknowledged, r.hasView, r.ack, r.heard = true, true, a, now
-}
-
-// startView starts the view that all members have acknowledged, from the greatest version among the states that are still valid
-// after the last rollback.
-func (m *Machine) startView() {
-	p := m.proposal
-	start := Start{View: p.view.Name()}
-	for _, r := range p.responses {
-		if r.ack.Recall.Generation > start.Recall.Generation {
-			start.Recall = r.ack.Recall
-		}
-	}
-	for _, r := range p.responses {
-		if r.ack.outlives(start.Recall) {
-			start.Transition = max(start.Transition, r.ack.Transition)
-		}
-	}
-	if !m.statesAgree(p, start) {
-		return
-	}
-	for rank := range p.responses {
-		if a := p.responses[rank].ack; a.startsWith(start) {
-			start.Donors, start.Digest = append(start.Donors, rank), a.Digest
-		}
-	}
-	for _, w := range p.view.Members {
-		if w.Node() != m.Self() {
-			m.send(w.Node(), w.Addr, Msg{Start: &start})
-		}
-	}
-	m.rejections, m.lastStart = 0, start
-	m.install(p.view, start)
-}
-
-// yield lets another node coordinate, each time for twice as long.
-func (m *Machine) yield() {
-	m.rejections++
-	m.yieldUntil = m.now.Add(m.cfg.Retry << min(m.rejections, 6))
-	m.wakeAt(m.yieldUntil)
-	m.coordKnown = false
+// awaitsStandbys reports whether nodes on standby may be about to notice that no member is left. One of them may have a newer
+// state than this node, which is no member either.
+func (c *coordinator) awaitsStandbys() bool {
+	return c.last == nil && c.peers.count(reserve) > 0 && c.since(c.joinsSince) < 2*c.peers.watchEvery()
 }

@@ -1,46 +1,91 @@
 package view
 
-import "slices"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
-// learn records the fact of a live node.
-func (m *Machine) learn(f Fact) {
-	if f.Node() == m.Self() || f.ID == "" {
-		return
+// onUp is Machine.Up.
+func (ps *peers) onUp(f Fact) {
+	p := ps.byNode[f.Node()]
+	if p != nil {
+		p.down = false
 	}
-	m.hearGeneration(f.Generation)
-	p := m.peers[f.Node()]
+	if p != nil && p.pinging {
+		ps.hearGeneration(f.Generation)
+		p.fact = p.newest(f)
+		ps.update(p)
+	} else {
+		ps.learn(f)
+	}
+}
+
+// onDown is Machine.Down; bound is Machine.Bound. It reports whether the node is known.
+func (ps *peers) onDown(f Fact, left, bound bool) bool {
+	n := f.Node()
+	delete(ps.unreached, n)
+	p := ps.byNode[n]
 	if p == nil {
-		p = &peer{pingTimeout: m.cfg.PingAfter, gone: true}
-		m.peers[f.Node()] = p
+		return false
 	}
-	f = p.newest(f)
-	if !p.gone && !p.pinging && sameMarks(p.fact, f) {
-		p.fact = f
-		return
+	p.left = f.Leaving
+	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
+	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
+	watches := ps.count(available) <= manyNodes || ps.coordinator() == ps.me || ps.coordinator() == n
+	if watches && (ps.inGroup(n) || !left && (ps.phase == idle || bound)) {
+		ps.suspect(n)
+	} else if ps.inGroup(n) {
+		p.down = true // see enterView
+	} else if !p.gone {
+		ps.markDead(p)
 	}
-	if p.gone && p.lostSilent {
-		m.allowMoreTime(p)
+	return true
+}
+
+// onPong is Machine.Ponged. It reports whether the answer is valid.
+func (ps *peers) onPong(n Node, a Pong) bool {
+	p := ps.byNode[n]
+	if p == nil || a.Fact.Node() != n || a.Fact.check() != nil {
+		return false
 	}
-	p.fact, p.gone, p.pinging, p.reporter = f, false, false, Node{}
-	m.update(p)
-	if f.Trajectory != m.self.Trajectory && !p.reported {
-		p.reported = true
-		m.emit(Stranger{f, m.givesWayTo(f)})
+	p.heard = ps.now
+	delete(ps.unreached, n)
+	if p.pinging {
+		p.lostSilent = p.lostSilent || !p.reporter.IsZero() // the reporter has declared it lost
+		if p.lostSilent || ps.since(p.pinged) > p.pingTimeout/2 {
+			ps.allowMoreTime(p)
+		}
+		ps.links.broke(n, p.reporter)
+	}
+	ps.learn(a.Fact)
+	ps.hearGeneration(a.Generation)
+	return true
+}
+
+// onPingFailed is Machine.PingFailed.
+func (ps *peers) onPingFailed(ping Ping, certain bool, reason string) {
+	n := ping.To
+	p := ps.byNode[n]
+	switch {
+	case p != nil && !certain && (!p.pinging || p.heard.After(ping.Sent)):
+		ps.suspect(n)
+	case p != nil && !certain && ps.slower(p).Overload > 0 && ps.pingTimeout(p) > ping.Timeout:
+		ps.ping(p)
+	default:
+		ps.lose(n, reason)
+	}
+	if p != nil && p.gone {
+		p.lostSilent = !certain
 	}
 }
 
-func (m *Machine) hearGeneration(g uint64) {
-	if g > m.generation {
-		m.generation, m.generationName = g, Name{}
-	}
-}
+// suspect pings a node to learn whether it lives.
+func (ps *peers) suspect(n Node) { ps.blame(n, Node{}) }
 
-// inGroup reports whether n is a member of the running view.
-func (m *Machine) inGroup(n Node) bool { return m.phase != idle && m.last.Rank(n) >= 0 }
-
-// suspect pings a node to learn whether it lives. by is the node that reported a broken link to it, or zero.
-func (m *Machine) suspect(n, by Node) {
-	p := m.peers[n]
+// blame is suspect for a node to which another one, by, has reported a broken link.
+func (ps *peers) blame(n, by Node) {
+	p := ps.byNode[n]
 	if p == nil || p.gone {
 		return
 	}
@@ -51,62 +96,129 @@ func (m *Machine) suspect(n, by Node) {
 		return
 	}
 	p.pinging, p.reporter = true, by
-	m.update(p)
-	m.ping(p)
+	ps.update(p)
+	ps.ping(p)
 }
 
-func (m *Machine) ping(p *peer) {
-	p.pinged = m.now
-	m.emit(Ping{p.fact.Node(), p.fact.Addr, m.pingTimeout(p), m.now})
+func (ps *peers) ping(p *peer) {
+	p.pinged = ps.now
+	ps.emit(Ping{p.fact.Node(), p.fact.Addr, ps.pingTimeout(p), ps.now})
+}
+
+// probe pings a node that this one waits for. It is suspected if the last ping is not answered yet.
+func (ps *peers) probe(p *peer) {
+	if p.heard.Before(p.pinged) {
+		ps.suspect(p.fact.Node())
+	} else {
+		ps.ping(p)
+	}
 }
 
 // pingAll pings all members of a view as soon as one of them is slow to answer, and has the others do the same: if a network
 // partition cuts off many members, all of them time out together and not one after another. In a large cluster that would be
 // too many pings; there the members find the lost ones by their broken links.
-func (m *Machine) pingAll() {
-	v := m.accepted
-	if v == nil {
-		v = m.last
-	}
-	if v == nil || m.count(pinged) == 0 || v.World() > manyNodes || m.since(m.pingedAll) < m.cfg.PingAfter {
+func (ps *peers) pingAll(v *View) {
+	if v == nil || ps.count(pinged) == 0 || v.World() > manyNodes || ps.since(ps.pingedAll) < ps.cfg.PingAfter {
 		return
 	}
 	slow := slices.IndexFunc(v.Members, func(w Member) bool {
-		p := m.peers[w.Node()]
-		return p != nil && p.marks&pinged != 0 && m.since(p.pinged) >= m.cfg.Retry
+		p := ps.byNode[w.Node()]
+		return p != nil && p.marks&pinged != 0 && ps.since(p.pinged) >= ps.cfg.Retry
 	})
 	if slow < 0 {
 		return
 	}
-	m.pingedAll = m.now
-	for _, w := range v.Members {
-		p := m.peers[w.Node()]
-		if p == nil || p.gone || p.pinging {
+	ps.pingedAll = ps.now
+	for w, p := range ps.of(v) {
+		if p.gone || p.pinging {
 			continue
 		}
-		m.suspect(w.Node(), Node{})
-		if m.phase != idle && m.last == v {
-			m.send(w.Node(), w.Addr, Msg{Hello: &Hello{View: v.Name(), Lost: v.Members[slow].Node()}})
+		ps.suspect(w.Node())
+		if ps.phase != idle && ps.last == v {
+			ps.send(w.Node(), w.Addr, Msg{Hello: &Hello{View: v.Name(), Lost: v.Members[slow].Node()}})
 		}
 	}
 }
 
 // lose treats a node as dead until it gives a sign of life, and ends the group that it was in.
-func (m *Machine) lose(n Node, reason string) {
-	p := m.peers[n]
+func (ps *peers) lose(n Node, reason string) {
+	p := ps.byNode[n]
 	if p == nil || p.gone {
 		return
 	}
 	p.losses++
-	if m.cfg.Await && !m.hasTrained() && p.fact.Trajectory == m.self.Trajectory {
-		m.unreached[n] = p.fact.Addr
+	if ps.cfg.Await && !ps.hasTrained() && p.fact.Trajectory == ps.self.Trajectory {
+		ps.unreached[n] = p.fact.Addr
 	}
-	p.excludedUntil = m.now.Add(m.cfg.Retry << min(p.losses, 8))
-	m.expireAt(p, p.excludedUntil)
-	m.markDead(p)
-	m.strain(p)
-	if m.inGroup(n) {
-		m.phase = stopping
-		m.emit(Halt{Cause{Blame: n, By: m.Self(), Reason: reason}})
+	p.excludedUntil = ps.now.Add(ps.cfg.Retry << min(p.losses, 8))
+	ps.expireAt(p, p.excludedUntil)
+	ps.markDead(p)
+	ps.strain(p)
+	if ps.inGroup(n) {
+		ps.halt(Cause{Blame: n, By: ps.me, Reason: reason})
 	}
+}
+
+// callUnreached calls nodes again that gossip finds and calls did not reach, each after a longer pause.
+func (ps *peers) callUnreached() {
+	if ps.last != nil {
+		clear(ps.unreached)
+	}
+	for _, n := range slices.SortedFunc(maps.Keys(ps.unreached), Node.compare) {
+		if p := ps.byNode[n]; p != nil && p.gone && p.excludedUntil.IsZero() {
+			ps.learn(p.fact)
+			ps.suspect(n)
+		}
+	}
+}
+
+// --- timeouts that adapt to slow nodes ---
+
+// maxPingTimeout is the longest timeout of a ping, in units of PingAfter.
+const maxPingTimeout = 2.5
+
+// relaxAfter is how long it takes to forget most of the extra time given to a slow node: longer than the pauses of a machine
+// that swaps now and then.
+const relaxAfter = 30 * time.Second
+
+// allowMoreTime lengthens p's ping timeout: it lives and was slow to show it. A node that was lost for that gets the longest
+// timeout at once, since every further mistake would cost a view change.
+func (ps *peers) allowMoreTime(p *peer) {
+	longest := time.Duration(maxPingTimeout * float64(ps.cfg.PingAfter))
+	if p.pingTimeout = min(2*p.pingTimeout, longest); p.lostSilent {
+		p.pingTimeout = longest
+	}
+	p.lostSilent = false
+	ps.strain(p)
+}
+
+// patience returns how long p may go without progress in an exchange, by the coordinator's clock, which its own overload has slowed already.
+func (ps *peers) patience(p *peer) time.Duration {
+	return ps.slower(p).Stretch(ps.cfg.Patience<<min(p.losses, 2)) / ps.self.Stretch(1)
+}
+
+// strain notes that p has longer timeouts than usual, for relaxTimeouts.
+func (ps *peers) strain(p *peer) {
+	if !p.inStrained {
+		p.inStrained = true
+		ps.strained = append(ps.strained, p)
+	}
+}
+
+// relaxTimeouts shortens the timeouts of the members of the running view, which have completed a step with this node.
+func (ps *peers) relaxTimeouts() {
+	share := min(1, float64(ps.since(ps.relaxed))/float64(relaxAfter))
+	ps.relaxed = ps.now
+	usual := ps.cfg.PingAfter
+	ps.strained = slices.DeleteFunc(ps.strained, func(p *peer) bool {
+		n := p.fact.Node()
+		if ps.last.Rank(n) >= 0 {
+			p.losses = 0
+			if p.pingTimeout -= time.Duration(share * float64(p.pingTimeout-usual)); p.pingTimeout-usual < usual/100 {
+				p.pingTimeout = usual
+			}
+		}
+		p.inStrained = ps.byNode[n] == p && (p.losses > 0 || p.pingTimeout > usual)
+		return !p.inStrained
+	})
 }

@@ -1,7 +1,6 @@
 package view
 
 import (
-	"slices"
 	"strings"
 	"time"
 )
@@ -11,13 +10,15 @@ import (
 // without the final state end their groups and copy it from here.
 func (m *Machine) End(now time.Time, s StateVersion) {
 	m.advance(now)
-	m.phase, m.proposal, m.accepted, m.final = idle, nil, nil, true
+	m.phase, m.final = idle, true
+	m.coordinator.withdraw()
+	m.member.drop()
 	m.waitFor("")
 	m.Moved(s)
 	m.self.Finished, m.self.Following, m.self.Standby, m.self.Reserve = true, false, false, Reserve{}
-	m.emit(Announce{m.self})
-	for _, f := range m.marked(joining | learner | reserve) {
-		m.suspect(f.Node(), Node{}) // so that this node does not wait for a dead one
+	m.announce()
+	for _, f := range m.peers.marked(joining | learner | reserve) {
+		m.peers.suspect(f.Node()) // so that this node does not wait for a dead one
 		if f.Standby {
 			m.send(f.Node(), f.Addr, Msg{Hello: &Hello{}}) // sooner than gossip
 		}
@@ -25,32 +26,16 @@ func (m *Machine) End(now time.Time, s StateVersion) {
 }
 
 // Sources returns the live nodes that have the final state, by name.
-func (m *Machine) Sources() []Fact {
-	if m.count(source) == 0 {
-		return nil
-	}
-	return m.marked(source)
-}
-
-// marked returns the peers that have one of some marks, by name.
-func (m *Machine) marked(k marks) (facts []Fact) {
-	for _, p := range m.peers {
-		if p.marks&k != 0 {
-			facts = append(facts, p.fact)
-		}
-	}
-	slices.SortFunc(facts, func(a, b Fact) int { return a.Node().compare(b.Node()) })
-	return facts
-}
+func (m *Machine) Sources() []Fact { return m.peers.marked(source) }
 
 // awaitFinalState ends the running group, since the run has finished on other nodes. While there is a source, this node proposes no
 // view. If others propose one that it is in, it takes part for a step: they may not reach the source.
-func (m *Machine) awaitFinalState() {
-	m.joinsSince, m.waiting = time.Time{}, m.now
+func (m *member) awaitFinalState() {
+	m.restartWait()
 	m.endGroup("the run has finished on other nodes")
 	if m.phase == idle {
 		var ids []string
-		for _, f := range m.Sources() {
+		for _, f := range m.peers.marked(source) {
 			ids = append(ids, f.ID)
 		}
 		m.waitFor("the final state to be copied from " + strings.Join(ids, ", "))
@@ -60,16 +45,14 @@ func (m *Machine) awaitFinalState() {
 // SkipSources reports that the final state could not be copied. This node continues without the sources for a while.
 func (m *Machine) SkipSources(now time.Time) {
 	m.advance(now)
-	for _, p := range m.peers {
-		if p.marks&source != 0 {
-			m.skip(p, m.cfg.Patience)
-		}
+	for _, f := range m.Sources() {
+		m.peers.skip(m.peers.byNode[f.Node()], m.cfg.Patience)
 	}
 	m.react()
 }
 
 // OthersLack reports whether a live node needs the final state, and may not have found it yet. Members of the last view have it.
-func (m *Machine) OthersLack() bool { return m.Joining() || m.count(reserve) > 0 }
+func (m *Machine) OthersLack() bool { return m.Joining() || m.peers.count(reserve) > 0 }
 
 // Searching reports whether this node has never been in a view, and gossip may still find other nodes.
-func (m *Machine) Searching() bool { return !m.hasTrained() && !m.othersFound }
+func (m *Machine) Searching() bool { return !m.hasTrained() && !m.coordinator.othersFound }

@@ -64,7 +64,7 @@ func Undecided(ids []string, version uint64) string {
 // statesAgree compares the digests of the members that have the version to start from: steps are deterministic, so a
 // difference is a fault of one machine. The node at fault is expelled and another view proposed; without a majority the run
 // ends.
-func (m *Machine) statesAgree(p *proposal, start Start) bool {
+func (c *coordinator) statesAgree(p *proposal, start Start) bool {
 	var digests [][]byte
 	var ranks []int
 	var ids []string
@@ -76,22 +76,22 @@ func (m *Machine) statesAgree(p *proposal, start Start) bool {
 	odd, known := Odd(digests)
 	switch {
 	case !known:
-		m.stopRun(p, Undecided(ids, start.Transition))
+		c.stopRun(p, Undecided(ids, start.Transition))
 		return false
 	case len(odd) == 0:
 		return true
 	}
-	m.dropProposal()
+	c.withdraw()
 	for _, i := range odd {
 		evidence := Differs(ids[i], start.Transition, len(digests)-len(odd))
-		m.emit(Note{"fault", p.view.Members[ranks[i]].Node(), evidence})
+		c.emit(Note{"fault", p.view.Members[ranks[i]].Node(), evidence})
 		if q := p.responses[ranks[i]].peer; q != nil {
-			m.expel(q, evidence)
+			c.peers.expel(q, evidence)
 		} else {
-			m.emit(Expelled{Reason: evidence})
+			c.emit(Expelled{Reason: evidence})
 		}
 	}
-	m.proposeAgain()
+	c.proposeAgain()
 	return false
 }
 
@@ -105,74 +105,77 @@ const MaxReturns = 3
 // expulsions no process of that node is.
 func (m *Machine) Expel(now time.Time, n Node, evidence string) {
 	m.advance(now)
-	if p := m.peers[n]; p != nil {
-		m.expel(p, evidence)
+	if p := m.peers.byNode[n]; p != nil {
+		m.peers.expel(p, evidence)
 	}
 	m.react()
 }
 
-func (m *Machine) expel(p *peer, evidence string) {
+func (ps *peers) expel(p *peer, evidence string) {
 	if p.expelled != "" {
 		return
 	}
 	p.expelled = evidence
-	m.expulsions[p.fact.ID]++
-	m.updateAll()
-	m.sendExpulsion(p)
+	ps.expulsions[p.fact.ID]++
+	ps.updateAll()
+	ps.sendExpulsion(p)
 }
 
-func (m *Machine) isExpelled(p *peer) bool {
-	return p.expelled != "" || m.expulsions[p.fact.ID] > MaxReturns
+func (ps *peers) isExpelled(p *peer) bool {
+	return p.expelled != "" || ps.expulsions[p.fact.ID] > MaxReturns
 }
 
 // sendExpulsion answers a message of an expelled node.
-func (m *Machine) sendExpulsion(p *peer) {
-	n := m.expulsions[p.fact.ID]
+func (ps *peers) sendExpulsion(p *peer) {
+	n := ps.expulsions[p.fact.ID]
 	evidence := p.expelled
 	if evidence == "" {
 		evidence = fmt.Sprintf("%s was expelled %d times and cannot rejoin", p.fact.ID, n)
 	}
-	m.send(p.fact.Node(), p.fact.Addr, Msg{Expel: &Expel{p.fact.Incarnation, evidence, n > MaxReturns}})
+	ps.send(p.fact.Node(), p.fact.Addr, Msg{Expel: &Expel{p.fact.Incarnation, evidence, n > MaxReturns}})
 }
 
 // --- the end of the run on all nodes ---
 
 // stopRun ends the run on all members. It waits until all have ended, since a member that did not hear of it might continue
 // alone, and might be the one at fault.
-func (m *Machine) stopRun(p *proposal, reason string) {
+func (c *coordinator) stopRun(p *proposal, reason string) {
 	p.stop, p.sent = reason, time.Time{}
 	for i := range p.responses {
-		p.responses[i].heard = m.now
+		p.responses[i].heard = c.now
 	}
-	m.stopMembers(p)
+	c.stopMembers(p)
 }
 
-func (m *Machine) stopMembers(p *proposal) {
+// stopsRun reports whether stopRun is in progress. No other proposal is accepted meanwhile.
+func (c *coordinator) stopsRun() bool { return c.proposal != nil && c.proposal.stop != "" }
+
+func (c *coordinator) stopMembers(p *proposal) {
 	waiting := false
-	again := m.since(p.sent) >= m.cfg.Retry
+	again := c.since(p.sent) >= c.cfg.Retry
 	for rank, w := range p.view.Members {
-		q := m.peers[w.Node()]
-		if w.Node() == m.Self() || q == nil || q.gone || m.since(p.responses[rank].heard) > m.cfg.Patience {
+		q := c.peers.byNode[w.Node()]
+		if q == nil || q.gone || c.since(p.responses[rank].heard) > c.cfg.Patience {
 			continue
 		}
 		waiting = true
 		if again {
-			m.send(w.Node(), w.Addr, Msg{Stop: &Stop{p.view.Name(), p.stop}})
-			m.suspect(w.Node(), Node{})
+			c.send(w.Node(), w.Addr, Msg{Stop: &Stop{p.view.Name(), p.stop}})
+			c.peers.suspect(w.Node())
 		}
 	}
 	if again {
-		p.sent = m.now
+		p.sent = c.now
 	}
 	if !waiting {
-		m.dropProposal()
-		m.emit(Fail{fmt.Errorf("view: %s", p.stop)})
+		c.withdraw()
+		c.emit(Fail{fmt.Errorf("view: %s", p.stop)})
 	}
 }
 
 // onStop ends the run here if the sender is a member of the view that this node is in, or has accepted.
-func (m *Machine) onStop(from Node, s Stop) {
-	for _, v := range []*View{m.Running(), m.accepted} {
+func (m *member) onStop(from Node, s Stop) {
+	for _, v := range []*View{m.runningView(), m.accepted} {
 		if v != nil && v.Name() == s.View && v.Rank(from) >= 0 {
 			m.emit(Fail{fmt.Errorf("%s stopped the run: %s", from.ID, s.Reason)})
 			return

@@ -7,6 +7,17 @@
 // There is no quorum and no log. Whichever nodes compute a step, the result is bit-identical, so a wrong belief about which
 // nodes are alive costs time but never correctness. The newest view wins.
 //
+// # Roles
+//
+// A Machine passes each event to the roles that it concerns. A role uses only those above it in this list, and changes only its own
+// fields and those of local:
+//
+//	local        this node: its fact, clock, running group and effects
+//	peers        the other nodes: which are alive, which may train, and which one coordinates
+//	member       accepts or rejects proposals, and installs the view that starts
+//	coordinator  decides when a view changes and who is in it, and proposes it
+//	standby      stays outside the views and watches the coordinator
+//
 // # How a view changes
 //
 // The coordinator proposes views. It is the most senior living node: the one that has been a member for longest,
@@ -39,7 +50,7 @@
 //  1. Its links break. Training ends the group on every member and calls Quiet, which names the lost node.
 //  2. Each member pings that node (suspect). A refused connection proves within a millisecond that the process is
 //     gone; silence counts after PingAfter (lose).
-//  3. For all of them the next node in seniority is the coordinator now (coordinator, in peers.go). It proposes the
+//  3. For all of them the next node in seniority is the coordinator now (election.go). It proposes the
 //     remaining members (considerProposing). The others send it a Hello, in case it has not noticed the loss yet, and
 //     ping it while no proposal comes (awaitProposal).
 //  4. The view starts, and training repeats the step that was interrupted.
@@ -71,7 +82,10 @@
 // On an overloaded machine all of them are longer: see overload.go.
 package view
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Config identifies a node and sets the timeouts of its machine, which the package comment explains.
 type Config struct {
@@ -96,91 +110,27 @@ func DefaultConfig(self Fact) Config {
 	}
 }
 
-type phase int
-
-const (
-	idle     phase = iota // no group; the state is consistent
-	running               // a group is installed
-	stopping              // a group is installed and was asked to end
-)
-
-func (p phase) String() string { return [...]string{"idle", "running", "stopping"}[p] }
-
 // Machine is one node's protocol state machine. Pass events to its methods; after each, Take returns the effects to perform.
 // It is not safe for concurrent use.
 type Machine struct {
-	cfg     Config
-	self    Fact
-	effects []Effect
-
-	now        time.Time // the machine's own clock: see advance
-	callerTime time.Time // the time that came with the last event
-
-	// The other nodes: see peers.go.
-	peers       map[Node]*peer
-	counts      [numMarks]int // peers that have each mark
-	coord       *peer         // the coordinator, nil for this node; valid while coordKnown
-	coordSenior Member        // its seniority
-	coordKnown  bool
-	expiring    []*peer   // peers with an excludedUntil or skippedUntil
-	nextExpiry  time.Time // the earliest of these times and yieldUntil; zero if there are none
-	dead        []deadPeer
-	strained    []*peer   // peers with longer timeouts than the usual ones
-	relaxed     time.Time // when these timeouts were last shortened
-	pingedAll   time.Time // when all members were last pinged at once
-	badLinks    map[pair]*badLink
-	expulsions  map[string]int // how often a node was expelled, by ID
-
-	// The group of this node.
-	phase     phase
-	final     bool         // no step follows the state of this node; whether all members have confirmed it is another question: see End
-	last      *View        // the newest view that was installed; nil before the first, and when others continued without this node
-	lastStart Start        // the message that started last, if this node proposed it
-	state     StateVersion // valid while idle
-	fruitless int          // views in a row in which no step was completed
-
-	// The next view, as any member sees it.
-	generation     uint64 // of the newest proposal that was accepted or heard of
-	generationName Name   // its view, if accepted
-	accepted       *View  // acknowledged, or held until the group has ended; nil if there is none
-	ackSent        time.Time
-	groupBroken    bool      // accepted omits a member of the running group that does not leave: the group must have broken
-	waiting        time.Time // since when this node waits for a proposal or a start
-	helloSent      time.Time
-	lost           Node // the member by whose loss the last group ended; zero if none was lost
-	reportLoss     bool // this node noticed that loss and has not reported it to the coordinator yet
-
-	// The next view, as the coordinator sees it.
-	proposal      *proposal       // nil if there is none
-	started       time.Time       // when the machine was made, or with Config.Await when it was Ready
-	othersFound   bool            // gossip has found other nodes, or there are none to find
-	unreached     map[Node]string // with Config.Await, before the first view: nodes that gossip finds and calls don't reach, and their addresses
-	joinsSince    time.Time       // since when nodes wait to join
-	lastJoin      time.Time       // when the last of them came
-	graceUntil    time.Time       // another member ended the group and is about to propose
-	yieldUntil    time.Time       // this node lets another one coordinate; zero if it does not
-	rejections    int             // of this node's proposals, in a row
-	proposeAfter  time.Time       // a pause after fruitless views
-	waitingFor    string          // why no view is proposed; "" if nothing is missing
-	waitingSince  time.Time       // since when there is such a reason
-	waitingLogged bool
-
-	unannounced  int   // calls of Measured since the last announcement
-	toldOverload uint8 // the Fact.Overload that was announced early
-	leaving      bool
-	stoodBy      bool // this node has been on standby
-	watched      Node // on standby: the coordinator that it pings
+	*local
+	peers       *peers
+	member      *member
+	coordinator *coordinator
+	standby     *standby
 }
 
 // New returns the machine of a node that has the given state.
 func New(cfg Config, s StateVersion, now time.Time) *Machine {
-	m := &Machine{
-		cfg: cfg, self: cfg.Self, unreached: map[Node]string{}, peers: map[Node]*peer{}, badLinks: map[pair]*badLink{}, expulsions: map[string]int{},
-		state: s, started: now, waiting: now, now: now, callerTime: now,
-	}
-	m.self.Transition, m.self.Following = s.Transition, cfg.Follow
-	m.emit(Announce{m.self})
-	return m
+	l := &local{cfg: cfg, me: cfg.Self.Node(), self: cfg.Self, now: now, callerTime: now}
+	ps := &peers{local: l, byNode: map[Node]*peer{}, unreached: map[Node]string{}, expulsions: map[string]int{}, links: links{l, map[pair]*badLink{}}}
+	m := &member{local: l, peers: ps, waiting: now}
+	c := &coordinator{local: l, peers: ps, member: m, started: now}
+	ps.onUnavailable = c.onUnavailable
+	m.setState(s)
+	l.self.Following = cfg.Follow
+	l.announce()
+	return &Machine{l, ps, m, c, &standby{local: l, peers: ps, member: m}}
 }
 
 // Take returns the effects since the last call, in order.
@@ -190,41 +140,37 @@ func (m *Machine) Take() []Effect {
 	return effects
 }
 
-func (m *Machine) emit(e Effect) { m.effects = append(m.effects, e) }
-
-func (m *Machine) send(to Node, addr string, msg Msg) {
-	msg.From = m.self
-	m.emit(Send{to, addr, msg})
-}
-
 // Self returns this node's name.
-func (m *Machine) Self() Node { return m.self.Node() }
+func (m *Machine) Self() Node { return m.me }
 
 // Fact returns what this node announces about itself.
 func (m *Machine) Fact() Fact { return m.self }
 
 // Running returns the view whose group is installed, or nil.
-func (m *Machine) Running() *View {
-	if m.phase == idle {
-		return nil
-	}
-	return m.last
-}
-
-// hasTrained reports whether this node is or was a member, and so waits for no other node before a view.
-func (m *Machine) hasTrained() bool { return m.last != nil || m.stoodBy }
+func (m *Machine) Running() *View { return m.runningView() }
 
 // Bound reports whether this node has accepted a view that has not started yet. A leaving node takes part in that view
 // and goes after its first step.
-func (m *Machine) Bound() bool { return m.accepted != nil }
+func (m *Machine) Bound() bool { return m.member.accepted != nil }
 
 // Status returns the coordinator, and what a view is waiting for ("" for nothing).
 func (m *Machine) Status(time.Time) (coordinator Node, waitingFor string) {
-	return m.coordinator(), m.waitingFor
+	return m.peers.coordinator(), m.waitingFor
 }
 
 // Generation returns the newest generation that this node has heard of.
 func (m *Machine) Generation() uint64 { return m.generation }
+
+// Peers returns what is known of the other live nodes, by name.
+func (m *Machine) Peers() []Fact { return m.PeersThat(func(*Fact) bool { return true }) }
+
+// PeersThat returns those of the Peers that fulfil a condition, which must not change the fact.
+func (m *Machine) PeersThat(condition func(*Fact) bool) (facts []Fact) {
+	return m.peers.facts(func(p *peer) bool { return !p.gone && condition(&p.fact) })
+}
+
+// Leaves reports whether another node has announced its exit, even if it is gone by now.
+func (m *Machine) Leaves(n Node) bool { return m.peers.leaves(n) }
 
 // --- events ---
 
@@ -235,13 +181,11 @@ const maxStride = time.Second
 // system clock neither triggers nor delays a timeout, and a node that was suspended for a minute does not consider the others
 // unresponsive. It runs slower while this node or the coordinator is overloaded.
 func (m *Machine) advance(callerTime time.Time) {
-	m.now = m.now.Add(min(max(callerTime.Sub(m.callerTime), 0), maxStride) / m.slower(m.coord).Stretch(1))
+	m.now = m.now.Add(min(max(callerTime.Sub(m.callerTime), 0), maxStride) / m.slower(m.peers.elected).Stretch(1))
 	m.callerTime = callerTime
-	m.expire()
-	m.forgetDead()
+	m.peers.expire()
+	m.peers.forgetDead()
 }
-
-func (m *Machine) since(t time.Time) time.Duration { return m.now.Sub(t) }
 
 // Tick advances the clock and handles timeouts.
 func (m *Machine) Tick(now time.Time) {
@@ -253,17 +197,7 @@ func (m *Machine) Tick(now time.Time) {
 // the node indirectly when this node cannot.
 func (m *Machine) Up(now time.Time, f Fact) {
 	m.advance(now)
-	p := m.peers[f.Node()]
-	if p != nil {
-		p.down = false
-	}
-	if p != nil && p.pinging {
-		m.hearGeneration(f.Generation)
-		p.fact = p.newest(f)
-		m.update(p)
-	} else {
-		m.learn(f)
-	}
+	m.peers.onUp(f)
 	m.react()
 }
 
@@ -271,58 +205,25 @@ func (m *Machine) Up(now time.Time, f Fact) {
 // is pinged before it counts as lost, since on a busy machine gossip is late before links break.
 func (m *Machine) Down(now time.Time, f Fact, left bool) {
 	m.advance(now)
-	n := f.Node()
-	delete(m.unreached, n)
-	p := m.peers[n]
-	if p == nil {
-		return
+	if m.peers.onDown(f, left, m.member.accepted != nil) {
+		m.react()
 	}
-	p.left = f.Leaving
-	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
-	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
-	watches := m.count(available) <= manyNodes || m.coordinator() == m.Self() || m.coordinator() == n
-	if watches && (m.inGroup(n) || !left && (m.phase == idle || m.accepted != nil)) {
-		m.suspect(n, Node{})
-	} else if m.inGroup(n) {
-		p.down = true // see install
-	} else if !p.gone {
-		m.markDead(p)
-	}
-	m.react()
 }
 
 // Suspect reports that a member of the running view is silent in training.
 func (m *Machine) Suspect(now time.Time, n Node) {
 	m.advance(now)
-	m.suspect(n, Node{})
+	m.peers.suspect(n)
 	m.react()
 }
-
-// Undelivered reports that a message could not be delivered. The reason may be an old connection, so the node is pinged.
-func (m *Machine) Undelivered(now time.Time, n Node) { m.Suspect(now, n) }
 
 // Ponged handles the response to a ping.
 func (m *Machine) Ponged(now time.Time, n Node, a Pong) {
 	m.advance(now)
-	p := m.peers[n]
-	if p == nil || a.Fact.Node() != n || a.Fact.check() != nil {
-		return
+	if m.peers.onPong(n, a) {
+		m.member.onPong(n, a)
+		m.react()
 	}
-	p.heard = m.now
-	delete(m.unreached, n)
-	if p.pinging {
-		p.lostSilent = p.lostSilent || !p.reporter.IsZero() // the reporter has declared it lost
-		if p.lostSilent || m.since(p.pinged) > p.pingTimeout/2 {
-			m.allowMoreTime(p)
-		}
-		m.linkBroke(n, p.reporter)
-	}
-	m.learn(a.Fact)
-	m.hearGeneration(a.Generation)
-	if a.Coordinator != n && m.coordinator() == n && m.since(m.waiting) > 3*m.cfg.Retry {
-		m.skip(p, 5*m.cfg.Retry) // it does not consider itself the coordinator
-	}
-	m.react()
 }
 
 // PingFailed reports that a ping was not answered, and why. It is certain that the process is gone if the connection was
@@ -330,66 +231,47 @@ func (m *Machine) Ponged(now time.Time, n Node, a Pong) {
 // it is the first suspicion. The ping is repeated if the node has turned out to be overloaded since.
 func (m *Machine) PingFailed(now time.Time, ping Ping, certain bool, reason string) {
 	m.advance(now)
-	n := ping.To
-	p := m.peers[n]
-	switch {
-	case p != nil && !certain && (!p.pinging || p.heard.After(ping.Sent)):
-		m.suspect(n, Node{})
-	case p != nil && !certain && m.slower(p).Overload > 0 && m.pingTimeout(p) > ping.Timeout:
-		m.ping(p)
-	default:
-		m.lose(n, reason)
-	}
-	if p != nil && p.gone {
-		p.lostSilent = !certain
-	}
+	m.peers.onPingFailed(ping, certain, reason)
 	m.react()
 }
+
+// Undelivered reports that a message could not be delivered. The reason may be an old connection, so the node is pinged.
+func (m *Machine) Undelivered(now time.Time, n Node) { m.Suspect(now, n) }
 
 // Ready reports that gossip has found other nodes, or that there are none to find. Before that, a node that has never
 // trained does not start alone.
 func (m *Machine) Ready(now time.Time) {
 	m.advance(now)
-	if m.cfg.Await && !m.othersFound {
-		m.started = m.now
-	}
-	m.othersFound = true
+	m.coordinator.onReady()
 	m.react()
 }
 
 // Readdressed reports that other nodes reach this one at a different address than was guessed.
 func (m *Machine) Readdressed(now time.Time, addr string) {
 	m.advance(now)
-	m.self.Addr, m.coordKnown = addr, false
-	m.emit(Announce{m.self})
+	m.self.Addr = addr
+	m.peers.reelect()
+	m.announce()
 	m.react()
 }
 
 // Progress reports that the running group has completed a step, and the version of the state after it.
 func (m *Machine) Progress(version uint64) {
-	m.fruitless = 0
+	m.coordinator.onProgress()
 	m.self.Transition = version
-	m.relaxTimeouts()
+	m.peers.relaxTimeouts()
 }
 
 // Moved reports a new state version of a node that is in no view and has accepted none.
-func (m *Machine) Moved(s StateVersion) {
-	m.state = s
-	m.self.Transition = s.Transition
-}
+func (m *Machine) Moved(s StateVersion) { m.member.setState(s) }
 
 // Caught ends the learner phase: either this node has caught up with the members, or it cannot and they have to wait for it.
 func (m *Machine) Caught(now time.Time) {
 	m.advance(now)
-	if !m.self.Following {
-		return
+	if m.self.Following {
+		m.member.stopFollowing()
+		m.react()
 	}
-	m.self.Following, m.waiting = false, m.now
-	m.emit(Announce{m.self})
-	if p := m.peers[m.coordinator()]; p != nil && m.phase == idle && m.accepted == nil {
-		m.send(p.fact.Node(), p.fact.Addr, Msg{Hello: &Hello{}})
-	}
-	m.react()
 }
 
 // manyNodes is the number of nodes above which a machine sends fewer messages. Every node passes on every changed fact several times, so
@@ -401,16 +283,9 @@ const manyNodes = 16
 func (m *Machine) Measured(speed float32) {
 	m.self.Speed = speed
 	m.unannounced++
-	if n := m.count(available); n <= manyNodes || m.unannounced > n/2 { // two facts a second in all
+	if n := m.peers.count(available); n <= manyNodes || m.unannounced > n/2 { // two facts a second in all
 		m.unannounced = 0
-		m.emit(Announce{m.self})
-	}
-}
-
-// announceProgress announces purely informational fields, unless the cluster is large.
-func (m *Machine) announceProgress() {
-	if m.count(available) <= manyNodes {
-		m.emit(Announce{m.self})
+		m.announce()
 	}
 }
 
@@ -420,15 +295,14 @@ func (m *Machine) Finished(is bool) { m.final = is }
 // Leave starts an orderly exit, after the current step if a group runs. The caller may exit once the group has ended and
 // the node is not Bound.
 func (m *Machine) Leave(now time.Time) {
-	if m.leaving {
+	if m.self.Leaving {
 		return
 	}
 	m.advance(now)
-	m.leaving, m.self.Leaving, m.coordKnown = true, true, false
-	if m.proposal != nil {
-		m.dropProposal()
-	}
-	m.emit(Announce{m.self})
+	m.self.Leaving = true
+	m.peers.reelect()
+	m.coordinator.withdraw()
+	m.announce()
 	m.endGroup("this node is leaving")
 }
 
@@ -436,95 +310,85 @@ func (m *Machine) Leave(now time.Time) {
 // cause is zero if the members ended the group together after a step; leaving lists those that announced their exit there.
 func (m *Machine) Quiet(now time.Time, s StateVersion, cause Cause, leaving []Node) {
 	m.advance(now)
-	asked := m.phase == stopping
-	m.phase, m.state = idle, s
-	m.self.Transition = s.Transition
-	m.waiting, m.joinsSince = m.now, time.Time{}
-	m.lost, m.reportLoss = cause.Blame, cause.By == m.Self() && !cause.Blame.IsZero()
-	m.announceProgress()
-	for _, n := range leaving {
-		if p := m.peers[n]; p != nil {
-			p.fact.Leaving = true
-			m.update(p)
-		}
-	}
-	switch {
-	case !cause.Blame.IsZero():
-		m.suspect(cause.Blame, cause.By)
-	case cause.Reason == "" && len(leaving) == 0 && !asked:
-		m.graceUntil = m.now.Add(2 * m.cfg.Retry)
-	}
-	if m.accepted != nil {
-		m.acknowledge()
-	}
+	m.coordinator.onQuiet(m.phase != stopping && cause.Blame.IsZero() && cause.Reason == "" && len(leaving) == 0)
+	m.member.onQuiet(s, cause, leaving)
 	m.react()
 }
 
 // Receive handles a message from another node.
 func (m *Machine) Receive(now time.Time, msg Msg) {
-	if msg.From.Trajectory != m.self.Trajectory || msg.From.Node() == m.Self() {
+	from := msg.From.Node()
+	if msg.From.Trajectory != m.self.Trajectory || from == m.me {
 		return
 	}
 	m.advance(now)
-	m.learn(msg.From)
-	from := msg.From.Node()
-	m.peers[from].heard = m.now
-	switch p := m.peers[from]; {
-	case m.isExpelled(p):
-		m.sendExpulsion(p)
+	switch p := m.peers.onMessage(msg.From); {
+	case m.peers.isExpelled(p):
+		m.peers.sendExpulsion(p)
 	case msg.Expel != nil && msg.Expel.Incarnation == m.self.Incarnation:
 		m.emit(Expelled{msg.Expel.Reason, msg.Expel.Final})
 	case msg.Hello != nil:
-		m.onHello(*msg.Hello)
+		m.member.onHello(*msg.Hello)
 	case msg.Change != nil:
-		m.onChange(from, msg.Change)
+		m.onPropose(from, m.member.onChange(from, msg.Change))
 	case msg.Ask != nil:
-		m.onAsk(from, *msg.Ask)
+		m.coordinator.onAsk(from, *msg.Ask)
 	case msg.Propose != nil:
 		m.onPropose(from, msg.Propose)
 	case msg.Hold != nil:
-		m.onHold(from, *msg.Hold)
+		m.coordinator.onHold(from, *msg.Hold)
 	case msg.Ack != nil:
-		m.onAck(from, *msg.Ack)
+		m.coordinator.onAck(from, *msg.Ack)
 	case msg.Refuse != nil:
-		m.onRefuse(from, *msg.Refuse)
+		m.hearGeneration(msg.Refuse.Generation)
+		m.member.onRefuse(from, *msg.Refuse)
+		m.coordinator.onRefuse(p, *msg.Refuse)
 	case msg.Start != nil:
-		m.onStart(from, *msg.Start)
+		if m.member.onStart(from, *msg.Start) {
+			m.coordinator.onInstall()
+		}
 	case msg.Stop != nil:
-		m.onStop(from, *msg.Stop)
+		m.member.onStop(from, *msg.Stop)
 	case msg.Rest != nil:
-		m.onRest(from, *msg.Rest)
+		m.standby.onRest(from, *msg.Rest)
 	case msg.Call != nil:
-		m.resume(msg.Call.Reason, m.cfg.Follow && !msg.Call.AtOnce)
+		m.standby.resume(msg.Call.Reason, m.cfg.Follow && !msg.Call.AtOnce)
 	}
 	m.react()
 }
 
-// react does what the machine's state calls for. It runs after every event, so event handlers need not track each other's pending work.
-func (m *Machine) react() {
-	if m.self.Finished {
-		return
+// onPropose handles the proposal of another node; v may be nil. Once accepted, it replaces this node's own proposal.
+func (m *Machine) onPropose(from Node, v *View) {
+	if v != nil && !m.coordinator.stopsRun() && m.member.onPropose(from, v) {
+		m.coordinator.onSuperseded()
 	}
-	m.pingAll()
-	switch {
-	case m.leaving:
-		if m.accepted != nil {
-			m.awaitStart()
+}
+
+// react lets the role act that the machine's state calls for. It runs after every event, so event handlers need not track each
+// other's pending work. A role that hands over to another one returns true.
+func (m *Machine) react() {
+	for again := !m.self.Finished; again; {
+		again = false
+		m.peers.pingAll(cmp.Or(m.member.accepted, m.last))
+		switch {
+		case m.coordinator.proposal != nil:
+			m.coordinator.pursue()
+		case m.member.accepted != nil:
+			again = m.member.awaitStart()
+		case m.self.Leaving:
+		case m.peers.count(source) > 0:
+			m.coordinator.resetGathering()
+			m.member.awaitFinalState()
+		case m.self.Standby:
+			m.coordinator.resetGathering()
+			again = m.standby.watch()
+		case m.peers.coordinator() != m.me:
+			m.coordinator.resetGathering()
+			m.member.awaitProposal()
+		case m.phase == running:
+			m.coordinator.considerJoins()
+		case m.phase == idle:
+			m.coordinator.considerProposing()
 		}
-	case m.proposal != nil:
-		m.pursue()
-	case m.accepted != nil:
-		m.awaitStart()
-	case m.count(source) > 0:
-		m.awaitFinalState()
-	case m.self.Standby:
-		m.standBy()
-	case m.coordinator() != m.Self():
-		m.joinsSince = time.Time{}
-		m.awaitProposal()
-	case m.phase == running:
-		m.considerJoins()
-	case m.phase == idle:
-		m.considerProposing()
 	}
 }

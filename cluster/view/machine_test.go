@@ -97,15 +97,15 @@ func TestABadLinkDoesNotTakeAViewBelowMinNodes(t *testing.T) {
 	c.settle(t, time.Minute)
 	a, b := c.nodes[0].m, c.nodes[1].m
 	for _, m := range []*Machine{a, b} {
-		m.linkBroke(a.Self(), b.Self())
-		m.linkBroke(a.Self(), b.Self())
+		m.peers.links.broke(a.Self(), b.Self())
+		m.peers.links.broke(a.Self(), b.Self())
 		m.phase = idle
-		m.considerProposing()
-		if p := m.proposal; p != nil && p.view.World() < 2 {
+		m.coordinator.considerProposing()
+		if p := m.coordinator.proposal; p != nil && p.view.World() < 2 {
 			t.Errorf("%s proposes a view of %d nodes, min_nodes is 2", m.Self(), p.view.World())
 		}
 	}
-	if a.proposal == nil && b.proposal == nil {
+	if a.coordinator.proposal == nil && b.coordinator.proposal == nil {
 		t.Error("neither node proposes a view")
 	}
 }
@@ -118,7 +118,7 @@ func TestAMemberWithoutTheBaseOfAChangeAsksForTheWholeView(t *testing.T) {
 	c.kill(c.nodes[1])
 	c.run(c.now+time.Minute, func() bool { return m.phase == idle })
 	m.last = nil // it has forgotten the view
-	m.updateAll()
+	m.peers.updateAll()
 	c.settle(t, time.Minute)
 	if !slices.ContainsFunc(c.log, func(line string) bool { return strings.Contains(line, `\"Ask\":{`) }) {
 		t.Error("it did not ask")
@@ -228,8 +228,8 @@ func TestANodeWaitsForOthersThatCallsDoNotReach(t *testing.T) {
 		t.Errorf("it logs %q, want %q", note, want)
 	}
 	open = true
-	if play(time.Minute); len(m.unreached) != 0 || m.coordinator() != other.Node() {
-		t.Errorf("it still waits for %v", m.unreached)
+	if play(time.Minute); len(m.peers.unreached) != 0 || m.peers.coordinator() != other.Node() {
+		t.Errorf("it still waits for %v", m.peers.unreached)
 	}
 	open = false
 	m.Down(now, other, true)

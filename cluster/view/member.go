@@ -2,29 +2,82 @@ package view
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
+// member is the role that every node has in a view change: it accepts or rejects a proposal, acknowledges it once its group has
+// ended, and installs the view when it starts.
+type member struct {
+	*local
+	peers *peers
+
+	state StateVersion // valid while idle; it does not change between an acknowledgement and the start of that view
+
+	accepted    *View     // acknowledged, or held until the group has ended; nil again when that view starts or is dropped
+	ackSent     time.Time // when accepted was last acknowledged
+	groupBroken bool      // accepted omits a member of the running group that does not leave: the group must have broken
+
+	waiting    time.Time // since when this node waits for a proposal or, while it has accepted one, for the start
+	helloSent  time.Time // when it last asked the coordinator for a view
+	lost       Node      // the member by whose loss the last group ended; zero if none was lost, and while a group runs
+	reportLoss bool      // this node noticed that loss and has not reported it to the coordinator yet
+}
+
+func (m *member) setState(s StateVersion) { m.state, m.self.Transition = s, s.Transition }
+
+// restartWait restarts the timeouts of the wait for a view.
+func (m *member) restartWait() { m.waiting = m.now }
+
+// onQuiet is Machine.Quiet.
+func (m *member) onQuiet(s StateVersion, cause Cause, leaving []Node) {
+	m.phase, m.waiting = idle, m.now
+	m.setState(s)
+	m.lost, m.reportLoss = cause.Blame, cause.By == m.me && !cause.Blame.IsZero()
+	m.announceProgress()
+	for _, n := range leaving {
+		m.peers.onLeaving(n)
+	}
+	m.peers.blame(cause.Blame, cause.By)
+	if m.accepted != nil {
+		m.acknowledge()
+	}
+}
+
+// announceProgress announces purely informational fields, unless the cluster is large.
+func (m *member) announceProgress() {
+	if m.peers.count(available) <= manyNodes {
+		m.announce()
+	}
+}
+
+// stopFollowing turns a learner into a joining node.
+func (m *member) stopFollowing() {
+	m.self.Following, m.waiting = false, m.now
+	m.announce()
+	if n := m.peers.coordinator(); m.phase == idle && m.accepted == nil {
+		m.peers.tell(n, Msg{Hello: &Hello{}})
+	}
+}
+
 // awaitProposal sends the coordinator a Hello and pings it while it proposes nothing.
-func (m *Machine) awaitProposal() {
+func (m *member) awaitProposal() {
 	if m.phase != idle {
 		return
 	}
-	n := m.coordinator()
-	p := m.peers[n]
-	pause := m.pace(m.count(available))
+	n := m.peers.coordinator()
+	p := m.peers.byNode[n]
+	pause := m.pace(m.peers.count(available))
 	if p == nil || p.pinging || m.since(p.pinged) < pause || !m.reportLoss && m.since(m.waiting) < pause-m.cfg.Retry {
 		return
 	}
-	if m.count(available) > 16*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
+	if m.peers.count(available) > 16*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
 		return // a joining node may mistake several nodes in turn for the coordinator
 	}
 	if m.self.Following && p.fact.Entry != 0 {
 		m.waiting = m.now // a learner waits for no view yet
 	}
 	if m.since(m.waiting) > m.cfg.Patience {
-		m.skip(p, m.cfg.Patience)
+		m.peers.skip(p, m.cfg.Patience)
 		m.waiting = m.now
 		return
 	}
@@ -34,89 +87,94 @@ func (m *Machine) awaitProposal() {
 		hello.View = m.last.Name()
 	}
 	m.send(n, p.fact.Addr, Msg{Hello: &hello})
-	if p.heard.Before(p.pinged) { // the last ping is not answered yet
-		m.suspect(n, Node{})
-	} else {
-		m.ping(p)
-	}
+	m.peers.probe(p)
 	if m.since(m.waiting) > m.cfg.Patience/2 {
 		m.waitFor(fmt.Sprintf("the coordinator %s to propose a view", n.ID))
 	}
 }
 
+// onPong skips a coordinator that proposes nothing and does not consider itself the coordinator.
+func (m *member) onPong(n Node, a Pong) {
+	if a.Coordinator != n && m.peers.coordinator() == n && m.since(m.waiting) > 3*m.cfg.Retry {
+		m.peers.skip(m.peers.byNode[n], 5*m.cfg.Retry)
+	}
+}
+
 // onHello handles the report of a member whose group, the same as this node's, has broken: the node that it has lost is
 // pinged, unless that was done since.
-func (m *Machine) onHello(h Hello) {
-	p := m.peers[h.Lost]
+func (m *member) onHello(h Hello) {
+	p := m.peers.byNode[h.Lost]
 	if p == nil || m.last == nil || h.View != m.last.Name() || m.last.Rank(h.Lost) < 0 {
 		return
 	}
 	if m.phase != idle && m.since(p.pinged) >= m.cfg.Retry || m.phase == idle && p.pinged.Before(m.waiting) {
-		m.suspect(h.Lost, Node{})
+		m.peers.suspect(h.Lost)
 	}
 }
 
-// onChange applies a change to a view that this node has, or asks for the whole proposed view.
-func (m *Machine) onChange(from Node, c *Change) {
-	switch reason := m.declines(); {
-	case reason != "":
-		m.reject(from, c.View, reason)
-		return
-	case m.accepted != nil && m.accepted.Name() == c.View: // a retransmission
-		m.answer(from)
-		return
-	case !newer(c.Generation, c.View, m.generation, m.generationName):
+// onChange returns the view that a change proposes. If it returns nil, it has answered the change, possibly by asking for the
+// whole view.
+func (m *member) onChange(from Node, c *Change) *View {
+	if m.answerAtOnce(from, c.View) {
+		return nil
+	}
+	if !newer(c.Generation, c.View, m.generation, m.generationName) {
 		m.reject(from, c.View, m.notNewer(c.Generation))
-		return
+		return nil
 	}
 	for _, base := range [...]*View{m.accepted, m.last} {
 		if base == nil || base.Name() != c.Base {
 			continue
 		}
 		if v, err := c.from(base); err == nil {
-			m.onPropose(from, v)
-			return
+			return v
 		}
 	}
-	m.send(from, m.peers[from].fact.Addr, Msg{Ask: &Ask{c.View}})
+	m.peers.tell(from, Msg{Ask: &Ask{c.View}})
+	return nil
 }
 
-func (m *Machine) onPropose(from Node, v *View) {
+// onPropose answers a proposal, and reports whether it has accepted a new view.
+func (m *member) onPropose(from Node, v *View) bool {
 	name := v.sealed().Name()
-	if m.proposal != nil && m.proposal.stop != "" {
-		return
-	}
-	if reason := m.declines(); reason != "" {
-		m.reject(from, name, reason)
-		return
-	}
-	if m.accepted != nil && m.accepted.Name() == name { // a retransmission
-		m.answer(from)
-		return
-	}
-	if v.Rank(m.Self()) < 0 || v.Trajectory != m.self.Trajectory {
-		return
+	if m.answerAtOnce(from, name) || v.Rank(m.me) < 0 || v.Trajectory != m.self.Trajectory {
+		return false
 	}
 	if reason := m.objection(v, name); reason != "" {
 		m.reject(from, name, reason)
-		return
+		return false
 	}
 	for _, w := range v.Members {
-		if m.peers[w.Node()] == nil {
-			m.learn(Fact{ID: w.ID, Incarnation: w.Incarnation, Addr: w.Addr, Zone: w.Zone, Trajectory: v.Trajectory})
+		if m.peers.byNode[w.Node()] == nil {
+			m.peers.learn(Fact{ID: w.ID, Incarnation: w.Incarnation, Addr: w.Addr, Zone: w.Zone, Trajectory: v.Trajectory})
 		}
 	}
-	m.proposal = nil
 	m.accept(v)
 	m.answer(from)
+	return true
 }
 
+// answerAtOnce answers a proposal whose content does not matter, and reports whether it was one.
+func (m *member) answerAtOnce(from Node, name Name) bool {
+	switch reason := m.declines(); {
+	case reason != "":
+		m.reject(from, name, reason)
+	case m.hasAccepted(name): // a retransmission
+		m.answer(from)
+	default:
+		return false
+	}
+	return true
+}
+
+func (m *member) hasAccepted(name Name) bool { return m.accepted != nil && m.accepted.Name() == name }
+
 // declines returns why this node accepts no view, or "".
-func (m *Machine) declines() string {
+func (m *member) declines() string {
 	switch {
 	case m.self.Finished:
 		return "it has the final state"
-	case m.leaving:
+	case m.self.Leaving:
 		return "it leaves"
 	case m.self.Standby:
 		return "it is on standby"
@@ -125,7 +183,7 @@ func (m *Machine) declines() string {
 }
 
 // objection returns why a proposed view is rejected, or "".
-func (m *Machine) objection(v *View, name Name) string {
+func (m *member) objection(v *View, name Name) string {
 	switch {
 	case !newer(v.Generation, name, m.generation, m.generationName):
 		return m.notNewer(v.Generation)
@@ -137,56 +195,36 @@ func (m *Machine) objection(v *View, name Name) string {
 	return ""
 }
 
-func (m *Machine) notNewer(generation uint64) string {
+func (m *member) notNewer(generation uint64) string {
 	return fmt.Sprintf("generation %d is not newer than %d", generation, m.generation)
 }
 
-func (m *Machine) reject(to Node, name Name, reason string) {
-	if p := m.peers[to]; p != nil {
-		m.send(to, p.fact.Addr, Msg{Refuse: &Refuse{name, m.generation, m.inGroup(to), reason}})
-	}
+func (m *member) reject(to Node, name Name, reason string) {
+	m.peers.tell(to, Msg{Refuse: &Refuse{name, m.generation, m.inGroup(to), reason}})
 }
 
-// onRefuse handles the rejection of this node's proposal or acknowledgement.
-func (m *Machine) onRefuse(from Node, r Refuse) {
-	m.hearGeneration(r.Generation)
-	if m.accepted == nil || m.accepted.Name() != r.View {
-		return
-	}
-	if m.proposal != nil && m.peers[from].marks&reserve != 0 {
-		return // the proposal is broken, and the next one follows at once
-	}
-	if m.proposal == nil { // the acknowledgement came too late
-		if from == m.accepted.Proposer {
-			m.accepted, m.waiting = nil, m.now
-		}
-		return
-	}
-	m.dropProposal()
-	m.rejections++
-	if !r.Member && m.peers[from].fact.Generation > m.self.Generation {
-		m.rejoin(r.Generation)
-	}
-	m.emit(Note{"refused", from, fmt.Sprintf("%s rejected the proposed view: %s", from.ID, r.Reason)})
-	if m.rejections >= 2 {
-		m.yield()
+// onRefuse drops the accepted view if its acknowledgement came too late.
+func (m *member) onRefuse(from Node, r Refuse) {
+	if m.hasAccepted(r.View) && from == m.accepted.Proposer {
+		m.drop()
+		m.restartWait()
 	}
 }
 
 // rejoin turns a member into a joining node, since the others have started a view without it.
-func (m *Machine) rejoin(generation uint64) {
+func (m *member) rejoin(generation uint64) {
 	if m.phase == idle && m.last != nil {
-		m.last, m.self.Entry, m.self.Following = nil, 0, m.cfg.Follow
-		m.updateAll()
-		m.emit(Note{"expelled", m.Self(), fmt.Sprintf("the other nodes continued without %s in generation %d; rejoining", m.self.ID, generation)})
-		m.emit(Announce{m.self})
+		m.self.Following = m.cfg.Follow
+		m.peers.leaveView()
+		m.emit(Note{"expelled", m.me, fmt.Sprintf("the other nodes continued without %s in generation %d; rejoining", m.self.ID, generation)})
+		m.announce()
 	}
 }
 
 // accept binds this node to v until that view starts or is dropped, or a newer one comes.
-func (m *Machine) accept(v *View) {
+func (m *member) accept(v *View) {
 	m.generation, m.generationName, m.accepted = v.Generation, v.Name(), v
-	m.waiting, m.graceUntil = m.now, time.Time{}
+	m.restartWait()
 	m.groupBroken = m.phase != idle && m.losesMember(v)
 	m.endGroup("another view was accepted")
 	if m.phase == idle {
@@ -194,118 +232,95 @@ func (m *Machine) accept(v *View) {
 	}
 }
 
+// drop releases this node from the view that it has accepted.
+func (m *member) drop() { m.accepted = nil }
+
 // losesMember reports whether v omits a member of the running group that does not leave.
-func (m *Machine) losesMember(v *View) bool {
-	return slices.ContainsFunc(m.last.Members, func(w Member) bool {
-		p := m.peers[w.Node()]
-		return v.Rank(w.Node()) < 0 && p != nil && !p.fact.Leaving && !p.fact.Standby
-	})
+func (m *member) losesMember(v *View) bool {
+	for w, p := range m.peers.of(m.last) {
+		if v.Rank(w.Node()) < 0 && !p.fact.Leaving && !p.fact.Standby {
+			return true
+		}
+	}
+	return false
 }
 
 // answer reports to the proposer this node's progress on the accepted view.
-func (m *Machine) answer(to Node) {
+func (m *member) answer(to Node) {
 	if m.phase == idle {
 		m.acknowledge()
-	} else if p := m.peers[to]; p != nil {
-		m.send(to, p.fact.Addr, Msg{Hold: &Hold{m.accepted.Name()}})
+	} else {
+		m.peers.tell(to, Msg{Hold: &Hold{m.accepted.Name()}})
 	}
 }
 
-func (m *Machine) acknowledge() {
+// ack returns the acknowledgement of the accepted view.
+func (m *member) ack() Ack { return Ack{m.accepted.Name(), m.accepted.Generation, m.state} }
+
+// acknowledge sends it, unless this node is the proposer.
+func (m *member) acknowledge() {
 	m.ackSent = m.now
-	a := Ack{m.accepted.Name(), m.accepted.Generation, m.state}
-	if p, rank := m.proposed(a.View, m.Self()); p != nil {
-		p.acknowledged(rank, a, m.now)
-		return
-	}
-	if p := m.peers[m.accepted.Proposer]; p != nil {
-		m.send(m.accepted.Proposer, p.fact.Addr, Msg{Ack: &a})
-	}
+	a := m.ack()
+	m.peers.tell(m.accepted.Proposer, Msg{Ack: &a})
 }
 
 // awaitStart repeats the acknowledgement until the accepted view starts, and drops that view if its proposer is gone.
-func (m *Machine) awaitStart() {
-	p := m.peers[m.accepted.Proposer]
+// It reports whether the proposer is gone.
+func (m *member) awaitStart() (gone bool) {
+	p := m.peers.byNode[m.accepted.Proposer]
 	if p == nil || p.gone {
-		m.accepted = nil
-		m.waiting = m.now
-		m.react()
-		return
+		m.drop()
+		m.restartWait()
+		return true
 	}
 	waited := m.since(m.waiting)
 	if m.phase != idle {
 		if m.groupBroken && waited >= 2*m.cfg.Retry { // news of the break may still be on its way from neighbour to neighbour
-			m.groupBroken, m.phase = false, stopping
-			m.emit(Halt{Cause{By: m.accepted.Proposer, Reason: fmt.Sprintf("generation %d excludes a member of this group", m.accepted.Generation)}})
+			m.groupBroken = false
+			m.halt(Cause{By: m.accepted.Proposer, Reason: fmt.Sprintf("generation %d excludes a member of this group", m.accepted.Generation)})
 		}
-		return
+		return false
 	}
 	pause := m.pace(m.accepted.World())
 	if waited >= 2*pause && m.since(p.pinged) >= 2*pause {
-		m.suspect(p.fact.Node(), Node{}) // it may have died since it proposed
+		m.peers.suspect(p.fact.Node()) // it may have died since it proposed
 	}
 	if m.since(m.ackSent) >= pause {
 		if waited > 3*m.cfg.Patience {
-			m.skip(p, m.cfg.Patience)
-			m.accepted = nil
-			return
+			m.peers.skip(p, m.cfg.Patience)
+			m.drop()
+			return false
 		}
 		m.acknowledge()
 	}
+	return false
 }
 
-func (m *Machine) onStart(from Node, s Start) {
-	if m.accepted == nil || m.accepted.Proposer != from || m.accepted.Name() != s.View || m.phase != idle {
-		return
+// onStart installs the accepted view, and reports whether it did.
+func (m *member) onStart(from Node, s Start) bool {
+	if !m.hasAccepted(s.View) || m.accepted.Proposer != from || m.phase != idle {
+		return false
 	}
-	if s.Donors[len(s.Donors)-1] < m.accepted.World() { // ascending, as checked
-		m.install(m.accepted, s)
+	if s.Donors[len(s.Donors)-1] >= m.accepted.World() { // ascending, as checked
+		return false
 	}
+	m.install(s)
+	return true
 }
 
-// install starts training in a view.
-func (m *Machine) install(v *View, s Start) {
-	rank := v.Rank(m.Self())
+// install starts training in the accepted view.
+func (m *member) install(s Start) {
+	v := m.accepted
+	rank := v.Rank(m.me)
 	entered := m.self.Entry != v.Members[rank].Entry
-	m.confirmDown(v)
-	m.proposal, m.accepted = nil, nil
-	m.phase, m.last = running, v
+	m.peers.enterView(v)
+	m.phase, m.accepted = running, nil
 	m.self.Generation, m.self.Entry, m.self.Following = v.Generation, v.Members[rank].Entry, false
-	m.joinsSince, m.waitingFor, m.lost, m.reportLoss, m.groupBroken = time.Time{}, "", Node{}, false, false
-	for _, w := range v.Members { // the proposer has heard of each of them
-		if p := m.peers[w.Node()]; p != nil {
-			if p.gone && p.lostSilent {
-				m.allowMoreTime(p)
-			}
-			p.gone, p.pinging, p.called, p.fact.Following, p.fact.Standby = false, false, false, false, false
-		}
-	}
-	m.updateAll()
-	m.fruitless++
-	if m.fruitless > 2 {
-		m.proposeAfter = m.now.Add(m.cfg.Retry << min(m.fruitless-2, 4))
-	}
-	for k, l := range m.badLinks {
-		if m.since(l.until) > 8*m.cfg.Patience {
-			delete(m.badLinks, k)
-		}
-	}
+	m.waitingFor, m.lost, m.reportLoss, m.groupBroken = "", Node{}, false, false
 	if entered {
-		m.emit(Announce{m.self})
+		m.announce()
 	} else {
 		m.announceProgress()
 	}
 	m.emit(Install{v, rank, s})
-}
-
-// confirmDown marks the members as dead that gossip has lost and that the next view omits. Gossip reports a death only once.
-func (m *Machine) confirmDown(next *View) {
-	if m.last == nil {
-		return
-	}
-	for _, w := range m.last.Members {
-		if p := m.peers[w.Node()]; p != nil && p.down && !p.gone && next.Rank(w.Node()) < 0 {
-			m.markDead(p)
-		}
-	}
 }

@@ -23,24 +23,24 @@ func (m *Machine) Overloaded(overload uint8) {
 	m.toldOverload = min(m.toldOverload, m.self.Overload)
 	if m.self.Overload > 2*m.toldOverload {
 		m.toldOverload = m.self.Overload
-		m.emit(Announce{m.self})
+		m.announce()
 	}
 }
 
 // slower returns the fact of this node or of p, whichever is more overloaded. p may be nil.
-func (m *Machine) slower(p *peer) *Fact {
-	if p != nil && p.fact.Overload > m.self.Overload {
+func (l *local) slower(p *peer) *Fact {
+	if p != nil && p.fact.Overload > l.self.Overload {
 		return &p.fact
 	}
-	return &m.self
+	return &l.self
 }
 
 // pingTimeout returns how long a ping of p may take, in the caller's time. In a large view it grows with the logarithm of the size: a ping
 // competes with more links that are being set up, and a false suspicion restarts the setup on all members.
-func (m *Machine) pingTimeout(p *peer) time.Duration {
-	timeout := m.slower(p).Stretch(p.pingTimeout)
-	if m.last != nil {
-		timeout *= time.Duration(1 + bits.Len(uint(len(m.last.Members)-1)/manyNodes))
+func (l *local) pingTimeout(p *peer) time.Duration {
+	timeout := l.slower(p).Stretch(p.pingTimeout)
+	if l.last != nil {
+		timeout *= time.Duration(1 + bits.Len(uint(len(l.last.Members)-1)/manyNodes))
 	}
 	return timeout
 }

@@ -78,7 +78,7 @@ func TestInALargeClusterGossipCausesFewPings(t *testing.T) {
 		}
 		return pings
 	}
-	coordinator := slices.IndexFunc(c.nodes, func(n *testNode) bool { return n.m.coordinator() == n.m.Self() })
+	coordinator := slices.IndexFunc(c.nodes, func(n *testNode) bool { return n.m.peers.coordinator() == n.m.Self() })
 	if got := pingsOf(c.nodes[(coordinator+1)%len(c.nodes)].m); got != 1 {
 		t.Errorf("%d nodes ping a member, want the coordinator alone", got)
 	}
@@ -113,7 +113,7 @@ func TestTheOverloadOfBothEndsCountsOnce(t *testing.T) {
 	m, _ := aMachine(2)
 	m.Overloaded(4) // the clock runs at a fifth
 	for its, want := range map[uint8]time.Duration{0: m.cfg.Patience, 4: m.cfg.Patience, 9: 2 * m.cfg.Patience} {
-		if got := m.patience(&peer{fact: Fact{Overload: its}}); got != want {
+		if got := m.peers.patience(&peer{fact: Fact{Overload: its}}); got != want {
 			t.Errorf("overload %d: patience %s, want %s", its, got, want)
 		}
 	}

@@ -2,13 +2,39 @@ package view
 
 import (
 	"cmp"
-	"fmt"
+	"iter"
 	"math/bits"
 	"slices"
 	"time"
 )
 
-// peer is what this node knows of another one. After a change of a field that marksOf reads, call Machine.update.
+// peers is the role that knows the other nodes. It detects failures (detection.go), elects the coordinator (election.go), and
+// decides in marksOf, and nowhere else, which nodes may be in the next view.
+type peers struct {
+	*local
+	byNode        map[Node]*peer // all other nodes that were heard of, until forgetDead; never this node
+	counts        [numMarks]int  // of the peers that have each mark; only update changes them
+	lastJoin      time.Time      // when a peer last got the mark joining
+	onUnavailable func(Node)     // called when a peer loses the mark available
+
+	elected       *peer     // the coordinator, nil for this node; valid while electionValid
+	electedSenior Member    // its seniority
+	electionValid bool      // cleared by each change that could elect another node
+	yieldUntil    time.Time // this node lets another one coordinate until then; zero if it does not
+
+	expiring   []*peer    // those with an excludedUntil or skippedUntil
+	nextExpiry time.Time  // none of these times, nor yieldUntil, is earlier; zero if there are none
+	dead       []deadPeer // oldest first, at most maxDead; an entry stays if its peer returns
+	strained   []*peer    // those with longer timeouts than the usual ones
+	relaxed    time.Time  // when these timeouts were last shortened
+	pingedAll  time.Time  // when all members were last pinged at once
+
+	unreached  map[Node]string // addresses of nodes that gossip finds and calls don't reach; grows only with Config.Await, before the first view
+	expulsions map[string]int  // how often a node was expelled, by ID; never decreases
+	links      links           // that broke between living nodes
+}
+
+// peer is what this node knows of another one. After a change of a field that marksOf reads, call peers.update.
 type peer struct {
 	fact  Fact
 	marks marks
@@ -31,10 +57,10 @@ type peer struct {
 	called        bool      // available though it is a learner: see callLearners
 	reported      bool      // as a node that trains another run
 
-	inStrained, inExpiring bool // it is in the machine's list of that name
+	inStrained, inExpiring bool // it is in the list of that name
 }
 
-// marks are what a peer counts as. The machine keeps the number of peers with each mark, and looks at single peers only
+// marks are what a peer counts as. The number of peers with each mark is kept, so that single peers are looked at only
 // where there are any.
 type marks uint8
 
@@ -49,8 +75,13 @@ const (
 	numMarks  = iota
 )
 
-// count returns how many peers have a mark.
-func (m *Machine) count(k marks) int { return m.counts[bits.TrailingZeros8(uint8(k))] }
+// count returns the sum of the numbers of peers that have each of some marks.
+func (ps *peers) count(k marks) (n int) {
+	for ; k != 0; k &= k - 1 {
+		n += ps.counts[bits.TrailingZeros8(uint8(k))]
+	}
+	return n
+}
 
 // sameMarks reports whether two facts about a node give it the same marks and the same place in a view.
 func sameMarks(a, b Fact) bool {
@@ -59,46 +90,43 @@ func sameMarks(a, b Fact) bool {
 }
 
 // update brings all that depends on p up to date.
-func (m *Machine) update(p *peer) {
+func (ps *peers) update(p *peer) {
 	was := p.marks
-	p.marks = m.marksOf(p)
-	for i := range m.counts {
-		m.counts[i] += int(p.marks>>i&1) - int(was>>i&1)
+	p.marks = ps.marksOf(p)
+	for i := range ps.counts {
+		ps.counts[i] += int(p.marks>>i&1) - int(was>>i&1)
 	}
 	if p.marks&^was&joining != 0 {
-		m.lastJoin = m.now
+		ps.lastJoin = ps.now
 	}
-	if was&^p.marks&available != 0 && m.proposal != nil && m.proposal.view.Rank(p.fact.Node()) >= 0 {
-		m.proposal.broken = true
+	if was&^p.marks&available != 0 {
+		ps.onUnavailable(p.fact.Node())
 	}
 	switch {
-	case !m.coordKnown:
-	case p == m.coord:
-		m.coordKnown = false
-	case m.mayCoordinate(p):
-		m.coordKnown = bySeniority(m.seniority(p.fact), m.coordSenior) > 0
+	case !ps.electionValid:
+	case p == ps.elected:
+		ps.reelect()
+	case ps.mayCoordinate(p):
+		ps.electionValid = bySeniority(ps.seniority(p.fact), ps.electedSenior) > 0
 	}
 }
 
 // updateAll follows a change that concerns all peers: another view, or an expulsion.
-func (m *Machine) updateAll() {
-	m.coordKnown = false
-	for _, p := range m.peers {
-		m.update(p)
+func (ps *peers) updateAll() {
+	ps.reelect()
+	for _, p := range ps.byNode {
+		ps.update(p)
 	}
 }
 
-func (m *Machine) marksOf(p *peer) (k marks) {
-	if p.fact.Trajectory != m.self.Trajectory {
+func (ps *peers) marksOf(p *peer) (k marks) {
+	if p.fact.Trajectory != ps.self.Trajectory {
 		if !p.gone {
 			k = foreign
 		}
 		return k
 	}
-	if m.isExpelled(p) {
-		return 0
-	}
-	if p.gone || p.fact.Leaving || !p.excludedUntil.IsZero() {
+	if ps.isExpelled(p) || p.gone || p.fact.Leaving || !p.excludedUntil.IsZero() {
 		return 0
 	}
 	if p.fact.Finished { // it is in no view any more
@@ -107,14 +135,14 @@ func (m *Machine) marksOf(p *peer) (k marks) {
 		}
 		return k
 	}
-	outside := m.last == nil || m.last.Rank(p.fact.Node()) < 0
-	if p.fact.Standby && (outside || p.fact.Generation >= m.last.Generation) { // else it has returned since
-		return k | reserve
+	outside := ps.last == nil || ps.last.Rank(p.fact.Node()) < 0
+	if p.fact.Standby && (outside || p.fact.Generation >= ps.last.Generation) { // else it has returned since
+		return reserve
 	}
-	if p.fact.Following && !p.called && m.last != nil && outside {
-		return k | learner
+	if p.fact.Following && !p.called && ps.last != nil && outside {
+		return learner
 	}
-	k |= available
+	k = available
 	if p.pinging {
 		k |= pinged
 	}
@@ -124,91 +152,10 @@ func (m *Machine) marksOf(p *peer) (k marks) {
 	return k
 }
 
-// --- the coordinator ---
-
-// coordinator returns the most senior node that is available and not skipped. It is kept until something changes that
-// could change it.
-func (m *Machine) coordinator() Node {
-	if !m.coordKnown {
-		m.findCoordinator()
-	}
-	if m.coord == nil {
-		return m.Self()
-	}
-	return m.coord.fact.Node()
-}
-
-func (m *Machine) findCoordinator() {
-	m.coord, m.coordSenior = nil, m.seniority(m.self)
-	found := !m.leaving && !m.self.Standby && m.yieldUntil.IsZero()
-	for _, p := range m.peers {
-		if !m.mayCoordinate(p) {
-			continue
-		}
-		if s := m.seniority(p.fact); !found || bySeniority(s, m.coordSenior) < 0 {
-			m.coord, m.coordSenior, found = p, s, true
-		}
-	}
-	m.coordKnown = found
-}
-
-func (m *Machine) mayCoordinate(p *peer) bool {
-	return p.marks&available != 0 && p.skippedUntil.IsZero()
-}
-
-// seniority returns a node as a member, with the generation in which it became one: by the last view, or by what the node
-// says of itself if this node has no last view.
-func (m *Machine) seniority(f Fact) Member {
-	s := Member{ID: f.ID, Incarnation: f.Incarnation, Addr: f.Addr, Zone: f.Zone}
-	if m.last == nil {
-		s.Entry = f.Entry
-	} else if r := m.last.Rank(f.Node()); r >= 0 {
-		s.Entry = m.last.Members[r].Entry
-	}
-	return s
-}
-
-// candidates returns the nodes that should be in the next view, this one included, by seniority.
-func (m *Machine) candidates() []Member {
-	members := append(make([]Member, 0, 1+m.count(available)), m.seniority(m.self))
-	for _, p := range m.peers {
-		if p.marks&available != 0 {
-			members = append(members, m.seniority(p.fact))
-		}
-	}
-	slices.SortFunc(members, bySeniority)
-	return members
-}
-
-// first returns the first by name of the peers that have a mark and fulfil a condition, or nil.
-func (m *Machine) first(k marks, condition func(*peer) bool) (first *peer) {
-	if m.count(k) == 0 {
-		return nil
-	}
-	for _, p := range m.peers {
-		if p.marks&k != 0 && condition(p) && (first == nil || p.fact.Node().compare(first.fact.Node()) < 0) {
-			first = p
-		}
-	}
-	return first
-}
-
-// givesWayTo decides which of two nodes that train different runs is in the wrong cluster: the one that has not trained
-// yet, or else the later by name. It reports whether that is this node.
-func (m *Machine) givesWayTo(f Fact) bool {
-	if (f.Entry != 0) != (m.self.Entry != 0) {
-		return f.Entry != 0
-	}
-	return f.ID < m.self.ID
-}
-
-// Peers returns what is known of the other live nodes, by name.
-func (m *Machine) Peers() []Fact { return m.PeersThat(func(*Fact) bool { return true }) }
-
-// PeersThat returns those of the Peers that fulfil a condition, which must not change the fact.
-func (m *Machine) PeersThat(condition func(*Fact) bool) (facts []Fact) {
-	for _, p := range m.peers {
-		if !p.gone && condition(&p.fact) {
+// facts returns the facts of the peers that fulfil a condition, by name.
+func (ps *peers) facts(condition func(*peer) bool) (facts []Fact) {
+	for _, p := range ps.byNode {
+		if condition(p) {
 			facts = append(facts, p.fact)
 		}
 	}
@@ -216,10 +163,144 @@ func (m *Machine) PeersThat(condition func(*Fact) bool) (facts []Fact) {
 	return facts
 }
 
-// Leaves reports whether another node has announced its exit, even if it is gone by now.
-func (m *Machine) Leaves(n Node) bool {
-	p := m.peers[n]
+// marked returns the facts of the peers that have one of some marks, by name.
+func (ps *peers) marked(k marks) []Fact {
+	if ps.count(k) == 0 {
+		return nil
+	}
+	return ps.facts(func(p *peer) bool { return p.marks&k != 0 })
+}
+
+// of yields the members of v that are known as peers, by rank. v may be nil.
+func (ps *peers) of(v *View) iter.Seq2[Member, *peer] {
+	return func(yield func(Member, *peer) bool) {
+		if v == nil {
+			return
+		}
+		for _, w := range v.Members {
+			if p := ps.byNode[w.Node()]; p != nil && !yield(w, p) {
+				return
+			}
+		}
+	}
+}
+
+// tell sends a message to a node, if it is known.
+func (ps *peers) tell(n Node, msg Msg) {
+	if p := ps.byNode[n]; p != nil {
+		ps.send(n, p.fact.Addr, msg)
+	}
+}
+
+// leaves reports whether another node has announced its exit, even if it is gone by now.
+func (ps *peers) leaves(n Node) bool {
+	p := ps.byNode[n]
 	return p != nil && (p.fact.Leaving || p.left)
+}
+
+// --- news of peers ---
+
+// learn records the fact of a live node.
+func (ps *peers) learn(f Fact) {
+	if f.Node() == ps.me || f.ID == "" {
+		return
+	}
+	ps.hearGeneration(f.Generation)
+	p := ps.byNode[f.Node()]
+	if p == nil {
+		p = &peer{pingTimeout: ps.cfg.PingAfter, gone: true}
+		ps.byNode[f.Node()] = p
+	}
+	f = p.newest(f)
+	if !p.gone && !p.pinging && sameMarks(p.fact, f) {
+		p.fact = f
+		return
+	}
+	if p.gone && p.lostSilent {
+		ps.allowMoreTime(p)
+	}
+	p.fact, p.gone, p.pinging, p.reporter = f, false, false, Node{}
+	ps.update(p)
+	if f.Trajectory != ps.self.Trajectory && !p.reported {
+		p.reported = true
+		ps.emit(Stranger{f, ps.givesWayTo(f)})
+	}
+}
+
+// newest returns f, unless gossip has brought it from the time before the peer went on standby.
+func (p *peer) newest(f Fact) Fact {
+	if p.fact.Standby && !f.Standby && !f.Finished && !f.Leaving && f.Entry != 0 && f.Generation <= p.fact.Generation {
+		return p.fact
+	}
+	return f
+}
+
+// givesWayTo decides which of two nodes that train different runs is in the wrong cluster: the one that has not trained
+// yet, or else the later by name. It reports whether that is this node.
+func (ps *peers) givesWayTo(f Fact) bool {
+	if (f.Entry != 0) != (ps.self.Entry != 0) {
+		return f.Entry != 0
+	}
+	return f.ID < ps.self.ID
+}
+
+// onMessage records the sender of a message, and returns it.
+func (ps *peers) onMessage(from Fact) *peer {
+	ps.learn(from)
+	p := ps.byNode[from.Node()]
+	p.heard = ps.now
+	return p
+}
+
+// onLeaving records that a member announced its exit in the last step of its group.
+func (ps *peers) onLeaving(n Node) {
+	if p := ps.byNode[n]; p != nil {
+		p.fact.Leaving = true
+		ps.update(p)
+	}
+}
+
+// enterView makes v the last view. Its members count as alive, since the proposer has heard of each of them. Former members that
+// gossip has lost count as dead, since gossip reports a death only once.
+func (ps *peers) enterView(v *View) {
+	for w, p := range ps.of(ps.last) {
+		if p.down && !p.gone && v.Rank(w.Node()) < 0 {
+			ps.markDead(p)
+		}
+	}
+	ps.last = v
+	for _, p := range ps.of(v) {
+		if p.gone && p.lostSilent {
+			ps.allowMoreTime(p)
+		}
+		p.gone, p.pinging, p.called, p.fact.Following, p.fact.Standby = false, false, false, false, false
+	}
+	ps.updateAll()
+	ps.links.forgetOld()
+}
+
+// leaveView makes this node an outsider, which knows the members by their facts.
+func (ps *peers) leaveView() {
+	ps.last, ps.self.Entry = nil, 0
+	ps.updateAll()
+}
+
+// recordMembers writes into the facts of the members of the last view that they are in it, where gossip is late.
+func (ps *peers) recordMembers() {
+	for w, p := range ps.of(ps.last) {
+		if p.fact.Generation < ps.last.Generation {
+			p.fact.Generation, p.fact.Entry = ps.last.Generation, w.Entry
+		}
+	}
+}
+
+// callLearners counts the learners as available, until they are in a view.
+func (ps *peers) callLearners() {
+	for _, f := range ps.marked(learner) {
+		p := ps.byNode[f.Node()]
+		p.called = true
+		ps.update(p)
+	}
 }
 
 // --- dead nodes ---
@@ -236,183 +317,77 @@ const (
 	maxDead     = 4096
 )
 
-func (m *Machine) markDead(p *peer) {
-	p.gone, p.pinging, p.diedAt = true, false, m.now
-	m.dead = append(m.dead, deadPeer{p, m.now})
-	m.update(p)
-	m.forgetDead()
+func (ps *peers) markDead(p *peer) {
+	p.gone, p.pinging, p.diedAt = true, false, ps.now
+	ps.dead = append(ps.dead, deadPeer{p, ps.now})
+	ps.update(p)
+	ps.forgetDead()
 }
 
 // forgetDead bounds the memory of a long run with many processes.
-func (m *Machine) forgetDead() {
-	for len(m.dead) > 0 && (len(m.dead) > maxDead || m.since(m.dead[0].died) > rememberFor) {
-		d := m.dead[0]
-		m.dead = m.dead[1:]
-		if n := d.peer.fact.Node(); d.peer.gone && d.peer.diedAt.Equal(d.died) && m.peers[n] == d.peer {
-			delete(m.peers, n)
+func (ps *peers) forgetDead() {
+	for len(ps.dead) > 0 && (len(ps.dead) > maxDead || ps.since(ps.dead[0].died) > rememberFor) {
+		d := ps.dead[0]
+		ps.dead = ps.dead[1:]
+		if n := d.peer.fact.Node(); d.peer.gone && d.peer.diedAt.Equal(d.died) && ps.byNode[n] == d.peer {
+			delete(ps.byNode, n)
 		}
 	}
-}
-
-// --- timeouts that adapt to slow nodes ---
-
-// maxPingTimeout is the longest timeout of a ping, in units of PingAfter.
-const maxPingTimeout = 2.5
-
-// relaxAfter is how long it takes to forget most of the extra time given to a slow node: longer than the pauses of a machine
-// that swaps now and then.
-const relaxAfter = 30 * time.Second
-
-// allowMoreTime lengthens p's ping timeout: it lives and was slow to show it. A node that was lost for that gets the longest
-// timeout at once, since every further mistake would cost a view change.
-func (m *Machine) allowMoreTime(p *peer) {
-	longest := time.Duration(maxPingTimeout * float64(m.cfg.PingAfter))
-	if p.pingTimeout = min(2*p.pingTimeout, longest); p.lostSilent {
-		p.pingTimeout = longest
-	}
-	p.lostSilent = false
-	m.strain(p)
-}
-
-// patience returns how long p may go without progress in an exchange, by the coordinator's clock, which its own overload has slowed already.
-func (m *Machine) patience(p *peer) time.Duration {
-	return m.slower(p).Stretch(m.cfg.Patience<<min(p.losses, 2)) / m.self.Stretch(1)
-}
-
-// strain notes that p has longer timeouts than usual, for relaxTimeouts.
-func (m *Machine) strain(p *peer) {
-	if !p.inStrained {
-		p.inStrained = true
-		m.strained = append(m.strained, p)
-	}
-}
-
-// relaxTimeouts shortens the timeouts of the members of the running view, which have completed a step with this node.
-func (m *Machine) relaxTimeouts() {
-	share := min(1, float64(m.since(m.relaxed))/float64(relaxAfter))
-	m.relaxed = m.now
-	usual := m.cfg.PingAfter
-	m.strained = slices.DeleteFunc(m.strained, func(p *peer) bool {
-		n := p.fact.Node()
-		if m.last.Rank(n) >= 0 {
-			p.losses = 0
-			if p.pingTimeout -= time.Duration(share * float64(p.pingTimeout-usual)); p.pingTimeout-usual < usual/100 {
-				p.pingTimeout = usual
-			}
-		}
-		p.inStrained = m.peers[n] == p && (p.losses > 0 || p.pingTimeout > usual)
-		return !p.inStrained
-	})
 }
 
 // --- states that expire ---
 
 // skip excludes p from the choice of the coordinator for a while.
-func (m *Machine) skip(p *peer, d time.Duration) {
-	p.skippedUntil = m.now.Add(d)
-	m.expireAt(p, p.skippedUntil)
-	m.update(p)
+func (ps *peers) skip(p *peer, d time.Duration) {
+	p.skippedUntil = ps.now.Add(d)
+	ps.expireAt(p, p.skippedUntil)
+	ps.update(p)
 }
 
 // expireAt has expire look at p at that time.
-func (m *Machine) expireAt(p *peer, t time.Time) {
+func (ps *peers) expireAt(p *peer, t time.Time) {
 	if !p.inExpiring {
 		p.inExpiring = true
-		m.expiring = append(m.expiring, p)
+		ps.expiring = append(ps.expiring, p)
 	}
-	m.wakeAt(t)
+	ps.wakeAt(t)
 }
 
-func (m *Machine) wakeAt(t time.Time) {
-	if m.nextExpiry.IsZero() || t.Before(m.nextExpiry) {
-		m.nextExpiry = t
+func (ps *peers) wakeAt(t time.Time) {
+	if ps.nextExpiry.IsZero() || t.Before(ps.nextExpiry) {
+		ps.nextExpiry = t
 	}
 }
 
 // expire clears the deadlines that have passed: yieldUntil, and each peer's excludedUntil and skippedUntil.
-func (m *Machine) expire() {
-	if m.nextExpiry.IsZero() || m.now.Before(m.nextExpiry) {
+func (ps *peers) expire() {
+	if ps.nextExpiry.IsZero() || ps.now.Before(ps.nextExpiry) {
 		return
 	}
-	m.nextExpiry = time.Time{}
-	if m.clearIfPast(&m.yieldUntil) {
-		m.coordKnown = false
+	ps.nextExpiry = time.Time{}
+	if ps.clearIfPast(&ps.yieldUntil) {
+		ps.reelect()
 	}
-	m.expiring = slices.DeleteFunc(m.expiring, func(p *peer) bool {
-		excluded, passedOver := m.clearIfPast(&p.excludedUntil), m.clearIfPast(&p.skippedUntil)
-		if (excluded || passedOver) && m.peers[p.fact.Node()] == p {
-			m.update(p)
+	ps.expiring = slices.DeleteFunc(ps.expiring, func(p *peer) bool {
+		excluded, passedOver := ps.clearIfPast(&p.excludedUntil), ps.clearIfPast(&p.skippedUntil)
+		if (excluded || passedOver) && ps.byNode[p.fact.Node()] == p {
+			ps.update(p)
 		}
 		p.inExpiring = !p.excludedUntil.IsZero() || !p.skippedUntil.IsZero()
 		return !p.inExpiring
 	})
 }
 
-func (m *Machine) clearIfPast(t *time.Time) bool {
+func (ps *peers) clearIfPast(t *time.Time) bool {
 	switch {
 	case t.IsZero():
-	case !m.now.Before(*t):
+	case !ps.now.Before(*t):
 		*t = time.Time{}
 		return true
 	default:
-		m.wakeAt(*t)
+		ps.wakeAt(*t)
 	}
 	return false
-}
-
-// --- bad links ---
-
-// badLink is a link that broke while both ends were alive.
-type badLink struct {
-	count int
-	until time.Time // the two nodes are not neighbours until then
-}
-
-// linkBroke notes that the link between two living nodes broke. Once may be chance; after the second time the two are not
-// neighbours in the ring for a while, each time for twice as long.
-func (m *Machine) linkBroke(a, b Node) {
-	if b.IsZero() {
-		return
-	}
-	k := pairOf(a, b)
-	l := m.badLinks[k]
-	if l == nil {
-		l = &badLink{}
-		m.badLinks[k] = l
-	}
-	l.count++
-	l.until = m.now
-	if l.count >= 2 {
-		apart := m.cfg.Patience << min(l.count-2, 6)
-		l.until = m.now.Add(apart)
-		m.emit(Note{"link", a, fmt.Sprintf("the link between %s and %s broke %d times while both nodes were alive: they will not be ring neighbors for %s", a.ID, b.ID, l.count, apart)})
-	}
-}
-
-func noneBad(a, b Node) bool { return false }
-
-func (m *Machine) isBad(a, b Node) bool {
-	l := m.badLinks[pairOf(a, b)]
-	return l != nil && m.now.Before(l.until)
-}
-
-// noneCanJoin reports whether a bad link would keep all joining nodes out of the next view.
-func (m *Machine) noneCanJoin() bool {
-	if len(m.badLinks) == 0 {
-		return false
-	}
-	ring, _ := arrange(m.candidates(), m.isBad)
-	return !slices.ContainsFunc(ring, func(w Member) bool { return w.Node() != m.Self() && m.last.Rank(w.Node()) < 0 })
-}
-
-// pair is an unordered pair of nodes.
-type pair [2]Node
-
-func pairOf(a, b Node) pair {
-	if a.compare(b) > 0 {
-		a, b = b, a
-	}
-	return pair{a, b}
 }
 
 // compare orders nodes by name.

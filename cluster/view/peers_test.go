@@ -27,18 +27,18 @@ func TestCountsAndCoordinatorMatchThePeers(t *testing.T) {
 func recount(t *testing.T, m *Machine) {
 	t.Helper()
 	var counts [numMarks]int
-	for n, p := range m.peers {
-		if n != p.fact.Node() || p.marks != m.marksOf(p) {
-			t.Fatalf("%s is kept as %s with marks %b, want %b", p.fact.Node(), n, p.marks, m.marksOf(p))
+	for n, p := range m.peers.byNode {
+		if n != p.fact.Node() || p.marks != m.peers.marksOf(p) {
+			t.Fatalf("%s is kept as %s with marks %b, want %b", p.fact.Node(), n, p.marks, m.peers.marksOf(p))
 		}
 		for i := range counts {
 			counts[i] += int(p.marks >> i & 1)
 		}
 	}
-	was := m.coordinator()
-	m.coordKnown = false
-	if counts != m.counts || m.coordinator() != was {
-		t.Fatalf("counts %v, want %v; coordinator %s, want %s", m.counts, counts, was, m.coordinator())
+	was := m.peers.coordinator()
+	m.peers.reelect()
+	if counts != m.peers.counts || m.peers.coordinator() != was {
+		t.Fatalf("counts %v, want %v; coordinator %s, want %s", m.peers.counts, counts, was, m.peers.coordinator())
 	}
 }
 
@@ -50,7 +50,7 @@ func TestDeadNodesAreForgotten(t *testing.T) {
 		m.Down(now, f, true)
 		m.Take()
 	}
-	if n := len(m.peers); n > maxDead {
+	if n := len(m.peers.byNode); n > maxDead {
 		t.Errorf("%d dead nodes are remembered", n)
 	}
 	alive := Fact{ID: "ghost", Incarnation: 3 * maxDead, Trajectory: m.self.Trajectory}
@@ -59,7 +59,7 @@ func TestDeadNodesAreForgotten(t *testing.T) {
 		m.Tick(now)
 	}
 	recount(t, m)
-	if len(m.peers) != 1 || len(m.dead) != 0 || m.Peers()[0] != alive {
-		t.Errorf("%d peers and %d dead ones are left", len(m.peers), len(m.dead))
+	if len(m.peers.byNode) != 1 || len(m.peers.dead) != 0 || m.Peers()[0] != alive {
+		t.Errorf("%d peers and %d dead ones are left", len(m.peers.byNode), len(m.peers.dead))
 	}
 }
