@@ -6,8 +6,9 @@
 //   - Pure packages. Code that decides about bits or views has no network, files, clock, goroutines or global randomness.
 //     Time is an argument and effects are values, so the simulator can run this code and replay a failure.
 //   - One rounding for each operation. A compiler may fuse x*y + z into one instruction that rounds once, as Go's does on
-//     arm64 and with GOAMD64=v3, and the bits then differ from amd64's. The packages that a training step's numbers go
-//     through are compiled for both, and every fused instruction must come from a line that calls math.FMA.
+//     arm64 and with GOAMD64=v3, and the bits then differ from amd64's. All packages but those that only measure, display
+//     or test are compiled for these targets, and every fused instruction must come from a line that calls math.FMA.
+//   - Dependencies. testdata/modules.txt lists the modules that the program links, so a new one appears in a diff.
 //
 // Each rule is also tested on a small program that breaks it.
 package arch

@@ -15,20 +15,28 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// fusingTargets are the settings of the environment for which Go's compiler fuses x*y + z. Plain amd64 has no instruction
-// for it.
-var fusingTargets = []string{"GOARCH=arm64", "GOARCH=amd64 GOAMD64=v3"}
+// fusingTargets are the settings of the environment for which Go's compiler fuses x*y + z, each with the suffix of the files that
+// are checked for it. Plain amd64 has no such instruction, and v3 fuses nothing that arm64 doesn't.
+var fusingTargets = map[string]string{"GOARCH=arm64": ".go", "GOARCH=amd64 GOAMD64=v3": "_amd64.go"}
 
-// exactPath lists the packages that a training step's numbers go through.
-var exactPath = strings.Fields(`./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./shard ./dataset ./dataset/augment ./dataset/picture
-	./nn ./optim ./tune ./allreduce ./allreduce/exact ./allreduce/packing ./internal/engine/... ./internal/data/...`)
+// inexact lists the folders whose floating-point results decide no bit of a sample, a model or a prediction. All other packages are
+// checked, so a new one is checked by default.
+var inexact = []string{
+	"allreduce/rpc", "checkpoint/mirror", "cluster", "internal/net", "internal/node", // timeouts and cost models
+	"cmd", "internal/launch", "observe", "train/report", // progress displays and plots
+	"chaos", "e2e", "internal/testutil", "sim", // tests
+}
 
-// forAMD64 returns the packages that have files for amd64 alone.
-func forAMD64(packages []string) []string {
-	return slices.DeleteFunc(slices.Clone(packages), func(p string) bool {
-		files, _ := filepath.Glob(filepath.Join(root, p, "*_amd64.go")) // the pattern is a valid one
-		return len(files) == 0
-	})
+// exactPackages returns the packages outside of inexact that have a file whose name ends with suffix.
+func exactPackages(all []source, suffix string) (packages []string) {
+	for _, s := range all {
+		exempt := slices.ContainsFunc(inexact, func(folder string) bool { return within(s.dir(), folder) })
+		if !exempt && !s.test && strings.HasSuffix(s.path, suffix) {
+			packages = append(packages, "./"+s.dir())
+		}
+	}
+	slices.Sort(packages)
+	return slices.Compact(packages)
 }
 
 // fused matches a line of the compiler's assembly listing that rounds a product and a sum once. Assembly files are not in
@@ -38,9 +46,9 @@ var fused = regexp.MustCompile(`\(([^()]+\.go):(\d+)\)\t(V?FN?M(?:ADD|SUB)[0-9]*
 // unintended compiles packages of the module in dir for a target and returns every fused instruction whose source line doesn't
 // call math.FMA.
 func unintended(dir, module, target string, packages ...string) ([]string, error) {
-	cmd := exec.Command("go", append([]string{"build", "-trimpath", "-gcflags=-S"}, packages...)...)
+	cmd := exec.Command("go", append([]string{"build", "-trimpath", "-gcflags=-S -dwarf=false"}, packages...)...)
 	cmd.Dir = dir
-	cmd.Env = append(append(os.Environ(), "GOOS=linux", "CGO_ENABLED=0", "GOWORK=off"), strings.Fields(target)...)
+	cmd.Env = environment(target)
 	listing, err := cmd.CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w\n%s", target, cmd, err, listing)
@@ -53,7 +61,14 @@ func unintended(dir, module, target string, packages ...string) ([]string, error
 
 // findFused reads a listing in which the names of files begin with their module.
 func findFused(listing []byte, dir, module string) (bad []string, err error) {
-	for _, m := range fused.FindAllSubmatch(listing, -1) {
+	for text := range bytes.Lines(listing) {
+		if !bytes.Contains(text, []byte("FM")) && !bytes.Contains(text, []byte("FNM")) {
+			continue // the pattern is slow, and the listing has millions of lines
+		}
+		m := fused.FindSubmatch(text)
+		if m == nil {
+			continue
+		}
 		file, instruction := string(m[1]), m[3]
 		number, _ := strconv.Atoi(string(m[2]))
 		if !strings.HasPrefix(file, module+"/") {
@@ -84,13 +99,9 @@ func sourceLine(file string, number int) (string, error) {
 
 func TestNoCompilerFusesWhatIsWrittenApart(t *testing.T) {
 	longtest.Only(t) // compiles the packages
-	for _, target := range fusingTargets {
+	for target, suffix := range fusingTargets {
 		t.Run(target, func(t *testing.T) {
-			packages := exactPath
-			if !strings.Contains(target, "arm64") { // fuses nothing that ARM doesn't, so files for all processors need no second look
-				packages = forAMD64(exactPath)
-			}
-			bad, err := unintended(root, module, target, packages...)
+			bad, err := unintended(root, module, target, exactPackages(sources(t), suffix)...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -99,7 +110,15 @@ func TestNoCompilerFusesWhatIsWrittenApart(t *testing.T) {
 	}
 }
 
+func TestANewPackageIsCheckedForFusion(t *testing.T) {
+	all := []source{{path: "novel/a.go"}, {path: "novel/b.go"}, {path: "cluster/view/a.go"}, {path: "tests/a_test.go", test: true}}
+	if got := exactPackages(all, ".go"); !slices.Equal(got, []string{"./novel"}) {
+		t.Errorf("the checked packages are %q, want ./novel", got)
+	}
+}
+
 func TestFusedInstructionsAreFound(t *testing.T) {
+	longtest.Only(t) // compiles the package math for both targets
 	const program = `package p
 
 import "math"
@@ -114,7 +133,7 @@ func Intended(x, y, z float64) float64 { return math.FMA(x, y, z) }
 			t.Fatal(err)
 		}
 	}
-	for _, target := range fusingTargets {
+	for target := range fusingTargets {
 		bad, err := unintended(dir, "p", target, ".")
 		if err != nil {
 			t.Fatal(err)
