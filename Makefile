@@ -9,10 +9,16 @@ SHELL := /bin/bash
 DLNODE_TEST_DATA ?= $(if $(wildcard ../shared/data/mnist),$(abspath ../shared/data),)
 export DLNODE_TEST_DATA
 
-# Packages with goroutines, or called by several. make lint vets, so no other target does.
-RACED ?= ./allreduce/rpc ./internal/net/samehost ./infer ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./dataset ./internal/data/... ./dataset/archive ./dataset/pack ./dataset/table \
-	./internal/node/agent ./internal/node/journal ./internal/engine/... ./observe/samples ./observe/tensorboard ./observe/web ./train \
-	./cmd/dlnode ./cmd/dlnode/internal/bench ./internal/launch/...
+# All targets compile with the same settings, so they share one compilation. Without cgo, the program is static. Only lint vets,
+# since vet analyzes every library again for each set of analyzers.
+export CGO_ENABLED = 0
+export GOFLAGS := $(shell go env GOFLAGS) -vet=off
+
+# Packages that start goroutines, or whose tests call them from several.
+RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
+	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer ./internal/compute/team ./internal/data/... ./internal/engine/... \
+	./internal/launch/... ./internal/net/samehost ./internal/node/agent ./internal/node/journal \
+	./observe/samples ./observe/tensorboard ./observe/web ./train
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
 UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|errors|fork|homes|resume)$$|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
@@ -25,7 +31,11 @@ all: build test lint
 
 .PHONY: build
 build: ## build the static binary, bin/dlnode
-	CGO_ENABLED=0 go build -trimpath -ldflags="-s -w -X main.version=$$(scripts/version.sh)" -o bin/dlnode ./cmd/dlnode
+	go build -ldflags="-s -w -X main.version=$$(scripts/version.sh)" -o bin/dlnode ./cmd/dlnode
+
+.PHONY: demo
+demo: build ## train on four processes, kill one, and compare the model with that of a single process
+	bin/dlnode demo
 
 # Platforms of make dist, as GOOS/GOARCH.
 PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64,windows/arm64
@@ -39,16 +49,17 @@ packages: ## build the packages for this machine twice, compare and test them
 	cd packaging && go vet . && go test -count=1 .
 
 .PHONY: test
-test: ## all tests but the long ones, in two minutes on two cores
+test: ## all tests but the long ones
 	go test ./...
 
 .PHONY: test-long
 test-long: ## all tests, long ones too
 	DLNODE_LONG_TESTS=1 go test ./...
 
+# The race detector needs a compilation of its own, which is faster if third-party libraries are not inlined.
 .PHONY: race
 race: ## tests under the race detector
-	CGO_ENABLED=1 go test -vet=off -race -short -timeout 20m -skip '$(UNRACED)' $(RACED)
+	CGO_ENABLED=1 go test -race '-gcflags=all=-dwarf=false -l' -gcflags={std,work}=-dwarf=false -short -timeout 20m -skip '$(UNRACED)' $(RACED)
 
 .PHONY: race-e2e
 race-e2e: ## end-to-end tests, with processes under the race detector
@@ -57,13 +68,13 @@ race-e2e: ## end-to-end tests, with processes under the race detector
 .PHONY: other-systems
 other-systems: ## build for ARM, macOS and Windows; takes minutes, and long tests of ./internal/testutil/arch check the types
 	for target in linux/arm64 darwin/arm64 windows/amd64; do \
-		GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 go build -o /dev/null ./cmd/dlnode; \
+		GOOS=$${target%/*} GOARCH=$${target#*/} go build -o /dev/null ./cmd/dlnode; \
 	done
 
 # The packages below the layers that compute the values of a training step.
 EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./dataset/picture/pixel ./internal/data/... ./optim
 
-ON_ARM = GOARCH=arm64 CGO_ENABLED=0 go test -vet=off -short -timeout 30m -exec qemu-aarch64-static
+ON_ARM = GOARCH=arm64 go test -short -timeout 30m -exec qemu-aarch64-static
 
 # What is allocated is the same on each processor, and the emulator takes minutes to count it. The tests of the kernels compare NEON with
 # the portable code, so they need no second run with that. Each layer has a test job with recorded bits.
@@ -72,14 +83,17 @@ arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-stati
 	$(ON_ARM) -skip 'Allocat|./^generic$$' $(EXACT)
 	$(ON_ARM) -run 'Recorded|NamesTheseBits|StepByStep|EveryInstructionSet' ./tune ./nn ./internal/engine/step
 
-# Nehalem has no AVX and no fused multiply-add, Haswell has both but no AVX-512.
+# Nehalem has no AVX and no fused multiply-add, so it runs the portable code. Haswell has both but no AVX-512.
+ON_AMD64 = go test -short -timeout 30m -exec 'qemu-x86_64-static -cpu $(1)'
+RECORDED = -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim
+RECORDED_JOBS = -run 'RecordedBits/^(cnn|lstm)$$|NamesTheseBits' ./internal/engine/step
+
 .PHONY: oldcpus
 oldcpus: ## check the golden results on older amd64 processors, emulated (needs qemu-user-static)
-	for cpu in Nehalem Haswell; do \
-		run=(env CGO_ENABLED=0 go test -vet=off -short -timeout 30m -exec "qemu-x86_64-static -cpu $$cpu"); \
-		"$${run[@]}" -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim; \
-		"$${run[@]}" -run 'RecordedBits/^(cnn|lstm)$$|NamesTheseBits' ./internal/engine/step; \
-	done
+	$(call ON_AMD64,Nehalem) $(RECORDED)
+	$(call ON_AMD64,Nehalem) $(RECORDED_JOBS)
+	$(call ON_AMD64,Haswell) -skip './^generic$$' $(RECORDED)
+	$(call ON_AMD64,Haswell) $(RECORDED_JOBS)
 
 # Tests divide what they do by variants; the others run everywhere.
 .PHONY: avx512
@@ -88,17 +102,30 @@ avx512: ## the kernels for AVX-512 on an emulated Skylake-X; takes five minutes 
 
 .PHONY: goamd64
 goamd64: ## check the golden results when compiled for amd64 processors with fused multiply-add
-	GOAMD64=v3 CGO_ENABLED=0 go test -vet=off -short -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim ./shard
+	GOAMD64=v3 go test -short $(RECORDED) ./shard
 
 .PHONY: traps
 traps: ## introduce each bug of docs/design/numerics.md and check that its test fails; takes minutes
 	go test ./internal/testutil/arch -count=1 -v -timeout 0 -run '^TestEachTrapHasATestThatFailsInIt$$' -traps
 
+# go tool ignores the build flags in GOFLAGS, and would compile the standard library again.
+.PHONY: bin/staticcheck
+bin/staticcheck:
+	go build -o $@ honnef.co/go/tools/cmd/staticcheck
+
 .PHONY: lint
-lint: ## gofmt, vet, staticcheck
+lint: bin/staticcheck ## gofmt, vet, staticcheck
 	@bad=$$(git ls-files -z '*.go' | xargs -0 gofmt -l); test -z "$$bad" || { echo "not gofmt'd: $$bad"; exit 1; }
 	go vet ./...
-	go tool staticcheck ./...
+	GOGC=300 bin/staticcheck ./...
+
+.PHONY: lint-scripts
+lint-scripts: ## ruff, mypy and ESLint on the files that .ci/lint/exempt.txt doesn't list (needs python3 with venv, and npm)
+	.ci/lint/run
+
+.PHONY: modules
+modules: ## update the list of the modules that the program links
+	go test ./internal/testutil/arch -count=1 -run '^TestTheLinkedModulesAreListed$$' -rewrite
 
 .PHONY: arch
 arch: ## check import rules, pure packages, and that the compiler fuses no operations
@@ -115,7 +142,7 @@ generate: ## generate code (needs protoc)
 .PHONY: generated
 generated: ## check that the generated code is current (needs protoc)
 	scripts/generate.sh --check
-	cd bench && go test -vet=off -count=1 ./exactness ./cluster ./results # whose programs are generated from the sources
+	cd bench && go test -count=1 ./exactness ./cluster ./results # whose programs are generated from the sources
 	@out=$$(mktemp -d); trap 'rm -rf "$$out"' EXIT; \
 	for set in avx2 avx512; do \
 		(cd internal/compute/kernel/gen && go run . -set $$set -out "$$out/$$set.s" -table "$$out/$$set.go" && go vet .) && \
@@ -134,8 +161,8 @@ generated: ## check that the generated code is current (needs protoc)
 
 .PHONY: manifests
 manifests: ## check deploy/k8s against the types of the Kubernetes API, and the dashboard against Grafana's
-	cd deploy/k8s/check && go test -vet=off -count=1 . # a cached result knows nothing of files outside of the module
-	cd deploy/monitoring/dashboard && go test -vet=off -count=1 .
+	cd deploy/k8s/check && go test -count=1 . # a cached result knows nothing of files outside of the module
+	cd deploy/monitoring/dashboard && go test -count=1 .
 
 .PHONY: browser
 browser: ## the live page in a real browser, while its node is killed (needs chromium)
@@ -196,7 +223,7 @@ mutants: ## inject bugs and check that the simulator finds each; takes minutes; 
 
 .PHONY: s3
 s3: ## uploads to a real S3 server that are killed at random moments: KILLS=200 (builds versitygw, which takes minutes)
-	GOBIN='$(CURDIR)/bin' CGO_ENABLED=0 go install github.com/versity/versitygw/cmd/versitygw@v1.8.0
+	GOBIN='$(CURDIR)/bin' go install github.com/versity/versitygw/cmd/versitygw@v1.8.0
 	go test ./internal/net/bucket/s3test -count=1 -v -timeout 0 -server '$(CURDIR)/bin/versitygw' -kills $(or $(KILLS),200)
 
 .PHONY: clean
