@@ -12,7 +12,8 @@ import (
 // Log holds the journals of all nodes of a run.
 type Log struct {
 	Dir         string
-	Fingerprint string         // of the run that started last, in hex; "" if no node has started training
+	Fingerprint string // of the run that started last, in hex; "" if no node has started training
+	Nodes       []string
 	Flaws       []journal.Flaw // lines that were changed, moved or removed after they were written
 	Torn        int            // number of lines that a killed process left incomplete
 	Old         int            // number of lines that old versions wrote without a checksum
@@ -44,6 +45,9 @@ func open(dir string, read func(dir string) (*journal.Timeline, error)) (*Log, e
 	}
 	l := &Log{Dir: dir, Fingerprint: t.Fingerprint(), Flaws: t.Flaws(), timeline: t, steps: map[uint64][]*journal.Record{}}
 	l.Torn, l.Old = t.Lines()
+	for _, s := range t.Sources {
+		l.Nodes = append(l.Nodes, s.Node)
+	}
 	for _, r := range t.Records {
 		if r.T == "step" && !t.RolledBack(r) {
 			l.steps[r.Transition] = append(l.steps[r.Transition], r)
