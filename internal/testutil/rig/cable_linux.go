@@ -1,0 +1,83 @@
+package rig
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// cable delays and loses the packets of a node. It stands in for netem, which some kernels do not have. The node's namespace has
+// a tun device that this program reads, and to which the node's route leads while its link has a delay or losses. Packets that
+// the program writes back leave by eth0, because of a rule for packets from the device.
+//
+//	route ──► token bucket ──► tun ──► delay, loss ──► tun ──► rule ──► eth0
+type cable struct {
+	tun   *os.File
+	ended chan error // receives why the copying has ended
+}
+
+const (
+	cableDevice  = "cable"
+	cablePackets = 1 << 16 // in flight; enough for 10 Gbit/s with 70 ms
+)
+
+// newCable creates the device in the i-th node's namespace, without a route to it.
+func (n *Network) newCable(i int) (*cable, error) {
+	c := &cable{ended: make(chan error, 1)}
+	err := n.Do(i, func() (err error) {
+		// Forward packets that come from a device and have the namespace's own address as their source.
+		for name, value := range map[string]int{
+			"ip_forward": 1, "conf/all/accept_local": 1, "conf/all/rp_filter": 0, "conf/default/rp_filter": 0, "conf/eth0/rp_filter": 0,
+			"conf/all/send_redirects": 0, "conf/default/send_redirects": 0,
+		} {
+			if err := write("/proc/sys/net/ipv4", name, value); err != nil {
+				return err
+			}
+		}
+		c.tun, err = openTun(cableDevice)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("creating a device for delays and losses: %w", err)
+	}
+	go func() { c.ended <- delay(c.tun, cablePackets, n.hosts[i].pass, c.send) }()
+	if err := n.Configure(i, "link set "+cableDevice+" txqueuelen 10000 up", "rule add iif "+cableDevice+" lookup 100", "route add "+subnet+" dev eth0 table 100"); err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	return c, nil
+}
+
+// openTun creates a tun device, which exists until the file of its packets is closed.
+func openTun(name string) (*os.File, error) {
+	request, err := unix.NewIfreq(name)
+	if err != nil {
+		return nil, err
+	}
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("opening /dev/net/tun: %w", err)
+	}
+	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+// send drops the packet if the device is down.
+func (c *cable) send(packet []byte) error {
+	if _, err := c.tun.Write(packet); !errors.Is(err, unix.EIO) {
+		return err
+	}
+	return nil
+}
+
+func (c *cable) close() error {
+	err := c.tun.Close()
+	if ended := <-c.ended; err != nil || !errors.Is(ended, os.ErrClosed) {
+		return errors.Join(ended, err)
+	}
+	return nil
+}

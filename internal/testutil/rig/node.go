@@ -1,0 +1,64 @@
+//go:build unix
+
+package rig
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Timeout bounds a wait for something that happens soon unless the computer is overloaded.
+const Timeout = 2 * time.Minute
+
+// Node is a process of dlnode run to start.
+type Node struct {
+	Name    string
+	Dir     string // of the run; the node has the directory Name and the log Name.log in it
+	Program string
+	Job     string   // the job file
+	Through []string // command that starts the program, such as Cgroup.Exec or an emulator
+	Place   Place    // zero: this computer's network, with the default addresses
+	Threads int      // 0: 1
+	Expect  int      // number of nodes to wait for before the first step; 0: none
+	Join    []string // gossip addresses
+	Standby bool     // nodes may go on standby
+	Flags   []string // further ones, which take precedence
+	Env     []string // see Command
+}
+
+// Place is where a node runs in a Network or a Loopback.
+type Place struct {
+	Exec   []string // command that runs a program there
+	Gossip string   // address at which the other nodes reach the node
+	Server string   // address at which a program in the same place reaches its gRPC server
+
+	flags   []string      // that give the node these addresses
+	started func(pid int) // called with each process of the node; may be nil
+}
+
+// Start starts the node.
+func (n Node) Start() (*Process, error) {
+	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(n.Dir, n.Name)
+	run := []string{n.Program, "run", n.Job, "--name", n.Name, "--dir", dir, "--events", "--supervised", "--threads", strconv.Itoa(max(1, n.Threads))}
+	if !n.Standby {
+		run = append(run, "--no-standby")
+	}
+	if n.Expect > 0 {
+		run = append(run, "--expect", strconv.Itoa(n.Expect), "--expect-for", Timeout.String())
+	}
+	if len(n.Join) > 0 {
+		run = append(run, "--join", strings.Join(n.Join, ","))
+	}
+	p, err := Command{Name: n.Name, Argv: slices.Concat(n.Through, n.Place.Exec, run, n.Place.flags, n.Flags), Env: n.Env, Log: dir + ".log"}.Start()
+	if err == nil && n.Place.started != nil {
+		n.Place.started(p.PID())
+	}
+	return p, err
+}
