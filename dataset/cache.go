@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -15,7 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -27,7 +25,7 @@ var decoderVersions = map[int]int{numerics.Released: 2, numerics.Second: 5, 4: 6
 
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
 // fields of the spec. On a cache miss, decode writes the dataset.
-func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]byte, decode func(context.Context, *setWriter) error) (train, test Dataset, err error) {
+func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setWriter) error) (train, test Dataset, err error) {
 	fields, err := json.Marshal(spec)
 	if err != nil {
 		return nil, nil, err
@@ -64,7 +62,7 @@ func decodeOnce(ctx context.Context, env Env, spec Spec, sources [sha256.Size]by
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
-		return decode(ctx, w)
+		return decode(w)
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
 		return nil, nil, err
@@ -93,22 +91,6 @@ func hasInputs(dir string, fitted *Preprocessing) bool {
 // whereas corrupt data is decoded again.
 func unreadable(err error) bool {
 	return errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, io.EOF)
-}
-
-// decodeArchive is decodeOnce for the files of src, which it closes. tmp is the directory for temporary files.
-func decodeArchive(ctx context.Context, env Env, spec Spec, src *archive.Source, tmp string, fill func(context.Context, *setWriter, *archive.Files) error) (train, test Dataset, err error) {
-	defer src.Close() // only read from
-	digest, err := src.Digest(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	return decodeOnce(ctx, env, spec, digest, func(ctx context.Context, w *setWriter) error {
-		files, err := src.List(ctx, tmp)
-		if err != nil {
-			return err
-		}
-		return errors.Join(fill(ctx, w, files), files.Close())
-	})
 }
 
 // A size-limited cache reserves 1/testShare for the test set, which training does not read.

@@ -13,11 +13,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/download"
-	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -32,18 +30,11 @@ type Entry struct {
 	Own        bool     // the dataset is a single archive, and Adopt accepts any archive with the same folders
 }
 
-// File is one file of an Entry.
-type File struct {
-	Name   string
-	Size   int64
-	SHA256 string // lower-case hex
-}
+// File is one file of an Entry: its Name, its Size in bytes, and its SHA256 checksum in lower-case hex.
+type File = download.File
 
-// Module is a version of a Go module that contains the files of a dataset in Dir.
-type Module struct {
-	Path, Version string
-	Dir           string // within the module, slash-separated
-}
+// Module is a Version of the Go module at Path that contains the files of a dataset in its slash-separated directory Dir.
+type Module = download.Module
 
 // Bytes returns the total size of the files.
 func (e Entry) Bytes() int64 {
@@ -60,7 +51,7 @@ func (e Entry) Cached(cacheDir string) bool {
 	if own, ok := e.Adopted(cacheDir); ok {
 		files = []File{own}
 	}
-	return !slices.ContainsFunc(files, func(f File) bool { return download.File(f).Verify(filepath.Join(cacheDir, e.Name, f.Name)) != nil })
+	return !slices.ContainsFunc(files, func(f File) bool { return download.Verify(f, filepath.Join(cacheDir, e.Name, f.Name)) != nil })
 }
 
 // List returns the built-in datasets.
@@ -127,14 +118,14 @@ func (e Entry) download(ctx context.Context, env Env, from string, files ...File
 	if err != nil {
 		return "", err
 	}
-	c := download.Config{Dir: filepath.Join(cache, e.Name), From: from, Module: download.Module(e.Module), Mirrors: e.Mirrors, Offline: env.Offline, Log: env.log()}
+	c := download.Config{Dir: filepath.Join(cache, e.Name), From: from, Module: e.Module, Mirrors: e.Mirrors, Offline: env.Offline, Log: env.log()}
 	if env.Mirrors != nil {
 		c.Mirrors = env.Mirrors
 	}
-	c.Progress = func(source string, f download.File, done int64) {
+	c.Progress = func(source string, f File, done int64) {
 		env.report(Progress{Doing: "fetching", Source: source, File: f.Name, Done: done, Total: f.Size})
 	}
-	return c.Dir, download.Files(ctx, c, mapped(files, func(f File) download.File { return download.File(f) }))
+	return c.Dir, download.Files(ctx, c, files)
 }
 
 // ErrOffline is wrapped by the error for data that would have to be downloaded while [Env].Offline is set.
@@ -180,7 +171,7 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 	if err != nil {
 		return "", err
 	}
-	own := File{"own-" + filepath.Base(from), info.Size(), hex.EncodeToString(sum[:])}
+	own := File{Name: "own-" + filepath.Base(from), Size: info.Size(), SHA256: hex.EncodeToString(sum[:])}
 	if own.SHA256 == e.Files[0].SHA256 { // the published archive
 		if dir, err = e.download(ctx, env, from, e.Files...); dir == "" {
 			return "", err
@@ -199,21 +190,23 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 
 // checkArchive checks that an archive has the classes of the dataset, and returns its SHA-256.
 func (e Entry) checkArchive(ctx context.Context, env Env, path string) (sum [sha256.Size]byte, err error) {
-	f, kind := Folder{Path: path}, folder.Images
+	var spec folderSpec = &ImageFolder{Folder: Folder{Path: path}}
 	if e.Name == "imdb" {
-		f.Classes, kind = e.ClassNames, folder.Texts
+		spec = &TextFolder{Folder: Folder{Path: path, Classes: e.ClassNames}}
 	}
-	err = f.withFiles(ctx, Env{CacheDir: env.CacheDir}, func(files *archive.Files) error {
-		t, err := f.tree(ctx, files, kind, numerics.Newest)
-		if err == nil && len(t.Classes) != len(e.ClassNames) {
-			err = fmt.Errorf("%s: expected %d classes, found %d: %q", path, len(e.ClassNames), len(t.Classes), t.Classes)
-		}
-		return err
-	})
+	src, err := folderSource(ctx, spec, Env{CacheDir: env.CacheDir})
 	if err != nil {
 		return sum, err
 	}
-	return cachefs.Digest(ctx, path)
+	defer src.Close() // only read from
+	err = src.With(ctx, func(r *source.Records) (err error) {
+		if len(r.Classes) != len(e.ClassNames) {
+			return fmt.Errorf("%s: expected %d classes, found %d: %q", path, len(e.ClassNames), len(r.Classes), r.Classes)
+		}
+		sum, err = src.Digest(ctx)
+		return err
+	})
+	return sum, err
 }
 
 // Adopted returns the archive that [Adopt] imported into the cache in place of the published one, if any.
@@ -262,7 +255,7 @@ func (e Entry) archive(ctx context.Context, env Env, path string) (string, error
 			return "", err
 		}
 		at = filepath.Join(dir, e.Files[0].Name)
-	} else if err := download.File(own).Verify(at); err != nil {
+	} else if err := download.Verify(own, at); err != nil {
 		return "", err
 	}
 	return filepath.Abs(at) // relative paths in a spec are resolved against Env.Dir

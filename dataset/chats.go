@@ -10,8 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parallel"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -40,14 +39,15 @@ func (c *Chats) Validate() error {
 	if c.Path == "" {
 		return field.Given("path", c.Path, "the path of a JSON Lines file")
 	}
-	return errors.Join(c.table().check(), field.Between("sequence_length", c.SequenceLength, 2, maxSequence))
+	t := c.table()
+	return errors.Join(t.check(), field.Between("sequence_length", c.SequenceLength, 2, maxSequence))
 }
 
 // table returns the files as a table, in which each key is a column.
-func (c *Chats) table() *Table {
+func (c *Chats) table() Table {
 	t := tableDefaults()
 	t.Path, t.Test, t.TestSplit, t.OnBroken, t.Shuffle = c.Path, c.Test, c.TestSplit, c.OnBroken, c.orderKey(0)
-	return &t
+	return t
 }
 
 func (c *Chats) open(ctx context.Context, env Env) (train, test Dataset, err error) {
@@ -73,11 +73,11 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 	if err != nil {
 		return nil, nil, err
 	}
-	env.Fitted, env.jsonFields = nil, true
-	key := func(_ string, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
-	return c.table().decode(ctx, env, spec, key, func(ctx context.Context, w *setWriter, rows *tabular.Table) error {
+	env.Fitted = nil
+	key := func(_ source.Source, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
+	return decodeRecords(ctx, env, spec, key, func(ctx context.Context, w *setWriter, rows *source.Records) error {
 		if part != "" {
-			rows.Train, rows.Test, w.validationFrom = rows.Rows(part), nil, 0
+			rows.Select(part)
 		}
 		return (&chatWriter{w: w, rows: rows, text: text, encoder: encoder}).writeAll(ctx)
 	})
@@ -90,41 +90,110 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 //	y        -1     -1  -1    Hello       <end> -1    -1
 type chatWriter struct {
 	w       *setWriter
-	rows    *tabular.Table
+	rows    *source.Records
 	text    *Windows
 	encoder chat.Encoder
-
-	chats, tokens, labels, longest int
-	truncated, lost, endless       []int // rows whose answers are incomplete, are beyond the sequence length, or lack an end token
+	sizes   []chatSize // by row
 }
 
-// encodedChat is a tokenized row, or the reason why it is invalid.
-type encodedChat struct {
-	ids     []int32
-	answers []chat.Span
-	err     error
+// chatSize describes a tokenized chat.
+type chatSize struct {
+	valid  bool
+	tokens int  // in the whole chat
+	end    int  // tokens up to the end of the last answer
+	labels int  // in the record
+	stops  bool // the last answer ends with an end token
 }
 
 func (c *chatWriter) writeAll(ctx context.Context) error {
 	if h := c.rows.Header; !slices.Contains(h, "messages") && !slices.Contains(h, "completion") {
 		return c.rows.Errorf(slices.Min(c.rows.Train), `the keys are %s, want either "messages", or "prompt" and "completion"`, diag.List(h))
 	}
-	for _, rows := range [][]int{c.rows.Train, c.rows.Test} {
-		if err := c.write(ctx, rows); err != nil {
-			return err
-		}
-	}
-	if err := c.rows.Failures.Err(c.w.least()); err != nil {
+	n := c.text.Length
+	c.sizes = make([]chatSize, c.rows.Len())
+	if err := c.w.write(ctx, c.rows, Info{
+		Name: "chats", Input: []int{n}, Target: n, Sequence: true, Padded: true, Classes: c.text.Tokenizer.Size(), Preprocess: &Preprocess{Windows: c.text},
+	}, c.encode); err != nil {
 		return err
 	}
-	if c.w.least() == 0 {
-		return c.rows.Errorf(slices.Min(c.lost), "no answer starts within the first %d tokens, here or in any other chat of this split (increase sequence_length)", c.text.Length)
+	return c.summarize()
+}
+
+// encode tokenizes a row.
+func (c *chatWriter) encode(row int, fields [][]byte, x, y []float32) error {
+	of := func(key string) []byte {
+		if i := slices.Index(c.rows.Header, key); i >= 0 {
+			return fields[i]
+		}
+		return nil
 	}
-	c.w.skip(c.rows.Failures)
-	c.w.Note("chats: %d, with %d tokens, of which %d are in answers; the longest has %d tokens", c.chats, c.tokens, c.labels, c.longest)
-	c.warn(c.truncated, fmt.Sprintf("chats that are truncated to %d tokens (sequence_length)", c.text.Length))
-	c.warn(c.lost, fmt.Sprintf("chats that are skipped because no answer starts within %d tokens (sequence_length)", c.text.Length))
-	c.warn(c.endless, "chats whose answers lack an end token, so that generation will not stop (set eos_token_id in generation_config.json)")
+	parsed, err := chat.Parse(chat.Row{Messages: of("messages"), Prompt: of("prompt"), Completion: of("completion"), Tools: of("tools")})
+	if err != nil {
+		return err
+	}
+	ids, answers, err := c.encoder.Encode(parsed, len(x))
+	if errors.Is(err, chat.ErrLimit) { // which may depend on the machine
+		return fatalError{err}
+	} else if err != nil {
+		return err
+	}
+	end, labels := answers[len(answers)-1].Hi, fillChat(x, y, ids, answers)
+	c.sizes[row] = chatSize{true, len(ids), end, labels, labels > 0 && end <= len(x) && slices.Contains(c.text.Ends(), ids[end-1])}
+	if labels == 0 {
+		return errLeftOut
+	}
+	return nil
+}
+
+// fillChat writes the sample of a chat and returns its number of labels.
+func fillChat(x, y []float32, ids []int32, answers []chat.Span) (labels int) {
+	for t := range x {
+		x[t], y[t] = Padding, Padding
+	}
+	read := 0
+	for _, a := range answers {
+		for t := max(1, a.Lo); t < min(a.Hi, len(x)); t++ {
+			y[t-1], labels, read = float32(ids[t]), labels+1, t
+		}
+	}
+	for t, id := range ids[:read] {
+		x[t] = float32(id)
+	}
+	return labels
+}
+
+// summarize weighs the samples that were written, and reports on them.
+func (c *chatWriter) summarize() error {
+	var chats, tokens, labels, longest int
+	var truncated, lost, endless []int // rows whose answers are incomplete, are beyond the sequence length, or lack an end token
+	n := c.text.Length
+	for k, p := range c.w.parts {
+		var weights []float32
+		for _, row := range [][]int{c.rows.Train, c.rows.Test}[k] {
+			s := c.sizes[row]
+			switch longest = max(longest, s.tokens); {
+			case !s.valid:
+				continue
+			case s.labels == 0:
+				lost = append(lost, row)
+				continue
+			case s.end > n:
+				truncated = append(truncated, row)
+			case !s.stops:
+				endless = append(endless, row)
+			}
+			chats, tokens, labels = chats+1, tokens+min(s.end, n), labels+s.labels
+			weights = append(weights, float32(s.labels))
+		}
+		p.Weigh(weights)
+	}
+	if c.w.least() == 0 {
+		return c.rows.Errorf(slices.Min(lost), "no answer starts within the first %d tokens, here or in any other chat of this split (increase sequence_length)", n)
+	}
+	c.w.Note("chats: %d, with %d tokens, of which %d are in answers; the longest has %d tokens", chats, tokens, labels, longest)
+	c.warn(truncated, fmt.Sprintf("chats that are truncated to %d tokens (sequence_length)", n))
+	c.warn(lost, fmt.Sprintf("chats that are skipped because no answer starts within %d tokens (sequence_length)", n))
+	c.warn(endless, "chats whose answers lack an end token, so that generation will not stop (set eos_token_id in generation_config.json)")
 	return nil
 }
 
@@ -133,87 +202,4 @@ func (c *chatWriter) warn(rows []int, problem string) {
 	if len(rows) > 0 {
 		c.w.Warn("%s: %d, such as %s", problem, len(rows), c.rows.Origin(slices.Min(rows)))
 	}
-}
-
-// write packs the rows of a split, if there are any.
-func (c *chatWriter) write(ctx context.Context, rows []int) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	n := c.text.Length
-	p, err := c.w.part(packMeta{inFloats, Info{
-		Name: "chats", Input: []int{n}, Target: n, Sequence: true, Padded: true, Classes: c.text.Tokenizer.Size(), Preprocess: &Preprocess{Windows: c.text},
-	}})
-	if err != nil {
-		return err
-	}
-	var weights []float32
-	x, y := make([]float32, n), make([]float32, n)
-	err = parallel.Ordered(ctx, len(rows), func(i int) (encodedChat, error) { return c.encode(rows[i]), nil }, func(i int, e encodedChat) error {
-		if c.w.progress(i+1, len(rows)); errors.Is(e.err, chat.ErrLimit) { // which on_broken must not skip, since it may depend on the machine
-			return c.rows.Errorf(rows[i], "%w", e.err)
-		} else if e.err != nil {
-			c.rows.Failures.Add(c.rows.Errorf(rows[i], "%w", e.err))
-			return nil
-		}
-		labels := e.fill(x, y)
-		if c.count(rows[i], e, labels); labels == 0 {
-			return nil
-		}
-		weights = append(weights, float32(labels))
-		return p.addFloats(c.rows.ID(rows[i]), x, y...)
-	})
-	p.w.Weigh(weights)
-	return err
-}
-
-// encode tokenizes a row.
-func (c *chatWriter) encode(row int) (e encodedChat) {
-	fields, err := c.rows.Fields(row, nil)
-	if err != nil {
-		return encodedChat{err: err}
-	}
-	of := func(key string) []byte {
-		if i := slices.Index(c.rows.Header, key); i >= 0 {
-			return fields[i]
-		}
-		return nil
-	}
-	parsed, err := chat.Parse(chat.Row{Messages: of("messages"), Prompt: of("prompt"), Completion: of("completion"), Tools: of("tools")})
-	if e.err = err; err == nil {
-		e.ids, e.answers, e.err = c.encoder.Encode(parsed, c.text.Length)
-	}
-	return e
-}
-
-// fill writes the record of a chat and returns its number of labels.
-func (e encodedChat) fill(x, y []float32) (labels int) {
-	for t := range x {
-		x[t], y[t] = Padding, Padding
-	}
-	read := 0
-	for _, a := range e.answers {
-		for t := max(1, a.Lo); t < min(a.Hi, len(x)); t++ {
-			y[t-1], labels, read = float32(e.ids[t]), labels+1, t
-		}
-	}
-	for t, id := range e.ids[:read] {
-		x[t] = float32(id)
-	}
-	return labels
-}
-
-// count adds a chat to the statistics.
-func (c *chatWriter) count(row int, e encodedChat, labels int) {
-	end := e.answers[len(e.answers)-1].Hi
-	switch c.longest = max(c.longest, len(e.ids)); {
-	case labels == 0:
-		c.lost = append(c.lost, row)
-		return
-	case end > c.text.Length:
-		c.truncated = append(c.truncated, row)
-	case !slices.Contains(c.text.Ends(), e.ids[end-1]):
-		c.endless = append(c.endless, row)
-	}
-	c.chats, c.tokens, c.labels = c.chats+1, c.tokens+min(end, c.text.Length), c.labels+labels
 }

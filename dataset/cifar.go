@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // CIFAR10 is Krizhevsky's CIFAR-10 dataset of small color images. It contains 50,000 training images and 10,000 test images of
@@ -56,7 +57,7 @@ func cifar10() Entry {
 		Title:      "small photos, 50,000 + 10,000 color images of 32×32, 10 classes",
 		ClassNames: []string{"airplane", "automobile", "bird", "cat", "deer", "dog", "frog", "horse", "ship", "truck"},
 		Files: []File{
-			{"cifar-10-binary.tar.gz", 170052171, "c4a38c50a1bc5f3a1c5537f2155ab9d68f9f25eb1ed8d9ddda3db29a59bca1dd"},
+			{Name: "cifar-10-binary.tar.gz", Size: 170052171, SHA256: "c4a38c50a1bc5f3a1c5537f2155ab9d68f9f25eb1ed8d9ddda3db29a59bca1dd"},
 		},
 		Mirrors: []string{"https://www.cs.toronto.edu/~kriz/"},
 	}
@@ -67,7 +68,7 @@ func cifar100() Entry {
 		Name:  "cifar100",
 		Title: "small photos, 50,000 + 10,000 color images of 32×32, 100 classes",
 		Files: []File{
-			{"cifar-100-binary.tar.gz", 168513733, "58a81ae192c23a4be8b1804d68e518ed807d710a4eb253b1f2a199162a40d8ec"},
+			{Name: "cifar-100-binary.tar.gz", Size: 168513733, SHA256: "58a81ae192c23a4be8b1804d68e518ed807d710a4eb253b1f2a199162a40d8ec"},
 		},
 		Mirrors: []string{"https://www.cs.toronto.edu/~kriz/"},
 	}
@@ -100,11 +101,18 @@ func (c cifar) open(ctx context.Context, env Env, e Entry) (train, test Dataset,
 
 // decode opens the dataset in an archive.
 func (c cifar) decode(ctx context.Context, env Env, path string) (train, test Dataset, err error) {
-	src, err := archive.Open(path)
+	src, err := source.OpenArchive(path, filepath.Dir(path), env.Numerics)
 	if err != nil {
 		return nil, nil, err
 	}
-	return decodeArchive(ctx, env, c.spec, src, filepath.Dir(path), c.fill)
+	defer src.Close() // only read from
+	digest, err := src.Digest(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return decodeOnce(env, c.spec, digest, func(w *setWriter) error {
+		return src.WithFiles(ctx, func(files *archive.Files) error { return c.fill(ctx, w, files) })
+	})
 }
 
 // fill writes the training and test sets.

@@ -139,7 +139,7 @@ func TestOtherArchivesAreNotCIFAR(t *testing.T) {
 		}
 	}
 	// One of the right length.
-	big := File{"cifar-10-binary.tar.gz", int64(len(mine)), strings.Repeat("0", 64)}
+	big := File{Name: "cifar-10-binary.tar.gz", Size: int64(len(mine)), SHA256: strings.Repeat("0", 64)}
 	e := Entry{Name: "cifar10", Files: []File{big}}
 	sum := sha256.Sum256(mine)
 	if _, err := e.adopt(t.Context(), dir, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "SHA-256 is "+hex.EncodeToString(sum[:])+", want 0000") {

@@ -11,6 +11,8 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/corpus"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -84,8 +86,12 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 // decode tokenizes and packs the text, unless it is cached. It uses the tokenizer and the settings of model. A nil tokenizer selects a
 // character-level vocabulary.
 func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows) (train, test Dataset, err error) {
+	tmp, err := env.decodedDir()
+	if err != nil {
+		return nil, nil, err
+	}
 	tok := model.Tokenizer
-	var texts []*corpus.Source
+	var texts []*source.Texts
 	defer func() {
 		for _, l := range texts {
 			err = errors.Join(err, l.Close())
@@ -96,7 +102,7 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 		if path == "" {
 			continue
 		}
-		l, err := corpus.Open(env.at(path))
+		l, err := source.OpenTexts(env.at(path), tmp)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -119,20 +125,16 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 	if model.Model != nil {
 		fmt.Fprint(h, *model.Model)
 	}
-	tmp, err := env.decodedDir()
-	if err != nil {
-		return nil, nil, err
-	}
-	return decodeOnce(ctx, env, spec, [sha256.Size]byte(h.Sum(nil)), func(ctx context.Context, w *setWriter) error {
+	return decodeOnce(env, spec, [sha256.Size]byte(h.Sum(nil)), func(w *setWriter) error {
 		f := &corpus.Encoder{Path: c.Path, TestSplit: c.TestSplit, Encoding: c.Encoding, Tokenizer: tok, Log: w.Log}
 		for i, l := range texts {
-			files, err := l.List(ctx, tmp)
+			files, err := l.List(ctx)
 			if err != nil {
 				return err
 			}
 			f.Add(files, i > 0)
 			if n := len(l.Skipped); n > 0 {
-				w.Note("files skipped because they do not match *%s: %d, such as %s", strings.Join(corpus.Extensions, ", *"), n, l.Skipped[0])
+				w.Note("files skipped because they do not match *%s: %d, such as %s", strings.Join(source.CorpusExtensions, ", *"), n, l.Skipped[0])
 			}
 		}
 		err := c.write(ctx, w, f, model.Model)
@@ -247,7 +249,7 @@ func (w *Windows) Read(text string) string {
 }
 
 // Text decodes the token IDs of a sample.
-func (w *Windows) Text(x []float32) string { return w.Tokenizer.Decode(tokenIDs(x)) }
+func (w *Windows) Text(x []float32) string { return w.Tokenizer.Decode(tabular.TokenIDs(x)) }
 
 // Begin returns the tokens of a prompt. An empty prompt becomes the end-of-text token, or else a newline, or else a space.
 func (w *Windows) Begin(text string) []int32 {

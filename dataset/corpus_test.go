@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/data/corpus"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // prose is a text of n bytes or a little more, with lines, spaces and characters of several bytes.
@@ -70,7 +70,7 @@ func readText(t testing.TB, d Dataset, lo, hi int, read func(i int, x, y []float
 func TestWindowsOfATextAreItsTokensInOrder(t *testing.T) {
 	t.Parallel()
 	const length = 50
-	text := []rune(prose(1, 3*corpus.ChunkBytes)) // some pieces, many records
+	text := []rune(prose(1, 3*source.ChunkBytes)) // some pieces, many records
 	c, env := corpusIn(t, "text.txt", length, map[string]string{"text.txt": string(text)})
 	d, _ := opened(t, c, env)
 	if want := (len(text) - 1) / length; d.Len() != want {

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -114,7 +116,7 @@ func (c *CSV) options(env Env) tabular.Options {
 		Target: c.Target, Targets: c.Targets, TargetType: c.TargetType, Loss: env.Target, Losses: env.Targets,
 		Numeric: c.Numeric, Categorical: c.Categorical, Names: c.Names, Pictures: c.Pictures, Ignore: c.Ignore,
 		Normalize: c.Normalize, NormalizeTarget: cmp.Or(c.NormalizeTarget, "standard"), Decimal: cmp.Or(c.Decimal, "auto"),
-		Missing: cmp.Or(c.Missing, "error"), Indicator: c.Indicator, NAValues: mapped(c.NAValues, func(v NAValue) tabular.NaValue { return tabular.NaValue(v) }),
+		Missing: cmp.Or(c.Missing, "error"), Indicator: c.Indicator, NAValues: c.NAValues,
 		Dates: cmp.Or(c.Dates, "ignore"), DateOrder: cmp.Or(c.DateOrder, "auto"),
 		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, CropPct: c.CropPct, Rounding: c.Rounding, Numerics: numerics.NewestReading},
 		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
@@ -145,7 +147,7 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 		if len(c.Pictures) > 0 {
 			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", numerics.Released)
 		}
-		return c.decode(ctx, env, c, nil, c.fillNumerics2)
+		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}
 	own := *c
 	if c.TextOptions != nil {
@@ -155,22 +157,32 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 		}
 		own.TextOptions = &options
 	}
-	o, rows, images := own.options(env), c.unsplit(c.Table), c.Pictures
-	rows.Shuffle = c.orderKey(c.Shuffle)
+	o, images := own.options(env), c.Pictures
 	if m := env.Fitted; m != nil {
-		o.Given = tabular.Given{Features: m.Preprocess.Table.transform(), Targets: givenTargets(m.labels())}
-		images = m.Preprocess.Table.pictureNames()
+		o.Given = tabular.Given{Features: m.Preprocess.Table, Targets: givenTargets(m.labels())}
+		images = pictureNames(m.Preprocess.Table)
 	}
-	return rows.decode(ctx, env, &own, c.hashImages(ctx, env, &rows, images), func(ctx context.Context, w *setWriter, t *tabular.Table) error {
+	return decodeRecords(ctx, env, &own, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, t *source.Records) error {
 		return fillTable(ctx, env, w, t, o, tableInfo)
 	})
 }
 
+// hashImages returns a function that adds the images in the given columns to a hash, or nil if there are no such columns.
+func (c *CSV) hashImages(ctx context.Context, env Env, columns []string) func(source.Source, hash.Hash) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	return func(src source.Source, h hash.Hash) error {
+		return src.With(ctx, func(r *source.Records) error {
+			return tabular.Table{Records: r}.HashImages(ctx, env.at(c.Directory), columns, h)
+		})
+	}
+}
+
 // tableInfo describes the samples of a table.
 func tableInfo(r *tabular.Fitted) Info {
-	cols := columnsOf(r.Transform)
-	info := Info{Name: "csv", Preprocess: &Preprocess{Table: cols}}
-	info.Input, info.Inputs = cols.inputs()
+	info := Info{Name: "csv", Preprocess: &Preprocess{Table: r.Transform}}
+	info.Input, info.Inputs = tableInputs(r.Transform)
 	info.setLabels(r.ClassNames())
 	return info
 }
@@ -194,8 +206,5 @@ func (all NAValues) Strings() (list []string, byColumn map[string][]string) {
 	return list, byColumn
 }
 
-// NAValue is a missing-value marker.
-type NAValue struct {
-	Column string `json:"column,omitempty"` // empty means every column
-	Value  string `json:"value"`
-}
+// NAValue is a missing-value marker: a Value, and the Column that it applies to, which is empty for every column.
+type NAValue = tabular.NAValue

@@ -16,6 +16,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // sample is what one Read gives.
 type sample struct {
 	ID   uint64
@@ -26,8 +33,8 @@ func read(t testing.TB, d Dataset, i int) sample {
 	t.Helper()
 	s := sample{X: make([]float32, d.Info().InputLen()), Y: make([]float32, d.Info().Target)}
 	id, err := d.Read(i, s.X, s.Y)
-	if err != nil {
-		t.Fatalf("Read(%d): %v", i, err)
+	if err != nil || id != d.ID(i) {
+		t.Fatalf("Read(%d): id %d, %v", i, id, err)
 	}
 	s.ID = id
 	return s

@@ -26,9 +26,7 @@ type Env struct {
 	Progress  func(Progress)                       // called during downloading and decoding, on the goroutine doing the work; may be nil
 	Log       *slog.Logger                         // nil discards log messages
 
-	lenient     bool // a table's encoding, sheet and delimiter were set for another file, and apply only if they match
-	jsonFields  bool // a table must be JSON, and its fields are JSON texts
-	bufferBytes int  // for tests: size in bytes of the buffer of encoded rows
+	bufferBytes int // for tests: size in bytes of the buffer of encoded rows
 }
 
 // Progress reports the progress of work on a file or dataset.

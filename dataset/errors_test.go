@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/folder"
 )
 
 // fault is wrong data, with the expected parts of the error: file, place, value seen and
@@ -209,7 +210,7 @@ func TestErrorsInFoldersNameTheFile(t *testing.T) {
 		{"absolute", map[string][]byte{"x": asTar(t, map[string][]byte{"/a/1.png": red})}, inArchive, []string{`DIR/x: offset 512: member "/a/1.png" is outside the archive`}},
 		{"a corrupt character", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": []byte("é caf\xe9 é")}, texts, []string{"DIR/b/1.txt: offset 6: byte 0xe9 is not UTF-8"}},
 		{"zero byte", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": []byte("ab\x00c")}, texts, []string{"DIR/b/1.txt: ", "not a text file"}},
-		{"a huge text", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": bytes.Repeat([]byte("a "), maxText)}, texts, []string{"DIR/b/1.txt: size is 33554432 bytes, the limit is 16777216"}},
+		{"a huge text", map[string][]byte{"a/1.txt": []byte("ok"), "b/1.txt": bytes.Repeat([]byte("a "), int(folder.Texts.MaxBytes))}, texts, []string{"DIR/b/1.txt: size is 33554432 bytes, the limit is 16777216"}},
 	})
 }
 

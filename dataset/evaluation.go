@@ -9,12 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
-	"github.com/dlnode/dlnode/internal/data/guess"
-	"github.com/dlnode/dlnode/internal/data/match"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -35,16 +32,16 @@ type Other struct {
 func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	o := &Other{Part: part, Like: like}
 	steps := cmp.Or(like.Preprocess, &Preprocess{})
-	table := tabular.IsTable(path)
+	table := source.IsTable(path)
 	if _, texts := job.(*TextCSV); texts && !table {
-		_, err := tabular.FindFiles(path)
-		table = err == nil && (!folder.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
+		_, err := source.FindFiles(path)
+		table = err == nil && (!source.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
 	}
 	if info, err := os.Stat(path); err == nil && steps.Text != nil { // any file that is not an archive is a table of texts
-		table = table || info.Mode().IsRegular() && !folder.IsArchive(path)
+		table = table || info.Mode().IsRegular() && !source.IsArchive(path)
 	}
 	_, chats := job.(*Chats)
-	chats = chats || job == nil && (table || guess.TableIn(path) != "") // a published model has no job
+	chats = chats || job == nil && (table || source.TableIn(path) != "") // a published model has no job
 	switch {
 	case steps.Table != nil:
 		of, ok := job.(*CSV)
@@ -97,11 +94,15 @@ func (o *Other) Validate() error {
 
 func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	steps := cmp.Or(o.Like.Preprocess, &Preprocess{})
-	env.lenient = true
-	if f, kind := folderOf(o.Spec); f != nil {
-		return o.openFolder(ctx, env, f, kind)
-	}
 	switch s := o.Spec.(type) {
+	case folderSpec:
+		_, kind := s.folder()
+		if images := kind.Noun == folder.Images.Noun; images && steps.Image == nil || !images && steps.Text == nil {
+			return nil, nil, o.wrongKind(kind.Noun)
+		}
+		return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, r *source.Records) error {
+			return w.writeFiles(ctx, r, o.info())
+		})
 	case *Corpus:
 		if steps.Windows == nil {
 			return nil, nil, o.wrongKind("a text corpus")
@@ -196,31 +197,4 @@ func (o *Other) info() Info {
 	like := o.Like
 	like.Name = o.Kind()
 	return like
-}
-
-// openFolder reads the files in folders that are named after the model's classes, at any depth.
-func (o *Other) openFolder(ctx context.Context, env Env, f *Folder, kind folder.Kind) (train, test Dataset, err error) {
-	if err := f.resolve(ctx, env, o.Spec); err != nil {
-		return nil, nil, err
-	}
-	steps, images := cmp.Or(o.Like.Preprocess, &Preprocess{}), kind.Noun == folder.Images.Noun
-	if images && steps.Image == nil || !images && steps.Text == nil {
-		return nil, nil, o.wrongKind(kind.Noun)
-	}
-	src, tmp, err := f.source(env)
-	if err != nil {
-		return nil, nil, err
-	}
-	return decodeArchive(ctx, env, o, src, tmp, func(ctx context.Context, w *setWriter, files *archive.Files) error {
-		samples, err := kind.Samples(ctx, files, env.Numerics)
-		if err != nil {
-			return err
-		}
-		c := match.NewClasses(o.Like.ClassNames, o.Like.Classes)
-		leaves := folder.Match(files, samples, o.Part, c)
-		if err := c.Report(w.Log); err != nil {
-			return fmt.Errorf("%s: %w", files.Path, err)
-		}
-		return f.writeFiles(ctx, w, files, leaves, nil, o.info())
-	})
 }

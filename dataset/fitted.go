@@ -8,8 +8,8 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // WithoutLabels returns a copy of m without the classes and the scales of the targets. As [Env.Fitted], it prepares the data for a
@@ -63,20 +63,15 @@ func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
 func (f *TextFolder) textOptions() text.Options { return f.Options }
 func (t *TextCSV) textOptions() text.Options    { return t.Options }
 
-// renumber gives the samples of a folder the class IDs of m, if m has classes. The folder may lack some of them.
-func (m *Preprocessing) renumber(t *folder.Tree) error {
+// adoptClasses gives the files of a folder the class IDs of m, if m has classes. The folder may lack some of them.
+func (m *Preprocessing) adoptClasses(r *source.Records) error {
 	if m == nil || m.ClassNames == nil {
 		return nil
 	}
 	ids := match.Index(m.ClassNames)
-	if i := slices.IndexFunc(t.Classes, func(c string) bool { _, known := ids[c]; return !known }); i >= 0 {
-		return fmt.Errorf("%s: %s is not a class of the trained model (expected one of %s)", t.Files.Path, t.Classes[i], diag.List(m.ClassNames))
+	if i := slices.IndexFunc(r.Classes, func(c string) bool { _, known := ids[c]; return !known }); i >= 0 {
+		return fmt.Errorf("%s: %s is not a class of the trained model (expected one of %s)", r.Path, r.Classes[i], diag.List(m.ClassNames))
 	}
-	for _, samples := range [][]folder.Sample{t.Train, t.Test} {
-		for i, s := range samples {
-			samples[i].Class = ids[t.Classes[s.Class]]
-		}
-	}
-	t.Classes = m.ClassNames
+	r.Classes = m.ClassNames
 	return nil
 }

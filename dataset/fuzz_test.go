@@ -3,59 +3,34 @@ package dataset
 import (
 	"archive/zip"
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"image/color"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/folder"
-	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// filled calls fill with a writer into a directory of the test, and reads back what
-// was written of the parts if it returns nil: each sample must be what Info says.
-func filled(t *testing.T, fill func(*setWriter) error) error {
+// fuzzed opens a spec for the files by the rules of some numerics versions. If the files are accepted, each sample must be what Info says.
+func fuzzed(t *testing.T, spec Spec, files map[string][]byte, versions ...int) {
 	t.Helper()
-	w := &setWriter{dir: t.TempDir(), manifest: manifest{Version: manifestVersion, Kind: "fuzzed", Spec: []byte("{}")}, progress: func(int, int) {}}
-	w.Log = &w.manifest.Notes
-	if err := os.Mkdir(filepath.Join(w.dir, "decoded"), 0o755); err != nil { // for temporary files
-		t.Fatal(err)
-	}
-	defer func() {
-		for _, p := range w.parts {
-			p.w.Close()
+	env := Env{Dir: writeTree(t, files), CacheDir: t.TempDir()}
+	for _, env.Numerics = range versions {
+		train, test, err := Open(t.Context(), spec, env)
+		if err != nil && strings.Contains(err.Error(), env.CacheDir) {
+			t.Fatalf("accepted files cannot be packed or opened: %v", err)
 		}
-	}()
-	if err := fill(w); err != nil {
-		return err
-	}
-	if err := w.finish(); err != nil {
-		t.Fatalf("what was accepted can't be packed: %v", err)
-	}
-	train, test, err := openSet(w.dir)
-	if err != nil {
-		t.Fatalf("what was packed can't be opened: %v", err)
-	}
-	for _, d := range []*packed{packedBelow(train), packedBelow(test)} {
-		if d == nil {
-			continue
-		}
-		defer d.Close()
-		info := d.Info()
-		x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
-		for i := range d.Len() {
-			if id, err := d.Read(i, x, y); err != nil || id != d.ID(i) {
-				t.Fatalf("sample %d: id %d, %v", i, id, err)
+		for _, d := range []Dataset{train, test} {
+			if d != nil {
+				readAll(t, d)
 			}
 		}
+		must(t, Close(train, test))
 	}
-	return nil
 }
 
 // FuzzCSV checks that any accepted table is a dataset.
@@ -66,7 +41,7 @@ func FuzzCSV(f *testing.F) {
 	f.Add([]byte("a\tb\nu\tx\nv\ty\n\n\rw\tx\n"), uint8(8))
 	f.Fuzz(func(t *testing.T, b []byte, how uint8) {
 		spec := newCSV()
-		spec.Path = filepath.Join(writeFiles(t, map[string][]byte{"x": b}), "x")
+		spec.Path = "x"
 		spec.Target, spec.Delimiter = "b", "comma"
 		if how&1 != 0 {
 			spec.OnBroken = "skip"
@@ -83,9 +58,7 @@ func FuzzCSV(f *testing.F) {
 		if how&16 != 0 {
 			spec.TestSplit, spec.Shuffle = 0.4, 3
 		}
-		_ = filled(t, func(w *setWriter) error {
-			return spec.with(t.Context(), Env{CacheDir: w.dir}, func(tb *tabular.Table) error { return spec.fillNumerics2(t.Context(), w, tb) })
-		})
+		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.Released, numerics.Newest)
 	})
 }
 
@@ -96,7 +69,7 @@ func FuzzTextCSV(f *testing.F) {
 	f.Add([]byte("a b c\tx\nd\ty\n"), uint8(2))
 	f.Fuzz(func(t *testing.T, b []byte, how uint8) {
 		spec := newTextCSV()
-		spec.Path = filepath.Join(writeFiles(t, map[string][]byte{"x": b}), "x")
+		spec.Path = "x"
 		spec.Delimiter, spec.MaxLen = "comma", int(how>>4)
 		if how&1 != 0 {
 			spec.OnBroken = "skip"
@@ -107,31 +80,7 @@ func FuzzTextCSV(f *testing.F) {
 		if how&4 != 0 {
 			spec.NumWords, spec.OOV = 3, "?"
 		}
-		_ = filled(t, func(w *setWriter) error {
-			return spec.with(t.Context(), Env{CacheDir: w.dir}, func(tb *tabular.Table) error { return spec.fill(t.Context(), Env{}, w, tb) })
-		})
-	})
-}
-
-// fillFolder packs the folder at path.
-func fillFolder(t *testing.T, path string, f *Folder, kind folder.Kind, fill func(context.Context, *setWriter, *folder.Tree) error) error {
-	t.Helper()
-	src, err := archive.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer src.Close() // only read from
-	return filled(t, func(w *setWriter) error {
-		files, err := src.List(t.Context(), w.dir)
-		if err != nil {
-			return err
-		}
-		defer files.Close()
-		tree, err := f.tree(t.Context(), files, kind, numerics.Newest)
-		if err != nil {
-			return err
-		}
-		return fill(t.Context(), w, tree)
+		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.Released, numerics.Newest)
 	})
 }
 
@@ -142,12 +91,11 @@ func FuzzTextFolder(f *testing.F) {
 	f.Add(utf16("words"), []byte("a\x00b"), uint8(1))
 	f.Fuzz(func(t *testing.T, a, b []byte, how uint8) {
 		spec := newTextFolder()
-		spec.MaxLen = int(how >> 4)
+		spec.Path, spec.MaxLen = ".", int(how>>4)
 		if how&1 != 0 {
 			spec.OnBroken = "skip"
 		}
-		dir := writeTree(t, map[string][]byte{"x/1.txt": a, "y/1.txt": b, "y/2.txt": []byte("sound")})
-		_ = fillFolder(t, dir, &spec.Folder, folder.Texts, spec.fill)
+		fuzzed(t, &spec, map[string][]byte{"x/1.txt": a, "y/1.txt": b, "y/2.txt": []byte("sound")}, numerics.Newest)
 	})
 }
 
@@ -158,15 +106,14 @@ func FuzzImageFolder(f *testing.F) {
 	f.Add(red[:40], uint8(1))
 	f.Add([]byte("\xff\xd8\xff\xe0"), uint8(3))
 	f.Fuzz(func(t *testing.T, file []byte, how uint8) {
-		spec := smallImages("")
+		spec := smallImages(".")
 		if how&1 != 0 {
 			spec.OnBroken = "skip"
 		}
 		if how&2 != 0 {
 			spec.Color, spec.Filter = "gray", "bicubic"
 		}
-		dir := writeTree(t, map[string][]byte{"a/1.png": file, "a/2.png": red, "b/1.png": red})
-		_ = fillFolder(t, dir, &spec.Folder, folder.Images, spec.fill)
+		fuzzed(t, spec, map[string][]byte{"a/1.png": file, "a/2.png": red, "b/1.png": red}, numerics.Newest)
 	})
 }
 
@@ -179,9 +126,8 @@ func FuzzFolderArchive(f *testing.F) {
 	f.Add(zipOf(f, reviews(), func(*zip.FileHeader) {}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		spec := newTextFolder()
-		spec.OnBroken = "skip"
-		path := filepath.Join(writeFiles(t, map[string][]byte{"x": b}), "x")
-		_ = fillFolder(t, path, &spec.Folder, folder.Texts, spec.fill)
+		spec.Path, spec.OnBroken = "x", "skip"
+		fuzzed(t, &spec, map[string][]byte{"x": b}, numerics.Newest)
 	})
 }
 
@@ -200,14 +146,14 @@ func FuzzNPZ(f *testing.F) {
 	f.Add(tiny, uint8(1))
 	f.Add(tiny[:len(tiny)-9], uint8(0))
 	f.Fuzz(func(t *testing.T, b []byte, how uint8) {
-		spec := &NPZ{Path: filepath.Join(writeFiles(t, map[string][]byte{"x": b}), "x"), X: "u1", Y: "y", Classes: 2 * int(how&1), Scale: 1}
+		spec := &NPZ{Path: "x", X: "u1", Y: "y", Classes: 2 * int(how&1), Scale: 1}
 		if how&2 != 0 {
 			spec.Scale = 255
 		}
 		if how&4 != 0 {
 			spec.XTest, spec.YTest = "u1", "y"
 		}
-		_ = filled(t, func(w *setWriter) error { return spec.fill(t.Context(), Env{}, w) })
+		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.Newest)
 	})
 }
 

@@ -12,12 +12,10 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/data/corpus"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
-	"github.com/dlnode/dlnode/internal/data/imagefile"
-	"github.com/dlnode/dlnode/internal/data/tabular"
-	"github.com/dlnode/dlnode/internal/data/textenc"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // Guess is the result of detecting the format of a file or folder.
@@ -55,14 +53,14 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 
 func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
 	info, err := os.Stat(env.at(path))
-	switch table := guess.TableIn(env.at(path)); {
+	switch table := source.TableIn(env.at(path)); {
 	case err != nil: // a pattern, or the reader reports the error
 		return guessTable(ctx, path, known, env)
 	case table != "":
 		return guessTable(ctx, filepath.Join(path, table), known, env)
-	case guess.IsArrays(env.at(path)):
+	case source.IsArrays(env.at(path)):
 		return guessNPZ(ctx, path, known.Target, env)
-	case !tabular.IsTable(path) && (!info.Mode().IsRegular() || folder.IsArchive(path)):
+	case !source.IsTable(path) && (!info.Mode().IsRegular() || source.IsArchive(path)):
 		return guessFolder(ctx, path, known, env)
 	}
 	if info.Mode().IsRegular() {
@@ -100,20 +98,25 @@ const (
 )
 
 func guessFolder(ctx context.Context, path string, known Hints, env Env) (g *Guess, err error) {
-	err = (&Folder{Path: path}).withFiles(ctx, Env{CacheDir: env.CacheDir, Dir: env.Dir}, func(files *archive.Files) error {
+	src, err := env.openArchive(path, numerics.Newest)
+	if err != nil {
+		return nil, err
+	}
+	defer src.Close() // only read from
+	err = src.WithFiles(ctx, func(files *archive.Files) error {
 		if err := guess.CheckFolder(path, files.Members); err != nil {
 			return err
 		}
 		images, noImages := folder.Images.Samples(ctx, files, env.Numerics)
 		texts, noTexts := folder.Texts.Samples(ctx, files, env.Numerics)
-		switch tables, noTables := tabular.FindFiles(env.at(path)); {
+		switch tables, noTables := source.FindFiles(env.at(path)); {
 		case noTables == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != env.at(path):
 			g, err = guessTable(ctx, path, known, env)
 			return err
 		case noImages != nil && noTexts != nil:
 			return errors.Join(noImages, noTexts)
 		case len(texts) <= len(images):
-			size := guess.Images(len(images), func(i int) ([]byte, error) { return files.Read(images[i], imagefile.MaxBytes) })
+			size := guess.Images(len(images), func(i int) ([]byte, error) { return files.Read(images[i], folder.Images.MaxBytes) })
 			spec := newImageFolder(size.Side, size.Side)
 			spec.Path, spec.Color, spec.TestSplit = path, size.Color, guessedTestSplit
 			g = &Guess{Spec: &spec, Photos: size.Downscaled}
@@ -123,8 +126,8 @@ func guessFolder(ctx context.Context, path string, known Hints, env Env) (g *Gue
 			spec := newTextFolder()
 			spec.Path, spec.TestSplit = path, guessedTestSplit
 			spec.Options = guess.Texts(len(texts), func(i int) string {
-				file, _ := files.Read(texts[i], maxText) // errors are reported when the data is loaded
-				decoded, _ := textenc.Decode(file, cmp.Or(known.Encoding, "windows-1252"))
+				file, _ := files.Read(texts[i], folder.Texts.MaxBytes) // errors are reported when the data is loaded
+				decoded, _ := DecodeText(file, cmp.Or(known.Encoding, "windows-1252"))
 				return decoded
 			})
 			g = &Guess{Spec: &spec}
@@ -143,7 +146,7 @@ func guessCorpus(path string) *Guess {
 
 // isProse reports whether a file has a text extension and, read as a table, has fewer than two columns.
 func isProse(path string, table *Guess) bool {
-	return slices.Contains(corpus.Extensions, strings.ToLower(filepath.Ext(path))) && (table == nil || len(table.Columns) < 2)
+	return slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path))) && (table == nil || len(table.Columns) < 2)
 }
 
 // guessTable tries the forms of a table from the most common to the least. Without a header, the columns are named 1, 2, 3, …
@@ -167,8 +170,12 @@ func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess,
 }
 
 func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, error) {
+	src, err := rows.source(env)
+	if err != nil {
+		return nil, err
+	}
 	var t *guess.Task
-	err := rows.with(ctx, env, func(table *tabular.Table) (err error) {
+	err = src.With(ctx, func(table *source.Records) (err error) {
 		t, err = guess.Table(ctx, table, rows.Path, rows.Header, known.Target, known.Input)
 		if len(table.Test) == 0 {
 			rows.TestSplit = guessedTestSplit

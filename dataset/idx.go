@@ -47,7 +47,7 @@ func (f *Files) open(_ context.Context, env Env) (train, test Dataset, err error
 }
 
 // load reads the training and test sets concurrently. It reads the image files with the given function.
-func (f *Files) load(name string, read func(path string) (*arrays.IDX, error), classNames []string) (train, test Dataset, err error) {
+func (f *Files) load(name string, read func(path string) (*IDX, error), classNames []string) (train, test Dataset, err error) {
 	var g errgroup.Group
 	part := func(dst *Dataset, images, labels string) {
 		g.Go(func() error {
@@ -92,23 +92,13 @@ const MaxIDXBytes int64 = arrays.MaxIDXBytes
 //	offset 4       d sizes, uint32 big-endian; the first counts records
 //	offset 4 + 4d  the elements, last dimension fastest
 //
-// Source: the page of the MNIST database by LeCun, Cortes and Burges.
-type IDX struct {
-	Dims []int  // one or more, each at least 1
-	Data []byte // product of Dims
-}
-
-// Len returns the number of records.
-func (x *IDX) Len() int { return x.Dims[0] }
-
-// RecordLen returns the size of one record in bytes.
-func (x *IDX) RecordLen() int { return Info{Input: x.Dims[1:]}.InputLen() }
+// Dims holds the sizes and Data the elements. Source: the page of the MNIST database by LeCun, Cortes and Burges.
+type IDX = arrays.IDX
 
 // DecodeIDX reads a complete IDX file of unsigned bytes, plain or gzip-compressed. Errors give the offset in the decompressed data.
 // It allocates at most about four times the actual size of the data, and rejects files that declare more than maxBytes.
 func DecodeIDX(r io.Reader, maxBytes int64) (*IDX, error) {
-	x, err := arrays.DecodeIDX(r, maxBytes)
-	return (*IDX)(x), err
+	return arrays.DecodeIDX(r, maxBytes)
 }
 
 // byteImages is an in-memory dataset of 8-bit images with one class ID each. Read converts a byte b to float32(b)/255.
@@ -121,7 +111,7 @@ type byteImages struct {
 }
 
 // loadImages reads the image file, with the given function, and the label file of one split. A sample's ID is its record number.
-func loadImages(name string, read func(path string) (*arrays.IDX, error), imagePath, labelPath string, classes int, classNames []string) (*byteImages, error) {
+func loadImages(name string, read func(path string) (*IDX, error), imagePath, labelPath string, classes int, classNames []string) (*byteImages, error) {
 	pix, err := read(imagePath)
 	if err != nil {
 		return nil, err
@@ -154,7 +144,7 @@ func (d *byteImages) predictBy(version int) {
 	}
 }
 
-func checkLabels(path string, x *arrays.IDX, imagePath string, n, classes int) error {
+func checkLabels(path string, x *IDX, imagePath string, n, classes int) error {
 	if len(x.Dims) != 1 {
 		return fmt.Errorf("%s: offset 3: %d dimensions, want 1: one label per image", path, len(x.Dims))
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/folder"
-	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -43,7 +43,7 @@ func newImageFolder(h, w int) ImageFolder {
 
 // Validate implements [Spec].
 func (f *ImageFolder) Validate() error {
-	return errors.Join(field.Given("path", f.Path, folderSource), f.check())
+	return errors.Join(field.Given("path", f.Path, folderPath), f.check())
 }
 
 func (f *ImageFolder) check() error {
@@ -57,30 +57,34 @@ func (f *ImageFolder) steps() picture.Steps {
 	return picture.Steps{Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter, CropPct: f.CropPct, Rounding: f.Rounding}
 }
 
+func (f *ImageFolder) folder() (*Folder, folder.Kind) { return &f.Folder, folder.Images }
+
 func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	return f.decode(ctx, env, f, folder.Images, f.fill)
+	return decodeRecords(ctx, env, f, nil, f.fill)
 }
 
 // fill decodes all images.
-func (f *ImageFolder) fill(ctx context.Context, w *setWriter, t *folder.Tree) error {
+func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records) (err error) {
+	if err := w.fitted.adoptClasses(r); err != nil {
+		return err
+	}
 	s := f.steps()
-	if t.Numerics != 0 {
-		deep := slices.DeleteFunc(slices.Concat(t.Train, t.Test), func(l folder.Sample) bool { return !l.Deep })
-		levels, err := w.budget.Levels(ctx, w.Log, len(deep), func(i int) ([]byte, error) {
-			file, _ := t.Files.Read(deep[i].Member, imagefile.MaxBytes) // an error recurs when the sample is decoded
-			return file, nil
+	if w.numerics != numerics.Released {
+		s.Numerics = numerics.Reading(w.numerics)
+		s.Levels, err = w.budget.Levels(ctx, w.Log, len(r.Deep), func(i int) ([]byte, error) {
+			fields, _ := r.Fields(r.Deep[i], nil) // an error recurs when the sample is decoded
+			return fields[source.ContentField], nil
 		})
 		if err != nil {
 			return err
 		}
-		s.Numerics, s.Levels = t.Numerics, levels
 	}
 	if w.fitted != nil {
 		s.Levels = cmp.Or(w.fitted.Preprocess.Image.Levels, s.Levels)
 	}
-	return f.writeFiles(ctx, w, t.Files, t.Train, t.Test, Info{
+	return w.writeFiles(ctx, r, Info{
 		Name: "image_folder", Input: []int{s.Height, s.Width, s.Channels()}, Target: 1,
-		Classes: len(t.Classes), ClassNames: t.Classes, Preprocess: &Preprocess{Image: &s},
+		Classes: len(r.Classes), ClassNames: r.Classes, Preprocess: &Preprocess{Image: &s},
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/dataset/archive"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/folder"
 )
 
@@ -99,7 +98,7 @@ func TestFoldersAreClassesOrParts(t *testing.T) {
 		{"bird/ cat/1 dog/2", "error: class folder bird is empty, or has only files with other extensions (to exclude this class, set classes: [cat, dog])"},
 		{"train/cat/1 train/dog/2 test/cat/3 test/bird/4", "error: test/bird is not a class of train/ (expected one of cat, dog)"},
 	} {
-		got, err := (&Folder{}).tree(t.Context(), filesCalled(c.files), folder.Kind{Noun: "images", Extensions: []string{""}}, numerics.Newest)
+		got, err := folder.Scan(t.Context(), filesCalled(c.files), folder.Kind{Noun: "images", Extensions: []string{""}}, folder.Options{})
 		is := fmt.Sprint("error: ", strings.TrimPrefix(fmt.Sprint(err), "photos: "))
 		if err == nil {
 			is = arranged(got)
@@ -111,8 +110,8 @@ func TestFoldersAreClassesOrParts(t *testing.T) {
 }
 
 func TestClassesSettleWhatFoldersAre(t *testing.T) {
-	f := &Folder{Classes: []string{"train", "car"}}
-	got, err := f.tree(t.Context(), filesCalled("bus/1 car/2 train/a/3 train/b/4"), folder.Kind{Noun: "images", Extensions: []string{""}}, numerics.Newest)
+	f := folder.Options{Classes: []string{"train", "car"}}
+	got, err := folder.Scan(t.Context(), filesCalled("bus/1 car/2 train/a/3 train/b/4"), folder.Kind{Noun: "images", Extensions: []string{""}}, f)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,9 +11,9 @@ func TestNAValuesAreMissing(t *testing.T) {
 		marks NAValues
 		want  string
 	}{
-		{NAValues{{"", "-999.0"}, {"", "unknown"}}, "[30 0 0 1 1600]→[0]; [56.666668 1 0 0 1500]→[1]; [99 0 1 0 1700]→[0]; [41 1 0 0 1600]→[1]"},
-		{NAValues{{"age", "99"}, {"age", "-999"}, {"Pay", "-999"}, {"job", "unknown"}}, "[30 0 0 1 1600]→[0]; [35.5 1 0 0 1500]→[1]; [35.5 0 1 0 1700]→[0]; [41 1 0 0 1600]→[1]"},
-		{NAValues{{"size", "99"}}, `na_values: there is no column "size" (expected one of age, job, pay, y)`},
+		{NAValues{{Column: "", Value: "-999.0"}, {Column: "", Value: "unknown"}}, "[30 0 0 1 1600]→[0]; [56.666668 1 0 0 1500]→[1]; [99 0 1 0 1700]→[0]; [41 1 0 0 1600]→[1]"},
+		{NAValues{{Column: "age", Value: "99"}, {Column: "age", Value: "-999"}, {Column: "Pay", Value: "-999"}, {Column: "job", Value: "unknown"}}, "[30 0 0 1 1600]→[0]; [35.5 1 0 0 1500]→[1]; [35.5 0 1 0 1700]→[0]; [41 1 0 0 1600]→[1]"},
+		{NAValues{{Column: "size", Value: "99"}}, `na_values: there is no column "size" (expected one of age, job, pay, y)`},
 	} {
 		spec := csvOf(t, people, "y")
 		spec.Missing, spec.NAValues = "mean", c.marks
@@ -29,7 +29,7 @@ func TestNAValuesMayHaveThreeDecimals(t *testing.T) {
 		"x;z;y\n1,25;1;a\n-999,000;2;b\n1.003,75;4;a\n99.000;5;b\n97;7;a\n": "[1.25 1]→[0]; [25025.5 2]→[1]; [1003.75 4]→[0]; [99000 5]→[1]; [97 7]→[0]",
 	} {
 		spec := csvOf(t, table, "y")
-		spec.Missing, spec.NAValues = "mean", NAValues{{"x", "-999"}, {"x", "99"}}
+		spec.Missing, spec.NAValues = "mean", NAValues{{Column: "x", Value: "-999"}, {Column: "x", Value: "99"}}
 		if got := inputsOf(t, spec, "class"); !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %s", got, want)
 		}

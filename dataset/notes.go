@@ -2,23 +2,22 @@ package dataset
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// Note is a message about how the files of a dataset were interpreted, for the user to check.
-type Note struct {
-	Warning bool   `json:"warning,omitempty"` // it describes a probable mistake
-	Text    string `json:"text"`
-	Skipped int    `json:"skipped,omitempty"` // number of rows skipped for this reason, such as titles and totals
-}
+// Note is a message about how the files of a dataset were interpreted, for the user to check. Warning marks a probable mistake, and
+// Skipped counts the rows that were skipped for the reason in Text.
+type Note = diag.Note
 
 // Notes returns the notes made while the files of a training set were decoded and, for a table, the types of its columns.
 func Notes(train Dataset) []Note {
-	notes := mapped(manifestOf(train).Notes, func(n diag.Note) Note { return Note(n) })
+	notes := slices.Clone(manifestOf(train).Notes)
 	if p := train.Info().Preprocess; p != nil && p.Table != nil {
-		for _, line := range p.Table.summary() {
+		for _, line := range tabular.Summary(p.Table) {
 			notes = append(notes, Note{Text: line})
 		}
 	}

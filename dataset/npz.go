@@ -59,7 +59,7 @@ func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	return decodeOnce(ctx, env, z, digest, func(ctx context.Context, w *setWriter) error { return z.fill(ctx, env, w) })
+	return decodeOnce(env, z, digest, func(w *setWriter) error { return z.fill(ctx, env, w) })
 }
 
 func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
@@ -190,7 +190,7 @@ func (z *NPZ) samples(ctx context.Context, w *setWriter, p *part, x, y *arrays.R
 		if bytes {
 			err = p.addBytes(id, x.Sample, targets...)
 		} else if err = x.Floats(values, z.Scale); err == nil {
-			err = p.addFloats(id, values, targets...)
+			err = p.addFloats(id, values, targets)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: sample %d: %w", x.Name, i, err)

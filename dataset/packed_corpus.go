@@ -193,8 +193,7 @@ func (s *streamWriter) add(ids []int32) error {
 }
 
 func (s *streamWriter) flush() error {
-	err := s.p.w.Add(uint64(s.p.n), s.record)
-	s.p.n++
+	err := s.p.add(uint64(s.p.n), s.record)
 	s.record = s.record[:0]
 	return err
 }

@@ -1,10 +1,13 @@
 package dataset
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
+
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // encoding is how x is stored in a record. y precedes it, as float32.
@@ -33,6 +36,19 @@ const (
 	inTokens8  encoding = "uint8"
 	inTokens16 encoding = "uint16"
 )
+
+// encodingOf returns the smallest exact encoding for the inputs that a preprocessing produces.
+func encodingOf(p *Preprocess) encoding {
+	switch {
+	case p.Image != nil && p.Image.Levels == 0:
+		return inBytes
+	case p.Text != nil:
+		return inTokens
+	case p.Table != nil && len(p.Table.Pictures) > 0 && p.Table.Pictures[0].Steps.Levels == 0:
+		return inParts
+	}
+	return inFloats
+}
 
 // maxToken bounds token IDs: integers below it are exact in float32.
 const maxToken = 1 << 24
@@ -65,9 +81,34 @@ func (m packMeta) payload() (int, error) {
 // pixels returns the number of leading values of x that take one byte instead of four.
 func (m *packMeta) pixels() int {
 	if p := m.Info.Preprocess; m.Encoding == inParts && p != nil && p.Table != nil {
-		return p.Table.imagesLen()
+		return tabular.ImagesLen(p.Table.Pictures)
 	}
 	return 0
+}
+
+// Put checks a sample and writes it to a record, from which [packed.Read] returns the same bits. It is safe for concurrent use.
+func (m *packMeta) Put(record []byte, x, y []float32) error {
+	if len(y) != m.Info.Target {
+		panic(fmt.Sprintf("dataset: a target of %d values, want %d", len(y), m.Info.Target))
+	}
+	pixels := m.pixels()
+	if m.Encoding == inBytes {
+		pixels = len(x)
+	}
+	appendFloats(record[:0], y...)
+	record = record[4*len(y):]
+	for i, v := range x[:pixels] {
+		record[i] = byte(float32(v*255) + 0.5)
+	}
+	record, x = record[pixels:], x[pixels:]
+	if m.Encoding == inTokens {
+		for i, id := range x {
+			binary.LittleEndian.PutUint32(record[4*i:], uint32(id))
+		}
+	} else {
+		appendFloats(record[:0], x...)
+	}
+	return cmp.Or(m.Info.checkTarget(y), checkFinite("input", x))
 }
 
 // recordMeta extends packMeta with the layout of a corpus.

@@ -90,11 +90,6 @@ func (w *setWriter) finish() error {
 	return files.Replace(filepath.Join(w.dir, manifestName), append(text, '\n'))
 }
 
-// skip records which files or rows were skipped.
-func (w *setWriter) skip(bad *diag.Failures) {
-	w.manifest.Skipped, w.manifest.SkippedCount = bad.Listed(), bad.Count
-}
-
 // shuffled writes a split whose samples can only be read sequentially: it packs them once in source order, and again shuffled with
 // the seed key. Key 0 keeps the order.
 func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fill func(*part) error) error {
@@ -127,11 +122,10 @@ func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fil
 		if err = errors.Join(e, ctx.Err()); err != nil {
 			break
 		}
-		if err = final.w.Add(r.ID(i), payload); err != nil {
+		if err = final.add(r.ID(i), payload); err != nil {
 			break
 		}
 	}
-	final.n, final.counts = first.n, first.counts
 	return errors.Join(err, r.Close(), os.RemoveAll(dir))
 }
 
@@ -178,67 +172,56 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 // part writes one split of a dataset as a pack.
 type part struct {
 	recordMeta
-	w       *pack.Writer
-	size    int    // bytes per record, without the ID
-	n       int    // records started
-	counts  []int  // records per class; empty without class IDs
-	payload []byte // the current record, reused
+	w      *pack.Writer
+	size   int    // bytes per record, without the ID
+	n      int    // records added
+	counts []int  // records per class; empty without class IDs
+	record []byte // the last record of addBytes or addFloats, reused
 }
 
-// target starts a record with its y.
-func (p *part) target(y []float32) error {
-	if err := p.checkTarget(y); err != nil {
-		return err
-	}
+// count counts a record and its class.
+func (p *part) count(record []byte) {
 	p.n++
-	p.count(y[0])
-	p.payload = appendFloats(p.payload[:0], y...)
-	return nil
-}
-
-func (p *part) count(class float32) {
-	if isClass(class, len(p.counts)) {
+	if class := math.Float32frombits(binary.LittleEndian.Uint32(record)); isClass(class, len(p.counts)) {
 		p.counts[int(class)]++
 	}
 }
 
+// add appends a record.
+func (p *part) add(id uint64, record []byte) error {
+	p.count(record)
+	return p.w.Add(id, record)
+}
+
+// addBytes appends a sample whose x is already in the encoding inBytes.
+func (p *part) addBytes(id uint64, x []byte, y ...float32) error {
+	if err := p.Info.checkTarget(y); err != nil {
+		return err
+	}
+	p.record = append(appendFloats(p.record[:0], y...), x...)
+	return p.add(id, p.record)
+}
+
+// addFloats appends a sample.
+func (p *part) addFloats(id uint64, x, y []float32) error {
+	p.record = slices.Grow(p.record[:0], p.size)[:p.size]
+	if err := p.Put(p.record, x, y); err != nil {
+		return err
+	}
+	return p.add(id, p.record)
+}
+
+// RecordSize, AddRecords and Weigh complete the interface [tabular.Sink].
 func (p *part) RecordSize() int { return p.size }
 
-// addBytes, addFloats and addTokens append a record in the corresponding encoding.
-func (p *part) addBytes(id uint64, x []byte, y ...float32) error {
-	if err := p.target(y); err != nil {
-		return err
-	}
-	p.payload = append(p.payload, x...)
-	return p.w.Add(id, p.payload)
-}
-
-func (p *part) addFloats(id uint64, x []float32, y ...float32) error {
-	if err := cmp.Or(p.target(y), checkFinite("input", x)); err != nil {
-		return err
-	}
-	p.payload = appendFloats(p.payload, x...)
-	return p.w.Add(id, p.payload)
-}
-
-// AddRecords appends one record per ID, from payloads that PutFloats has filled.
-func (p *part) AddRecords(ids []uint64, payloads []byte) error {
-	p.n += len(ids)
+func (p *part) AddRecords(ids []uint64, records []byte) error {
 	for i := range ids {
-		p.count(math.Float32frombits(binary.LittleEndian.Uint32(payloads[i*p.size:])))
+		p.count(records[i*p.size:])
 	}
-	return p.w.AddAll(ids, payloads)
+	return p.w.AddAll(ids, records)
 }
 
-func (p *part) addTokens(id uint64, x []int32, y ...float32) error {
-	if err := p.target(y); err != nil {
-		return err
-	}
-	for _, v := range x {
-		p.payload = binary.LittleEndian.AppendUint32(p.payload, uint32(v))
-	}
-	return p.w.Add(id, p.payload)
-}
+func (p *part) Weigh(weights []float32) { p.w.Weigh(weights) }
 
 // finish completes the pack and returns the digest of its index.
 func (p *part) finish() (pack.Sum, error) {
@@ -260,14 +243,13 @@ func (p *part) addAll(d Dataset, each func() error) error {
 	for i := range recordsOf(d) {
 		payload, err := read(i)
 		if err == nil {
-			p.count(math.Float32frombits(binary.LittleEndian.Uint32(payload)))
-			err = p.w.Add(id(i), payload)
+			err = p.add(id(i), payload)
 		}
 		if err = errors.Join(err, each()); err != nil {
 			return fmt.Errorf("sample %d: %w", i, err)
 		}
 	}
-	p.w.Weigh(weightsOf(d))
+	p.Weigh(weightsOf(d))
 	return nil
 }
 
@@ -286,24 +268,6 @@ func createPart(dir string, meta recordMeta) (*part, error) {
 		p.counts = make([]int, meta.Info.Classes)
 	}
 	return p, nil
-}
-
-// checkTarget returns an error if y is not a valid target. It panics if the length is wrong.
-func (m *packMeta) checkTarget(y []float32) error {
-	if len(y) != m.Info.Target {
-		panic(fmt.Sprintf("dataset: a target of %d values, want %d", len(y), m.Info.Target))
-	}
-	return m.Info.checkTarget(y)
-}
-
-// PutFloats writes y to the start of a record and x to its end, leaving any images between them. It is safe for concurrent use.
-func (m *packMeta) PutFloats(payload []byte, x, y []float32) error {
-	if err := m.checkTarget(y); err != nil {
-		return err
-	}
-	appendFloats(payload[:0], y...)
-	appendFloats(payload[:len(payload)-4*len(x)], x...)
-	return checkFinite("input", x)
 }
 
 // weightsOf returns the sample weights of d, or nil if it has none.

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // Preprocessing describes how raw input is converted to the model input x, and holds the class names. It is stored in checkpoints,
@@ -142,13 +143,13 @@ func (m *Preprocessing) EncodeTextFile(file []byte, x []float32, warn func(Warni
 func (m *Preprocessing) Text(s string, x []float32) { m.EncodeText(s, x, nil) }
 
 // Words converts token IDs back to text, without padding, to show what the model sees. It panics unless Preprocess.Text is set.
-func (m *Preprocessing) Words(x []float32) string { return m.Preprocess.Text.Decode(tokenIDs(x)) }
-
-func tokenIDs(x []float32) []int32 { return mapped(x, func(id float32) int32 { return int32(id) }) }
+func (m *Preprocessing) Words(x []float32) string {
+	return m.Preprocess.Text.Decode(tabular.TokenIDs(x))
+}
 
 // Known reports whether x contains at least one in-vocabulary word. It returns true for models that do not take text.
 func (m *Preprocessing) Known(x []float32) bool {
-	return m == nil || m.Preprocess == nil || m.Preprocess.Text == nil || m.Preprocess.Text.Knows(tokenIDs(x))
+	return m == nil || m.Preprocess == nil || m.Preprocess.Text == nil || m.Preprocess.Text.Knows(tabular.TokenIDs(x))
 }
 
 // Differences returns one line for each difference between m and other. here and there say where each comes from.
@@ -243,9 +244,9 @@ func (p *Preprocess) ready() (length int, err error) {
 	case p.Image != nil:
 		return p.Image.Len(), p.Image.Validate()
 	case p.Text != nil:
-		return p.Text.MaxLen, cmp.Or(p.Text.Ready(), validateColumns(p.TargetColumns()))
+		return p.Text.MaxLen, cmp.Or(p.Text.Ready(), tabular.ValidateColumns(p.TargetColumns()))
 	case p.Table != nil:
-		return p.Table.Len(), p.Table.validate()
+		return p.Table.Len(), tabular.Validate(p.Table)
 	}
 	return p.Windows.Length, p.Windows.validate()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -36,26 +37,26 @@ type RowEncoder func(fields []string, x []float32, warn func(Warning)) error
 // RowEncoder returns an encoder for the rows of a table with the given header. It fails if a feature column is missing, and ignores
 // extra columns. Image paths are relative to imageDir. It panics unless Preprocess.Table is set.
 func (m *Preprocessing) RowEncoder(header []string, imageDir string) (RowEncoder, error) {
-	return rowEncoder(m.Preprocess.Table.transform(), header, imageDir)
+	return rowEncoder(m.Preprocess.Table, header, imageDir)
 }
 
 // RowEncoder is like [Preprocessing.RowEncoder], but adapts to the table's decimal separator. The arguments are those of
 // [Rows.Encoder].
 func (r *Rows) RowEncoder(ctx context.Context, m *Preprocessing, decimal, remedy string) (encode RowEncoder, err error) {
-	steps, t := m.Preprocess.Table.transform(), tabular.Of(r.t)
+	steps, t := *m.Preprocess.Table, tabular.Table{Records: source.Of(r.t)}
 	if steps.Columns, err = t.AdaptDecimals(ctx, t.Train, steps.Columns, decimal, remedy); err != nil {
 		return nil, err
 	}
-	return rowEncoder(steps, r.Header, r.Directory)
+	return rowEncoder(&steps, r.Header, r.Directory)
 }
 
-func rowEncoder(t *tabular.Transform, header []string, dir string) (RowEncoder, error) {
-	exact := slices.ContainsFunc(t.Columns, func(c tabular.Column) bool { return c.Read == nil }) // numerics version 2
-	places, err := match.Columns(header, exact, t.Names()...)
+func rowEncoder(t *Columns, header []string, dir string) (RowEncoder, error) {
+	exact := slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Read == nil }) // numerics version 2
+	places, err := match.Columns(header, exact, tabular.Fields(t)...)
 	if err != nil {
 		return nil, err
 	}
-	coder := t.Encoder(places, &imagefile.Budget{})
+	coder := tabular.NewEncoder(t, places, &imagefile.Budget{})
 	return func(fields []string, x []float32, warn func(Warning)) error {
 		row, all := make([][]byte, len(fields)), []byte(strings.Join(fields, ""))
 		for i, f := range fields {
@@ -68,12 +69,11 @@ func rowEncoder(t *tabular.Transform, header []string, dir string) (RowEncoder, 
 // RowsOf is like [Preprocessing.RowEncoder] with the working directory. Its function returns one message in unknown for each unseen
 // category, and no other warnings.
 func (m *Preprocessing) RowsOf(header []string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	return rowsIn(m.Preprocess.Table.transform(), header, "")
+	return listingUnseen(m.RowEncoder(header, ""))
 }
 
-// rowsIn implements RowsOf. Image paths are relative to dir.
-func rowsIn(t *tabular.Transform, header []string, dir string) (func(fields []string, x []float32) ([]string, error), error) {
-	encode, err := rowEncoder(t, header, dir)
+// listingUnseen converts an encoder to one that returns its warnings about unseen categories, unless err is set.
+func listingUnseen(encode RowEncoder, err error) (func(fields []string, x []float32) ([]string, error), error) {
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
-	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // Rows reads the rows of a table sequentially, for inference. It holds only a block of a large table in memory.
@@ -116,11 +115,7 @@ func (r *Rows) Close() error { return r.stream.Close() }
 // Encoder returns a function that fills x from a row, like [Preprocessing.RowsOf], but adapts to the table's decimal separator.
 // decimal is "point", "comma", or "auto" to detect it. If the separator is ambiguous, the error ends with remedy.
 func (r *Rows) Encoder(ctx context.Context, m *Preprocessing, decimal, remedy string) (encode func(fields []string, x []float32) (unknown []string, err error), err error) {
-	steps, t := m.Preprocess.Table.transform(), tabular.Of(r.t)
-	if steps.Columns, err = t.AdaptDecimals(ctx, t.Train, steps.Columns, decimal, remedy); err != nil {
-		return nil, err
-	}
-	return rowsIn(steps, r.Header, r.Directory)
+	return listingUnseen(r.RowEncoder(ctx, m, decimal, remedy))
 }
 
 // FindPictures sets Directory to the first of dirs that contains the first row's image, or to dirs[0] if none does.

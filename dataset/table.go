@@ -1,17 +1,12 @@
 package dataset
 
 import (
-	"context"
-	"crypto/sha256"
 	"errors"
-	"hash"
-	"os"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // Table holds the fields shared by the kinds that read one sample per row of a table: a delimited text file or a JSON Lines file
@@ -46,49 +41,11 @@ func (t *Table) check() error {
 		checkBroken(t.OnBroken))
 }
 
-// decode calls fill to pack the rows, unless their samples are cached. If the samples depend on other files, more adds their contents
-// to the cache key h; it may write to the directory tmp.
-func (t *Table) decode(ctx context.Context, env Env, spec Spec, more func(tmp string, h hash.Hash) error, fill func(context.Context, *setWriter, *tabular.Table) error) (train, test Dataset, err error) {
-	h := sha256.New()
-	src, err := t.source(env)
-	if err == nil {
-		err = src.Hash(ctx, h)
-	}
-	if err == nil && more != nil {
-		err = more(src.TempDir, h)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	return decodeOnce(ctx, env, spec, [sha256.Size]byte(h.Sum(nil)), func(ctx context.Context, w *setWriter) error {
-		if w.numerics != numerics.Released {
-			if err := src.CheckMemory(memlimit.Bytes()); err != nil {
-				return err
-			}
-		}
-		return tabular.With(ctx, src, func(rows *tabular.Table) error {
-			w.manifest.Notes = append(w.manifest.Notes, rows.ParserNotes()...)
-			w.validationFrom = rows.ValidationID
-			return fill(ctx, w, rows)
-		})
-	})
-}
-
-// with opens the table and calls use with it.
-func (t *Table) with(ctx context.Context, env Env, use func(*tabular.Table) error) error {
-	src, err := t.source(env)
-	if err != nil {
-		return err
-	}
-	return tabular.With(ctx, src, use)
-}
-
-func (t *Table) source(env Env) (tabular.Source, error) {
+// source returns the source of the rows.
+func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
-	o := t.options(env.Numerics)
-	o.Lenient, o.JSONFields = env.lenient, env.jsonFields
-	return tabular.Source{
-		Path: env.at(t.Path), Test: env.at(t.Test), Format: o, Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
+	return &source.Table{
+		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
 	}, err
 }
 
@@ -97,18 +54,5 @@ func (t *Table) options(version int) reader.Options {
 	return reader.Options{
 		Delimiter: t.Delimiter, Encoding: t.Encoding, Sheet: t.Sheet, NoHeader: !t.Header,
 		Released: numerics.Of(version) == numerics.Released, Numerics: version,
-	}
-}
-
-// hashImages returns a function that adds the images in the given columns to a hash, or nil if there are no such columns.
-func (c *CSV) hashImages(ctx context.Context, env Env, rows *Table, columns []string) func(tmp string, h hash.Hash) error {
-	if len(columns) == 0 {
-		return nil
-	}
-	return func(tmp string, h hash.Hash) error {
-		if err := os.MkdirAll(tmp, 0o755); err != nil {
-			return err
-		}
-		return rows.with(ctx, env, func(t *tabular.Table) error { return t.HashImages(ctx, env.at(c.Directory), columns, h) })
 	}
 }

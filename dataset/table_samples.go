@@ -2,13 +2,13 @@ package dataset
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -36,20 +36,12 @@ func (r RowRoles) supported(env Env, texts bool) error {
 	return nil
 }
 
-// unsplit returns t without its test split if the rows must first be sorted by time or group.
-func (r RowRoles) unsplit(t Table) Table {
-	if r.SplitByTime != "" || r.SplitByGroup != "" {
-		t.TestSplit = 0
-	}
-	return t
-}
-
 // SplitPoint returns the index nearest to cut at which a training set can be split without dividing a group of split_by_group or
 // a moment of split_by_time. It returns train.Len() if there is no such index. train must not be a [Slice].
 func SplitPoint(train Dataset, cut int) int { return manifestOf(train).Groups.Cut(cut, train.Len()) }
 
 // fillTable fits the preprocessing that o does not give, then writes the training and test sets. describe is called in between.
-func fillTable(ctx context.Context, env Env, w *setWriter, t *tabular.Table, o tabular.Options, describe func(*tabular.Fitted) Info) error {
+func fillTable(ctx context.Context, env Env, w *setWriter, t *source.Records, o tabular.Options, describe func(*tabular.Fitted) Info) error {
 	r, err := tabular.Fit(ctx, t, o, &w.budget, w.Log)
 	if err != nil {
 		return err
@@ -57,37 +49,14 @@ func fillTable(ctx context.Context, env Env, w *setWriter, t *tabular.Table, o t
 	if r.TextStats.Texts > 0 {
 		noteTexts(w, r.TextStats, r.Transform.Tokenizer)
 	}
-	meta := packMeta{inFloats, describe(r)}
-	if images := r.Transform.Images; len(images) > 0 && images[0].Steps.Levels == 0 {
-		meta.Encoding = inParts
-	} else if meta.Info.Preprocess.Text != nil {
-		meta.Encoding = inTokens
-	}
-	next := func() (tabular.Sink, error) {
-		p, err := w.part(meta)
-		return rowSink{p}, err
-	}
+	info := describe(r)
+	next := func() (tabular.Sink, error) { return w.part(packMeta{encodingOf(info.Preprocess), info}) }
 	if err := r.Write(ctx, next, env.bufferBytes, w.progress); err != nil {
 		return err
 	}
 	w.manifest.Groups = r.Groups
 	w.manifest.Skipped, w.manifest.SkippedCount, err = r.Skipped(w.least())
 	return err
-}
-
-// rowSink stores the samples of a table in a part.
-type rowSink struct{ *part }
-
-func (s rowSink) Weigh(weights []float32) { s.w.Weigh(weights) }
-
-func (s rowSink) PutFloats(record []byte, x, y []float32) error {
-	if s.Encoding != inTokens {
-		return s.part.PutFloats(record, x, y)
-	}
-	for i, id := range x {
-		binary.LittleEndian.PutUint32(record[4*(len(y)+i):], uint32(id))
-	}
-	return s.part.PutFloats(record, nil, y)
 }
 
 // setLabels describes the target columns of a table. A single column is the whole label, and so are several regression targets.
@@ -125,9 +94,9 @@ func givenTargets(info Info) (all []tabular.GivenTarget) {
 		labels = mapped(columns, func(c Column) Label { return Label{Name: c.Name} })
 	}
 	for _, l := range labels {
-		t := tabular.GivenTarget{Column: tabular.Column{Name: l.Name, Scale: 1}}
+		t := tabular.GivenTarget{Column: Column{Name: l.Name, Scale: 1}}
 		if k := slices.IndexFunc(columns, func(c Column) bool { return c.Name == l.Name }); k >= 0 {
-			t.Column = tabular.Column(columns[k])
+			t.Column = columns[k]
 		} else if l.Classes > 0 {
 			t.Classes = match.NewClasses(l.ClassNames, l.Classes)
 		}

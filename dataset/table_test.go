@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -195,10 +196,10 @@ func TestColumnsSurviveJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	back := &Columns{}
-	if err := errors.Join(json.Unmarshal(text, back), back.validate()); err != nil || !cmp.Equal(cols, back) {
+	if err := errors.Join(json.Unmarshal(text, back), tabular.Validate(back)); err != nil || !cmp.Equal(cols, back) {
 		t.Errorf("%+v, %v", back, err)
 	}
-	if err := (&Columns{Columns: []Column{{Name: "a"}}}).validate(); err == nil {
+	if err := tabular.Validate(&Columns{Columns: []Column{{Name: "a"}}}); err == nil {
 		t.Error("a scale of 0 is accepted")
 	}
 }
@@ -218,7 +219,11 @@ func FuzzTable(f *testing.F) {
 			spec.Delimiter = "tab"
 		}
 		cache := writeTree(t, map[string][]byte{"decoded/x": nil})
-		err := spec.with(t.Context(), Env{CacheDir: cache}, func(tb *tabular.Table) error {
+		src, err := spec.source(Env{CacheDir: cache})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = src.With(t.Context(), func(tb *source.Records) error {
 			return tb.Each(t.Context(), tb.Train, func(row int, fields [][]byte) error {
 				if len(fields) != len(tb.Header) {
 					return fmt.Errorf("row %d has %q, of columns %q", row, fields, tb.Header)

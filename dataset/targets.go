@@ -1,6 +1,9 @@
 package dataset
 
-import "github.com/dlnode/dlnode/dataset/text"
+import (
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+)
 
 // TargetColumns returns the regression targets or the multi-label target of a table or of its texts. p may be nil.
 func (p *Preprocess) TargetColumns() []Column {
@@ -18,7 +21,7 @@ func (p *Preprocess) TargetColumns() []Column {
 // MultiLabel reports whether y holds 1 or 0 for each of the labels in [Preprocess.TargetNames]. p may be nil.
 func (p *Preprocess) MultiLabel() bool {
 	targets := p.TargetColumns()
-	return len(targets) == 1 && targets[0].multiLabel()
+	return len(targets) == 1 && tabular.MultiLabel(&targets[0])
 }
 
 // TargetNames returns the labels of a multi-label target, or else the names of the regression targets. p may be nil.
@@ -48,7 +51,7 @@ func (m *Preprocessing) Restore(y []float32) {
 	}
 	if targets := m.Preprocess.TargetColumns(); len(targets) == len(y) {
 		for i, c := range targets {
-			y[i] = c.restored(y[i])
+			y[i] = tabular.Restore(&c, y[i])
 		}
 	}
 }
@@ -60,10 +63,7 @@ func (m *Preprocessing) RestoreLabel(name string, y []float32) {
 	}
 	for _, c := range m.Preprocess.TargetColumns() {
 		if c.Name == name {
-			y[0] = c.restored(y[0])
+			y[0] = tabular.Restore(&c, y[0])
 		}
 	}
 }
-
-// restored converts a normalized value to the original units of the column.
-func (c *Column) restored(y float32) float32 { return float32(float64(float64(y)*c.Scale) + c.Center) }

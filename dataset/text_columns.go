@@ -22,6 +22,6 @@ func (m *Preprocessing) OfColumns(texts []string, maxLen int) (*Preprocessing, e
 	}
 	table := &Columns{Texts: texts, Tokenizer: &tokenizer, Targets: m.Preprocess.TargetColumns()}
 	of := &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Table: table}}
-	of.Input, of.Inputs = table.inputs()
+	of.Input, of.Inputs = tableInputs(table)
 	return of, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -59,23 +60,18 @@ func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err e
 	if err := t.RowRoles.supported(env, false); err != nil {
 		return nil, nil, err
 	}
-	released := numerics.Of(env.Numerics) == numerics.Released
 	own := *t
 	if own.Options, err = withTokenizer(env, t.Options); err != nil {
 		return nil, nil, err
 	}
-	rows := t.unsplit(t.Table)
-	if !released {
-		rows.Shuffle = t.orderKey(t.Shuffle)
-	}
-	return rows.decode(ctx, env, &own, nil, func(ctx context.Context, w *setWriter, tb *tabular.Table) error {
+	return decodeRecords(ctx, env, &own, nil, func(ctx context.Context, w *setWriter, tb *source.Records) error {
 		_, noText := tb.Column("text", t.Text)
 		_, noLabel := tb.Column("label", t.Label)
 		if err := cmp.Or(noText, noLabel); err != nil {
 			return err
 		}
 		if numerics.Of(env.Numerics) <= numerics.Second {
-			return own.fillNumerics3(ctx, w, tb, released)
+			return own.fillNumerics3(ctx, w, tb)
 		}
 		return own.fill(ctx, env, w, tb)
 	})
@@ -91,12 +87,12 @@ func (t *TextCSV) fitting(env Env) tabular.Options {
 }
 
 // features returns the preprocessing that encodes the text column with a given tokenizer.
-func (t *TextCSV) features(tokenizer *text.Tokenizer) *tabular.Transform {
-	return &tabular.Transform{Texts: []string{t.Text}, Tokenizer: tokenizer}
+func (t *TextCSV) features(tokenizer *text.Tokenizer) *Columns {
+	return &Columns{Texts: []string{t.Text}, Tokenizer: tokenizer}
 }
 
 // fill writes the texts of a table.
-func (t *TextCSV) fill(ctx context.Context, env Env, w *setWriter, tb *tabular.Table) error {
+func (t *TextCSV) fill(ctx context.Context, env Env, w *setWriter, tb *source.Records) error {
 	o := t.fitting(env)
 	if m := env.Fitted; m != nil {
 		o.Given.Targets = givenTargets(m.labels())
@@ -108,7 +104,7 @@ func (t *TextCSV) fill(ctx context.Context, env Env, w *setWriter, tb *tabular.T
 		o.Given.Targets = givenTargets(Info{Classes: len(t.Classes), ClassNames: t.Classes})
 	}
 	return fillTable(ctx, env, w, tb, o, func(r *tabular.Fitted) Info {
-		cols := columnsOf(r.Transform)
+		cols := r.Transform
 		info := Info{Name: t.Kind(), Input: []int{cols.Len()}, Preprocess: &Preprocess{Text: cols.Tokenizer}}
 		if len(cols.Targets) > 0 {
 			info.Preprocess.Target = &cols.Targets[0]

@@ -2,17 +2,21 @@ package dataset
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// fillNumerics3 writes the texts of a table by the rules of numerics version 3, in which every label is a class. released selects
-// numerics version 2, which also compares class names exactly.
-func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, tb *tabular.Table, released bool) (err error) {
+// fillNumerics3 writes the texts of a table by the rules of numerics version 3, in which every label is a class. Numerics version 2
+// also compares class names exactly.
+func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, r *source.Records) (err error) {
+	tb, released := tabular.Table{Records: r}, w.numerics == numerics.Released
 	textAt, labelAt := match.Column(tb.Header, t.Text), match.Column(tb.Header, t.Label)
 	classes := t.Classes
 	places := match.Index(classes)
@@ -27,25 +31,17 @@ func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, tb *tabular.T
 	if err != nil {
 		return err
 	}
-	c := &labeledTexts{
-		name: "text_csv", classes: classes, options: t.Options,
-		train: len(tb.Train), test: len(tb.Test), counted: byID(tb.Train, tb.ID), bad: *tb.Failures,
-		read: func(i int) document {
-			row := pick(tb.Train, tb.Test, i)
-			fields, err := tb.Fields(row, nil)
-			if err != nil {
-				return document{err: err}
-			}
-			label := strings.TrimSpace(string(fields[labelAt]))
-			if !released {
-				label = string(column.Trim([]byte(label)))
-			}
-			class, known := places[label]
-			if !known {
-				return document{err: tb.Errorf(row, "column %s: unknown class %q (expected one of %s)", t.Label, diag.Short(label), diag.List(classes))}
-			}
-			return document{id: tb.ID(row), text: string(fields[textAt]), class: class}
-		},
+	c := &labeledTexts{name: "text_csv", classes: classes, options: t.Options}
+	c.read = func(fields [][]byte) (string, int, error) {
+		label := strings.TrimSpace(string(fields[labelAt]))
+		if !released {
+			label = string(column.Trim([]byte(label)))
+		}
+		class, known := places[label]
+		if !known {
+			return "", 0, fmt.Errorf("column %s: unknown class %q (expected one of %s)", t.Label, diag.Short(label), diag.List(classes))
+		}
+		return string(fields[textAt]), class, nil
 	}
-	return c.fill(ctx, w)
+	return c.fill(ctx, w, r)
 }

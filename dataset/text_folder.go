@@ -7,16 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/corpus"
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
-	"github.com/dlnode/dlnode/internal/data/parallel"
-	"github.com/dlnode/dlnode/internal/data/textenc"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -28,9 +27,6 @@ type TextFolder struct {
 	text.Options `yaml:",inline"`
 }
 
-// maxText is the maximum size of a text in bytes.
-const maxText = 16 << 20
-
 // Kind returns "text_folder".
 func (*TextFolder) Kind() string { return "text_folder" }
 
@@ -38,7 +34,7 @@ func newTextFolder() TextFolder { return TextFolder{Folder: folderDefaults(), Op
 
 // Validate implements [Spec].
 func (f *TextFolder) Validate() error {
-	return errors.Join(field.Given("path", f.Path, folderSource), f.check())
+	return errors.Join(field.Given("path", f.Path, folderPath), f.check())
 }
 
 func (f *TextFolder) check() error {
@@ -53,12 +49,14 @@ func checkEncoding(name string) error {
 	return field.Check(err == nil, "encoding", name, "the name of an encoding, such as utf-8, windows-1252 or shift_jis")
 }
 
+func (f *TextFolder) folder() (*Folder, folder.Kind) { return &f.Folder, folder.Texts }
+
 func (f *TextFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	own := *f
 	if own.Options, err = withTokenizer(env, f.Options); err != nil {
 		return nil, nil, err
 	}
-	return own.decode(ctx, env, &own, folder.Texts, own.fill)
+	return decodeRecords(ctx, env, &own, nil, own.fill)
 }
 
 // withTokenizer loads the tokenizer file that the options name, if any.
@@ -71,47 +69,36 @@ func withTokenizer(env Env, o text.Options) (text.Options, error) {
 	return o, err
 }
 
-func (f *TextFolder) fill(ctx context.Context, w *setWriter, t *folder.Tree) error {
+func (f *TextFolder) fill(ctx context.Context, w *setWriter, r *source.Records) (err error) {
+	if err := w.fitted.adoptClasses(r); err != nil {
+		return err
+	}
 	decode, usual := text.Clean, ""
 	if w.numerics > numerics.Released {
-		var err error
-		if usual, err = f.usualEncoding(ctx, w, t); err != nil {
+		if usual, err = f.usualEncoding(ctx, w, r); err != nil {
 			return err
 		}
 		decode = func(file []byte) (string, error) { return DecodeText(file, usual) }
 	}
-	c := &labeledTexts{
-		name: "text_folder", classes: t.Classes, options: f.Options, bad: diag.Failures{Skip: f.OnBroken == "skip"}, encoding: usual,
-		train: len(t.Train), test: len(t.Test), counted: byID(t.Train, func(l folder.Sample) uint64 { return l.ID }),
-		read: func(i int) document {
-			l := pick(t.Train, t.Test, i)
-			file, err := t.Files.Read(l.Member, maxText)
-			if err != nil {
-				return document{err: err}
-			}
-			s, err := decode(file)
-			if err != nil {
-				return document{err: fmt.Errorf("%s: %w", t.Files.Title(l.Member), err)}
-			}
-			return document{id: l.ID, text: s, class: l.Class}
-		},
+	classes := match.Index(r.Classes)
+	c := &labeledTexts{name: "text_folder", classes: r.Classes, options: f.Options, encoding: usual}
+	c.read = func(fields [][]byte) (string, int, error) {
+		s, err := decode(fields[source.ContentField])
+		return s, classes[string(fields[source.ClassField])], err
 	}
-	return c.fill(ctx, w)
+	return c.fill(ctx, w, r)
 }
 
 // usualEncoding returns the encoding of the files that are not Unicode, or "" if there are none, and adds a note about them.
-func (f *TextFolder) usualEncoding(ctx context.Context, w *setWriter, t *folder.Tree) (usual string, err error) {
-	w.progress(0, len(t.Train)+len(t.Test))
-	found := &textenc.Detector{}
-	err = parallel.Ordered(ctx, len(t.Train)+len(t.Test), func(i int) (textenc.Evidence, error) {
-		file, err := t.Files.Read(pick(t.Train, t.Test, i).Member, maxText)
-		if err != nil {
-			return textenc.Evidence{Encoding: charset.UTF8}, nil // the error recurs when the text is read
+func (f *TextFolder) usualEncoding(ctx context.Context, w *setWriter, r *source.Records) (usual string, err error) {
+	w.progress(0, r.Len())
+	found := &source.Detector{}
+	err = source.Map(ctx, r, slices.Concat(r.Train, r.Test), 1, func(_ int, fields [][]byte) (source.Evidence, error) {
+		return source.Examine(fields[source.ContentField]), nil
+	}, func(row int, s source.Evidence, err error) error {
+		if err == nil { // an error recurs when the text is read
+			found.Add(r.Origin(row), s)
 		}
-		return textenc.Examine(file), nil
-	}, func(i int, s textenc.Evidence) error {
-		s.Name = pick(t.Train, t.Test, i).Name
-		found.Add(s)
 		return nil
 	})
 	if usual = f.Encoding; usual == "" && err == nil {
@@ -128,12 +115,12 @@ var ErrEncoding = charset.ErrUnknown
 
 // DecodeText converts the contents of a text file to UTF-8 with \n line endings. usual is the encoding to assume if the file is not
 // Unicode; if it is empty, the encoding is detected.
-func DecodeText(file []byte, usual string) (string, error) { return textenc.Decode(file, usual) }
+func DecodeText(file []byte, usual string) (string, error) { return source.DecodeText(file, usual) }
 
 // UnicodeText converts a UTF-16 or UTF-32 stream to UTF-8, and returns any other stream unchanged. A stream that needs conversion is
 // read into memory, and must not be longer than limit bytes.
 func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
-	name, err := textenc.Wide(b)
+	name, err := source.Wide(b)
 	if err != nil {
 		return nil, err
 	}
@@ -155,5 +142,5 @@ func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
 // an archive or a glob pattern. encoding applies to the texts that are not Unicode; if it is empty, it is detected from all of
 // them. EachLine returns the encoding used, or "" if none was given or needed. It may unpack an archive into the directory tmp.
 func EachLine(ctx context.Context, paths []string, encoding, tmp string, use func(line string)) (usual string, err error) {
-	return corpus.EachLine(ctx, paths, encoding, tmp, use)
+	return source.EachLine(ctx, paths, encoding, tmp, use)
 }

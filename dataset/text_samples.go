@@ -7,74 +7,65 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/parallel"
-	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// labeledTexts holds the labeled texts of a folder or table.
+// labeledTexts encodes the labeled texts of a folder or table.
 type labeledTexts struct {
-	name        string
-	classes     []string
-	options     text.Options
-	encoding    string        // as in Preprocess
-	train, test int           // number of texts; test may be 0
-	counted     []int         // indices of the training texts in ID order
-	bad         diag.Failures // failures so far, and whether they are skipped
-	// read returns text i, training texts first. It is called twice for each text.
-	read func(i int) document
+	name     string
+	classes  []string
+	options  text.Options
+	encoding string // as in Preprocess
+	// read returns the text and the class of a record. It is called twice for each.
+	read func(fields [][]byte) (text string, class int, err error)
 }
 
 // fill builds the vocabulary, then writes the token sequences.
-func (c *labeledTexts) fill(ctx context.Context, w *setWriter) error {
+func (c *labeledTexts) fill(ctx context.Context, w *setWriter, r *source.Records) error {
 	if w.numerics > numerics.Released {
 		c.options.Unicode = text.NFC
 	}
-	tok, err := c.count(ctx, w)
-	if err = cmp.Or(err, c.bad.Err(1)); err != nil {
+	tok, err := c.count(ctx, w, r)
+	if err = cmp.Or(err, r.Failures.Err(1)); err != nil {
 		return err
 	}
-	w.skip(&c.bad)
-	meta := packMeta{inTokens, Info{
+	report := w.progress
+	w.progress = func(done, total int) { report((total+done)/2, total) } // count has reported the first half
+	return w.write(ctx, r, Info{
 		Name: c.name, Input: []int{tok.MaxLen}, Target: 1,
 		Classes: len(c.classes), ClassNames: c.classes, Preprocess: &Preprocess{Text: tok, Encoding: c.encoding},
-	}}
-	if err := c.write(ctx, w, meta, tok, 0, c.train); err != nil {
+	}, func(_ int, fields [][]byte, x, y []float32) error {
+		s, class, err := c.read(fields)
+		y[0] = float32(class)
+		tabular.EncodeText(tok, "", s, x, nil)
 		return err
-	}
-	if c.test > 0 {
-		if err := c.write(ctx, w, meta, tok, c.train, c.train+c.test); err != nil {
-			return err
-		}
-	}
-	return c.bad.Err(w.least())
+	})
 }
 
-// count reads every text and builds the vocabulary, unless a trained model provides it. It counts words in ID order, so that the
-// vocabulary does not depend on shuffling.
-func (c *labeledTexts) count(ctx context.Context, w *setWriter) (*text.Tokenizer, error) {
-	var tok *text.Tokenizer
+// count reads every text, removes the invalid ones from r, and builds the vocabulary, unless a trained model provides it. It counts
+// words in ID order, so that the vocabulary does not depend on shuffling.
+func (c *labeledTexts) count(ctx context.Context, w *setWriter, r *source.Records) (tok *text.Tokenizer, err error) {
 	if w.fitted != nil && w.fitted.Preprocess.Text != nil {
 		tok = w.fitted.Preprocess.Text
 		c.options = tok.Options
 	}
-	counter := text.NewCounter(c.options)
-	c.bad.Total = max(c.train+c.test, c.bad.Total)
-	err := parallel.Ordered(ctx, c.train+c.test, func(i int) (document, error) {
-		if i < c.train {
-			i = c.counted[i]
-		}
-		return c.read(i), nil
-	}, func(i int, d document) error {
-		w.progress((i+1)/2, c.train+c.test) // write reports the other half
-		switch {
-		case d.err != nil:
-			c.bad.Add(d.err)
-		case i < c.train:
-			counter.Add(d.text)
+	counter, invalid, done := text.NewCounter(c.options), make([]bool, r.Len()), 0
+	err = source.Map(ctx, r, slices.Concat(source.InFileOrder(r.Train), r.Test), 1, func(_ int, fields [][]byte) (string, error) {
+		s, _, err := c.read(fields)
+		return s, err
+	}, func(row int, s string, err error) error {
+		done++
+		w.progress(done/2, r.Len())
+		if invalid[row] = err != nil; invalid[row] {
+			r.Failures.Add(err)
+		} else if done <= len(r.Train) {
+			counter.Add(s)
 		}
 		return nil
 	})
+	isInvalid := func(row int) bool { return invalid[row] }
+	r.Train, r.Test = slices.DeleteFunc(r.Train, isInvalid), slices.DeleteFunc(r.Test, isInvalid)
 	if err == nil && tok == nil {
 		tok, err = counter.Tokenizer()
 	}
@@ -82,45 +73,6 @@ func (c *labeledTexts) count(ctx context.Context, w *setWriter) (*text.Tokenizer
 		noteTexts(w, counter.Stats(), tok)
 	}
 	return tok, err
-}
-
-// write packs texts [lo, hi).
-func (c *labeledTexts) write(ctx context.Context, w *setWriter, meta packMeta, tok *text.Tokenizer, lo, hi int) error {
-	p, err := w.part(meta)
-	if err != nil {
-		return err
-	}
-	return parallel.Ordered(ctx, hi-lo, func(i int) (document, error) {
-		d := c.read(lo + i)
-		d.tokens = make([]int32, tok.MaxLen)
-		tok.Encode(d.text, d.tokens)
-		return d, nil
-	}, func(i int, d document) error {
-		w.progress((c.train+c.test+lo+i+1)/2, c.train+c.test)
-		switch {
-		case d.err == nil:
-			return p.addTokens(d.id, d.tokens, float32(d.class))
-		case c.bad.Skip: // count has added it to the failures
-			return nil
-		}
-		return d.err
-	})
-}
-
-// document is one text, or the reason why it cannot be read.
-type document struct {
-	id     uint64
-	text   string
-	class  int
-	err    error
-	tokens []int32 // set by write
-}
-
-// byID returns the indices of samples in the order of their IDs.
-func byID[T any](samples []T, id func(T) uint64) []int {
-	ids, places := mapped(samples, id), split.Permutation(0, 0, len(samples))
-	slices.SortFunc(places, func(a, b int) int { return cmp.Compare(ids[a], ids[b]) })
-	return places
 }
 
 // noteTexts adds notes about the tokenization of the training texts.
@@ -148,12 +100,4 @@ func noteTexts(w *setWriter, s text.Stats, tok *text.Tokenizer) {
 	if s.Unsplit() && !tok.CharLevel && tok.Subwords == nil {
 		w.Warn("most words occur only once or are whole sentences, so a model cannot learn from them (for languages without spaces between words, set char_level: true)")
 	}
-}
-
-// pick returns element i of a followed by b.
-func pick[T any](a, b []T, i int) T {
-	if i < len(a) {
-		return a[i]
-	}
-	return b[i-len(a)]
 }

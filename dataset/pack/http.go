@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/data/httprange"
 )
 
 // HTTP is a Source on a web server that supports range requests.
@@ -39,7 +42,7 @@ func (h *HTTP) String() string { return strings.TrimSuffix(h.Base, "/") }
 
 // Whole implements Source.
 func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) (text []byte, err error) {
-	err = h.try(ctx, name, "", func(resp *http.Response) error {
+	err = h.try(ctx, name, 0, 0, func(resp *http.Response) error {
 		if resp.StatusCode != http.StatusOK {
 			return fmt.Errorf("the server returned %s, want 200 OK", resp.Status)
 		}
@@ -57,8 +60,7 @@ func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([
 
 // Part implements Source.
 func (h *HTTP) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
-	last := off + int64(len(dst)) - 1
-	return len(dst), h.try(ctx, name, fmt.Sprintf("bytes=%d-%d", off, last), func(resp *http.Response) error {
+	return len(dst), h.try(ctx, name, off, len(dst), func(resp *http.Response) error {
 		if resp.StatusCode == http.StatusOK {
 			return finalError{errors.New("the server returned the whole file; it must support range requests")}
 		}
@@ -73,12 +75,12 @@ func (h *HTTP) Part(ctx context.Context, name string, off int64, dst []byte, che
 	})
 }
 
-// try retries a request until use accepts the response.
-func (h *HTTP) try(ctx context.Context, name, span string, use func(*http.Response) error) error {
+// try retries a request for n bytes from off, or for the whole file if n is 0, until use accepts the response.
+func (h *HTTP) try(ctx context.Context, name string, off int64, n int, use func(*http.Response) error) error {
 	pause := cmp.Or(h.Retry, 200*time.Millisecond)
-	for n := 1; ; n++ {
-		err := h.once(ctx, name, span, use)
-		if err == nil || ctx.Err() != nil || n == attempts || errors.As(err, new(finalError)) {
+	for attempt := 1; ; attempt++ {
+		err := h.once(ctx, name, off, n, use)
+		if err == nil || ctx.Err() != nil || attempt == attempts || errors.As(err, new(finalError)) {
 			return err
 		}
 		select {
@@ -89,20 +91,15 @@ func (h *HTTP) try(ctx context.Context, name, span string, use func(*http.Respon
 	}
 }
 
-func (h *HTTP) once(ctx context.Context, name, span string, use func(*http.Response) error) error {
-	limit, client := cmp.Or(h.Timeout, time.Minute), cmp.Or(h.Client, http.DefaultClient)
+func (h *HTTP) once(ctx context.Context, name string, off int64, n int, use func(*http.Response) error) error {
+	limit := cmp.Or(h.Timeout, time.Minute)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %v", limit))
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, h.String()+"/"+name, nil)
-	if err != nil {
+	identity := http.Header{"Accept-Encoding": {"identity"}} // offsets refer to the uncompressed file
+	resp, err := httprange.Client{HTTP: cmp.Or(h.Client, http.DefaultClient), Header: identity}.Get(ctx, h.String()+"/"+name, off, int64(n))
+	if at, ok := errors.AsType[*url.Error](err); ok && at.Op == "parse" {
 		return finalError{err}
-	}
-	req.Header.Set("Accept-Encoding", "identity") // offsets refer to the uncompressed file
-	if span != "" {
-		req.Header.Set("Range", span)
-	}
-	resp, err := client.Do(req)
-	if err != nil {
+	} else if err != nil {
 		return err
 	}
 	defer resp.Body.Close() // only read from

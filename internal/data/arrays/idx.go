@@ -16,9 +16,15 @@ const MaxIDXBytes = min(4<<30, math.MaxInt>>1+1)
 
 // IDX is a decoded IDX file. dataset.IDX documents the format.
 type IDX struct {
-	Dims []int
-	Data []byte
+	Dims []int  // one or more, each at least 1
+	Data []byte // product of Dims
 }
+
+// Len returns the number of records.
+func (x *IDX) Len() int { return x.Dims[0] }
+
+// RecordLen returns the size of one record in bytes.
+func (x *IDX) RecordLen() int { return product(x.Dims[1:]) }
 
 const (
 	idxUbyte   = 0x08 // the element type of every image dataset in this format

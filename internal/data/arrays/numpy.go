@@ -105,13 +105,7 @@ func (a *Reader) loadFortran(sampleBytes int) (err error) {
 }
 
 // Width returns the number of values per sample.
-func (a *Reader) Width() int {
-	n := 1
-	for _, d := range a.Shape[1:] {
-		n *= d
-	}
-	return n
-}
+func (a *Reader) Width() int { return product(a.Shape[1:]) }
 
 // Next reads the next sample.
 func (a *Reader) Next() (err error) {

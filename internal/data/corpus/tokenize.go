@@ -1,3 +1,4 @@
+// Package corpus tokenizes plain text for language models.
 package corpus
 
 import (
@@ -8,8 +9,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
-	"github.com/dlnode/dlnode/internal/data/textenc"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -21,19 +22,19 @@ type Encoder struct {
 	Tokenizer *tokenizer.Tokenizer // if nil, Prepare builds a character-level tokenizer
 	Log       *diag.Log
 
-	Train, Validation, Test []File // training, validation and test files; set by Add
-	TrainBytes              int    // bytes of the training files to train on; the rest is test text. Set by Prepare.
+	Train, Validation, Test []source.TextFile // training, validation and test files; set by Add
+	TrainBytes              int               // bytes of the training files to train on; the rest is test text. Set by Prepare.
 }
 
 // Add assigns files to splits, or all of them to the test set if test is true. File and directory names count only if at least one
 // of them denotes the training split.
-func (c *Encoder) Add(files []File, test bool) {
-	named := slices.ContainsFunc(files, func(f File) bool { return f.split == split.Train })
+func (c *Encoder) Add(files []source.TextFile, test bool) {
+	named := slices.ContainsFunc(files, func(f source.TextFile) bool { return f.Split == split.Train })
 	for _, f := range files {
 		switch {
-		case test, named && f.split == split.Test:
+		case test, named && f.Split == split.Test:
 			c.Test = append(c.Test, f)
-		case named && f.split == split.Validation:
+		case named && f.Split == split.Validation:
 			c.Validation = append(c.Validation, f)
 		default:
 			c.Train = append(c.Train, f)
@@ -54,7 +55,7 @@ func (c *Encoder) Prepare(ctx context.Context) error {
 
 // survey detects the encoding of the files that are not Unicode, and finds where the test text begins.
 func (c *Encoder) survey(ctx context.Context) error {
-	found, size, err := examine(ctx, slices.Concat(c.Train, c.Validation, c.Test), len(c.Train))
+	found, size, err := source.ExamineTexts(ctx, slices.Concat(c.Train, c.Validation, c.Test), len(c.Train))
 	c.TrainBytes = size - int(float64(float64(size)*c.TestSplit))
 	if c.Encoding == "" && err == nil {
 		if c.Encoding, err = found.Encoding(); c.Encoding != "" {
@@ -71,17 +72,17 @@ type runes [(utf8.MaxRune + 64) / 64]uint64
 func (c *Encoder) characters(ctx context.Context) error {
 	all := &runes{}
 	files := slices.Concat(c.Train, c.Validation)
-	err := eachChunk(ctx, files, func(p chunk) (*runes, error) {
-		set, text := &runes{}, p.text
-		if p.file < len(c.Train) {
-			text, _ = p.cut(c.TrainBytes)
+	err := source.EachChunk(ctx, files, func(p source.Chunk) (*runes, error) {
+		set, text := &runes{}, p.Text
+		if p.File < len(c.Train) {
+			text, _ = p.Cut(c.TrainBytes)
 		}
-		s, err := textenc.Decode(text, c.Encoding)
+		s, err := source.DecodeText(text, c.Encoding)
 		for _, r := range s {
 			set[r/64] |= 1 << (r % 64)
 		}
 		return set, err
-	}, func(_ chunk, set *runes) error {
+	}, func(_ source.Chunk, set *runes) error {
 		for i, bits := range set {
 			all[i] |= bits
 		}
@@ -105,7 +106,7 @@ func (c *Encoder) characters(ctx context.Context) error {
 
 // Encode tokenizes files and appends endToken, if any, to each. It passes the tokens of the first cut bytes to first, which may be
 // nil if cut is 0, and the remaining tokens to second.
-func (c *Encoder) Encode(ctx context.Context, files []File, cut int, endToken string, first, second func(ids []int32) error) error {
+func (c *Encoder) Encode(ctx context.Context, files []source.TextFile, cut int, endToken string, first, second func(ids []int32) error) error {
 	var end []int32
 	if id, ok := c.Tokenizer.ID(endToken); ok && endToken != "" {
 		end = append(end, id)
@@ -116,8 +117,8 @@ func (c *Encoder) Encode(ctx context.Context, files []File, cut int, endToken st
 		unknown       int // out-of-vocabulary characters
 	}
 	unknown := 0
-	err := eachChunk(ctx, files, func(p chunk) (t tokens, err error) {
-		before, after := p.cut(cut)
+	err := source.EachChunk(ctx, files, func(p source.Chunk) (t tokens, err error) {
+		before, after := p.Cut(cut)
 		for _, part := range []struct {
 			text []byte
 			ids  *[]int32
@@ -125,7 +126,7 @@ func (c *Encoder) Encode(ctx context.Context, files []File, cut int, endToken st
 			if len(part.text) == 0 {
 				continue
 			}
-			text, err := textenc.Decode(part.text, c.Encoding)
+			text, err := source.DecodeText(part.text, c.Encoding)
 			if err != nil {
 				return t, err
 			}
@@ -135,14 +136,14 @@ func (c *Encoder) Encode(ctx context.Context, files []File, cut int, endToken st
 			}
 		}
 		switch {
-		case !p.last:
+		case !p.Last:
 		case len(after) > 0:
 			t.second = append(t.second, end...)
 		case len(before) > 0:
 			t.first = append(t.first, end...)
 		}
 		return t, nil
-	}, func(_ chunk, t tokens) error {
+	}, func(_ source.Chunk, t tokens) error {
 		unknown += t.unknown
 		if len(t.first) > 0 {
 			if err := first(t.first); err != nil {

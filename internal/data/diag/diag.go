@@ -9,11 +9,11 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 )
 
-// Note is a message about how files were interpreted. The fields are those of dataset.Note.
+// Note is a message about how files were interpreted. It is public as dataset.Note.
 type Note struct {
-	Warning bool   `json:"warning,omitempty"`
+	Warning bool   `json:"warning,omitempty"` // it describes a probable mistake
 	Text    string `json:"text"`
-	Skipped int    `json:"skipped,omitempty"`
+	Skipped int    `json:"skipped,omitempty"` // number of rows skipped for this reason, such as titles and totals
 }
 
 // Log collects notes.

@@ -83,7 +83,7 @@ func (f *downloader) run(ctx context.Context, wanted []File) error {
 		}
 	}()
 	for _, file := range wanted {
-		cached := file.Verify(filepath.Join(f.Dir, file.Name))
+		cached := Verify(file, filepath.Join(f.Dir, file.Name))
 		if cached == nil {
 			if err := files.Sweep(filepath.Join(f.Dir, file.Name)); err != nil {
 				f.Log.Warn("cannot remove the temporary file of a killed process", "error", err)
@@ -268,8 +268,8 @@ func (f File) check(size int64, sum []byte) error {
 	return nil
 }
 
-// Verify checks the size and checksum of the file at path. The error includes the path.
-func (f File) Verify(path string) error {
+// Verify checks the size and checksum of f at path. The error includes the path.
+func Verify(f File, path string) error {
 	in, err := os.Open(path)
 	if err != nil {
 		return err

@@ -245,7 +245,7 @@ func TestSeveralProcessesCanDownloadAtOnce(t *testing.T) {
 				t.Error(err)
 			}
 			for _, f := range toyFiles() { // whole as soon as one of them has it
-				if err := f.Verify(filepath.Join(dir, "toy", f.Name)); err != nil {
+				if err := Verify(f, filepath.Join(dir, "toy", f.Name)); err != nil {
 					t.Error(err)
 				}
 			}

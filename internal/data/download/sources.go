@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/data/httprange"
 )
 
 // source is a place that may have the files.
@@ -135,8 +137,7 @@ func moduleEnv(env []string) []string {
 // mirrorSource downloads files from a web server, at the base URL plus the file name.
 type mirrorSource struct {
 	base   string
-	stall  time.Duration // a download fails after this long without data
-	client *http.Client
+	client httprange.Client
 }
 
 func newMirrorSource(base string, stall time.Duration) *mirrorSource {
@@ -144,96 +145,32 @@ func newMirrorSource(base string, stall time.Duration) *mirrorSource {
 	// Files are .gz. If compression were requested, a server could declare it as their
 	// Content-Encoding, and net/http would unpack them.
 	t.DisableCompression = true
-	return &mirrorSource{
-		base:   strings.TrimSuffix(base, "/") + "/",
-		stall:  stall,
-		client: &http.Client{Transport: t},
-	}
+	return &mirrorSource{strings.TrimSuffix(base, "/") + "/", httprange.Client{HTTP: &http.Client{Transport: t}, Stall: stall}}
 }
 
 func (m *mirrorSource) String() string { return m.base }
 
-func (m *mirrorSource) close() { m.client.CloseIdleConnections() }
+func (m *mirrorSource) close() { m.client.HTTP.CloseIdleConnections() }
 
+// open implements source. If the server supports ranges but rejects this one, its file has changed since the download started, and
+// the error is corruptError.
 func (m *mirrorSource) open(ctx context.Context, f File, from int64) (io.ReadCloser, int64, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	body := &stallingBody{ctx: ctx, cancel: cancel, stall: m.stall}
-	body.timer = time.AfterFunc(m.stall, func() {
-		cancel(fmt.Errorf("no data received for %v", m.stall))
-	})
-	at, err := m.request(ctx, body, m.base+f.Name, from)
+	resp, err := m.client.Get(ctx, m.base+f.Name, from, 0)
 	if err != nil {
-		err = body.cause(err)
-		return nil, 0, errors.Join(err, body.Close())
+		return nil, 0, err
 	}
-	return body, at, nil
-}
-
-// request sets the response body, which starts at offset at: from, or 0. If the server supports ranges but rejects this one, its
-// file has changed since the download started, and the error is corruptError.
-func (m *mirrorSource) request(ctx context.Context, body *stallingBody, url string, from int64) (at int64, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, err
-	}
-	if from > 0 {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
-	}
-	resp, err := m.client.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	body.body = resp.Body
-	begins := fmt.Sprintf("bytes %d-", from)
+	span := resp.Header.Get("Content-Range")
 	switch {
 	case resp.StatusCode == http.StatusOK:
-		return 0, nil
-	case resp.StatusCode == http.StatusPartialContent && from > 0 && strings.HasPrefix(resp.Header.Get("Content-Range"), begins):
-		return from, nil
+		return resp.Body, 0, nil
+	case resp.StatusCode == http.StatusPartialContent && from > 0 && strings.HasPrefix(span, fmt.Sprintf("bytes %d-", from)):
+		return resp.Body, from, nil
 	}
 	err = fmt.Errorf("the server returned %s", resp.Status)
 	if resp.StatusCode == http.StatusPartialContent || resp.StatusCode == http.StatusRequestedRangeNotSatisfiable {
-		err = corruptError{fmt.Errorf("%w for a request from byte %d, with Content-Range %q", err, from, resp.Header.Get("Content-Range"))}
+		err = corruptError{fmt.Errorf("%w for a request from byte %d, with Content-Range %q", err, from, span)}
 	}
-	return 0, err
-}
-
-// stallingBody is a response body that is canceled if no data arrives for too long.
-type stallingBody struct {
-	body   io.ReadCloser // nil until the headers arrive
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	timer  *time.Timer
-	stall  time.Duration
-}
-
-func (b *stallingBody) Read(p []byte) (int, error) {
-	n, err := b.body.Read(p)
-	if n > 0 {
-		b.timer.Reset(b.stall)
-	}
-	if err != nil && err != io.EOF {
-		err = b.cause(err)
-	}
-	return n, err
-}
-
-// cause returns why the download was cancelled, or err if it wasn't.
-func (b *stallingBody) cause(err error) error {
-	if b.ctx.Err() != nil {
-		return context.Cause(b.ctx)
-	}
-	return err
-}
-
-// Close cancels the download.
-func (b *stallingBody) Close() error {
-	b.timer.Stop()
-	b.cancel(nil)
-	if b.body == nil {
-		return nil
-	}
-	return b.body.Close()
+	return nil, 0, errors.Join(err, resp.Body.Close())
 }
 
 // localSource reads local files: a single file of any name, or the files in a directory.

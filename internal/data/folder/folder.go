@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -29,7 +28,6 @@ type Tree struct {
 	Files          *archive.Files
 	Classes        []string
 	Train, Test    []Sample // in sample order; the test set may be empty
-	Numerics       int      // numerics version whose reading rules apply; 0 for version 2
 	ValidationFrom uint64   // training samples from this ID onward are the validation set; 0 for none
 	Notes          diag.Log
 	Unused         []diag.Unused
@@ -45,8 +43,7 @@ type Sample struct {
 
 // Scan assigns the files of a kind to splits and classes.
 func Scan(ctx context.Context, files *archive.Files, kind Kind, f Options) (*Tree, error) {
-	version := numerics.Reading(f.Numerics)
-	if version == numerics.Released {
+	if numerics.Of(f.Numerics) == numerics.Released {
 		return f.scanNumerics2(files, kind.Extensions2)
 	}
 	samples, deep, others, err := kind.choose(ctx, files)
@@ -58,7 +55,7 @@ func Scan(ctx context.Context, files *archive.Files, kind Kind, f Options) (*Tre
 	if err := l.arrange(root); err != nil {
 		return nil, err
 	}
-	t := &Tree{Files: files, Classes: l.classes, Notes: l.notes, Unused: append(l.unused, others.unused()...), Numerics: version}
+	t := &Tree{Files: files, Classes: l.classes, Notes: l.notes, Unused: append(l.unused, others.unused()...)}
 	parts := map[split.Split][]Sample{}
 	for i, m := range samples {
 		if r := of[i].role; r != split.None {
@@ -96,12 +93,6 @@ func (f *Options) order(t *Tree) error {
 		t.Train, t.Test = t.Train[:cut], t.Train[cut:]
 	}
 	return err
-}
-
-// IsArchive reports whether a path has the extension of a supported archive.
-func IsArchive(path string) bool {
-	path = strings.ToLower(path)
-	return slices.ContainsFunc([]string{".zip", ".tar", ".tar.gz", ".tgz"}, func(ext string) bool { return strings.HasSuffix(path, ext) })
 }
 
 // Match labels evaluation samples by the folders that are named after the classes in c, and counts them there. If the data has

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
@@ -19,6 +20,7 @@ type Kind struct {
 	Noun        string   // for messages
 	Extensions  []string // in lower case
 	Extensions2 []string // the extensions in numerics version 2
+	MaxBytes    int64    // size limit of a file
 	// classify classifies a file by its first bytes. If it is nil, only the extension counts.
 	classify func(name string, head []byte) FileType
 }
@@ -31,11 +33,11 @@ type FileType struct {
 }
 
 // Texts selects .txt files.
-var Texts = Kind{Noun: "texts", Extensions: []string{".txt"}, Extensions2: []string{".txt"}}
+var Texts = Kind{Noun: "texts", Extensions: []string{".txt"}, Extensions2: []string{".txt"}, MaxBytes: 16 << 20}
 
 // Images selects image files.
 var Images = Kind{
-	Noun: "images", Extensions: picture.Extensions(), Extensions2: []string{".jpg", ".jpeg", ".png"}, classify: ClassifyImage,
+	Noun: "images", Extensions: picture.Extensions(), Extensions2: []string{".jpg", ".jpeg", ".png"}, MaxBytes: imagefile.MaxBytes, classify: ClassifyImage,
 }
 
 // ClassifyImage accepts any file that starts like a supported image, and unrecognized files with an image extension, which may be

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,15 +15,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
-
-// IsArrays reports whether a path is an .npz file or a directory of .npy files.
-func IsArrays(path string) bool {
-	if strings.EqualFold(filepath.Ext(path), ".npz") {
-		return true
-	}
-	files, err := filepath.Glob(filepath.Join(path, "*.npy"))
-	return err == nil && len(files) > 0
-}
 
 // Common names of input and target arrays, and of their splits.
 var (

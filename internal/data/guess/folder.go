@@ -1,41 +1,16 @@
 package guess
 
 import (
-	"os"
 	slashpath "path"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
-// TableIn returns the path, relative to a folder that has tables and no class folders, of its table: the name of the file if there is
-// one, and "." if there are several. For any other folder it returns "".
-func TableIn(dir string) (name string) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return "" // not a directory, or the reader will report the error
-	}
-	tables, folders := 0, 0
-	for _, e := range entries {
-		switch {
-		case strings.HasPrefix(e.Name(), "."):
-		case e.IsDir():
-			folders++
-		case tabular.IsTable(e.Name()):
-			tables, name = tables+1, e.Name()
-		}
-	}
-	switch {
-	case folders > 1:
-		return ""
-	case tables > 1:
-		return "."
-	}
-	return name
-}
+// TableIn is [source.TableIn].
+func TableIn(dir string) string { return source.TableIn(dir) }
 
 // InOneFolder reports whether all files are in the same folder, so that there are no class folders.
 func InOneFolder(files []archive.Member) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -44,7 +45,7 @@ type Task struct {
 
 // evidence holds the evidence about a table and the guess that is made from it.
 type evidence struct {
-	*tabular.Table
+	tabular.Table
 	Task
 	surveys []column.Survey
 	sample  []int     // runs of consecutive rows from the whole table, in file order
@@ -388,8 +389,8 @@ func (l *evidence) probableTarget() int {
 // Table guesses the task for the table at path. target names one column, or several separated by commas. If it is empty,
 // Table also guesses the target. It fails if header, which says whether t was opened with a header row, is probably wrong.
 // If input is "text" or "image" and the table has such a column, that is the only feature.
-func Table(ctx context.Context, t *tabular.Table, path string, header bool, target, input string) (*Task, error) {
-	l := &evidence{Table: t, input: input}
+func Table(ctx context.Context, t *source.Records, path string, header bool, target, input string) (*Task, error) {
+	l := &evidence{Table: tabular.Table{Records: t}, input: input}
 	if err := l.look(ctx); err != nil {
 		return nil, err
 	}

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"regexp"
-	"time"
+
+	"github.com/dlnode/dlnode/internal/data/httprange"
 )
 
 // unreachableError means that the Hub gave no answer, so the cache has to do.
@@ -33,46 +35,21 @@ func (r *repository) get(ctx context.Context, address string, from int64) (*http
 	} else if r.env.Offline {
 		return nil, unreachableError{fmt.Errorf("not found locally or in the cache %s, and offline mode prevents downloads", r.cache)}
 	}
-	req, err := http.NewRequest(http.MethodGet, address, nil)
+	client := httprange.Client{HTTP: &http.Client{Transport: r.settings}, Header: http.Header{"User-Agent": {"dlnode"}}, Stall: r.timeout}
+	resp, err := client.Get(ctx, address, from, 0)
 	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("User-Agent", "dlnode")
-	if from > 0 {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
-	}
-	watched, cancel := context.WithCancelCause(ctx)
-	watchdog := time.AfterFunc(r.timeout, func() { cancel(fmt.Errorf("no data received for %v", r.timeout)) })
-	stop := func() { watchdog.Stop(); cancel(nil) }
-	resp, err := (&http.Client{Transport: r.settings}).Do(req.WithContext(watched))
-	if err != nil {
-		if stop(); ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		// The address in err may be a signed redirect.
-		return nil, unreachableError{fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.endpoint.Redacted(), errors.Unwrap(err))}
+		if at, ok := errors.AsType[*url.Error](err); ok { // its address may be a signed redirect
+			err = at.Err
+		}
+		return nil, unreachableError{fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.endpoint.Redacted(), err)}
 	}
-	resp.Body = watchedBody{resp.Body, func() { watchdog.Reset(r.timeout) }, stop}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
 		return nil, errors.Join(r.explain(resp), resp.Body.Close())
 	}
 	return resp, nil
-}
-
-// watchedBody is a response body that reports its activity.
-type watchedBody struct {
-	io.ReadCloser
-	alive, stop func()
-}
-
-func (b watchedBody) Read(p []byte) (int, error) {
-	b.alive()
-	return b.ReadCloser.Read(p)
-}
-
-func (b watchedBody) Close() error {
-	defer b.stop()
-	return b.ReadCloser.Close()
 }
 
 // explain returns the error of an unsuccessful response. The Hub does not distinguish a private model from a missing one.

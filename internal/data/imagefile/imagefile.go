@@ -58,8 +58,13 @@ type Budget struct {
 	limit int64 // limit for a single image
 }
 
-// Decode calls do, which decodes file, as soon as enough memory is free.
-func (r *Budget) Decode(ctx context.Context, file []byte, do func() error) error {
+// Decode is like the function [Decode], but waits until enough memory is free.
+func (r *Budget) Decode(ctx context.Context, s *picture.Steps, file []byte, x []float32) error {
+	return r.reserve(ctx, file, func() error { return Decode(s, file, x) })
+}
+
+// reserve calls do, which decodes file, as soon as enough memory is free.
+func (r *Budget) reserve(ctx context.Context, file []byte, do func() error) error {
 	need := picture.Memory(file)
 	if need <= unreservedBytes {
 		return do()
@@ -87,7 +92,7 @@ func (r *Budget) Levels(ctx context.Context, log *diag.Log, images int, read fun
 		if file == nil || err != nil {
 			return peak, err
 		}
-		err = r.Decode(ctx, file, func() error {
+		err = r.reserve(ctx, file, func() error {
 			if v, deep := picture.Peak(file); deep {
 				peak = v
 			}

@@ -13,7 +13,7 @@ import (
 // findDecimals decides for each column whether its decimal separator is a comma, so that 1.234 is not read as 1234. The declared
 // separator ("point", "comma" or "auto") takes precedence, then the column's values, then the other columns. open reports the
 // columns in which no row shows the separator.
-func (g *Table) findDecimals(surveys []column.Survey, declared string) (comma, open []bool, err error) {
+func (g Table) findDecimals(surveys []column.Survey, declared string) (comma, open []bool, err error) {
 	comma, open = make([]bool, len(surveys)), make([]bool, len(surveys))
 	points, commas := decimalSigns(surveys)
 	var errs []error
@@ -64,17 +64,17 @@ func eitherSign(s *column.Survey) column.Tally {
 
 // writtenByProgram reports whether all values of a column look like 1.234 in a comma-separated file, which is how software writes
 // numbers with three decimals.
-func (g *Table) writtenByProgram(s *column.Survey) bool {
-	return s.Seen(column.CommaOrGroup).N == 0 && s.Seen(column.Whole).N == 0 && g.commas()
+func (g Table) writtenByProgram(s *column.Survey) bool {
+	return s.Seen(column.CommaOrGroup).N == 0 && s.Seen(column.Whole).N == 0 && g.Commas
 }
 
-func (g *Table) ambiguous(at int, t column.Tally) error {
+func (g Table) ambiguous(at int, t column.Tally) error {
 	return fmt.Errorf("column %s: %s is ambiguous: the separator may mark decimals or thousands", g.Header[at], g.example(t))
 }
 
 // AdaptDecimals adapts fitted columns to the rows of another file, which may use a different decimal separator. declared is
 // "point", "comma" or "auto". If the separator is ambiguous, the error ends with remedy, which tells the user how to declare it.
-func (g *Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column, declared, remedy string) ([]Column, error) {
+func (g Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column, declared, remedy string) ([]Column, error) {
 	isNumber := func(c Column) bool {
 		return len(c.Names) == 0 && c.Read != nil && !c.Read.Truth && !c.Read.Absent && c.Read.Date == ""
 	}
@@ -105,7 +105,7 @@ func (g *Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column,
 		case points > 0 && commas == 0, commas > 0 && points == 0:
 			read.Comma = commas > 0
 		case either.N == 0: // the encoder warns about ambiguous values in later rows, unless the delimiter fits the training set
-			read.Open = c.Read.Open || read.Comma == g.commas()
+			read.Open = c.Read.Open || read.Comma == g.Commas
 		case !c.Read.Open && g.fits(s, read.Comma):
 		default:
 			errs = append(errs, fmt.Errorf("%w, and the training set does not resolve the ambiguity (%s)", g.ambiguous(at, either), remedy))
@@ -117,9 +117,9 @@ func (g *Table) AdaptDecimals(ctx context.Context, rows []int, columns []Column,
 
 // fits reports whether the field delimiter is consistent with the decimal separator of the training set: semicolon-separated files
 // tend to have decimal commas, and comma-separated files decimal points.
-func (g *Table) fits(s *column.Survey, comma bool) bool {
+func (g Table) fits(s *column.Survey, comma bool) bool {
 	if comma {
-		return !g.commas() || s.Seen(column.PointOrGroup).N == 0
+		return !g.Commas || s.Seen(column.PointOrGroup).N == 0
 	}
-	return g.commas() || s.Seen(column.CommaOrGroup).N == 0
+	return g.Commas || s.Seen(column.CommaOrGroup).N == 0
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -226,7 +227,7 @@ func (r *Fitted) values(ctx context.Context, rows []int, plans ...featurePlan) (
 	if len(plans) == 0 {
 		return all, nil
 	}
-	return all, parallel.Chunks(ctx, inFile(rows), rowsPerTask, func(rows []int) ([][]float64, error) {
+	return all, parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerTask, func(rows []int) ([][]float64, error) {
 		some := make([][]float64, len(plans))
 		return some, r.Each(ctx, rows, func(_ int, fields [][]byte) error {
 			for k := range plans {
@@ -287,7 +288,7 @@ func (r *Fitted) measure(ctx context.Context, plans []featurePlan, usable []int)
 	if err != nil {
 		return nil, err
 	}
-	cols := &Transform{Targets: r.storedTargets(), Images: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
+	cols := &Transform{Targets: r.storedTargets(), Pictures: r.images.columns, Texts: r.Texts, Tokenizer: tokenizer}
 	for k, p := range plans {
 		col, err := r.column(ctx, p, usable)
 		if err != nil {
@@ -433,7 +434,7 @@ func (r *Fitted) problem(ctx context.Context, row int, plans []featurePlan) erro
 	if _, err := r.target.encode(fields, make([]float32, r.target.width())); err != nil || len(r.Pictures) == 0 {
 		return err
 	}
-	x := make([]float32, r.images.len())
+	x := make([]float32, ImagesLen(r.images.columns))
 	_, err = r.images.values(ctx, r.ImageDir(r.Directory, row), fields, x)
 	return err
 }

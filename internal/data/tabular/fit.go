@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -23,7 +24,7 @@ type Options struct {
 	Targets, Numeric, Categorical, Names, Pictures, Ignore []string
 	Normalize, NormalizeTarget, Missing                    string
 	Decimal, Dates, DateOrder, Directory                   string
-	NAValues                                               []NaValue
+	NAValues                                               []NAValue
 	Indicator                                              bool
 	Texts                                                  []string
 	TextOptions                                            text.Options
@@ -68,8 +69,11 @@ type columnList struct {
 	Columns []string
 }
 
-// NaValue is a missing-value marker, for one column or, if Column is empty, for all.
-type NaValue struct{ Column, Value string }
+// NAValue is a missing-value marker.
+type NAValue struct {
+	Column string `json:"column,omitempty"` // empty means every column
+	Value  string `json:"value"`
+}
 
 // Fitted fits the preprocessing of a table and then encodes its rows:
 //
@@ -82,11 +86,12 @@ type Fitted struct {
 	Groups    split.Groups // of the training samples; set by Write
 
 	Options
-	*Table
+	Table
 	log *diag.Log
 
 	surveys []column.Survey  // of the training rows; empty for an ignored column
 	labels  []*column.Survey // distinct values of each target in all training rows; nil for a regression target
+	comma   []bool           // for each column, whether its decimal separator is a comma; nil until that is known
 	open    []bool           // for each column, whether no row shows its decimal separator
 	keys    []float64        // time or group of each row; nil without a Grouping
 	adapted []Column         // the given targets and features, with the decimal separators of this table
@@ -98,8 +103,8 @@ type Fitted struct {
 }
 
 // Fit fits the preprocessing to the training rows of t, and records its decisions in log.
-func Fit(ctx context.Context, t *Table, o Options, budget *imagefile.Budget, log *diag.Log) (*Fitted, error) {
-	r := &Fitted{Options: o, Table: t, log: log, images: rowImages{room: budget}, drops: diag.Failures{Skip: true, Total: t.Failures.Total}}
+func Fit(ctx context.Context, t *source.Records, o Options, budget *imagefile.Budget, log *diag.Log) (*Fitted, error) {
+	r := &Fitted{Options: o, Table: Table{t}, log: log, images: rowImages{room: budget}, drops: diag.Failures{Skip: true, Total: t.Failures.Total}}
 	return r, r.fit(ctx)
 }
 
@@ -164,7 +169,8 @@ func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
 		return nil, err
 	}
 	if r.Given.Evaluation {
-		r.Train, r.Test, r.keys = r.Rows(r.Given.Part), nil, nil
+		r.Select(r.Given.Part)
+		r.keys = nil
 	}
 	if err := r.adaptGiven(ctx); err != nil || r.Given.Features != nil {
 		return uses, err
@@ -311,7 +317,7 @@ func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, err
 	if !r.mayHaveInvalidRows(plans) {
 		return r.withImages(ctx, r.Train, plans)
 	}
-	rows, err := parallel.Gather(ctx, inFile(r.Train), rowsPerTask, func(rows []int) (good []int, err error) {
+	rows, err := parallel.Gather(ctx, source.InFileOrder(r.Train), rowsPerTask, func(rows []int) (good []int, err error) {
 		y := make([]float32, r.target.width())
 		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
 			if _, err := r.target.encode(fields, y); err == nil && !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) }) {

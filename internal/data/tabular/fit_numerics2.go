@@ -31,7 +31,7 @@ type FittedNumerics2 struct {
 }
 
 // FitNumerics2 is [Fit] by the rules of numerics version 2.
-func FitNumerics2(ctx context.Context, t *Table, o Options) (f *FittedNumerics2, err error) {
+func FitNumerics2(ctx context.Context, t Table, o Options) (f *FittedNumerics2, err error) {
 	f = &FittedNumerics2{name: o.Target}
 	if f.at, err = t.Column("target", o.Target); err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func FitNumerics2(ctx context.Context, t *Table, o Options) (f *FittedNumerics2,
 	for k, i := range at {
 		at[k] = index[t.Header[i]] // of columns with the same name, the last one is read
 	}
-	f.coder = f.Transform.Encoder(at, nil)
+	f.coder = NewEncoder(f.Transform, at, nil)
 	if o.TargetType == "class" {
 		f.Classes, err = t.ClassesNumerics2(ctx, f.at)
 		f.class = match.Index(f.Classes)
@@ -61,7 +61,7 @@ func FitNumerics2(ctx context.Context, t *Table, o Options) (f *FittedNumerics2,
 // featuresNumerics2 returns the indices of the feature columns, and which of them are categorical. Unless the options list them, a column is
 // categorical if a training row has a value that is neither empty nor a number. NaN, infinities and out-of-range values count as
 // numbers: they make the row invalid, not the column categorical.
-func (g *Table) featuresNumerics2(ctx context.Context, o *Options, target int) (at []int, categorical map[int]bool, err error) {
+func (g Table) featuresNumerics2(ctx context.Context, o *Options, target int) (at []int, categorical map[int]bool, err error) {
 	categorical = map[int]bool{}
 	if o.listed() {
 		for _, list := range []columnList{{"numeric", o.Numeric}, {"categorical", o.Categorical}} {
@@ -120,7 +120,7 @@ func (f *FittedNumerics2) Encode(fields [][]byte, x []float32) (y float32, err e
 }
 
 // measureNumerics2 computes the preprocessing of the feature columns from the valid training rows.
-func (g *Table) measureNumerics2(ctx context.Context, at []int, categorical map[int]bool, normalize string) (*Transform, error) {
+func (g Table) measureNumerics2(ctx context.Context, at []int, categorical map[int]bool, normalize string) (*Transform, error) {
 	stats, values, categories := make([]column.Stats, len(at)), make([]float64, len(at)), make([]map[string]bool, len(at))
 	for k := range categories {
 		categories[k] = map[string]bool{}
@@ -164,7 +164,7 @@ func (g *Table) measureNumerics2(ctx context.Context, at []int, categorical map[
 }
 
 // ClassesNumerics2 returns the distinct non-empty labels in a column of the training rows, by the rules of numerics version 2.
-func (g *Table) ClassesNumerics2(ctx context.Context, at int) ([]string, error) {
+func (g Table) ClassesNumerics2(ctx context.Context, at int) ([]string, error) {
 	seen := map[string]bool{}
 	err := g.Each(ctx, g.Train, func(_ int, fields [][]byte) error {
 		if name := trimmed(fields[at]); name != "" {

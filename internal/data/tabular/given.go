@@ -17,7 +17,7 @@ type Given struct {
 	// Evaluation means that no model is trained on the rows. Rows of unknown classes are then skipped, and the job's lists of features
 	// are not compared with the model's.
 	Evaluation bool
-	// Part is the split to evaluate, as in [Table.Rows]. Its rows take the place of the training rows.
+	// Part is the split to evaluate, as in [source.Records.Rows]. Its rows take the place of the training rows.
 	Part string
 }
 
@@ -62,7 +62,7 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 	if r.Given.Features == nil {
 		return nil
 	}
-	places, err := match.Columns(r.Header, false, r.Given.Features.Names()...)
+	places, err := match.Columns(r.Header, false, Fields(r.Given.Features)...)
 	if err != nil && !r.Given.Evaluation {
 		return fmt.Errorf("%w; the weights were trained on these columns, so add or rename them, or train from scratch", err)
 	}
@@ -83,7 +83,7 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 		uses[i] = noInput
 	}
 	r.Pictures, r.Texts = nil, nil
-	r.images.columns = r.Given.Features.Images
+	r.images.columns = r.Given.Features.Pictures
 	for _, c := range r.images.columns {
 		r.Pictures = append(r.Pictures, r.Header[match.Column(r.Header, c.Name)])
 	}
@@ -113,7 +113,7 @@ func (r *Fitted) givenTarget(k, at int) labelColumn {
 	t := &r.Given.Targets[k]
 	l := labelColumn{name: t.Name, at: at, given: t.Classes}
 	switch {
-	case t.MultiLabel():
+	case MultiLabel(&t.Column):
 		l.given, l.separator = match.NewClasses(t.Names, 0), t.Read.Separator
 	case t.Classes == nil:
 		l.number = &r.adapted[k]
@@ -129,7 +129,7 @@ func (r *Fitted) encoder() *Encoder {
 	if r.Given.Features != nil {
 		t.Columns, t.Impute = r.adapted[len(r.Given.Targets):], r.imputes()
 	}
-	c := t.Encoder(r.places(t.Names()), r.images.room)
+	c := NewEncoder(&t, r.places(Fields(&t)), r.images.room)
 	c.ownTexts = r.Given.Features == nil
 	return c
 }

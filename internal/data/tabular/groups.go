@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -16,7 +17,7 @@ import (
 type Grouping struct {
 	Time, Group string
 	Shuffle     uint64  // seed for the order of the groups; 0 keeps the file order
-	TestSplit   float64 // as in Source, where it must be 0
+	TestSplit   float64 // as in source.Table, where it must be 0
 }
 
 // arrange sorts the training rows by time or by group, so that any cut at the start of a group is a valid split, and cuts off the test
@@ -67,7 +68,7 @@ type leakTest struct {
 // warnOfLeaks checks the rows of the validation and test files, which keep the split that their files give them.
 func (r *Fitted) warnOfLeaks(ctx context.Context, rows []int, at int, leaks leakTest) error {
 	var found column.Tally
-	err := r.Each(ctx, inFile(rows), func(row int, fields [][]byte) error {
+	err := r.Each(ctx, source.InFileOrder(rows), func(row int, fields [][]byte) error {
 		if leaks.matches(fields[at]) {
 			if found.N++; found.N == 1 {
 				found.Row, found.Field = row, string(fields[at])
@@ -96,7 +97,7 @@ func (r *Fitted) groupsOf(rows []int) (groups split.Groups) {
 func (r *Fitted) readKeys(ctx context.Context, at int, key func(field []byte) (float64, error)) error {
 	r.keys = make([]float64, slices.Max(r.Train)+1)
 	invalid := make([]bool, len(r.keys))
-	err := r.Each(ctx, inFile(r.Train), func(row int, fields [][]byte) (err error) {
+	err := r.Each(ctx, source.InFileOrder(r.Train), func(row int, fields [][]byte) (err error) {
 		if r.keys[row], err = key(fields[at]); err != nil {
 			invalid[row] = true
 			r.Failures.Add(r.Errorf(row, "split column %s: %w", r.Header[at], err))

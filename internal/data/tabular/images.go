@@ -2,11 +2,9 @@ package tabular
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash"
-	"math"
 	"slices"
 	"strings"
 
@@ -14,71 +12,44 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
-// ImageColumn is the preprocessing of a column of image paths. The fields are those of dataset.PictureColumn.
-type ImageColumn struct {
-	Name  string
-	Steps picture.Steps
+// PictureColumn is the preprocessing of a table column that contains image paths.
+type PictureColumn struct {
+	Name  string        `json:"name"`
+	Steps picture.Steps `json:"steps"`
 }
 
 // rowImages loads the images that table rows refer to. It is safe for concurrent use.
 type rowImages struct {
-	columns []ImageColumn
+	columns []PictureColumn
 	places  []int // index of each column's field in a row
 	room    *imagefile.Budget
 }
 
-// len returns the number of input values of all images in a row.
-func (p *rowImages) len() (n int) {
-	for _, c := range p.columns {
+// ImagesLen returns the number of input values of the images of a row, which come first in x.
+func ImagesLen(columns []PictureColumn) (n int) {
+	for _, c := range columns {
 		n += c.Steps.Len()
 	}
 	return n
 }
 
-// each calls use with the preprocessing and the file contents of each image in a row. Paths are relative to dir.
-func (p *rowImages) each(ctx context.Context, dir string, fields [][]byte, use func(s *picture.Steps, file []byte) error) error {
+// values fills the start of x with the images of a row, and returns the rest of x. Paths are relative to dir.
+func (p *rowImages) values(ctx context.Context, dir string, fields [][]byte, x []float32) (rest []float32, err error) {
 	for k := range p.columns {
 		c, name := &p.columns[k], fields[p.places[k]]
 		file, err := imagefile.Read(dir, name)
 		if err == nil {
-			err = p.room.Decode(ctx, file, func() error { return use(&c.Steps, file) })
+			err = p.room.Decode(ctx, &c.Steps, file, x[:c.Steps.Len()])
 		}
 		if err != nil {
-			return fmt.Errorf("column %s: %s%w", c.Name, shownFile(name), err)
+			return nil, fmt.Errorf("column %s: %s%w", c.Name, shownFile(name), err)
 		}
+		x = x[c.Steps.Len():]
 	}
-	return nil
-}
-
-// put writes the images of a row to payload in their packed form, and returns the rest of payload.
-func (p *rowImages) put(ctx context.Context, dir string, fields [][]byte, payload []byte) (rest []byte, err error) {
-	err = p.each(ctx, dir, fields, func(s *picture.Steps, file []byte) error {
-		if s.Levels == 0 {
-			pixels := payload[:s.Len()]
-			payload = payload[s.Len():]
-			return s.Decode(file, pixels)
-		}
-		x := make([]float32, s.Len())
-		err := imagefile.Decode(s, file, x)
-		for _, v := range x {
-			binary.LittleEndian.PutUint32(payload, math.Float32bits(v))
-			payload = payload[4:]
-		}
-		return err
-	})
-	return payload, err
-}
-
-// values fills the start of x with the images of a row, and returns the rest of x.
-func (p *rowImages) values(ctx context.Context, dir string, fields [][]byte, x []float32) (rest []float32, err error) {
-	err = p.each(ctx, dir, fields, func(s *picture.Steps, file []byte) error {
-		part := x[:s.Len()]
-		x = x[s.Len():]
-		return imagefile.Decode(s, file, part)
-	})
-	return x, err
+	return x, nil
 }
 
 // shownFile returns the prefix for an error about the file in a field, or "" if the field is missing or contains the file itself.
@@ -102,7 +73,7 @@ const InputTable = "table"
 const imageRowsPerTask = 16
 
 // HashImages adds the contents of all images in the given columns to h. dir is as in [Table.ImageDir].
-func (g *Table) HashImages(ctx context.Context, dir string, columns []string, h hash.Hash) error {
+func (g Table) HashImages(ctx context.Context, dir string, columns []string, h hash.Hash) error {
 	places := make([]int, len(columns))
 	for k, name := range columns {
 		var err error
@@ -110,7 +81,7 @@ func (g *Table) HashImages(ctx context.Context, dir string, columns []string, h 
 			return err
 		}
 	}
-	return parallel.Chunks(ctx, inFile(slices.Concat(g.Train, g.Test)), imageRowsPerTask, func(rows []int) (sums []byte, err error) {
+	return parallel.Chunks(ctx, source.InFileOrder(slices.Concat(g.Train, g.Test)), imageRowsPerTask, func(rows []int) (sums []byte, err error) {
 		err = g.Each(ctx, rows, func(row int, fields [][]byte) error {
 			for _, at := range places {
 				sum := imagefile.Digest(g.ImageDir(dir, row), fields[at])
@@ -136,7 +107,7 @@ func (r *Fitted) findImages(ctx context.Context) error {
 		}
 		seen[InputName(name)] = true
 		errs = append(errs, err)
-		r.images.columns = append(r.images.columns, ImageColumn{name, r.ImageSteps})
+		r.images.columns = append(r.images.columns, PictureColumn{name, r.ImageSteps})
 		r.images.places = append(r.images.places, at)
 	}
 	if err := errors.Join(errs...); err != nil || len(r.Pictures) == 0 {
@@ -147,7 +118,7 @@ func (r *Fitted) findImages(ctx context.Context) error {
 
 // findLevels sets [picture.Steps.Levels] for all image columns if any image is 16-bit grayscale.
 func (r *Fitted) findLevels(ctx context.Context) error {
-	rows, places := inFile(slices.Concat(r.Train, r.Test)), r.images.places
+	rows, places := source.InFileOrder(slices.Concat(r.Train, r.Test)), r.images.places
 	levels, err := r.images.room.Levels(ctx, r.log, len(rows)*len(places), func(i int) ([]byte, error) {
 		row := rows[i/len(places)]
 		fields, err := r.Fields(row, nil)
@@ -174,7 +145,7 @@ func (r *Fitted) withImages(ctx context.Context, rows []int, plans []featurePlan
 		return rows, nil
 	}
 	return parallel.Gather(ctx, rows, imageRowsPerTask, func(rows []int) (good []int, err error) {
-		x := make([]float32, r.images.len())
+		x := make([]float32, ImagesLen(r.images.columns))
 		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
 			if _, err := r.images.values(ctx, r.ImageDir(r.Directory, row), fields, x); err == nil {
 				good = append(good, row)
@@ -186,7 +157,7 @@ func (r *Fitted) withImages(ctx context.Context, rows []int, plans []featurePlan
 }
 
 // HasImage reports whether the image in column at of a row exists. dir is as in [Table.ImageDir].
-func (g *Table) HasImage(dir string, row, at int) bool {
+func (g Table) HasImage(dir string, row, at int) bool {
 	fields, err := g.Fields(row, nil)
 	if err == nil {
 		_, err = imagefile.Find(g.ImageDir(dir, row), fields[at])

@@ -35,10 +35,17 @@ func (r *Fitted) applyMarkers() error {
 	if len(r.NAValues) == 0 {
 		return nil
 	}
-	r.na = make([]column.Marks, len(r.Header))
+	marks := make([]column.Marks, len(r.Header))
 	for i, name := range r.Header {
 		if !slices.Contains(r.Texts, name) { // a text is never missing
-			r.na[i] = r.marksOf(name)
+			marks[i] = r.marksOf(name)
+		}
+	}
+	r.Clean = func(fields [][]byte) {
+		for i, field := range fields {
+			if marks[i].Has(column.Trim(field), r.comma != nil && r.comma[i]) {
+				fields[i] = nil
+			}
 		}
 	}
 	return nil
@@ -94,7 +101,7 @@ func (r *Fitted) labelRemedy(setting string) string {
 }
 
 // warnAboutUnknown warns about classes with names such as "unknown".
-func warnAboutUnknown(log *diag.Log, g *Table, name string, labels *column.Survey, remedy string) {
+func warnAboutUnknown(log *diag.Log, g Table, name string, labels *column.Survey, remedy string) {
 	for _, class := range slices.Sorted(maps.Keys(labels.Names())) {
 		if column.MayBeMissing([]byte(class)) {
 			log.Warn("column %s: %s is treated as a class; if it marks a missing label, %s", name, g.example(*labels.Names()[class]), strings.Replace(remedy, "[unknown]", "["+class+"]", 1))

@@ -9,10 +9,11 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // MultiLabel reports whether c is a target whose fields hold any number of the labels in Names.
-func (c *Column) MultiLabel() bool { return c.Read != nil && c.Read.Separator != "" }
+func MultiLabel(c *Column) bool { return c.Read != nil && c.Read.Separator != "" }
 
 // SplitLabels returns the non-empty labels in a field, which is a JSON array or has a separator between its labels.
 func SplitLabels(field []byte, separator string) (labels [][]byte, err error) {
@@ -45,7 +46,7 @@ func SplitLabels(field []byte, separator string) (labels [][]byte, err error) {
 // only there.
 func (r *Fitted) surveyLabels(ctx context.Context, at int) (*column.Survey, error) {
 	s := &column.Survey{Exact: true, Limit: match.MaxClasses}
-	return s, r.Each(ctx, inFile(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
+	return s, r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
 		labels, err := SplitLabels(fields[at], r.MultiLabel)
 		if err != nil {
 			return r.Errorf(row, "column %s: %w", r.Header[at], err)

@@ -10,16 +10,17 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // SurveyAll collects the statistics of every column in the given rows.
-func (g *Table) SurveyAll(ctx context.Context, rows []int) ([]column.Survey, error) {
+func (g Table) SurveyAll(ctx context.Context, rows []int) ([]column.Survey, error) {
 	return g.survey(ctx, rows, split.Permutation(0, 0, len(g.Header)), func(int) column.Survey { return column.Survey{} })
 }
 
 // survey collects the statistics of some columns in the given rows. fresh returns an empty survey for the k-th of the columns.
-func (g *Table) survey(ctx context.Context, rows, columns []int, fresh func(k int) column.Survey) ([]column.Survey, error) {
+func (g Table) survey(ctx context.Context, rows, columns []int, fresh func(k int) column.Survey) ([]column.Survey, error) {
 	empty := func() []column.Survey {
 		all := make([]column.Survey, len(columns))
 		for k := range all {
@@ -28,7 +29,7 @@ func (g *Table) survey(ctx context.Context, rows, columns []int, fresh func(k in
 		return all
 	}
 	total := empty()
-	err := parallel.Chunks(ctx, inFile(rows), rowsPerTask, func(rows []int) ([]column.Survey, error) {
+	err := parallel.Chunks(ctx, source.InFileOrder(rows), rowsPerTask, func(rows []int) ([]column.Survey, error) {
 		part := empty()
 		return part, g.Each(ctx, rows, func(row int, fields [][]byte) error {
 			for k, i := range columns {
@@ -46,13 +47,13 @@ func (g *Table) survey(ctx context.Context, rows, columns []int, fresh func(k in
 }
 
 // distinct collects the distinct values of a column.
-func (g *Table) distinct(ctx context.Context, rows []int, at, limit int) (*column.Survey, error) {
+func (g Table) distinct(ctx context.Context, rows []int, at, limit int) (*column.Survey, error) {
 	all, err := g.survey(ctx, rows, []int{at}, func(int) column.Survey { return column.Survey{Exact: true, Limit: limit} })
 	return &all[0], err
 }
 
 // LabelClasses returns the classes in a column of the training rows, and the class ID of each spelling.
-func (g *Table) LabelClasses(ctx context.Context, log *diag.Log, at int) (names []string, place map[string]int, err error) {
+func (g Table) LabelClasses(ctx context.Context, log *diag.Log, at int) (names []string, place map[string]int, err error) {
 	const remedy = "remove these rows"
 	labels, err := g.distinct(ctx, g.Train, at, match.MaxClasses)
 	if err != nil {
@@ -65,7 +66,7 @@ func (g *Table) LabelClasses(ctx context.Context, log *diag.Log, at int) (names 
 
 // classes derives the classes of a column from its distinct values in the training rows. place maps each spelling to its class ID.
 // remedy tells the user what to do about a class that looks like a missing label.
-func (g *Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) (names []string, place map[string]int, err error) {
+func (g Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) (names []string, place map[string]int, err error) {
 	seen, name := s.Names(), g.Header[at]
 	if s.Many {
 		return nil, nil, fmt.Errorf("column %s has more than %d classes (is it the label column?)", name, match.MaxClasses)
@@ -100,7 +101,7 @@ func (g *Table) classes(log *diag.Log, at int, s *column.Survey, remedy string) 
 }
 
 // warnAboutSingletons warns about classes with a single sample when the others have many.
-func (g *Table) warnAboutSingletons(log *diag.Log, name string, seen map[string]*column.Tally, classes []string) {
+func (g Table) warnAboutSingletons(log *diag.Log, name string, seen map[string]*column.Tally, classes []string) {
 	const usual = 5 // samples per class
 	all := 0
 	var singles []string
@@ -115,7 +116,7 @@ func (g *Table) warnAboutSingletons(log *diag.Log, name string, seen map[string]
 }
 
 // repeatedHeader returns an error if one of a column's values is in a row that repeats the header in a different order.
-func (g *Table) repeatedHeader(seen map[string]*column.Tally) error {
+func (g Table) repeatedHeader(seen map[string]*column.Tally) error {
 	columns := match.Folded(g.Header)
 	for _, name := range g.Header {
 		t := seen[name]
@@ -134,6 +135,6 @@ func (g *Table) repeatedHeader(seen map[string]*column.Tally) error {
 }
 
 // example formats a field and its line for a message.
-func (g *Table) example(t column.Tally) string {
+func (g Table) example(t column.Tally) string {
 	return fmt.Sprintf("%q in %s", diag.Short(t.Field), g.Where(t.Row))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // fitTokenizer builds one vocabulary from the text columns. It counts words in file order, so that the vocabulary does not depend on
@@ -15,7 +16,7 @@ func (r *Fitted) fitTokenizer(ctx context.Context, rows []int) (*text.Tokenizer,
 		return nil, nil
 	}
 	places, counter := r.places(r.Texts), text.NewCounter(r.TextOptions)
-	err := r.Each(ctx, inFile(rows), func(_ int, fields [][]byte) error {
+	err := r.Each(ctx, source.InFileOrder(rows), func(_ int, fields [][]byte) error {
 		for _, at := range places {
 			counter.Add(string(fields[at]))
 		}
@@ -49,6 +50,15 @@ func EncodeText(t *text.Tokenizer, name, s string, x []float32, warn func(column
 	}
 	doubt.Column, doubt.Value = name, diag.Short(s)
 	warn(*doubt)
+}
+
+// TokenIDs converts the values of x back to token IDs.
+func TokenIDs(x []float32) []int32 {
+	ids := make([]int32, len(x))
+	for i, id := range x {
+		ids[i] = int32(id)
+	}
+	return ids
 }
 
 // encodePair is like EncodeText for two texts that form one sequence. name is the column of the first.

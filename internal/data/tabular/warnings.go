@@ -35,10 +35,10 @@ func (r *Fitted) report(all warnings) {
 		remedy = "; to learn them, use weights: {from: RUN, refit: true, skip_mismatch: true}, which initializes the first layer randomly"
 	}
 	for _, w := range all {
-		switch f, _ := r.locate(w.row); {
+		switch {
 		case w.Kind == column.UnseenCategory:
 			r.log.Warn("column %s: categories not seen in training (%d, such as %q in %s) are encoded as all zeros%s", w.Column, w.n, w.Value, r.Where(w.row), remedy)
-		case f == r.files[0]:
+		case r.InFirstFile(w.row):
 			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Where(w.row), w.n)
 		default:
 			r.log.Warn("%s (%s; such rows: %d)", w.Warning, r.Origin(w.row), w.n)

@@ -7,21 +7,19 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// At most recordsInMemory bytes of encoded samples are buffered, and at most 1/recordsShare of the memory limit.
-const (
-	recordsInMemory = 512 << 20
-	recordsShare    = 4 // a quarter
-)
+// recordsInMemory is the maximum size of the buffer of encoded samples, in bytes.
+const recordsInMemory = 512 << 20
 
-// Sink stores the encoded samples of one split. A record holds y, then the images, then the other features.
+// Sink stores the encoded samples of one split.
 type Sink interface {
 	// RecordSize returns the size of a record in bytes.
 	RecordSize() int
-	// PutFloats writes y to the start of a record and x to its end. It is safe for concurrent use.
-	PutFloats(record []byte, x, y []float32) error
+	// Put writes a sample to a record. It is safe for concurrent use.
+	Put(record []byte, x, y []float32) error
 	// AddRecords appends one record per ID.
 	AddRecords(ids []uint64, records []byte) error
 	// Weigh sets the weights of all records, or none if weights is nil.
@@ -44,7 +42,7 @@ type recordWriter struct {
 // Write encodes the training rows and then the test rows, if any, each into the sink that next returns. memory is the size of the
 // buffer in bytes; 0 selects the default. Call [Fitted.Skipped] afterwards.
 func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
-	memory = cmp.Or(memory, int(min(recordsInMemory, memlimit.Bytes()/recordsShare)))
+	memory = cmp.Or(memory, int(min(recordsInMemory, memlimit.Bytes()/source.BufferShare)))
 	done := 0
 	e := &recordWriter{Fitted: r, coder: r.encoder(), done: func(rows int) {
 		done += rows
@@ -86,7 +84,10 @@ func (e *recordWriter) write(ctx context.Context, rows []int) error {
 	}
 	size := e.part.RecordSize()
 	some := &records{make([]uint64, len(rows)), make([]float32, len(rows)), make([]bool, len(rows)), make([]byte, len(rows)*size)}
-	chunk := e.Transform.ChunkRows()
+	chunk := rowsPerTask
+	if len(e.Pictures) > 0 {
+		chunk = imageRowsPerTask
+	}
 	err := parallel.Ordered(ctx, (len(place)+chunk-1)/chunk, func(k int) (*chunkReport, error) {
 		return e.encode(ctx, first+k*chunk, place[k*chunk:min(len(place), (k+1)*chunk)], some)
 	}, func(_ int, odd *chunkReport) error {
@@ -140,7 +141,8 @@ type chunkReport struct {
 // encode encodes the rows from first onward to their positions in some.
 func (e *recordWriter) encode(ctx context.Context, first int, place []int32, some *records) (*chunkReport, error) {
 	odd, size := &chunkReport{}, e.part.RecordSize()
-	x, y := make([]float32, e.Transform.Width()), make([]float32, e.target.width())
+	x, y := make([]float32, e.Transform.Len()), make([]float32, e.target.width())
+	features := x[ImagesLen(e.images.columns):]
 	var doubts []column.Warning // of the current row
 	warn := func(w column.Warning) { doubts = append(doubts, w) }
 	var fields [][]byte
@@ -154,12 +156,11 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 		if fields, err = e.Fields(row, fields); err != nil {
 			return nil, err
 		}
-		if err = e.coder.features(fields, x, warn); err == nil {
+		if err = e.coder.features(fields, features, warn); err == nil {
 			some.weights[at-1], err = e.target.encode(fields, y)
 		}
-		payload := some.payloads[int(at-1)*size : int(at)*size]
 		if err == nil && len(e.Pictures) > 0 {
-			_, err = e.images.put(ctx, e.ImageDir(e.Directory, row), fields, payload[4*len(y):])
+			_, err = e.images.values(ctx, e.ImageDir(e.Directory, row), fields, x)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
@@ -171,7 +172,7 @@ func (e *recordWriter) encode(ctx context.Context, first int, place []int32, som
 			for _, w := range doubts {
 				odd.warnings.add(rowWarning{w, row, 1})
 			}
-			if err := e.part.PutFloats(payload, x, y); err != nil {
+			if err := e.part.Put(some.payloads[int(at-1)*size:int(at)*size], x, y); err != nil {
 				return nil, err
 			}
 		}

@@ -4,60 +4,29 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
-// The kinds of input files.
-const (
-	imageKind = "image" // one image
-	textKind  = "text"  // one text
-	linesKind = "lines" // one text per line
-	csvKind   = "csv"   // one sample per row
-	tsvKind   = "tsv"   // likewise, tab-separated
-	idxKind   = "idx"   // 8-bit images
-	npyKind   = "npy"   // NumPy arrays
-	jsonKind  = "json"  // arrays of numbers, or objects that are the rows of a table
-)
+// linesKind is the kind of a file with one text per line. The other kinds are those of package source.
+const linesKind = "lines"
 
 // Kinds lists the values of Reader.Kind.
-var Kinds = []string{imageKind, textKind, linesKind, csvKind, tsvKind, idxKind, npyKind, jsonKind}
-
-// extensions are the file name extensions of each kind.
-var extensions = map[string][]string{
-	imageKind: dataset.PictureExtensions(),
-	textKind:  {".txt"},
-	csvKind:   {".csv", ".xlsx", ".parquet"},
-	tsvKind:   {".tsv", ".tab"},
-	idxKind:   {".idx"},
-	npyKind:   {".npy", ".npz"},
-	jsonKind:  {".json", ".jsonl", ".ndjson"},
-}
+var Kinds = []string{source.Image, source.Text, linesKind, source.CSV, source.TSV, source.IDX, source.NPY, source.JSON}
 
 // directoryExtensions returns the extensions of the files that are read from a directory.
 func directoryExtensions(kind string) []string {
 	switch kind {
 	case linesKind:
-		return extensions[textKind]
-	case csvKind, tsvKind:
-		return slices.Concat(extensions[csvKind], extensions[tsvKind], []string{".jsonl", ".ndjson"})
+		return source.Extensions[source.Text]
+	case source.CSV, source.TSV:
+		return source.TableExtensions
 	}
-	return extensions[kind]
-}
-
-// kindOfName infers the kind of a file from its extension. It returns "" for an unknown extension.
-func kindOfName(name string) string {
-	ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz"))
-	for _, kind := range Kinds {
-		if slices.Contains(extensions[kind], ext) {
-			return kind
-		}
-	}
-	return ""
+	return source.Extensions[kind]
 }
 
 // sniff infers the kind of a file from its first bytes.
@@ -65,17 +34,17 @@ func (r *Reader) sniff(b *bufio.Reader) string {
 	head, _ := b.Peek(dataset.PictureHead) // an error recurs when the file is read
 	switch trained := trainedOn(r.Preprocessing); {
 	case bytes.HasPrefix(head, []byte("\x93NUMPY")):
-		return npyKind
+		return source.NPY
 	case dataset.IsPicture(head):
-		return imageKind
-	case trained == textKind || trained == csvKind:
+		return source.Image
+	case trained == source.Text || trained == source.CSV:
 		return trained
 	case len(head) > 2 && (head[0] == 0 && head[2] != 0 || head[0] == 0x1f): // IDX, gzip
-		return idxKind
-	case len(head) > 0 && trained == imageKind && !bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")):
-		return imageKind // the image decoder reports the error
+		return source.IDX
+	case len(head) > 0 && trained == source.Image && !bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")):
+		return source.Image // the image decoder reports the error
 	}
-	return jsonKind
+	return source.JSON
 }
 
 // startsWith reports whether the input starts with one of the prefixes, apart from whitespace and a byte order mark.
@@ -87,7 +56,7 @@ func startsWith(b *bufio.Reader, prefixes ...string) bool {
 
 // takesTables reports whether the model accepts the rows of a table.
 func (r *Reader) takesTables() bool {
-	return trainedOn(r.Preprocessing) == csvKind || trainedOn(r.Preprocessing) == textKind
+	return trainedOn(r.Preprocessing) == source.CSV || trainedOn(r.Preprocessing) == source.Text
 }
 
 // noColumns returns the error for Reader.Keep with a file that is not a table.
@@ -99,13 +68,13 @@ func noColumns(path, kind string) error {
 func trainedOn(p *dataset.Preprocessing) string {
 	switch {
 	case p == nil || p.Preprocess == nil || p.Preprocess.Windows != nil:
-		return jsonKind
+		return source.JSON
 	case p.Preprocess.Image != nil:
-		return imageKind
+		return source.Image
 	case p.Preprocess.Text != nil:
-		return textKind
+		return source.Text
 	}
-	return csvKind
+	return source.CSV
 }
 
 // isLanguage reports whether p belongs to a language model. p may be nil.
@@ -124,28 +93,28 @@ func TrainingData(p *dataset.Preprocessing) string {
 	if isLanguage(p) {
 		return "a text corpus"
 	}
-	return map[string]string{jsonKind: "numeric arrays", imageKind: "images", textKind: "texts", csvKind: "tables"}[trainedOn(p)]
+	return map[string]string{source.JSON: "numeric arrays", source.Image: "images", source.Text: "texts", source.CSV: "tables"}[trainedOn(p)]
 }
 
 // checkKind returns an error that matches inference.ErrIncompatible unless the model accepts a kind of file.
 func (r *Reader) checkKind(path, kind string) error {
-	p, accepted := r.Preprocessing, []string{idxKind, jsonKind}
+	p, accepted := r.Preprocessing, []string{source.IDX, source.JSON}
 	switch trainedOn(p) {
-	case imageKind:
-		accepted = []string{imageKind, idxKind, jsonKind}
-	case textKind:
-		accepted = []string{textKind, linesKind, csvKind, tsvKind, jsonKind}
-	case csvKind:
-		accepted = []string{csvKind, tsvKind, jsonKind}
+	case source.Image:
+		accepted = []string{source.Image, source.IDX, source.JSON}
+	case source.Text:
+		accepted = []string{source.Text, linesKind, source.CSV, source.TSV, source.JSON}
+	case source.CSV:
+		accepted = []string{source.CSV, source.TSV, source.JSON}
 		if p.TakesImages() {
-			accepted = append(accepted, imageKind)
+			accepted = append(accepted, source.Image)
 		}
 	}
 	if _, ok := r.Job.Data.(*dataset.NPZ); ok {
-		accepted = append(accepted, npyKind)
+		accepted = append(accepted, source.NPY)
 	}
 	switch {
-	case len(r.Keep) > 0 && !slices.Contains([]string{csvKind, tsvKind, jsonKind}, kind):
+	case len(r.Keep) > 0 && !slices.Contains([]string{source.CSV, source.TSV, source.JSON}, kind):
 		return noColumns(path, kind)
 	case slices.Contains(accepted, kind):
 		return nil

@@ -4,9 +4,7 @@ package samples
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -110,7 +108,7 @@ func isPattern(path string) bool { return strings.Contains(filepath.Base(path), 
 
 // tableFiles reads the tables in a directory or a zip file, or those that match a pattern.
 func (r *Reader) tableFiles(ctx context.Context, path string) error {
-	files, err := tabular.FindFiles(path)
+	files, err := source.FindFiles(path)
 	if err != nil {
 		return r.skip(path, err)
 	}
@@ -154,7 +152,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 			return nil
 		}
 		found++
-		if kind == imageKind { // regardless of its extension
+		if kind == source.Image { // regardless of its extension
 			return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readAll) })
 		}
 		return r.file(ctx, path)
@@ -162,7 +160,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 	if err != nil || found > 0 {
 		return err
 	}
-	if _, err := tabular.FindFiles(dir); err == nil && r.Kind == "" && kind == textKind {
+	if _, err := source.FindFiles(dir); err == nil && r.Kind == "" && kind == source.Text {
 		return r.tableFiles(ctx, dir)
 	}
 	return r.skipf(dir, "no files that end in %s", strings.Join(directoryExtensions(kind), ", "))
@@ -172,7 +170,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 // was trained on a table of images also reads the images themselves. An image in an unsupported format is an error.
 func (r *Reader) selects(path, kind string) (bool, error) {
 	listed := slices.Contains(directoryExtensions(kind), strings.ToLower(filepath.Ext(path)))
-	if mayBeImage := kind == imageKind || r.Kind == "" && kind == csvKind && !listed; !mayBeImage || !r.Preprocessing.TakesImages() {
+	if mayBeImage := kind == source.Image || r.Kind == "" && kind == source.CSV && !listed; !mayBeImage || !r.Preprocessing.TakesImages() {
 		return listed, nil
 	}
 	head, err := readFile(path, func(f io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(f, dataset.PictureHead)) })
@@ -187,20 +185,20 @@ func (r *Reader) selects(path, kind string) (bool, error) {
 }
 
 func (r *Reader) file(ctx context.Context, path string) error {
-	kind, stdin := cmp.Or(r.Kind, kindOfName(path)), r.isStdin(path)
-	if r.Kind == "" && kind == textKind && trainedOn(r.Preprocessing) == csvKind { // databases often export tables as .txt
-		kind = csvKind
+	kind, stdin := cmp.Or(r.Kind, source.KindOf(path)), r.isStdin(path)
+	if r.Kind == "" && kind == source.Text && trainedOn(r.Preprocessing) == source.CSV { // databases often export tables as .txt
+		kind = source.CSV
 	}
 	texts, _ := r.Job.Data.(*dataset.TextCSV)
-	if r.Kind == "" && !stdin && texts != nil && (kind == textKind || kind == "") && texts.IsIn(ctx, path, r.Job.Numerics) {
-		kind = csvKind
+	if r.Kind == "" && !stdin && texts != nil && (kind == source.Text || kind == "") && texts.IsIn(ctx, path, r.Job.Numerics) {
+		kind = source.CSV
 	}
-	if !stdin && (kind == imageKind || kind == textKind) { // opened when its batch is decoded
+	if !stdin && (kind == source.Image || kind == source.Text) { // opened when its batch is decoded
 		return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readAll) })
 	}
 	in := r.Stdin
 	if !stdin {
-		f, err := tabular.OpenFile(path)
+		f, err := source.OpenFile(path)
 		if err != nil {
 			return r.skip(path, err)
 		}
@@ -211,7 +209,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	if kind == "" {
 		kind = r.sniff(b)
 	}
-	if kind == imageKind || kind == textKind {
+	if kind == source.Image || kind == source.Text {
 		content, err := readAll(b)
 		return r.wholeFile(path, kind, func() ([]byte, error) { return content, err })
 	}
@@ -219,20 +217,17 @@ func (r *Reader) file(ctx context.Context, path string) error {
 		return err
 	}
 	switch kind {
-	case npyKind:
+	case source.NPY:
 		return r.npy(path)
-	case idxKind: // its decoder handles gzip
+	case source.IDX: // its decoder handles gzip
 		return r.idx(path, b)
 	}
-	if head, _ := b.Peek(2); bytes.Equal(head, []byte{0x1f, 0x8b}) {
-		z, err := gzip.NewReader(b)
-		if err != nil {
-			return r.skipf(path, "gzip header: %w", err)
-		}
-		b = bufio.NewReaderSize(z, 64<<10)
+	b, err := source.Gunzip(b)
+	if err != nil {
+		return r.skipf(path, "%w", err)
 	}
 	switch {
-	case kind == csvKind, kind == tsvKind, kind == jsonKind && r.takesTables() && startsWith(b, "{", "[{"):
+	case kind == source.CSV, kind == source.TSV, kind == source.JSON && r.takesTables() && startsWith(b, "{", "[{"):
 		return r.rows(ctx, path, kind, b)
 	case isLanguage(r.Preprocessing) && startsWith(b, "{", "[{"):
 		return r.needsTokens(path)
@@ -254,7 +249,7 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 		switch {
 		case err != nil:
 			return err
-		case kind == imageKind:
+		case kind == source.Image:
 			return r.Preprocessing.Image(b, x)
 		}
 		return r.Preprocessing.EncodeTextFile(b, x, warn)

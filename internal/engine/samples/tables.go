@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // rows reads one sample from each row of a table, which is parsed with the options of the training table.
@@ -27,9 +28,9 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 		table, column = spec.Table, spec.Text
 	}
 	switch {
-	case r.Kind == tsvKind:
+	case r.Kind == source.TSV:
 		table.Delimiter = "tab"
-	case kind == tsvKind:
+	case kind == source.TSV:
 		table.Delimiter = dataset.DelimiterOfTSV(r.Job.Numerics)
 	}
 	first := 1 // line of the first row
@@ -117,7 +118,7 @@ func (r *Reader) imageDirs(table string) []string {
 // rowEncoder returns a function that converts a row to the model's input and returns warnings about it. It fails if a column that
 // the model was trained on is missing; other columns are ignored. column is the input of a text model.
 func (r *Reader) rowEncoder(ctx context.Context, rows *dataset.Rows, column string) (dataset.RowEncoder, error) {
-	if trainedOn(r.Preprocessing) != textKind {
+	if trainedOn(r.Preprocessing) != source.Text {
 		return rows.RowEncoder(ctx, r.Preprocessing, r.Decimal, "set FileOptions.Decimal to point or comma")
 	}
 	i := dataset.ColumnNamed(rows.Header, column)

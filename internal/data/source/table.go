@@ -1,8 +1,9 @@
-package tabular
+package source
 
 import (
 	"compress/gzip"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
@@ -17,18 +18,24 @@ import (
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
-// Source describes the files of a table and how to split them.
-type Source struct {
+// Table is the [Source] of the rows of one or more files with the same columns.
+type Table struct {
 	Path, Test string // as in [FindFiles]; Test may be empty
 	Format     reader.Options
 	Shuffle    uint64  // seed for the order of the rows; 0 keeps the file order
 	TestSplit  float64 // fraction of the training rows, from the end, for the test set
 	Skip       bool    // skip invalid rows instead of failing
 	TempDir    string
+
+	// Extra, if set, adds to the digest what else the samples depend on.
+	Extra func(h hash.Hash) error
 }
 
+// Close does nothing, since the files are open only during [Table.With].
+func (s *Table) Close() error { return nil }
+
 // files returns the files to read. Test and TestSplit take precedence over the test files at Path.
-func (s Source) files() (Files, error) {
+func (s *Table) files() (Files, error) {
 	f, err := FindFiles(s.Path)
 	if err != nil {
 		return f, err
@@ -52,8 +59,18 @@ func (s Source) files() (Files, error) {
 	return f, nil
 }
 
-// Hash adds the contents of the files to h. It fails early for a file that is not a table or has too many rows.
-func (s Source) Hash(ctx context.Context, h hash.Hash) error {
+// Digest implements [Source].
+func (s *Table) Digest(ctx context.Context) ([sha256.Size]byte, error) {
+	h := sha256.New()
+	err := s.hash(ctx, h)
+	if err == nil && s.Extra != nil {
+		err = s.Extra(h)
+	}
+	return [sha256.Size]byte(h.Sum(nil)), err
+}
+
+// hash adds the contents of the files to h. It fails early for a file that is not a table or has too many rows.
+func (s *Table) hash(ctx context.Context, h hash.Hash) error {
 	f, err := s.files()
 	if err != nil {
 		return err
@@ -86,9 +103,9 @@ func (s Source) Hash(ctx context.Context, h hash.Hash) error {
 	return nil
 }
 
-// With opens a table, calls use with it and closes it. It fails if a file changes in the meantime.
-func With(ctx context.Context, s Source, use func(*Table) error) (err error) {
-	g := &Table{Failures: &diag.Failures{Skip: s.Skip}}
+// With implements [Source]. It fails if a file changes in the meantime.
+func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) {
+	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}}}
 	defer func() {
 		for _, f := range g.files {
 			err = errors.Join(err, f.Close())
@@ -97,7 +114,7 @@ func With(ctx context.Context, s Source, use func(*Table) error) (err error) {
 	if err := g.open(ctx, s); err != nil {
 		return err
 	}
-	err = reader.Guard(func() error { return use(g) })
+	err = reader.Guard(func() error { return use(&g.Records) })
 	for _, f := range g.files {
 		if changed := f.Unchanged(); changed != nil {
 			return changed
@@ -106,13 +123,32 @@ func With(ctx context.Context, s Source, use func(*Table) error) (err error) {
 	return err
 }
 
+// Of returns the rows of a single open file, in file order.
+func Of(t *reader.Table) *Records {
+	return &Records{Header: t.Columns(), Train: split.Permutation(0, 0, t.Len()), Commas: t.Separator() == ',', parts: []part{{rowReader: &tableFile{Table: t}}}}
+}
+
+// openTable collects the records of the files of a table.
+type openTable struct {
+	Records
+	files []*tableFile
+}
+
+// tableFile is one file of a table.
+type tableFile struct {
+	*reader.Table
+	path, name string
+}
+
+func (f *tableFile) file(int) (path, name string) { return f.path, f.name }
+
 // open opens the files and divides their rows into splits.
-func (g *Table) open(ctx context.Context, s Source) error {
+func (g *openTable) open(ctx context.Context, s *Table) error {
 	files, err := s.files()
 	if err != nil {
 		return err
 	}
-	g.parts = len(files.All()) > 2 || len(files.All()) == 2 && s.Test == ""
+	g.several = len(files.All()) > 2 || len(files.All()) == 2 && s.Test == ""
 	if g.Train, err = g.addSplit(ctx, s, files.Train); err != nil {
 		return err
 	}
@@ -125,7 +161,7 @@ func (g *Table) open(ctx context.Context, s Source) error {
 	}
 	opened := len(g.files)
 	if g.Test, err = g.addSplit(ctx, s, files.Test); errors.Is(err, errOtherColumns) && s.Test == "" && len(g.files) == opened {
-		g.notes.Warn("the test files are not used: %v", err) // those of competitions have no labels
+		g.Notes.Warn("the test files are not used: %v", err) // those of competitions have no labels
 		files.Test = nil
 	} else if err != nil {
 		return err
@@ -142,11 +178,12 @@ func (g *Table) open(ctx context.Context, s Source) error {
 	}
 	g.Train = append(g.Train, held...)
 	g.noteFiles(s, files)
+	g.noteParsing()
 	return nil
 }
 
 // addSplit opens the files of a split and returns its rows in sample order.
-func (g *Table) addSplit(ctx context.Context, s Source, paths []string) ([]int, error) {
+func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]int, error) {
 	if paths == nil {
 		return nil, nil
 	}
@@ -156,7 +193,7 @@ func (g *Table) addSplit(ctx context.Context, s Source, paths []string) ([]int, 
 		if err != nil {
 			return nil, err
 		}
-		if err := g.add(&tableFile{Table: open, path: path, firstID: uint64(g.Failures.Total), firstRow: first + n}); err != nil {
+		if err := g.add(&tableFile{Table: open, path: path}); err != nil {
 			return nil, errors.Join(err, open.Close())
 		}
 		n += open.Len()
@@ -167,7 +204,7 @@ func (g *Table) addSplit(ctx context.Context, s Source, paths []string) ([]int, 
 	return split.Permutation(s.Shuffle, first, n), nil
 }
 
-func (s Source) openFile(ctx context.Context, path string) (*reader.Table, error) {
+func (s *Table) openFile(ctx context.Context, path string) (*reader.Table, error) {
 	if _, _, zipped := inZip(path); !zipped {
 		return reader.Open(ctx, path, s.TempDir, s.Format)
 	}
@@ -188,18 +225,19 @@ func (s Source) openFile(ctx context.Context, path string) (*reader.Table, error
 var errOtherColumns = errors.New("all files of a table must have the same columns")
 
 // add appends a file, which must have the columns of the first file in any order.
-func (g *Table) add(f *tableFile) error {
+func (g *openTable) add(f *tableFile) error {
+	p := part{rowReader: f, firstID: uint64(g.Failures.Total), firstRow: g.Failures.Total - g.Failures.Count}
 	if header := f.Columns(); g.Header == nil {
-		g.Header = header
+		g.Header, g.Commas = header, f.Separator() == ','
 	} else if f.Len() > 0 && !slices.Equal(header, g.Header) {
 		for _, name := range g.Header {
-			f.order = append(f.order, slices.Index(header, name))
+			p.order = append(p.order, slices.Index(header, name))
 		}
-		if len(header) != len(g.Header) || slices.Contains(f.order, -1) {
+		if len(header) != len(g.Header) || slices.Contains(p.order, -1) {
 			return fmt.Errorf("%s:1: the columns are %s, but %s has the columns %s (%w)", f.path, diag.List(header), g.files[0].path, diag.List(g.Header), errOtherColumns)
 		}
 	}
-	g.files = append(g.files, f)
+	g.files, g.parts = append(g.files, f), append(g.parts, p)
 	listed, broken := f.Broken()
 	for _, b := range listed {
 		g.Failures.Add(fmt.Errorf("%s:%d: %w", f.path, b.Line, b.Err))
@@ -210,8 +248,8 @@ func (g *Table) add(f *tableFile) error {
 }
 
 // noteFiles reports which files were chosen for each split.
-func (g *Table) noteFiles(s Source, f Files) {
-	if !g.parts && f.Unused == nil {
+func (g *openTable) noteFiles(s *Table, f Files) {
+	if !g.several && f.Unused == nil {
 		return
 	}
 	for i, paths := range [][]string{f.Train, f.Validation, f.Test, f.Unused} {
@@ -220,12 +258,35 @@ func (g *Table) noteFiles(s Source, f Files) {
 			names = append(names, g.shortName(path))
 		}
 		if names != nil {
-			g.notes.Note("%s files: %s", []string{"training", "validation", "test", "unused"}[i], diag.List(names))
+			g.Notes.Note("%s files: %s", []string{"training", "validation", "test", "unused"}[i], diag.List(names))
 		}
 	}
 	if dir := filepath.Base(filepath.Dir(f.Train[0])); strings.Contains(dir, "=") && !strings.Contains(s.Path, dir) {
-		g.notes.Warn("partition directories such as %s are not read as columns (to use such a column, store it in the files)", dir)
+		g.Notes.Warn("partition directories such as %s are not read as columns (to use such a column, store it in the files)", dir)
 	}
+}
+
+// noteParsing names the files, and adds the notes of the parser, each prefixed with that name. What was detected in several files is
+// reported once.
+func (g *openTable) noteParsing() {
+	seen := map[string]bool{}
+	for _, f := range g.files {
+		f.name = g.shortName(f.path)
+		for _, n := range f.Notes() {
+			if !g.several || !seen[n.Text] || n.Warning || n.Skipped > 0 {
+				g.Notes = append(g.Notes, diag.Note{Warning: n.Warning, Text: f.name + ": " + n.Text, Skipped: n.Skipped})
+			}
+			seen[n.Text] = true
+		}
+	}
+}
+
+// shortName returns the name of a file, with its directory if that distinguishes it from other files of the table.
+func (g *openTable) shortName(path string) string {
+	if g.several && filepath.Dir(g.files[0].path) != filepath.Dir(g.files[len(g.files)-1].path) {
+		return filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path))
+	}
+	return filepath.Base(path)
 }
 
 // estimate estimates the size of one of the [Files]. It is zero if the file cannot be read, which is reported when it is opened.
@@ -239,9 +300,12 @@ func estimate(path string) reader.Size {
 	return size
 }
 
+// BufferShare is the inverse of the share of the memory limit that may hold encoded samples.
+const BufferShare = 4
+
 // CheckMemory returns an error if reading the table would need more than limit bytes of memory, so that the process is not killed
 // halfway through.
-func (s Source) CheckMemory(limit int64) error {
+func (s *Table) CheckMemory(limit int64) error {
 	files, err := s.files()
 	if err != nil {
 		return err
@@ -254,7 +318,7 @@ func (s Source) CheckMemory(limit int64) error {
 		size.Rows, size.Columns = 0, 0
 		texts += size.Memory()
 	}
-	if need := (all.Memory() + texts) / (recordsShare - 1) * recordsShare; need > limit {
+	if need := (all.Memory() + texts) / (BufferShare - 1) * BufferShare; need > limit {
 		return fmt.Errorf("%s: reading about %d rows and %d columns needs %d MB of memory, but the process is limited to %d MB (run dlnode data pack on a machine with more memory, and use the packed data)",
 			s.Path, all.Rows, all.Columns, need>>20, limit>>20)
 	}

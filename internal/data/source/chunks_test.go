@@ -1,4 +1,4 @@
-package corpus
+package source
 
 import (
 	"testing"
@@ -10,8 +10,8 @@ func TestNoCharacterIsCutBetweenParts(t *testing.T) {
 	t.Parallel()
 	text := "日本語 and more"
 	for n := range len(text) {
-		p := chunk{at: 100, text: []byte(text)}
-		before, after := p.cut(100 + n)
+		p := Chunk{at: 100, Text: []byte(text)}
+		before, after := p.Cut(100 + n)
 		if !utf8.Valid(before) || !utf8.Valid(after) || string(before)+string(after) != text {
 			t.Errorf("%d bytes: %q and %q", n, before, after)
 		}

@@ -1,4 +1,4 @@
-package tabular
+package source
 
 import (
 	"archive/zip"
@@ -52,16 +52,6 @@ func FindFiles(path string) (Files, error) {
 
 // All returns the files of all splits.
 func (f Files) All() []string { return slices.Concat(f.Train, f.Validation, f.Test) }
-
-// IsTable reports whether a path has the extension of a table. The extension .json is not included, since most such files hold
-// metadata.
-func IsTable(path string) bool {
-	return slices.Contains([]string{".csv", ".tsv", ".tab", ".xlsx", ".parquet", ".jsonl", ".ndjson"}, extension(path))
-}
-
-func extension(path string) string {
-	return filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz"))
-}
 
 // cutPath splits a path into the longest prefix that exists and the slash-separated rest, which is "." if the whole path exists.
 func cutPath(path string) (root, rest string, info fs.FileInfo, err error) {

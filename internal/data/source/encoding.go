@@ -1,5 +1,4 @@
-// Package textenc detects the character encoding of a collection of text files and converts them to UTF-8.
-package textenc
+package source
 
 import (
 	"bufio"
@@ -14,12 +13,14 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 )
 
+// This file detects the character encoding of a collection of text files and converts them to UTF-8.
+
 // sniffBytes is the number of bytes needed to detect UTF-16 and UTF-32.
 const sniffBytes = 4 << 10
 
-// Decode converts a text file to UTF-8 with \n line endings. usual is the encoding to assume if the file is not Unicode; if it
+// DecodeText converts a text file to UTF-8 with \n line endings. usual is the encoding to assume if the file is not Unicode; if it
 // is empty, the encoding is detected.
-func Decode(file []byte, usual string) (string, error) {
+func DecodeText(file []byte, usual string) (string, error) {
 	encoding, err := charset.Detect(file)
 	escapes := encoding == charset.UTF8 && bytes.IndexByte(file, '\x1b') >= 0 // as in ISO-2022-JP, which has only ASCII bytes
 	if usual != "" && (err != nil || !strings.HasPrefix(encoding, "utf-") || escapes) {
@@ -43,31 +44,30 @@ type Detector struct {
 
 // Evidence is the evidence from one file.
 type Evidence struct {
-	Name     string // empty if the file is not Unicode
-	Encoding string // of a file that is not Unicode
-	sample   []byte // of a file that is no Unicode
+	encoding string // of a file that is Unicode
+	sample   []byte // of any other file
 }
 
 // Examine examines the contents of a file.
 func Examine(file []byte) Evidence {
 	name, err := charset.Detect(file)
 	if err == nil && strings.HasPrefix(name, "utf-") || bytes.IndexByte(file, 0) >= 0 {
-		return Evidence{Encoding: cmp.Or(name, charset.UTF8)} // or a binary file, which the reader reports
+		return Evidence{encoding: cmp.Or(name, charset.UTF8)} // or a binary file, which the reader reports
 	}
 	return Evidence{sample: file[:min(len(file), 64<<10)]}
 }
 
-// Add records the evidence from a file.
-func (e *Detector) Add(s Evidence) {
+// Add records the evidence from the named file.
+func (e *Detector) Add(name string, s Evidence) {
 	switch {
-	case s.sample == nil && s.Encoding != charset.UTF8:
+	case s.sample == nil && s.encoding != charset.UTF8:
 		if e.count == nil {
 			e.count = map[string]int{}
 		}
-		e.count[s.Encoding]++
+		e.count[s.encoding]++
 	case s.sample != nil:
 		e.others++
-		e.Other = s.Name
+		e.Other = name
 		if len(e.sample) < 1<<20 {
 			e.sample = append(append(e.sample, s.sample...), '\n')
 		}

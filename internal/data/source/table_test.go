@@ -1,9 +1,8 @@
-package tabular
+package source
 
 import (
 	"archive/zip"
 	"compress/gzip"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -48,10 +47,10 @@ func writeParts(t *testing.T) {
 }
 
 // describe returns the rows of the three splits, each with its ID and origin, and the notes; or the error.
-func describe(t *testing.T, s Source) string {
+func describe(t *testing.T, s Table) string {
 	t.Helper()
 	var b strings.Builder
-	err := With(t.Context(), s, func(g *Table) error {
+	err := s.With(t.Context(), func(g *Records) error {
 		for _, part := range []string{"train", "validation", "test"} {
 			fmt.Fprintf(&b, "%s:", part)
 			if err := g.Each(t.Context(), g.Rows(part), func(row int, fields [][]byte) error {
@@ -62,7 +61,7 @@ func describe(t *testing.T, s Source) string {
 			}
 			b.WriteString("\n")
 		}
-		for _, n := range g.ParserNotes() {
+		for _, n := range g.Notes {
 			fmt.Fprintln(&b, n.Text)
 		}
 		return nil
@@ -77,27 +76,27 @@ func TestATableMayConsistOfSeveralFiles(t *testing.T) {
 	writeParts(t)
 	const train = "train: 0=1a@train-2.csv:2 1=2a@train-2.csv:3 2=3b@train-10.csv:2\n"
 	for _, c := range []struct {
-		Source
+		Table
 		want string
 	}{
-		{Source{Path: "hub"}, train + "validation: 3=4a@validation-0.jsonl:1\ntest: 4=5b@test-0.csv:2\ntraining files: train-2.csv, train-10.csv\n"},
-		{Source{Path: "hub/*/train-*", Test: "hub/data/t*"}, "test: 3=5b@test-0.csv:2\n"},
-		{Source{Path: "hub/data/train-*"}, train},
-		{Source{Path: "hub/data/test-*"}, "train: 0=5b@test-0.csv:2\n"},
-		{Source{Path: "hub", TestSplit: 0.4}, "validation: 3=4a@validation-0.jsonl:1\ntest: 2=3b@train-10.csv:2\n"},
-		{Source{Path: "hub", TestSplit: 0.4}, "unused files: test-0.csv"},
-		{Source{Path: "hub/data/train-2.csv", Test: "hub"}, "test: 2=5b@test-0.csv:2\n"},
-		{Source{Path: "spark"}, "train: 0=1a@part-0.csv:2 1=2b@part-2.csv:2\n"},
-		{Source{Path: "packed", TempDir: t.TempDir()}, "train: 0=1a@a.csv.gz:2\n"},
-		{Source{Path: "contest"}, "the test files are not used: "},
-		{Source{Path: "hive"}, "partition directories such as year=2024 are not read as columns"},
-		{Source{Path: "broken"}, "broken/train/1.csv:4: 1 fields, want 2"},
-		{Source{Path: "mixed"}, "mixed/b.csv:1: the columns are x, z, but "},
-		{Source{Path: "hub/*.parquet"}, "hub/*.parquet: no tables found"},
-		{Source{Path: "hub/data/[tv][ea]*"}, "but no training files"},
+		{Table{Path: "hub"}, train + "validation: 3=4a@validation-0.jsonl:1\ntest: 4=5b@test-0.csv:2\ntraining files: train-2.csv, train-10.csv\n"},
+		{Table{Path: "hub/*/train-*", Test: "hub/data/t*"}, "test: 3=5b@test-0.csv:2\n"},
+		{Table{Path: "hub/data/train-*"}, train},
+		{Table{Path: "hub/data/test-*"}, "train: 0=5b@test-0.csv:2\n"},
+		{Table{Path: "hub", TestSplit: 0.4}, "validation: 3=4a@validation-0.jsonl:1\ntest: 2=3b@train-10.csv:2\n"},
+		{Table{Path: "hub", TestSplit: 0.4}, "unused files: test-0.csv"},
+		{Table{Path: "hub/data/train-2.csv", Test: "hub"}, "test: 2=5b@test-0.csv:2\n"},
+		{Table{Path: "spark"}, "train: 0=1a@part-0.csv:2 1=2b@part-2.csv:2\n"},
+		{Table{Path: "packed", TempDir: t.TempDir()}, "train: 0=1a@a.csv.gz:2\n"},
+		{Table{Path: "contest"}, "the test files are not used: "},
+		{Table{Path: "hive"}, "partition directories such as year=2024 are not read as columns"},
+		{Table{Path: "broken"}, "broken/train/1.csv:4: 1 fields, want 2"},
+		{Table{Path: "mixed"}, "mixed/b.csv:1: the columns are x, z, but "},
+		{Table{Path: "hub/*.parquet"}, "hub/*.parquet: no tables found"},
+		{Table{Path: "hub/data/[tv][ea]*"}, "but no training files"},
 	} {
 		for _, root := range []string{"", "all.zip"} {
-			s := c.Source
+			s := c.Table
 			if s.Path = filepath.Join(root, s.Path); s.Test != "" {
 				s.Test = filepath.Join(root, s.Test)
 			}
@@ -110,16 +109,16 @@ func TestATableMayConsistOfSeveralFiles(t *testing.T) {
 
 func TestTheHashOfATableDependsOnItsFilesAndTheirSplits(t *testing.T) {
 	writeParts(t)
-	seen := map[string]string{}
+	seen := map[[32]byte]string{}
 	add := func(what, path string) {
-		h := sha256.New()
-		if err := (Source{Path: path}).Hash(t.Context(), h); err != nil {
+		sum, err := (&Table{Path: path}).Digest(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
-		if other, ok := seen[string(h.Sum(nil))]; ok {
+		if other, ok := seen[sum]; ok {
 			t.Errorf("%s and %s have the same hash", what, other)
 		}
-		seen[string(h.Sum(nil))] = what
+		seen[sum] = what
 	}
 	for _, path := range []string{"hub", "all.zip/hub", "all.zip/mixed/a.csv", "all.zip/mixed/b.csv"} {
 		add(path, path)
@@ -145,8 +144,21 @@ func TestASingleFileKeepsItsPath(t *testing.T) {
 
 func TestTheMemoryCheckCountsZipMembersAndTestFiles(t *testing.T) {
 	writeParts(t)
-	err := Source{Path: "all.zip/hub/data/train-*", Test: "spark/part-0.csv"}.CheckMemory(1)
+	err := (&Table{Path: "all.zip/hub/data/train-*", Test: "spark/part-0.csv"}).CheckMemory(1)
 	if err == nil || !strings.Contains(err.Error(), "about 7 rows and 2 columns") {
 		t.Errorf("got %v, want 7 lines", err)
+	}
+}
+
+func TestATableThatNeedsTooMuchMemoryIsRejected(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.csv")
+	if err := os.WriteFile(path, []byte(strings.Repeat("1,2\n", 1000)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := (&Table{Path: path}).CheckMemory(1 << 20); err != nil {
+		t.Errorf("a megabyte for a thousand rows: %v", err)
+	}
+	if err := (&Table{Path: path}).CheckMemory(1 << 10); err == nil || !strings.Contains(err.Error(), "about 1000 rows and 2 columns needs") {
+		t.Errorf("a kilobyte for a thousand rows: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package corpus
+package source
 
 import (
 	"bufio"
@@ -14,28 +14,27 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/parallel"
-	"github.com/dlnode/dlnode/internal/data/textenc"
 )
 
 // ChunkBytes is the approximate size of a chunk.
 const ChunkBytes = 1 << 20
 
-// chunk is a chunk of a text file. It ends at a line break if possible.
-type chunk struct {
-	file int    // index of the file
+// Chunk is a chunk of a text file. It ends at a line break if possible.
+type Chunk struct {
+	File int    // index of the file
 	at   int    // offset in the concatenation of all files
-	text []byte // as in the file, except that UTF-16 and UTF-32 are converted to UTF-8
-	last bool   // the last chunk of its file
+	Text []byte // as in the file, except that UTF-16 and UTF-32 are converted to UTF-8
+	Last bool   // the last chunk of its file
 }
 
-// eachChunk calls produce concurrently for the chunks of the files, and use for each result in order.
-func eachChunk[T any](ctx context.Context, files []File, produce func(chunk) (T, error), use func(chunk, T) error) error {
-	batch := make([]chunk, 0, 4*runtime.GOMAXPROCS(0))
+// EachChunk calls produce concurrently for the chunks of the files, and use for each result in order.
+func EachChunk[T any](ctx context.Context, files []TextFile, produce func(Chunk) (T, error), use func(Chunk, T) error) error {
+	batch := make([]Chunk, 0, 4*runtime.GOMAXPROCS(0))
 	flush := func() error {
 		err := parallel.Ordered(ctx, len(batch), func(i int) (T, error) {
 			v, err := produce(batch[i])
 			if err != nil {
-				err = fmt.Errorf("%s: %w", files[batch[i].file].Name, err)
+				err = fmt.Errorf("%s: %w", files[batch[i].File].Name, err)
 			}
 			return v, err
 		}, func(i int, v T) error { return use(batch[i], v) })
@@ -46,7 +45,7 @@ func eachChunk[T any](ctx context.Context, files []File, produce func(chunk) (T,
 	at := 0
 	for i, f := range files {
 		err := f.read(func(text []byte, last bool) error {
-			batch = append(batch, chunk{i, at, text, last})
+			batch = append(batch, Chunk{i, at, text, last})
 			at += len(text)
 			if len(batch) == cap(batch) {
 				return flush()
@@ -61,7 +60,7 @@ func eachChunk[T any](ctx context.Context, files []File, produce func(chunk) (T,
 }
 
 // read calls use for each chunk of the file.
-func (f *File) read(use func(text []byte, last bool) error) (err error) {
+func (f *TextFile) read(use func(text []byte, last bool) error) (err error) {
 	fail := func(err error) error { return fmt.Errorf("%s: %w", f.Name, err) }
 	in, err := f.open()
 	if err != nil {
@@ -94,17 +93,25 @@ func (f *File) read(use func(text []byte, last bool) error) (err error) {
 	return nil
 }
 
+// Gunzip returns the decompressed content of b, or b itself if it is not gzip.
+func Gunzip(b *bufio.Reader) (*bufio.Reader, error) {
+	if head, _ := b.Peek(2); string(head) != "\x1f\x8b" { // an error recurs when the content is read
+		return b, nil
+	}
+	z, err := gzip.NewReader(b)
+	if err != nil {
+		return nil, fmt.Errorf("gzip header: %w", err)
+	}
+	return bufio.NewReaderSize(z, b.Size()), nil
+}
+
 // unpacked decompresses gzip and converts UTF-16 and UTF-32 to UTF-8.
 func unpacked(in io.Reader) (io.Reader, error) {
-	b := bufio.NewReaderSize(in, 64<<10)
-	if head, _ := b.Peek(2); string(head) == "\x1f\x8b" { // an error recurs when the text is read
-		z, err := gzip.NewReader(b)
-		if err != nil {
-			return nil, fmt.Errorf("gzip header: %w", err)
-		}
-		b = bufio.NewReaderSize(z, 64<<10)
+	b, err := Gunzip(bufio.NewReaderSize(in, 64<<10))
+	if err != nil {
+		return nil, err
 	}
-	name, err := textenc.Wide(b)
+	name, err := Wide(b)
 	if name == "" {
 		return b, err
 	}
@@ -145,15 +152,15 @@ func lineEnd(text []byte, limit int) int {
 	return limit
 }
 
-// cut cuts a chunk at an offset in the concatenated files, or slightly before it so that no token is cut.
-func (p *chunk) cut(bytes int) (before, after []byte) {
+// Cut cuts a chunk at an offset in the concatenated files, or slightly before it so that no token is cut.
+func (p *Chunk) Cut(bytes int) (before, after []byte) {
 	n := bytes - p.at
 	switch {
 	case n <= 0:
-		return nil, p.text
-	case n >= len(p.text):
-		return p.text, nil
+		return nil, p.Text
+	case n >= len(p.Text):
+		return p.Text, nil
 	}
-	n = lineEnd(p.text, n)
-	return p.text[:n], p.text[n:]
+	n = lineEnd(p.Text, n)
+	return p.Text[:n], p.Text[n:]
 }

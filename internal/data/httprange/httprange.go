@@ -1,0 +1,81 @@
+// Package httprange requests a file or a range of its bytes from a web server, and gives up on a server that stalls. Its callers decide
+// what a status means and when to retry.
+package httprange
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"time"
+)
+
+// Client sends requests.
+type Client struct {
+	HTTP   *http.Client
+	Header http.Header   // of every request; may be nil
+	Stall  time.Duration // a request fails after this long without receiving a byte, including headers; 0 means never
+}
+
+// Get requests n bytes of a file from an offset, or all of the rest if n is 0. The server may ignore the range. The caller must close the
+// body of the response. If the request stalls or ctx is canceled, Get and the body return the cause.
+func (c Client) Get(ctx context.Context, url string, from, n int64) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	body := &watchedBody{ctx: ctx, cancel: cancel, stall: cmp.Or(c.Stall, math.MaxInt64)}
+	body.timer = time.AfterFunc(body.stall, func() { cancel(fmt.Errorf("no data received for %v", c.Stall)) })
+	resp, err := c.send(ctx, url, from, n)
+	if err != nil {
+		defer body.stop()
+		return nil, body.cause(err)
+	}
+	body.body, resp.Body = resp.Body, body
+	return resp, nil
+}
+
+func (c Client) send(ctx context.Context, url string, from, n int64) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(req.Header, c.Header)
+	if n > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", from, from+n-1))
+	} else if from > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
+	}
+	return c.HTTP.Do(req)
+}
+
+// watchedBody is a response body that is canceled if no data arrives for too long.
+type watchedBody struct {
+	body   io.ReadCloser
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	timer  *time.Timer
+	stall  time.Duration
+}
+
+func (b *watchedBody) Read(p []byte) (int, error) {
+	b.timer.Reset(b.stall)
+	n, err := b.body.Read(p)
+	if err != nil && err != io.EOF {
+		err = b.cause(err)
+	}
+	return n, err
+}
+
+// cause returns why the request was canceled, or err if it was not.
+func (b *watchedBody) cause(err error) error { return cmp.Or(context.Cause(b.ctx), err) }
+
+func (b *watchedBody) stop() {
+	b.timer.Stop()
+	b.cancel(nil)
+}
+
+func (b *watchedBody) Close() error {
+	defer b.stop()
+	return b.body.Close()
+}

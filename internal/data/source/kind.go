@@ -1,0 +1,96 @@
+package source
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/folder"
+)
+
+// The kinds of files.
+const (
+	Image = "image" // one image
+	Text  = "text"  // one text
+	CSV   = "csv"   // one record per row
+	TSV   = "tsv"   // likewise, tab-separated
+	IDX   = "idx"   // 8-bit images
+	NPY   = "npy"   // NumPy arrays
+	JSON  = "json"  // arrays of numbers, or objects that are the rows of a table
+)
+
+// Extensions are the file name extensions of each kind, in lower case and without .gz.
+var Extensions = map[string][]string{
+	Image: folder.Images.Extensions,
+	Text:  folder.Texts.Extensions,
+	CSV:   {".csv", ".xlsx", ".parquet"},
+	TSV:   {".tsv", ".tab"},
+	IDX:   {".idx"},
+	NPY:   {".npy", ".npz"},
+	JSON:  {".json", ".jsonl", ".ndjson"},
+}
+
+// TableExtensions are the extensions of tables. They do not include .json, since most such files hold metadata.
+var TableExtensions = slices.Concat(Extensions[CSV], Extensions[TSV], Extensions[JSON][1:])
+
+// CorpusExtensions are the extensions of the files that [Texts] reads from a directory or archive.
+var CorpusExtensions = []string{".txt", ".text", ".md", ".tokens", ".raw"}
+
+func extension(path string) string {
+	return filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz"))
+}
+
+// KindOf returns the kind of a file by its extension, or "" if that is unknown.
+func KindOf(path string) string {
+	for kind, extensions := range Extensions {
+		if slices.Contains(extensions, extension(path)) {
+			return kind
+		}
+	}
+	return ""
+}
+
+// IsTable reports whether a path has the extension of a table.
+func IsTable(path string) bool { return slices.Contains(TableExtensions, extension(path)) }
+
+// IsArchive reports whether a path has the extension of a supported archive.
+func IsArchive(path string) bool {
+	path = strings.ToLower(path)
+	return slices.ContainsFunc([]string{".zip", ".tar", ".tar.gz", ".tgz"}, func(ext string) bool { return strings.HasSuffix(path, ext) })
+}
+
+// IsArrays reports whether a path is an .npz file or a directory of .npy files.
+func IsArrays(path string) bool {
+	if strings.EqualFold(filepath.Ext(path), ".npz") {
+		return true
+	}
+	files, err := filepath.Glob(filepath.Join(path, "*.npy"))
+	return err == nil && len(files) > 0
+}
+
+// TableIn returns the path, relative to a folder that has tables and no class folders, of its table: the name of the file if there is
+// one, and "." if there are several. For any other folder it returns "".
+func TableIn(dir string) (name string) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return "" // not a directory, or the reader will report the error
+	}
+	tables, folders := 0, 0
+	for _, e := range entries {
+		switch {
+		case strings.HasPrefix(e.Name(), "."):
+		case e.IsDir():
+			folders++
+		case IsTable(e.Name()):
+			tables, name = tables+1, e.Name()
+		}
+	}
+	switch {
+	case folders > 1:
+		return ""
+	case tables > 1:
+		return "."
+	}
+	return name
+}

@@ -1,0 +1,169 @@
+package source
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/data/split"
+)
+
+// Texts are the files of a corpus: a list of files, a directory or an archive. They are read in chunks, so they may be larger than
+// memory.
+type Texts struct {
+	path    string
+	files   []string       // files that the path names or matches; nil if src is set
+	src     *Archive       // a directory or an archive
+	listed  *archive.Files // members of src; set by List
+	Skipped []string       // members of src without a text extension; set by List
+}
+
+// OpenTexts opens a file, directory or archive, or the files that match a glob pattern. It may unpack an archive into the directory
+// tmp.
+func OpenTexts(path, tmp string) (*Texts, error) {
+	info, err := os.Stat(path)
+	if err == nil && (info.IsDir() || IsArchive(path)) {
+		src, err := OpenArchive(path, tmp, numerics.Newest)
+		return &Texts{path: path, src: src}, err
+	}
+	if !errors.Is(err, fs.ErrNotExist) || !strings.ContainsAny(path, "*?[") {
+		return &Texts{path: path, files: []string{path}}, err
+	}
+	matches, err := filepath.Glob(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	matches = slices.DeleteFunc(matches, func(name string) bool {
+		info, err := os.Stat(name)
+		return err == nil && info.IsDir()
+	})
+	if len(matches) == 0 {
+		return nil, fmt.Errorf("%s: no file matches the pattern", path)
+	}
+	return &Texts{path: path, files: matches}, nil
+}
+
+// Close closes the files.
+func (l *Texts) Close() (err error) {
+	if l.listed != nil {
+		err = l.listed.Close()
+	}
+	if l.src != nil {
+		err = errors.Join(err, l.src.Close())
+	}
+	return err
+}
+
+// Digest returns a hash of the names and contents of the files.
+func (l *Texts) Digest(ctx context.Context) (sum [sha256.Size]byte, err error) {
+	if l.src != nil {
+		return l.src.Digest(ctx)
+	}
+	h := sha256.New()
+	for _, name := range l.files {
+		sum, err := cachefs.Digest(ctx, name)
+		if err != nil {
+			return sum, err
+		}
+		fmt.Fprintf(h, "%q %x\n", filepath.Base(name), sum)
+	}
+	return [sha256.Size]byte(h.Sum(nil)), nil
+}
+
+// TextFile is one file of a corpus.
+type TextFile struct {
+	Name  string      // for messages
+	Split split.Split // split implied by the names of the file and its directories
+	open  func() (io.ReadCloser, error)
+}
+
+// List returns the text files in name order.
+func (l *Texts) List(ctx context.Context) (all []TextFile, err error) {
+	for _, name := range l.files {
+		all = append(all, TextFile{name, split.OfPath(filepath.Base(name)), func() (io.ReadCloser, error) { return os.Open(name) }})
+	}
+	if l.src == nil {
+		return all, nil
+	}
+	if l.listed, err = l.src.List(ctx, l.src.TempDir); err != nil {
+		return nil, err
+	}
+	for _, m := range l.listed.Members {
+		if slices.Contains(CorpusExtensions, extension(m.Name)) {
+			all = append(all, TextFile{l.listed.Title(m), split.OfPath(m.Name), func() (io.ReadCloser, error) { return l.listed.Open(m) }})
+		} else {
+			l.Skipped = append(l.Skipped, m.Name)
+		}
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%s: none of its %d files matches *%s (to read other files, use a pattern such as %s)",
+			l.path, len(l.listed.Members), strings.Join(CorpusExtensions, ", *"), filepath.Join(l.path, "*.go"))
+	}
+	return all, nil
+}
+
+// EachLine calls use for each line of the texts at paths, and returns the encoding of those that are not Unicode. See
+// dataset.EachLine.
+func EachLine(ctx context.Context, paths []string, encoding, tmp string, use func(line string)) (usual string, err error) {
+	var texts []TextFile
+	for _, path := range paths {
+		l, err := OpenTexts(path, tmp)
+		if err != nil {
+			return "", err
+		}
+		defer func() { err = errors.Join(err, l.Close()) }()
+		files, err := l.List(ctx)
+		if err != nil {
+			return "", err
+		}
+		texts = append(texts, files...)
+	}
+	if encoding == "" {
+		found, _, err := ExamineTexts(ctx, texts, 0)
+		if err != nil {
+			return "", err
+		}
+		if encoding, err = found.Encoding(); err != nil { // the error counts chunks, not files
+			return "", fmt.Errorf("%s: not UTF-8, and %w", found.Other, charset.ErrUnknown)
+		}
+	}
+	for _, f := range texts {
+		err := f.read(func(piece []byte, _ bool) error {
+			text, err := DecodeText(piece, encoding)
+			if err != nil {
+				return fmt.Errorf("%s: %w", f.Name, err)
+			}
+			for line := range strings.Lines(text) {
+				use(line)
+			}
+			return ctx.Err()
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	return encoding, nil
+}
+
+// ExamineTexts pools the evidence about the encoding of files. It also returns the total size of the first n files.
+func ExamineTexts(ctx context.Context, files []TextFile, n int) (found *Detector, size int, err error) {
+	found = &Detector{}
+	err = EachChunk(ctx, files, func(p Chunk) (Evidence, error) { return Examine(p.Text), nil }, func(p Chunk, s Evidence) error {
+		if found.Add(files[p.File].Name, s); p.File < n {
+			size = p.at + len(p.Text)
+		}
+		return nil
+	})
+	return found, size, err
+}

@@ -1,0 +1,157 @@
+package tabular
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset/column"
+)
+
+// This file describes a transform and its samples for the user.
+
+// Input returns a human-readable description of how the column is encoded.
+func (c *Column) Input() string {
+	if len(c.Names) > 0 {
+		shown := slices.Clone(c.Names[:min(len(c.Names), 8)])
+		if shown[0] == "" {
+			shown[0] = "(missing)"
+		}
+		return fmt.Sprintf("one-hot, %d categories: %s", len(c.Names), strings.Join(shown, ", "))
+	}
+	value := "value"
+	switch r := c.Read; {
+	case r == nil:
+	case r.Absent:
+		return "1 if missing, else 0"
+	case r.Truth:
+		value = "1 for yes, 0 for no"
+	case r.Date != "":
+		value = r.Date
+	}
+	return fmt.Sprintf("(%s - %.6g) / %.6g", value, c.Center, c.Scale)
+}
+
+// maxListedColumns is the number of columns of each type that a summary lists.
+const maxListedColumns = 50
+
+// Summary describes how the columns are read, with one line per column type.
+func Summary(t *Transform) (lines []string) {
+	var kinds []string
+	columns := map[string][]string{}
+	for i := range t.Columns {
+		kind, name := t.Columns[i].kind()
+		if !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+		if list := columns[kind]; !slices.Contains(list[max(0, len(list)-1):], name) { // a date is several features
+			columns[kind] = append(list, name)
+		}
+	}
+	if len(t.Pictures) > 0 {
+		kinds = append(kinds, "image")
+		for _, p := range t.Pictures {
+			columns["image"] = append(columns["image"], fmt.Sprintf("%s (%d×%d pixels, %s)", p.Name, p.Steps.Height, p.Steps.Width, p.Steps.Color))
+		}
+	}
+	if len(t.Texts) > 0 {
+		kinds, columns["text"] = append(kinds, "text"), t.Texts
+	}
+	for _, kind := range kinds {
+		list := columns[kind]
+		line := fmt.Sprintf("%s columns: %s", kind, strings.Join(list[:min(len(list), maxListedColumns)], ", "))
+		if n := len(list) - maxListedColumns; n > 0 {
+			line += fmt.Sprintf(" and %d others", n)
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// kind returns the type of the column, and its name with details worth checking.
+func (c *Column) kind() (kind, name string) {
+	switch r := c.Read; {
+	case len(c.Names) > 0:
+		n, missing := len(c.Names), ""
+		if c.Names[0] == "" {
+			n, missing = n-1, " or missing"
+		}
+		return "categorical", fmt.Sprintf("%s (%d%s)", c.Name, n, missing)
+	case r == nil:
+	case r.Absent:
+		return "missing-value indicator", c.Name
+	case r.Truth:
+		return "boolean", c.Name
+	case r.Date != "":
+		return "date", c.Name
+	case r.Comma && !r.Open:
+		return "numeric (decimal comma)", c.Name
+	}
+	return "numeric", c.Name
+}
+
+// Cell is a field of a table row, reconstructed from the model's input.
+type Cell struct {
+	Column string
+	Value  string // empty if the value is missing or is an unseen category
+}
+
+// Cells is the inverse of [Transform.Encode]: it reconstructs the fields of a row from x. Image columns are omitted.
+func (t *Transform) Cells(x []float32) (all []Cell) {
+	x = x[ImagesLen(t.Pictures):]
+	for _, name := range Sequences(t) {
+		if ids := TokenIDs(x[:t.Tokenizer.MaxLen]); t.Tokenizer.Joins(len(t.Texts)) {
+			first, second := t.Tokenizer.DecodePair(ids)
+			all = append(all, Cell{name, first}, Cell{t.Texts[1], second})
+		} else {
+			all = append(all, Cell{name, t.Tokenizer.Decode(ids)})
+		}
+		x = x[t.Tokenizer.MaxLen:]
+	}
+	places := map[string]int{}
+	for i := range t.Columns {
+		col := &t.Columns[i]
+		n := max(1, len(col.Names))
+		value, absent := col.field(x[:n])
+		x = x[n:]
+		place, twice := places[col.Name]
+		switch {
+		case !twice:
+			places[col.Name] = len(all)
+			all = append(all, Cell{col.Name, value})
+		case absent:
+			all[place].Value = ""
+		case value != "": // parts of a date
+			all[place].Value += " " + value
+		}
+	}
+	return all
+}
+
+// field reconstructs the field that x encodes. absent reports that a missing-value indicator is set.
+func (c *Column) field(x []float32) (value string, absent bool) {
+	if len(c.Names) > 0 {
+		for i, v := range x {
+			if v == 1 {
+				return c.Names[i], false
+			}
+		}
+		return "", false
+	}
+	v := float64(Restore(c, x[0]))
+	switch r := c.Read; {
+	case r == nil:
+	case r.Absent:
+		return "", v == 1
+	case r.Truth && v == 1:
+		return "yes", false
+	case r.Truth && v == 0:
+		return "no", false
+	case r.Date == "days":
+		return time.Unix(int64(column.Rounded(v)*86400), 0).UTC().Format(time.DateOnly), false
+	case r.Date != "":
+		return r.Date + " " + column.Decimal(v), false
+	}
+	return column.Decimal(v), false
+}

@@ -1,0 +1,156 @@
+package tabular
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// Encoder converts rows to input vectors. It is safe for concurrent use.
+type Encoder struct {
+	*Transform
+	places []int                   // index in a row of each column of Fields
+	alike  []func() map[string]int // folded categories of each feature
+	images rowImages
+
+	ownTexts bool // the vocabulary was built from this table, whose texts Fitted.TextStats reports on
+}
+
+// NewEncoder returns an encoder for rows that have the columns of [Fields] at the given indices.
+func NewEncoder(t *Transform, places []int, budget *imagefile.Budget) *Encoder {
+	c := &Encoder{Transform: t, places: places, images: rowImages{t.Pictures, places[len(t.Columns):], budget}}
+	for _, col := range t.Columns {
+		c.alike = append(c.alike, sync.OnceValue(func() map[string]int { return match.Folded(col.Names) }))
+	}
+	return c
+}
+
+// Encode fills x from the fields of a row: first the images, whose paths are relative to dir, then the texts, then the other features.
+// It calls warn, unless that is nil, for each field that is unlike those of the training rows.
+func (c *Encoder) Encode(ctx context.Context, dir string, fields [][]byte, x []float32, warn func(column.Warning)) error {
+	x, err := c.images.values(ctx, dir, fields, x)
+	if err != nil {
+		return err
+	}
+	return c.features(fields, x, warn)
+}
+
+// features fills x with the values that follow the images.
+func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warning)) error {
+	warnOfText := warn
+	if c.ownTexts {
+		warnOfText = nil
+	}
+	texts := c.places[len(c.Columns)+len(c.Pictures):]
+	for k, name := range Sequences(c.Transform) {
+		if c.Tokenizer.Joins(len(texts)) {
+			encodePair(c.Tokenizer, name, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warnOfText)
+		} else {
+			EncodeText(c.Tokenizer, name, string(fields[texts[k]]), x[:c.Tokenizer.MaxLen], warnOfText)
+		}
+		x = x[c.Tokenizer.MaxLen:]
+	}
+	for k := range c.Columns {
+		col, field := &c.Columns[k], fields[c.places[k]]
+		n := max(1, len(col.Names))
+		doubt, err := c.feature(k, field, x[:n])
+		if err != nil {
+			return fmt.Errorf("column %s: %w", col.Name, err)
+		}
+		if doubt != nil && warn != nil && (k == 0 || c.places[k-1] != c.places[k]) { // once for all parts of a date
+			doubt.Column, doubt.Value = col.Name, column.Short(field)
+			warn(*doubt)
+		}
+		x = x[n:]
+	}
+	return nil
+}
+
+// feature encodes feature k. The warning, if any, lacks the column and the value.
+func (c *Encoder) feature(k int, field []byte, x []float32) (doubt *column.Warning, err error) {
+	col := &c.Columns[k]
+	switch {
+	case col.Read == nil:
+		return nil, col.encodeNumerics2(strings.TrimSpace(string(field)), x)
+	case len(col.Names) > 0:
+		return c.oneHot(k, field, x)
+	}
+	v, missing, err := col.Read.Number(field)
+	switch {
+	case err == nil && missing && col.Seen != nil && !col.Seen.Missing:
+		doubt = warning(column.MissingValue, "the value is missing and is imputed, but no training row lacked it")
+	case err == nil:
+		doubt = col.check(v, field)
+	case c.Impute && col.Seen != nil && errors.Is(err, column.ErrMissing):
+		v, doubt = col.Seen.Median, warning(column.MissingValue, "the value is missing and is replaced by the median of the training rows")
+	default:
+		return nil, err
+	}
+	x[0], err = col.normalized(v, field)
+	return doubt, err
+}
+
+func warning(kind column.WarningKind, format string, args ...any) *column.Warning {
+	return &column.Warning{Kind: kind, Text: fmt.Sprintf(format, args...)}
+}
+
+// check returns a warning if a field, which was read as v, is ambiguous or unlike the numbers of the training rows.
+func (c *Column) check(v float64, field []byte) *column.Warning {
+	if c.Read.Date != "" {
+		if c.Read.Open && column.TwoOrders(column.Trim(field)) {
+			return warning(column.AmbiguousValue, "the date %q is ambiguous and is read with the day first (write dates as 2024-01-31)", column.Short(field))
+		}
+		return nil
+	}
+	if c.Seen != nil && c.Seen.Far(v) {
+		return warning(column.OutOfRange, "%q is far outside the range of the training rows, %.6g to %.6g", column.Short(field), c.Seen.Low, c.Seen.High)
+	}
+	if c.Read.Open && bytes.ContainsAny(field, ".,") {
+		if n, ok := column.Parse(column.Trim(field)); ok && (n.Mark == column.PointOrGroup || n.Mark == column.CommaOrGroup) {
+			return warning(column.AmbiguousValue, "%q is read as %v, but the separator may mark decimals or thousands", column.Short(field), v)
+		}
+	}
+	return nil
+}
+
+// oneHot encodes categorical feature k.
+func (c *Encoder) oneHot(k int, field []byte, x []float32) (*column.Warning, error) {
+	clear(x)
+	switch i, err := c.category(k, column.Trim(field)); {
+	case err != nil && c.Impute:
+		return warning(column.MissingValue, "the category is missing and is encoded as all zeros"), nil
+	case err != nil:
+		return nil, err
+	case i < 0:
+		return warning(column.UnseenCategory, "the category %q was not seen in training and is encoded as all zeros", column.Short(field)), nil
+	default:
+		x[i] = 1
+		return nil, nil
+	}
+}
+
+// category returns the index of a category, or -1 if it is unseen.
+func (c *Encoder) category(k int, b []byte) (int, error) {
+	col := &c.Columns[k]
+	if len(b) == 0 || col.Read.Marks && column.IsMissing(b) || col.Read.NA.Has(b, col.Read.Comma) {
+		if col.Read.Fill == nil {
+			return 0, column.ErrMissing
+		}
+		b = nil
+	}
+	if i, known := slices.BinarySearch(col.Names, string(b)); known {
+		return i, nil
+	}
+	if i, known := c.alike[k]()[column.Fold(string(b))]; known {
+		return i, nil
+	}
+	return -1, nil
+}
