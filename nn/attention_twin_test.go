@@ -9,110 +9,69 @@ import (
 	"pgregory.net/rapid"
 )
 
-// attend is [MultiHeadAttention] by its textbook. sources are the outputs that the layer names.
-func (tw *batchTwin) attend(a *MultiHeadAttention, x [][]float64, shape []int, sources []twinOutput) ([][]float64, []int) {
-	query := twinOutput{y: x, shape: shape, mask: tw.mask}
-	value, key := query, query
-	if len(sources) > 1 {
-		query, value, key = sources[0], sources[1], sources[len(sources)-1]
-	}
+// attend is [DotProductAttention] by its textbook.
+func (tw *batchTwin) attend(a *DotProductAttention, query, key, value twinOutput) ([][]float64, []int) {
 	mask := value.mask
 	if mask == nil {
 		mask = key.mask
 	}
-	groups := a.groups()
-	q := tw.projected(a, query, a.NumHeads, a.KeyDim)
-	k := tw.projected(a, key, groups, a.KeyDim)
-	v := tw.projected(a, value, groups, a.valueDim())
-	if a.Rotary > 0 {
-		turned(q, a.NumHeads, a.KeyDim, a.Rotary, a.RotaryScaling)
-		turned(k, groups, a.KeyDim, a.Rotary, a.RotaryScaling)
-	}
-	queries, keys := query.shape[0], key.shape[0]
-	drops := tw.weightDrops(a, queries, keys)
-	mean := make([][][]float64, len(x)) // [n][queries][heads·value_dim]
-	for i := range mean {
-		mean[i] = make([][]float64, queries)
-		for t := range queries {
-			for h := range a.NumHeads {
-				g := h / (a.NumHeads / groups)
-				weights, sum := make([]float64, keys), 0.0
-				for j := range keys {
-					if mask != nil && !mask[i][j] || a.UseCausalMask && j > t {
-						continue
-					}
-					dot := 0.0
-					for c := range a.KeyDim {
-						dot += q[i][t][h*a.KeyDim+c] * k[i][j][g*a.KeyDim+c]
-					}
-					weights[j] = math.Exp(dot / math.Sqrt(float64(a.KeyDim)))
-					sum += weights[j]
+	queries, heads, dim := query.shape[0], query.shape[1], query.shape[2]
+	keys, groups, valueDim := value.shape[0], value.shape[1], value.shape[2]
+	drops := tw.weightDrops(a.Dropout, queries, keys)
+	y := make([][]float64, len(query.y))
+	for i := range y {
+		y[i] = make([]float64, queries*heads*valueDim)
+		for r := range queries * heads {
+			t, h := r/heads, r%heads
+			g := h / (heads / groups)
+			weights, sum := make([]float64, keys), 0.0
+			for j := range keys {
+				if mask != nil && !mask[i][j] || a.UseCausalMask && j > t {
+					continue
 				}
-				y := make([]float64, a.valueDim())
-				for j, w := range weights {
-					for c := range y {
-						if w > 0 {
-							y[c] += w / sum * drops(i, h, t, j) * v[i][j][g*len(y)+c]
-						}
+				dot := 0.0
+				for c, q := range row64(query.y[i], r, dim) {
+					dot += q * row64(key.y[i], j*groups+g, dim)[c]
+				}
+				weights[j] = math.Exp(dot / math.Sqrt(float64(dim)))
+				sum += weights[j]
+			}
+			for j, w := range weights {
+				for c, v := range row64(value.y[i], j*groups+g, valueDim) {
+					if w > 0 {
+						y[i][r*valueDim+c] += w / sum * drops(i, h, t, j) * v
 					}
 				}
-				mean[i][t] = append(mean[i][t], y...)
 			}
 		}
 	}
-	tw.mask = query.mask
-	values := query.shape[1]
+	return y, []int{queries, heads, valueDim}
+}
+
+// project is a dense layer over the merged axes of each timestep.
+func (tw *batchTwin) project(p *Projection, x [][]float64, shape []int) ([][]float64, []int) {
+	units, _ := volume(p.OutputShape)
+	d := NewDense(units, "linear")
+	d.UseBias = p.UseBias
+	y, _ := tw.layer(d, x, []int{shape[0], len(x[0]) / shape[0]})
+	return y, p.shape(shape[0])
+}
+
+// rotated applies rotary embeddings: elements c and dim/2+c of a head are a point in a plane.
+func rotated(l *RotaryEmbedding, x [][]float64, shape []int) [][]float64 {
+	heads, dim := shape[1], shape[2]
 	y := make([][]float64, len(x))
-	for i, steps := range tw.affine(a.UseBias, mean, a.NumHeads*a.valueDim(), values) {
-		y[i] = slices.Concat(steps...)
-	}
-	return y, []int{queries, values}
-}
-
-// projected computes the vectors of all heads for each step.
-func (tw *batchTwin) projected(a *MultiHeadAttention, of twinOutput, heads, dim int) [][][]float64 {
-	x := make([][][]float64, len(of.y))
-	for i, v := range of.y {
-		for t := range of.shape[0] {
-			x[i] = append(x[i], row64(v, t, of.shape[1]))
-		}
-	}
-	return tw.affine(a.UseBias || a.QKVBias, x, of.shape[1], heads*dim)
-}
-
-func (tw *batchTwin) affine(biased bool, x [][][]float64, in, out int) [][][]float64 {
-	w, bias := tw.cut(in*out), make([]float64, out)
-	if biased {
-		bias = tw.cut(out)
-	}
-	y := make([][][]float64, len(x))
-	for i, steps := range x {
-		for _, v := range steps {
-			r := slices.Clone(bias)
-			for k, e := range v {
-				for j := range r {
-					r[j] += e * w[k*out+j]
-				}
+	for i := range x {
+		y[i] = slices.Clone(x[i])
+		for r := range shape[0] * heads {
+			v := row64(y[i], r, dim)
+			for c := range dim / 2 {
+				sin, cos := math.Sincos(float64(r/heads) * scaledFrequency(math.Pow(l.MaxWavelength, -2*float64(c)/float64(dim)), l.Scaling))
+				v[c], v[dim/2+c] = v[c]*cos-v[dim/2+c]*sin, v[dim/2+c]*cos+v[c]*sin
 			}
-			y[i] = append(y[i], r)
 		}
 	}
 	return y
-}
-
-// turned applies rotary embeddings: elements c and dim/2+c of a head are a point in a plane.
-func turned(x [][][]float64, heads, dim int, wavelength float64, s RotaryScaling) {
-	for i := range x {
-		for t, v := range x[i] {
-			for h := range heads {
-				for c := range dim / 2 {
-					sin, cos := math.Sincos(float64(t) * scaledFrequency(math.Pow(wavelength, -2*float64(c)/float64(dim)), s))
-					a, b := &v[h*dim+c], &v[h*dim+dim/2+c]
-					*a, *b = *a*cos-*b*sin, *b*cos+*a*sin
-				}
-			}
-		}
-	}
 }
 
 // scaledFrequency is the frequency of Llama 3.1's reference implementation.
@@ -129,18 +88,18 @@ func scaledFrequency(f float64, s RotaryScaling) float64 {
 }
 
 // weightDrops returns the factor that dropout has for a weight.
-func (tw *batchTwin) weightDrops(a *MultiHeadAttention, queries, keys int) func(i, h, t, j int) float64 {
+func (tw *batchTwin) weightDrops(rate float64, queries, keys int) func(i, h, t, j int) float64 {
 	layer := uint64(tw.index) | tw.draws<<32
 	tw.draws++
 	return func(i, h, t, j int) float64 {
-		if !tw.train || a.Dropout == 0 {
+		if !tw.train || rate == 0 {
 			return 1
 		}
 		s := rng.New(tw.key.Seed, rng.Dropout, tw.key.Step, tw.ids[i], layer)
-		if word := (h*queries+t)*((keys+3)/4*4) + j; float64(rng.Unit32(s.Uint32(uint64(word)))) < a.Dropout {
+		if word := (h*queries+t)*((keys+3)/4*4) + j; float64(rng.Unit32(s.Uint32(uint64(word)))) < rate {
 			return 0
 		}
-		return 1 / (1 - a.Dropout)
+		return 1 / (1 - rate)
 	}
 }
 
@@ -162,4 +121,34 @@ func drawnAttention(t *rapid.T, at int) (layers []LayerSpec) {
 		a.Inputs = NamesOf(names...)
 	}
 	return append(layers, a)
+}
+
+// drawnComposedBlock draws causal self-attention from primitive layers, with a residual connection for 4 features. Only some draws are
+// fused: others normalize the heads, rotate an output that the attention also takes, or take one output twice.
+func drawnComposedBlock(t *rapid.T) *Block {
+	yes := rapid.Bool()
+	var e expansion
+	project := func(name string, heads int) string {
+		p := NewProjection(heads, 2)
+		p.UseBias, p.Trainable = yes.Draw(t, "bias"), rapid.IntRange(0, 7).Draw(t, "learns") > 0
+		return e.add(name, p, wholeSample)
+	}
+	normalizes, rotates := yes.Draw(t, "normalizes"), yes.Draw(t, "rotates")
+	place := func(x string) string {
+		if normalizes {
+			x = e.add(x+"_norm", &RMSNormalization{Epsilon: 0.1, Common: defaultCommon})
+		}
+		if rotates {
+			x = e.add(x+"_rotary", &RotaryEmbedding{MaxWavelength: 100})
+		}
+		return x
+	}
+	groups := rapid.IntRange(1, 2).Draw(t, "groups")
+	q, k, v := place(project("query", 2)), place(project("key", groups)), "key"
+	if yes.Draw(t, "values of their own") {
+		v = project("value", groups)
+	}
+	e.add("attention", &DotProductAttention{UseCausalMask: true, Dropout: rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "dropout")}, q, k, v)
+	e.add("sum", &Add{}, e.add("output", NewProjection(4)), wholeSample)
+	return NewBlock(e...)
 }

@@ -19,37 +19,36 @@ type builder struct {
 	m     *Model
 	chain *chain // of the last stage, to which operations are appended
 
-	layerOf  map[string]namedLayer // the layers so far, by name
-	stageOf  map[string]int        // the stage that produces each layer's output and each input of the data, by name
-	wanted   map[string]bool       // names in the inputs of layers
-	closed   bool                  // the next layer starts a new stage, because other layers take the output of the last one
-	several  bool                  // the data have several inputs
-	numerics int                   // as in Spec
-	lora     *Lora                 // likewise
-	holds    bool                  // Spec.HoldFrozen
-	ragged   bool                  // Spec.Padded
+	scope
+	closed   bool  // the next layer starts a new stage, because other layers take the output of the last one
+	several  bool  // the data have several inputs
+	numerics int   // as in Spec
+	lora     *Lora // likewise
+	holds    bool  // Spec.HoldFrozen
+	ragged   bool  // Spec.Padded
+	unfused  bool  // every primitive layer is added on its own, for Spec.Graph
 
 	adaptable []string // names of the layers that could have adapters
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
 	sequences int      // sequences in that cache
 
-	shape []int // current shape of the sample
-	width int   // the number of its values
-	mask  int   // slot of the mask of the sample's first axis, in Workspace.masks; -1: none
+	shape []int  // current shape of the sample
+	width int    // the number of its values
+	mask  int    // slot of the mask of the sample's first axis, in Workspace.masks; -1: none
+	node  int    // that produces it, in nodes
+	nodes []Node // the graph so far
 
 	end      string // name of the last operation
 	reusable bool   // the next operation may overwrite the output of the last one
 
-	index   int    // of the current outermost layer
-	skipped int    // layers that belong to the other half of a split model: see Split
-	draws   uint64 // how many operations of that layer draw random numbers
-	depth   int    // 1 in the model's own layers, 2 in layers inside those, ...
+	index int    // of the current outermost layer
+	draws uint64 // how many operations of that layer draw random numbers
+	depth int    // 1 in the model's own layers, 2 in layers inside those, ...
 	current
 
 	extents       []extent // of the model's rows
 	deterministic bool     // nothing so far is trainable or random, so a sample's values are the same in every step
 	front         int      // number of leading layers for which that holds, and whose mask no later layer needs: see Split
-	padded        bool     // later layers may take a masked sequence by name
 }
 
 // current is the builder's state for the layer being added.
@@ -96,56 +95,46 @@ type operation struct {
 
 // buildLayers checks the layers of a spec and appends them to a new model for samples of a shape.
 func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
-	size, err := volume(input)
-	if err != nil {
-		return nil, nil, err
-	}
-	named, err := spec.named()
-	if err != nil {
-		return nil, nil, err
-	}
-	b := newBuilder(spec, size, named)
-	if err := b.start(input, spec.Inputs); err != nil {
-		return nil, nil, err
-	}
-	return b, named, b.layers("", named)
+	b := newBuilder(spec)
+	named, err := b.build(spec, input)
+	return b, named, err
 }
 
-// newBuilder returns a builder for some of a spec's layers and the given sample size.
-func newBuilder(spec Spec, input int, layers []namedLayer) *builder {
+// newBuilder returns a builder with the settings of a spec, and without layers.
+func newBuilder(spec Spec) *builder {
 	b := &builder{
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, ragged: spec.Padded,
-		m: &Model{input: input, recompute: spec.Recompute}, layerOf: map[string]namedLayer{}, stageOf: map[string]int{}, wanted: map[string]bool{}, deterministic: true,
+		m: &Model{recompute: spec.Recompute}, scope: newScope(nil), deterministic: true,
 	}
-	b.want(layers)
 	for _, o := range spec.Outputs {
-		b.wanted[o.Layer] = true
+		b.wanted[o.Layer]++
 	}
 	return b
 }
 
-// want records the names in the inputs of layers.
-func (b *builder) want(layers []namedLayer) {
-	for _, l := range layers {
-		for _, name := range placeOf(l.spec).Inputs.List() {
-			b.wanted[name] = true
-		}
-		for _, inside := range l.parts {
-			b.want(inside)
-		}
+// build checks and appends all layers of a spec.
+func (b *builder) build(spec Spec, input []int) ([]namedLayer, error) {
+	named, err := spec.named()
+	if err != nil {
+		return nil, err
 	}
+	if err := b.start(input, spec.Inputs); err != nil {
+		return nil, err
+	}
+	b.want(named)
+	return named, b.layers("", named)
 }
 
 func (b *builder) layers(field string, layers []namedLayer) error {
 	b.depth++
 	defer func() { b.depth-- }()
 	for i, l := range layers {
-		err := b.layer(i, l)
-		if err == nil && i+1 < len(layers) && !b.wanted[l.name] && b.jumps(layers[i+1]) {
+		err := b.layer(l)
+		if err == nil && i+1 < len(layers) && b.wanted[l.name] == 0 && b.jumps(layers[i+1]) {
 			err = errors.New("its output is unused, because the next layer has explicit inputs (add its name to the inputs of another layer)")
 		}
 		if err != nil {
-			return l.wrap(field, i, err)
+			return b.blame(field, l, err)
 		}
 	}
 	return nil
@@ -158,15 +147,15 @@ func (b *builder) jumps(l namedLayer) bool {
 	return len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(b.known(), name) })
 }
 
-// layer appends one layer, and its line to the summary.
-func (b *builder) layer(i int, l namedLayer) error {
+// layer appends one layer, and its row to the summary.
+func (b *builder) layer(l namedLayer) error {
 	if b.depth == 1 {
-		b.index, b.draws = b.skipped+i, 0
+		b.index, b.draws = l.index, 0
 	}
-	defer func(outer current) { b.current = outer }(b.current)
-	b.current = current{name: l.name, kind: l.spec.Kind(), frozen: l.frozen, parts: l.parts, reused: b.reused}
-	own := Row{Name: l.name, Kind: l.spec.Kind(), Depth: b.depth, Inputs: placeOf(l.spec).Inputs.List(), Params: -b.m.params}
-	from, rows, again := b.position(), len(b.m.rows), b.reused != nil
+	outer, name, inputs := b.current, b.prefix+l.name, placeOf(l.spec).Inputs.List()
+	b.current = current{name: name, kind: l.spec.Kind(), frozen: l.frozen, parts: l.parts, reused: b.reused}
+	defer func() { b.current = outer }()
+	from, rows, params := b.position(), len(b.m.rows), b.m.params
 	if err := b.checkStepwise(l.spec); err != nil {
 		return err
 	}
@@ -176,31 +165,67 @@ func (b *builder) layer(i int, l namedLayer) error {
 	if err := b.add(l.spec); err != nil {
 		return err
 	}
-	if !again {
-		b.layerOf[l.name] = l
-		if b.wanted[l.name] {
-			b.stageOf[l.name], b.closed = b.seal(), true
-			b.padded = b.padded || b.mask >= 0
-		}
+	b.define(l)
+	if b.depth == 1 && b.deterministic && b.mask < 0 && !b.padded {
+		b.front = l.index + 1
 	}
-	own.Output, own.FLOPs = slices.Clone(b.shape), b.flops
-	own.Params += b.m.params
+	if b.block != nil && !b.block.lists(l.spec) {
+		outer.flops += b.flops
+		return nil
+	}
+	own := Row{Name: name, Kind: l.spec.Kind(), Output: slices.Clone(b.shape), Params: b.m.params - params, Depth: b.depth, FLOPs: b.flops}
+	if b.block == nil { // the names in a block mean nothing outside
+		own.Inputs = inputs
+	}
 	for _, inside := range b.m.rows[rows:] {
 		own.Params -= inside.Params
-	}
-	if b.depth == 1 && b.deterministic && b.mask < 0 && !b.padded {
-		b.front = i + 1
 	}
 	b.m.rows = append(b.m.rows, own)
 	b.extents = append(b.extents, extent{from, b.position(), rows})
 	return nil
 }
 
-func (b *builder) add(l LayerSpec) error {
-	if c, ok := l.(CustomLayer); ok {
-		return b.addCustom(c)
+// define lets later layers refer to the layer that was just added. In a shared container, a name keeps its first meaning.
+func (b *builder) define(l namedLayer) {
+	local := l.name
+	if _, again := b.layerOf[local]; again {
+		return
 	}
-	return l.add(b)
+	l.name = b.prefix + local
+	b.layerOf[local] = l
+	if b.wanted[local] > 0 {
+		b.stageOf[local], b.closed = b.seal(), true
+		b.padded = b.padded || b.mask >= 0
+	}
+}
+
+// add appends the operations of a layer whose inputs are taken. If it is primitive, it is one node, whatever it consists of.
+func (b *builder) add(l LayerSpec) (err error) {
+	name, nodes, inputs := b.name, len(b.nodes), []int{b.node}
+	if len(b.sources) > 1 {
+		inputs = b.nodesOf(b.sources)
+	}
+	if c, ok := l.(CustomLayer); ok {
+		err = b.addCustom(c)
+	} else {
+		err = l.add(b)
+	}
+	if isPrimitive(l) {
+		b.name, b.nodes = name, b.nodes[:nodes]
+		b.record(l, inputs)
+	}
+	return err
+}
+
+// inside appends a part of the current layer, whose name is the prefix of the part's. No other layer can take or share it.
+func (b *builder) inside(name string, l LayerSpec) error {
+	defer func(outer scope) { b.scope, b.depth = outer, b.depth-1 }(b.scope)
+	b.scope, b.depth = newScope(nil), b.depth+1
+	b.prefix = b.name + "/"
+	if err := b.layer(namedLayer{spec: l, name: name, frozen: b.frozen}); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // account sets the memory of each row of the summary, when the plans are complete.

@@ -68,18 +68,22 @@ func (r *Residual) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	return b.combine(adding, ways)
+	err = b.combine(adding, ways)
+	b.record(&Add{}, b.nodesOf(ways))
+	return err
 }
 
 func (c *Concat) add(b *builder) error {
-	ways := b.sources
-	if len(c.Branches) > 0 {
-		var err error
-		if ways, err = b.branches(c); err != nil {
-			return err
-		}
+	if len(c.Branches) == 0 {
+		return b.join(concatenate, b.sources)
 	}
-	return b.join(concatenate, ways)
+	ways, err := b.branches(c)
+	if err != nil {
+		return err
+	}
+	err = b.join(concatenate, ways)
+	b.record(&Concat{}, b.nodesOf(ways))
+	return err
 }
 
 // branches appends the parts of a container, each of which takes the current sample. It returns their output stages.
@@ -111,11 +115,7 @@ func (b *builder) combine(how combine, from []int) error {
 
 // join starts a stage that merges the outputs of other stages.
 func (b *builder) join(how func(shapes [][]int) (merger, []int, error), from []int) error {
-	var shapes [][]int
-	for _, i := range from {
-		shapes = append(shapes, b.m.stages[i].shape)
-	}
-	j, shape, err := how(shapes)
+	j, shape, err := how(b.shapesOf(from))
 	if err != nil {
 		return err
 	}

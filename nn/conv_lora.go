@@ -28,7 +28,7 @@ func (c *Conv2D) withAdapter(b *builder, axes int) error {
 	}
 	out, main := b.shape, b.seal()
 	b.begin(nil, from)
-	a, err := b.adapt("", Adapted{}, base.kernel, base.kernel.Len/c.Filters)
+	a, err := b.adapt(Adapted{}, base.kernel, base.kernel.Len/c.Filters)
 	if err != nil {
 		return err
 	}

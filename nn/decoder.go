@@ -23,11 +23,11 @@ type Decoder struct {
 // DecoderSteps is the maximum number of timesteps that a [Decoder] processes in one forward pass.
 const DecoderSteps = 64
 
-// stepwise lists the layer kinds whose output at a timestep depends only on that timestep and earlier ones.
+// stepwise lists the kinds of primitive layers whose output at a timestep depends only on that timestep and earlier ones.
 var stepwise = []string{
-	"activation", "add", "average", "concat", "dense", "dropout", "embedding", "layer_normalization", "layer_scale", "leaky_relu", "maximum", "multi_head_attention",
-	"multiply", "normalization", "position_embedding", "rescaling", "residual", "rms_normalization", "shared", "sine_position_encoding", "subtract",
-	"token_and_position_embedding", "transformer_decoder",
+	"activation", "add", "average", "concat", "dense", "dot_product_attention", "dropout", "embedding", "layer_normalization", "layer_scale",
+	"leaky_relu", "maximum", "multiply", "normalization", "position_embedding", "projection", "rescaling", "rms_normalization",
+	"rotary_embedding", "shared", "sine_position_encoding", "subtract", "token_and_position_embedding",
 }
 
 // NewDecoder returns a decoder for a causal model with inputs of shape [timesteps, ...]. batch is the number of sequences decoded
@@ -37,29 +37,17 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 	if _, err := volume(input); err != nil {
 		return nil, err
 	}
-	named, err := spec.named()
-	if err != nil {
-		return nil, err
-	}
 	if len(spec.Inputs) > 1 {
 		return nil, errors.New("incremental decoding requires a single input sequence, but the data has several inputs")
 	}
 	step := slices.Clone(input)
 	step[0] = 1
-	size, err := volume(step)
-	if err != nil {
-		return nil, err
+	if len(spec.Inputs) == 1 {
+		spec.Inputs = []Input{{spec.Inputs[0].Name, step}}
 	}
-	b := newBuilder(spec, size, named)
+	b := newBuilder(spec)
 	b.kept, b.sequences = input[0], batch
-	var parts []Input
-	for _, p := range spec.Inputs {
-		parts = append(parts, Input{p.Name, step})
-	}
-	if err := b.start(step, parts); err != nil {
-		return nil, err
-	}
-	if err := b.layers("", named); err != nil {
+	if _, err := b.build(spec, step); err != nil {
 		return nil, err
 	}
 	b.seal()
@@ -110,60 +98,59 @@ func (b *builder) positions() int {
 
 // checkStepwise returns an error if a decoder can't compute a layer.
 func (b *builder) checkStepwise(l LayerSpec) error {
-	if b.kept == 0 || slices.Contains(stepwise, l.Kind()) {
+	if b.kept == 0 || !isPrimitive(l) || slices.Contains(stepwise, l.Kind()) {
 		return nil
 	}
-	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s", l.Kind(), field.Either(stepwise))
+	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s, and those that consist of them, such as transformer_decoder", l.Kind(), field.Either(stepwise))
 }
 
-// cachedAttention is the [selfAttention] of a [Decoder]: it receives the next timesteps of each sequence and caches all keys and
-// values.
+// cachedAttention is the [attention] of a [Decoder]: it receives the next timesteps of each sequence and caches all keys and values.
 type cachedAttention struct {
-	attention
-	sequences, steps int
-}
-
-type growingAttentionOp struct {
 	attention
 	kept   []float32 // [sequences, steps, groups·(dim+valueDim)]: the keys and values of each timestep
 	mask   []float32 // [sequences, steps], of keys
-	newest int       // slot of the mask of x; -1: none
+	newest int       // slot of the mask of the new keys; -1: none
 }
 
-func (a cachedAttention) bind(mem *arena, maxBatch int) op {
-	o := &growingAttentionOp{attention: a.attention, newest: a.keys.slot}
-	o.keys = timeAxis{-1, a.steps}
+// withCache returns the attention with its buffers and its KV cache.
+func (a attention) withCache(mem *arena, maxBatch int) *cachedAttention {
+	o := &cachedAttention{attention: a, newest: a.keys.slot}
+	o.keys = timeAxis{-1, a.cache.steps}
 	o.bindTo(mem, maxBatch)
-	o.kept, o.mask = mem.take(a.sequences*a.steps*a.Groups*(a.Dim+a.ValueDim)), mem.take(a.sequences*a.steps)
+	rows := a.cache.sequences * a.cache.steps
+	o.kept, o.mask = mem.take(rows*a.Groups*(a.Dim+a.ValueDim)), mem.take(rows)
 	return o
 }
 
 // forward distributes the head groups of all sequences among threads.
-func (a *growingAttentionOp) forward(w *Workspace, x []float32) []float32 {
+func (a *cachedAttention) forward(w *Workspace, x qkv) []float32 {
 	const transposing = 8 // the keys costs as much as this many queries
+	type call struct {
+		*cachedAttention
+		x qkv
+	}
 	sequences, y := w.n/w.fresh, w.output(w.n*a.width())
 	for i := 0; i < sequences && a.newest >= 0; i++ {
 		copy(row(a.mask, i, a.keys.steps)[w.past:], row(w.masks[a.newest].values, i, w.fresh))
 	}
 	cost := kernel.ProductCost(w.n+transposing*sequences, w.past+w.fresh, a.Heads*(a.Dim+a.ValueDim))
-	divide(w, w.scratch.Finely(cost), sequences*a.Groups, a, y, x, func(a *growingAttentionOp, p part) {
+	divide(w, w.scratch.Finely(cost), sequences*a.Groups, call{a, x}, y, nil, func(c call, p part) {
 		for item := p.lo; item < p.hi; item++ {
-			a.attend(p, item/a.Groups, item%a.Groups)
+			c.attend(p, c.x, item/c.Groups, item%c.Groups)
 		}
 	})
 	return y
 }
 
 // attend caches the new keys and values of head group g of sequence i, and computes the output of its heads.
-func (a *growingAttentionOp) attend(p part, i, g int) {
+func (a *cachedAttention) attend(p part, x qkv, i, g int) {
 	past, fresh, heads, cached := p.w.past, p.w.fresh, a.Heads/a.Groups, a.Groups*(a.Dim+a.ValueDim)
-	stride := a.Heads*a.Dim + cached
-	q := kernel.Steps{X: row(p.src, i, fresh*stride), Stride: stride}
+	q, newKeys, newValues := x.q.from(i*fresh), x.k.from(i*fresh), x.v.from(i*fresh)
 	k := kernel.Steps{X: row(a.kept, i, a.keys.steps*cached), Stride: cached}
+	v := k.Right(a.Groups * a.Dim)
 	for t := range fresh {
-		to, from := k.After(past+t).X, q.After(t).Right(a.Heads*a.Dim).X
-		copy(row(to, g, a.Dim), row(from, g, a.Dim))
-		copy(row(to[a.Groups*a.Dim:], g, a.ValueDim), row(from[a.Groups*a.Dim:], g, a.ValueDim))
+		copy(row(k.After(past+t).X, g, a.Dim), row(newKeys.After(t).X, g, a.Dim))
+		copy(row(v.After(past+t).X, g, a.ValueDim), row(newValues.After(t).X, g, a.ValueDim))
 	}
 	if a.wavelength > 0 {
 		turns := a.turns[past*a.Dim:]
@@ -175,9 +162,9 @@ func (a *growingAttentionOp) attend(p part, i, g int) {
 		at.Mask = row(a.mask, i, a.keys.steps)
 	}
 	y := kernel.Steps{X: row(p.dst, i, fresh*a.width()), Stride: a.width()}
-	a.Forward(p.s, at, q, k, k.Right(a.Groups*a.Dim), y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), p.work(a.Room(at.Keys)))
+	a.Forward(p.s, at, q, k, v, y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), p.work(a.Room(at.Keys)))
 }
 
-func (a *growingAttentionOp) backward(*Workspace, []float32) []float32 {
+func (a *cachedAttention) backward(*Workspace, []float32, qkv, qkv) {
 	panic("nn: a Decoder has no backward pass")
 }

@@ -24,6 +24,9 @@ func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
 			a.Rotary = rapid.SampledFrom([]float64{0, 100}).Draw(t, "rotary")
 			layers = append(layers, NewResidual(NewLayerNormalization(), a), NewResidual(NewDense(8, "gelu"), NewDense(e.OutputDim, "linear")))
 		}
+		if yes.Draw(t, "composed") {
+			layers = append(layers, NewDense(4, "tanh"), drawnComposedBlock(t))
+		}
 		layers = append(layers, NewDense(vocabulary, "softmax"))
 		whole := append(slices.Clone(layers), NewFlatten()) // as the loss wants it
 		m, err := Build(Spec{Layers: whole, Loss: meanSquared}, []int{steps}, Target{Len: steps * vocabulary})

@@ -53,7 +53,7 @@ func (d *Dense) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	if a.adapter, err = b.adapt("", d.Adapted, a.kernel, a.in); err != nil {
+	if a.adapter, err = b.adapt(d.Adapted, a.kernel, a.in); err != nil {
 		return err
 	}
 	err = b.push(operation{

@@ -51,6 +51,10 @@
 // mask_zero masks the padded timesteps of a sequence. Build determines which layers propagate the mask, and which masked timesteps
 // are read. The others are neither stored nor computed (packing.go).
 //
+// [MultiHeadAttention] and the transformer blocks have no operations of their own. Each expands into a [Block] of primitive layers, such as
+// [Projection], [RotaryEmbedding] and [DotProductAttention] (block.go), and the builder fuses those of plain self-attention
+// (attention_fused.go). A variation of a transformer is therefore another block, not another field.
+//
 // 1D convolution and pooling treat a sequence as an image of height 1. [Dense] and softmax operate on the last axis, so they apply
 // to each timestep or pixel independently.
 //

@@ -112,6 +112,9 @@ func layerOf(t *testing.T, kind string, args json.RawMessage) LayerSpec {
 	switch l := l.(type) {
 	case *Residual:
 		l.Layers, l.Shortcut, l.Place = layersOf(t, inside.Layers), layersOf(t, inside.Shortcut), inside.Place
+	case *Block:
+		l.Layers = layersOf(t, inside.Layers)
+		l.setPlace(inside.Place)
 	case *Concat:
 		l.Place = inside.Place
 		for _, b := range inside.Branches {
@@ -260,8 +263,10 @@ func see(seen map[string]bool, layers []LayerSpec) {
 		case *Activation:
 			seen[l.Function] = true
 		}
-		for _, p := range parts(l) {
-			see(seen, p.Layers)
+		if c, ok := l.(Container); ok {
+			for _, p := range c.Parts() {
+				see(seen, p.Layers)
+			}
 		}
 	}
 }

@@ -20,7 +20,10 @@ const wholeSample = "input"
 
 // start appends a stage for each input of the data, and begins the first stage of layers. Without parts, the sample is
 // one input of a shape.
-func (b *builder) start(shape []int, parts []Input) error {
+func (b *builder) start(shape []int, parts []Input) (err error) {
+	if b.m.input, err = volume(shape); err != nil {
+		return err
+	}
 	if len(parts) == 0 {
 		parts = []Input{{wholeSample, shape}}
 	}
@@ -30,7 +33,8 @@ func (b *builder) start(shape []int, parts []Input) error {
 		if err != nil {
 			return fmt.Errorf("input %s: %w", p.Name, err)
 		}
-		b.m.stages = append(b.m.stages, &stage{chain: newChain(false), lo: lo, part: len(parts) > 1, shape: p.Shape, width: width, mask: -1})
+		b.m.stages = append(b.m.stages, &stage{chain: newChain(false), lo: lo, part: len(parts) > 1, shape: p.Shape, width: width, mask: -1, node: i})
+		b.nodes = append(b.nodes, Node{Name: p.Name, Shape: p.Shape})
 		b.stageOf[p.Name] = i
 		lo += width
 	}
@@ -88,10 +92,10 @@ func joinsInputs(l LayerSpec) bool {
 		return true
 	case *Concat:
 		return len(l.Branches) == 0
-	case *MultiHeadAttention:
-		return len(l.Inputs.List()) > 1
-	case *TransformerDecoder:
-		return len(l.Inputs.List()) > 1
+	case *DotProductAttention:
+		return true
+	case *MultiHeadAttention, *TransformerDecoder, *Block:
+		return len(placeOf(l).Inputs.List()) > 1
 	}
 	return false
 }
@@ -100,7 +104,7 @@ func joinsInputs(l LayerSpec) bool {
 func (b *builder) seal() int {
 	i := len(b.m.stages) - 1
 	s := b.m.stages[i]
-	s.shape, s.width, s.mask, s.end = b.shape, b.width, b.mask, b.end
+	s.shape, s.width, s.mask, s.end, s.node = b.shape, b.width, b.mask, b.end, b.node
 	return i
 }
 
@@ -117,7 +121,7 @@ func (b *builder) begin(j merger, from ...int) {
 	b.reusable, b.closed, b.end = false, false, "no operation"
 	if j == nil {
 		s := b.m.stages[from[0]]
-		b.shape, b.width, b.mask = s.shape, s.width, s.mask
+		b.shape, b.width, b.mask, b.node = s.shape, s.width, s.mask, s.node
 	}
 }
 
@@ -139,7 +143,7 @@ func (s *Shared) add(b *builder) error {
 	if s.Reverse {
 		return b.reverse(l)
 	}
-	if kind := l.spec.Kind(); joinsInputs(l.spec) && (kind == "multi_head_attention" || kind == "transformer_decoder") {
+	if _, ok := l.spec.(composite); ok && joinsInputs(l.spec) {
 		return fmt.Errorf("%s cannot be shared, because it has several inputs", s.Layer)
 	}
 	if joinsInputs(l.spec) {

@@ -83,10 +83,10 @@ func (tw *batchTwin) run(layers []LayerSpec, x [][]float64, shape []int) ([][]fl
 			tw.params = first.params
 			x, shape = tw.layer(first.layer, x, shape)
 			tw.params = rest
-		} else if a, ok := l.(*MultiHeadAttention); ok {
-			x, shape = tw.attend(a, x, shape, sources)
-		} else if d, ok := l.(*TransformerDecoder); ok {
-			x, shape = tw.transformer(&d.TransformerBlock, true, x, shape, sources)
+		} else if a, ok := l.(*DotProductAttention); ok {
+			x, shape = tw.attend(a, sources[0], sources[1], sources[2])
+		} else if c, ok := l.(composite); ok && len(sources) > 1 {
+			x, shape = tw.compose(c, sources)
 		} else if joinsInputs(l) {
 			x, shape = tw.merge(l, sources)
 		} else {
@@ -142,6 +142,9 @@ func (tw *batchTwin) merge(l LayerSpec, sources []twinOutput) ([][]float64, []in
 			}
 			if _, ok := l.(*Average); ok {
 				y[i][j] /= float64(len(sources))
+			}
+			if _, ok := l.(*Multiply); ok && tw.mask != nil && !tw.mask[i][j*shape[0]/len(y[i])] { // all sources are padding there
+				y[i][j] = 0
 			}
 		}
 	}
@@ -239,12 +242,12 @@ func (tw *batchTwin) layer(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		return placed(x, waves(shape, l.MaxWavelength)), shape
 	case *RMSNormalization:
 		return tw.rms(l, x, in), shape
-	case *TransformerEncoder:
-		return tw.transformer(&l.TransformerBlock, false, x, shape, nil)
-	case *gatedTwin:
-		return tw.gated(l, x, shape)
-	case *crossTwin:
-		return tw.cross(l, x, shape)
+	case *Projection:
+		return tw.project(l, x, shape)
+	case *RotaryEmbedding:
+		return rotated(l, x, shape), shape
+	case composite:
+		return tw.compose(l, []twinOutput{{y: x, shape: shape, mask: tw.mask}})
 	case *LSTM:
 		return tw.recur(4, l.Units, l.UseBias, l.ReturnSequences, false, l.Dropout, l.RecurrentDropout, x, shape)
 	case *GRU:

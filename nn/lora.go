@@ -142,13 +142,9 @@ type adapter struct {
 	low []float32 // scale·x·A [rows, rank]
 }
 
-// adapt returns the adapter, if any, of a kernel with in inputs. part names a part of the current layer, or is "" for all of it.
-// own holds the layer's own LoRA fields.
-func (b *builder) adapt(part string, own Adapted, kernel Tensor, in int) (adapter, error) {
-	name, prefix := b.name, ""
-	if part != "" {
-		name, prefix = name+"/"+part, part+"/"
-	}
+// adapt returns the adapter, if any, of the current layer's kernel with in inputs. own holds the layer's own LoRA fields.
+func (b *builder) adapt(own Adapted, kernel Tensor, in int) (adapter, error) {
+	name := b.name
 	b.adaptable = append(b.adaptable, name)
 	if l := b.lora; l != nil && slices.ContainsFunc(l.targets(), func(p string) bool { return matches(p, name) }) {
 		if !b.frozen {
@@ -167,8 +163,8 @@ func (b *builder) adapt(part string, own Adapted, kernel Tensor, in int) (adapte
 		o.scale = float32(own.LoraAlpha / float64(own.LoraRank))
 	}
 	var err error
-	if o.a, err = b.tensor(prefix+loraA, "he_uniform", in, o.rank); err == nil {
-		o.b, err = b.tensor(prefix+loraB, "zeros", o.rank, units)
+	if o.a, err = b.tensor(loraA, "he_uniform", in, o.rank); err == nil {
+		o.b, err = b.tensor(loraB, "zeros", o.rank, units)
 	}
 	if b.reused == nil {
 		b.m.adapted = append(b.m.adapted, adapted{o, kernel})

@@ -87,18 +87,17 @@ func Build(spec Spec, input []int, target Target) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := b.checkAdapters(); err != nil {
+		return nil, err
+	}
 	return b.finished(spec, target, named)
 }
 
 // finished adds the loss and the metrics after the last layer, and returns the model.
 func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model, error) {
 	b.seal()
-	if err := b.checkAdapters(); err != nil && b.skipped == 0 {
-		return nil, err
-	}
-	last := len(named) - 1
 	if err := b.finish(spec, target); err != nil {
-		return nil, named[last].wrap("", last, err)
+		return nil, named[len(named)-1].wrap("", err)
 	}
 	if err := b.reached(); err != nil {
 		return nil, err

@@ -35,6 +35,7 @@ func TestPackingChangesNoResult(t *testing.T) {
 		"mean":            {[]LayerSpec{NewDropout(0.4), NewDense(5, "softmax"), NewRescaling(2), mean}, true},
 		"encoder":         {[]LayerSpec{NewPositionEmbedding(words + 3), encoder, mean}, true},
 		"decoder":         {[]LayerSpec{&SinePositionEncoding{MaxWavelength: 100}, decoder, mean}, true},
+		"composed":        {[]LayerSpec{normalizedAttention(), mean}, true},
 		"cross-attention": {[]LayerSpec{encoder, cross, mean}, true},
 		"first token":     {[]LayerSpec{encoder, crop(0, 1), NewFlatten()}, true},
 		"middle tokens":   {[]LayerSpec{NewBidirectional(lstm), crop(9, 12), NewFlatten()}, true},

@@ -34,6 +34,10 @@ func (p Place) place() Place { return p }
 
 func (c Common) place() Place { return Place{c.Inputs, c.Name} }
 
+func (p *Place) setPlace(to Place) { *p = to }
+
+func (c *Common) setPlace(to Place) { c.Inputs, c.Name = to.Inputs, to.Name }
+
 // placeOf returns a layer's name and inputs, as far as they are given.
 func placeOf(l LayerSpec) Place {
 	if p, ok := l.(interface{ place() Place }); ok {

@@ -2,10 +2,99 @@ package nn
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
+
+// RotaryEmbedding applies rotary position embeddings (Su et al. 2021) to queries or keys of the shape [timesteps, heads, dim]. At timestep t,
+// it rotates the elements i and dim/2 + i of each head by the angle t·MaxWavelength^(-2i/dim).
+type RotaryEmbedding struct {
+	MaxWavelength float64       `yaml:"max_wavelength" json:"max_wavelength"`      // maximum wavelength (base) of the rotations
+	Scaling       RotaryScaling `yaml:"scaling,omitempty" json:"scaling,omitzero"` // scaling of the frequencies, see [RotaryScaling]
+	Place         `yaml:",inline"`
+}
+
+func (*RotaryEmbedding) Kind() string { return "rotary_embedding" }
+
+// Validate implements [LayerSpec].
+func (r *RotaryEmbedding) Validate() error {
+	return errors.Join(
+		field.Check(r.MaxWavelength >= 1 && r.MaxWavelength <= 1e12, "max_wavelength", r.MaxWavelength, "a number from 1 to 1e12"),
+		field.Within("scaling", r.Scaling.validate()),
+	)
+}
+
+func (r *RotaryEmbedding) add(b *builder) error {
+	if err := checkRotates(b.shape); err != nil {
+		return err
+	}
+	o := rotation{
+		rotary: rotary{r.MaxWavelength, r.Scaling}, timeAxis: timeAxis{b.mask, b.shape[0]},
+		heads: b.shape[1], dim: b.shape[2], positions: b.positions(), inPlace: b.reusable,
+	}
+	return b.push(operation{plan: o, name: r.Kind(), reusable: true, packed: true})
+}
+
+// checkRotates returns an error unless rotary embeddings apply to samples of a shape.
+func checkRotates(shape []int) error {
+	if len(shape) != 3 || shape[2]%2 != 0 {
+		return fmt.Errorf("rotary embeddings expect a shape timesteps x heads x features with an even number of features, got %s", shapeString(shape))
+	}
+	return nil
+}
+
+// rotation is the operation of a [RotaryEmbedding] that is not fused with attention.
+//
+//	x, y [n, steps·heads·dim]
+type rotation struct {
+	rotary
+	timeAxis
+	heads, dim int
+	positions  int  // rows of turns
+	inPlace    bool // y overwrites x
+
+	turns   []float32 // [positions, dim]
+	reverse bool      // the current pass is backward
+}
+
+func (r rotation) bind(mem *arena, maxBatch int) op {
+	if !r.inPlace {
+		mem.output(maxBatch * r.steps * r.heads * r.dim)
+	}
+	r.turns = mem.rotaryTable(r.rotary, r.positions, r.dim)
+	return &r
+}
+
+func (r *rotation) forward(w *Workspace, x []float32) []float32 {
+	y := x
+	if !r.inPlace {
+		y = w.output(len(x))
+		w.copy(y, x)
+	}
+	return r.rotate(w, y, false)
+}
+
+func (r *rotation) backward(w *Workspace, dy []float32) []float32 { return r.rotate(w, dy, true) }
+
+// rotate rotates x in place. Threads divide the heads of all samples, since a batch of long sequences may have a single sample.
+func (r *rotation) rotate(w *Workspace, x []float32, reverse bool) []float32 {
+	r.reverse = reverse
+	pass(w, w.n*r.heads, r, x, nil, func(r *rotation, p part) {
+		for i := p.lo / r.heads; i*r.heads < p.hi; i++ {
+			first, end := max(p.lo-i*r.heads, 0), min(p.hi-i*r.heads, r.heads)
+			steps, _ := r.stored(p.w, i)
+			position := steps.lo
+			if p.w.fresh > 0 { // the samples of a Decoder are single timesteps
+				position = p.w.past + i%p.w.fresh
+			}
+			heads := vectors{x: p.dst, time: r.timeAxis, stride: r.heads * r.dim, at: first * r.dim}
+			kernel.Rotate(heads.of(p.w, i), r.turns[position*r.dim:], steps.len(), end-first, r.dim, r.reverse)
+		}
+	})
+	return x
+}
 
 // RotaryScaling adapts rotary position embeddings to longer sequences by lowering their frequencies. If only Factor is set, all
 // frequencies are divided by it (linear scaling, Chen et al. 2023). With the other fields, only the low frequencies are divided, as
@@ -17,24 +106,20 @@ type RotaryScaling struct {
 	OriginalLength      int     `yaml:"original_length" json:"original_length"`             // sequence length in pretraining; 0 selects linear scaling
 }
 
-// validate checks the scaling of rotary embeddings with the given wavelength.
-func (s RotaryScaling) validate(wavelength float64) error {
+func (s RotaryScaling) validate() error {
 	if s == (RotaryScaling{}) {
 		return nil
 	}
 	low, high := s.LowFrequencyFactor, s.HighFrequencyFactor
 	linear := s == RotaryScaling{Factor: s.Factor}
 	return errors.Join(
-		field.Check(wavelength > 0, "rotary", wavelength, "a wavelength when rotary_scaling is set"),
-		field.Within("rotary_scaling", errors.Join(
-			field.Check(s.Factor >= 1 && s.Factor <= 1e6, "factor", s.Factor, "a number from 1 to 1e6"),
-			field.Check(linear || s.OriginalLength > 0, "original_length", s.OriginalLength, "at least 1 when the frequency factors are set"),
-			field.Check(linear || low > 0 && low < high, "low_frequency_factor", low, "above 0 and below high_frequency_factor (%v)", high),
-		)),
+		field.Check(s.Factor >= 1 && s.Factor <= 1e6, "factor", s.Factor, "a number from 1 to 1e6"),
+		field.Check(linear || s.OriginalLength > 0, "original_length", s.OriginalLength, "at least 1 when the frequency factors are set"),
+		field.Check(linear || low > 0 && low < high, "low_frequency_factor", low, "above 0 and below high_frequency_factor (%v)", high),
 	)
 }
 
-// rotary describes the rotary position embeddings of an attention layer.
+// rotary describes rotary position embeddings.
 type rotary struct {
 	wavelength float64 // 0: there are none
 	scaling    RotaryScaling

@@ -123,9 +123,10 @@ type Container interface {
 	Parts() []Part
 }
 
-// parts returns the Parts of a container, and nil for other layers.
+// parts returns the Parts of a container whose layers share the names of the layers around it, and nil for a block and other layers.
 func parts(l LayerSpec) []Part {
-	if c, ok := l.(Container); ok {
+	_, block := l.(*Block)
+	if c, ok := l.(Container); ok && !block {
 		return c.Parts()
 	}
 	return nil
@@ -223,13 +224,17 @@ func validWeights(classes []float64) error {
 
 // validate checks layers and the layers in them.
 func validate(field string, layers []namedLayer) error {
-	for i, l := range layers {
-		if err := cmp.Or(l.spec.Validate(), checkName(placeOf(l.spec).Name)); err != nil {
-			return l.wrap(field, i, err)
+	for _, l := range layers {
+		err := cmp.Or(l.spec.Validate(), checkName(placeOf(l.spec).Name))
+		if block, ok := l.spec.(*Block); ok && err == nil {
+			_, err = checkLayers(blockField, block.Layers)
+		}
+		if err != nil {
+			return l.wrap(field, err)
 		}
 		for j, p := range parts(l.spec) {
 			if err := validate(p.Field, l.parts[j]); err != nil {
-				return l.wrap(field, i, err)
+				return l.wrap(field, err)
 			}
 		}
 	}
@@ -240,6 +245,7 @@ func validate(field string, layers []namedLayer) error {
 type namedLayer struct {
 	spec   LayerSpec
 	name   string
+	index  int  // in its list
 	frozen bool // its weights are not trained
 	parts  [][]namedLayer
 }
@@ -256,7 +262,7 @@ func (l *namedLayer) freeze() {
 
 // named checks the layers and returns them with their names.
 func (s *Spec) named() ([]namedLayer, error) {
-	layers, err := checkLayers(s.Layers)
+	layers, err := checkLayers("", s.Layers)
 	if err == nil {
 		err = s.inOrder(layers)
 	}
@@ -296,26 +302,26 @@ func (s *Spec) inOrder(layers []namedLayer) error {
 		for _, name := range placeOf(l.spec).Inputs.List() {
 			ofData := name == wholeSample || slices.ContainsFunc(s.Inputs, func(in Input) bool { return in.Name == name })
 			if !ofData && slices.ContainsFunc(layers[i+1:], func(later namedLayer) bool { return later.name == name }) {
-				return l.wrap("", i, field.Check(false, "inputs", name, "an earlier layer: %s comes later in the list", name))
+				return l.wrap("", field.Check(false, "inputs", name, "an earlier layer: %s comes later in the list", name))
 			}
 		}
 	}
 	return nil
 }
 
-func (l namedLayer) wrap(field string, index int, err error) *LayerError {
-	return &LayerError{field, index, l.name, l.spec.Kind(), err}
+func (l namedLayer) wrap(field string, err error) *LayerError {
+	return &LayerError{field, l.index, l.name, l.spec.Kind(), err}
 }
 
 // checkLayers validates layers, and gives each the name in its spec, or one as Keras does:
-// dense, dense_1, dense_2. A name may occur once in the whole model.
-func checkLayers(layers []LayerSpec) ([]namedLayer, error) {
+// dense, dense_1, dense_2. A name may occur once in the whole model or block.
+func checkLayers(field string, layers []LayerSpec) ([]namedLayer, error) {
 	n := namer{count: map[string]int{}, taken: map[string]int{}}
-	named, err := n.layers("", layers, -1)
+	named, err := n.layers(field, layers, -1)
 	if err != nil {
 		return nil, err
 	}
-	return named, validate("", named)
+	return named, validate(field, named)
 }
 
 type namer struct {
@@ -335,15 +341,15 @@ func (n *namer) layers(field string, layers []LayerSpec, top int) ([]namedLayer,
 		if top < 0 {
 			at = i
 		}
-		out[i] = namedLayer{spec: l, name: n.name(l), frozen: !commonOf(l).Trainable || isAdapted(l)}
+		out[i] = namedLayer{spec: l, name: n.name(l), index: i, frozen: !commonOf(l).Trainable || isAdapted(l)}
 		if first, twice := n.taken[out[i].name]; twice {
-			return nil, out[i].wrap(field, i, fmt.Errorf("the name is already used by layer %d", first))
+			return nil, out[i].wrap(field, fmt.Errorf("the name is already used by layer %d", first))
 		}
 		n.taken[out[i].name] = at + 1
 		for _, p := range parts(l) {
 			named, err := n.layers(p.Field, p.Layers, at)
 			if err != nil {
-				return nil, out[i].wrap(field, i, err)
+				return nil, out[i].wrap(field, err)
 			}
 			out[i].parts = append(out[i].parts, named)
 		}

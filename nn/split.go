@@ -28,8 +28,8 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	if k == 0 || k == len(named) || appliesAgain(named[k:], named[:k]) || slices.ContainsFunc(spec.Outputs, early) {
 		return nil, nil, nil
 	}
-	b := newBuilder(spec, whole.m.input, named)
-	b.holds = false
+	b := newBuilder(all)
+	b.want(named)
 	if err := b.start(input, spec.Inputs); err != nil {
 		return nil, nil, err
 	}
@@ -50,9 +50,9 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	b.seal()
 	b.m.output = b.width
 	b.measure()
-	c := newBuilder(spec, b.width, named[k:])
-	c.skipped = k
-	if err := c.start(nil, parts); err != nil {
+	c := newBuilder(spec)
+	c.want(named[k:])
+	if err := c.start([]int{b.width}, parts); err != nil {
 		return nil, nil, err
 	}
 	c.several = false // the first input is the output of the previous layer
@@ -63,7 +63,7 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	return b.m, rest, err
 }
 
-// deliver ends the backbone with all outputs that the remaining layers consume: the current sample, if the first of them has no
+// endBackbone ends the backbone with all outputs that the remaining layers consume: the current sample, if the first of them has no
 // explicit inputs, and the outputs that they name. It returns these in the order of the backbone's output.
 func (b *builder) endBackbone(to []namedLayer) (parts []Input, err error) {
 	flow := b.seal()
@@ -71,7 +71,7 @@ func (b *builder) endBackbone(to []namedLayer) (parts []Input, err error) {
 	take := func(name string, i int) {
 		stages, parts = append(stages, i), append(parts, Input{name, b.m.stages[i].shape})
 	}
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(newBuilder(Spec{}, 0, to).wanted)), func(name string) bool { _, ok := b.stageOf[name]; return !ok })
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(newScope(to).wanted)), func(name string) bool { _, ok := b.stageOf[name]; return !ok })
 	if placeOf(to[0].spec).Inputs == "" { // it takes the first part
 		own := slices.IndexFunc(names, func(name string) bool { return b.stageOf[name] == flow })
 		if own < 0 {

@@ -20,8 +20,9 @@ type stage struct {
 	part  bool  // an input that is not the whole sample
 	shape []int // of a sample after the stage
 	width int   // its number of values
-	mask  int   // as in builder
+	mask  int   // this and the following: as in builder
 	end   string
+	node  int
 }
 
 // learns reports whether anything up to the end of the stage is trainable.

@@ -93,56 +93,60 @@ func (t *TransformerBlock) validate() error {
 	)
 }
 
-func (t *TransformerEncoder) add(b *builder) error {
-	if err := t.attend(b, "self_attention_layer", false); err != nil {
-		return err
+func (t *TransformerEncoder) add(b *builder) error { return b.compose(t) }
+func (t *TransformerDecoder) add(b *builder) error { return b.compose(t) }
+
+// lists omits the layers that only connect others.
+func (*TransformerBlock) lists(l LayerSpec) bool {
+	switch l.(type) {
+	case *Add, *Multiply, *Activation:
+		return false
 	}
-	return t.feedForward(b)
+	return true
 }
 
-func (t *TransformerDecoder) add(b *builder) error {
-	sources := b.sources
-	if len(sources) == 2 {
-		b.begin(nil, sources[0])
+func (t *TransformerEncoder) expand(inputs [][]int) ([]LayerSpec, error) {
+	a, err := t.selfAttention(inputs[0])
+	if err != nil {
+		return nil, err
 	}
-	if err := t.attend(b, "self_attention", true); err != nil {
-		return err
-	}
-	if len(sources) == 2 {
-		a := t.attention(t.keyDim(b))
-		a.Rotary, a.RotaryScaling = 0, RotaryScaling{} // the positions of the two sequences are unrelated
-		if err := t.part(b, "cross_attention", func() error { return b.inside("cross_attention", &crossLayer{a, sources[1]}) }); err != nil {
-			return err
-		}
-	}
-	return t.feedForward(b)
+	var e expansion
+	x := t.sublayer(&e, "self_attention", wholeSample, func(string) { e.add("self_attention_layer", a) })
+	t.feedForward(&e, x, inputs[0][1])
+	return e, nil
 }
 
-// crossLayer is attention to the output of a stage.
-type crossLayer struct {
-	*MultiHeadAttention
-	to int
+func (t *TransformerDecoder) expand(inputs [][]int) ([]LayerSpec, error) {
+	a, err := t.selfAttention(inputs[0])
+	if err != nil {
+		return nil, err
+	}
+	a.UseCausalMask = true
+	var e expansion
+	x := t.sublayer(&e, "self_attention", wholeSample, func(string) { e.add("self_attention", a) })
+	if len(inputs) == 2 {
+		cross := t.attention(a.KeyDim)
+		cross.Rotary, cross.RotaryScaling = 0, RotaryScaling{} // the positions of the two sequences are unrelated
+		x = t.sublayer(&e, "cross_attention", x, func(h string) { e.add("cross_attention", cross, h, blockInput(1)) })
+	}
+	t.feedForward(&e, x, inputs[0][1])
+	return e, nil
 }
 
-func (c *crossLayer) add(b *builder) error { return b.attend(c.MultiHeadAttention, b.seal(), c.to) }
-
-// attend appends the self-attention sublayer.
-func (t *TransformerBlock) attend(b *builder, name string, causal bool) error {
-	if len(b.shape) != 2 {
-		return b.wantSequence()
+// selfAttention returns the attention layer for an input shape.
+func (t *TransformerBlock) selfAttention(input []int) (*MultiHeadAttention, error) {
+	if len(input) != 2 {
+		return nil, notASequence(input)
 	}
-	if t.keyDim(b) == 0 {
-		return fmt.Errorf("the input has %d features, but needs at least num_heads (%d)", b.shape[1], t.NumHeads)
+	a := t.attention(cmp.Or(t.KeyDim, input[1]/t.NumHeads))
+	if a.KeyDim == 0 {
+		return nil, fmt.Errorf("the input has %d features, but needs at least num_heads (%d)", input[1], t.NumHeads)
 	}
-	a := t.attention(t.keyDim(b))
-	a.UseCausalMask = causal
 	if err := a.Validate(); err != nil {
-		return fmt.Errorf("%d input features give a head size of %d: %w", b.shape[1], a.KeyDim, err)
+		return nil, fmt.Errorf("%d input features give a head size of %d: %w", input[1], a.KeyDim, err)
 	}
-	return t.part(b, "self_attention", func() error { return b.inside(name, a) })
+	return a, nil
 }
-
-func (t *TransformerBlock) keyDim(b *builder) int { return cmp.Or(t.KeyDim, b.shape[1]/t.NumHeads) }
 
 func (t *TransformerBlock) attention(keyDim int) *MultiHeadAttention {
 	a := NewMultiHeadAttention(t.NumHeads, keyDim)
@@ -152,69 +156,49 @@ func (t *TransformerBlock) attention(keyDim int) *MultiHeadAttention {
 	return a
 }
 
-// feedForward appends the feed-forward sublayer.
-func (t *TransformerBlock) feedForward(b *builder) error {
-	values := b.shape[1]
-	return t.part(b, "feedforward", func() error {
-		if err := t.intermediate(b); err != nil {
-			return err
+// feedForward appends the feed-forward sublayer for the layer x with the given number of features. A gate is as in Shazeer 2020.
+func (t *TransformerBlock) feedForward(e *expansion, x string, features int) {
+	const intermediate = "feedforward_intermediate_dense"
+	t.sublayer(e, "feedforward", x, func(h string) {
+		if !t.Gated {
+			e.add(intermediate, t.dense(t.IntermediateDim, t.Activation))
+		} else {
+			if h == x { // the gradients of gate and intermediate layer are summed before that of the residual connection is added
+				h = e.add("feedforward_input", NewActivation("linear"))
+			}
+			gate := e.add("feedforward_gate_dense", t.dense(t.IntermediateDim, t.Activation))
+			up := e.add(intermediate, t.dense(t.IntermediateDim, "linear"), h)
+			e.add("feedforward_multiply", &Multiply{}, gate, up)
 		}
-		return t.dense(b, "feedforward_output_dense", values, "linear")
+		e.add("feedforward_output_dense", t.dense(features, "linear"))
 	})
 }
 
-// intermediate appends the hidden layer of the feed-forward network, with its gate if it has one (Shazeer 2020).
-func (t *TransformerBlock) intermediate(b *builder) error {
-	const name = "feedforward_intermediate_dense"
-	if !t.Gated {
-		return t.dense(b, name, t.IntermediateDim, t.Activation)
-	}
-	from := b.seal()
-	b.begin(nil, from)
-	if err := t.dense(b, "feedforward_gate_dense", t.IntermediateDim, t.Activation); err != nil {
-		return err
-	}
-	gate := b.seal()
-	b.begin(nil, from)
-	if err := t.dense(b, name, t.IntermediateDim, "linear"); err != nil {
-		return err
-	}
-	return b.combine(multiplying, []int{gate, b.seal()})
-}
-
-func (t *TransformerBlock) dense(b *builder, name string, units int, activation string) error {
-	d := NewDense(units, activation)
-	d.UseBias, d.KernelInitializer, d.BiasInitializer = t.UseBias, t.KernelInitializer, t.BiasInitializer
-	return b.inside(name, d)
-}
-
-// part appends a sublayer: its layers, dropout, a residual connection, and a normalization before or after them.
-func (t *TransformerBlock) part(b *builder, name string, layers func() error) error {
-	normalize := func() error { return b.inside(name+"_layer_norm", t.norm()) }
-	from := b.seal()
-	b.begin(nil, from)
+// sublayer appends a residual connection around the layers that body appends, with dropout, and with a normalization before or after it.
+// x names the last layer so far, and body gets the name of its own input. sublayer returns the name of its last layer.
+func (t *TransformerBlock) sublayer(e *expansion, name, x string, body func(h string)) string {
 	if t.NormalizeFirst {
-		if err := normalize(); err != nil {
-			return err
-		}
-	}
-	if err := layers(); err != nil {
-		return err
+		body(e.add(name+"_layer_norm", t.norm()))
+	} else {
+		body(x)
 	}
 	if t.LayerScale {
-		if err := b.inside(name+"_layer_scale", NewLayerScale()); err != nil {
-			return err
-		}
+		e.add(name+"_layer_scale", NewLayerScale())
 	}
 	if t.Dropout > 0 {
-		if err := b.inside(name+"_dropout", NewDropout(t.Dropout)); err != nil {
-			return err
-		}
+		e.add(name+"_dropout", NewDropout(t.Dropout))
 	}
-	if err := b.combine(adding, []int{b.seal(), from}); err != nil || t.NormalizeFirst {
-		return err
+	sum := e.add(name+"_add", &Add{}, e.last(), x)
+	if t.NormalizeFirst {
+		return sum
 	}
-	return normalize()
+	return e.add(name+"_layer_norm", t.norm())
+}
+
+func (t *TransformerBlock) dense(units int, activation string) *Dense {
+	d := NewDense(units, activation)
+	d.UseBias, d.KernelInitializer, d.BiasInitializer = t.UseBias, t.KernelInitializer, t.BiasInitializer
+	return d
 }
 
 func (t *TransformerBlock) norm() LayerSpec {
@@ -226,16 +210,4 @@ func (t *TransformerBlock) norm() LayerSpec {
 	n := NewLayerNormalization()
 	n.Epsilon, n.Center = t.LayerNormEpsilon, t.UseBias
 	return n
-}
-
-// inside appends a layer nested in the current one. Its name and its tensor names are prefixed with the current layer's.
-func (b *builder) inside(name string, l LayerSpec) error {
-	b.depth++
-	defer func() { b.depth-- }()
-	full := b.name + "/" + name
-	if err := b.layer(0, namedLayer{spec: l, name: full, frozen: b.frozen}); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	delete(b.layerOf, full) // no other layer can take or share it
-	return nil
 }

@@ -1,80 +1,25 @@
 package nn
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 
 	"pgregory.net/rapid"
 )
 
-// transformer is a transformer block made of the layers that it stands for. name is that of its attention's kind.
-func (tw *batchTwin) transformer(t *TransformerBlock, causal bool, x [][]float64, shape []int, sources []twinOutput) ([][]float64, []int) {
-	dense := func(units int, activation string) *Dense {
-		d := NewDense(units, activation)
-		d.UseBias = t.UseBias
-		return d
+// compose runs the layers that a composite stands for, with names of their own.
+func (tw *batchTwin) compose(c composite, inputs []twinOutput) ([][]float64, []int) {
+	defer func(outer map[string]twinOutput) { tw.outputs = outer }(tw.outputs)
+	tw.outputs = map[string]twinOutput{}
+	var shapes [][]int
+	for i, in := range inputs {
+		tw.outputs[blockInput(i)], shapes = in, append(shapes, in.shape)
 	}
-	part := func(x [][]float64, layers ...LayerSpec) [][]float64 {
-		norm := t.norm()
-		if t.NormalizeFirst {
-			layers = append([]LayerSpec{norm}, layers...)
-		}
-		if t.LayerScale {
-			layers = append(layers, NewLayerScale())
-		}
-		if t.Dropout > 0 {
-			layers = append(layers, NewDropout(t.Dropout))
-		}
-		layers = []LayerSpec{NewResidual(layers...)}
-		if !t.NormalizeFirst {
-			layers = append(layers, norm)
-		}
-		y, _ := tw.run(layers, x, shape)
-		return y
+	layers, err := c.expand(shapes)
+	if err != nil {
+		panic(err)
 	}
-	attention := t.attention(cmp.Or(t.KeyDim, shape[1]/t.NumHeads))
-	attention.UseCausalMask = causal
-	x = part(x, attention)
-	if len(sources) == 2 {
-		cross := *attention
-		cross.UseCausalMask, cross.Rotary = false, 0
-		x = part(x, &crossTwin{&cross, sources[1]})
-	}
-	if t.Gated {
-		product := &gatedTwin{parts: [2]LayerSpec{dense(t.IntermediateDim, t.Activation), dense(t.IntermediateDim, "linear")}}
-		return part(x, product, dense(shape[1], "linear")), shape
-	}
-	return part(x, dense(t.IntermediateDim, t.Activation), dense(shape[1], "linear")), shape
-}
-
-// gatedTwin is the product of the outputs of two layers.
-type gatedTwin struct {
-	Multiply
-	parts [2]LayerSpec
-}
-
-func (tw *batchTwin) gated(g *gatedTwin, x [][]float64, shape []int) ([][]float64, []int) {
-	gate, _ := tw.run(g.parts[:1], x, shape)
-	y, shape := tw.run(g.parts[1:], x, shape)
-	for i := range y {
-		for j := range y[i] {
-			if y[i][j] *= gate[i][j]; tw.mask != nil && !tw.mask[i][j/shape[1]] {
-				y[i][j] = 0
-			}
-		}
-	}
-	return y, shape
-}
-
-// crossTwin is attention to an output of an earlier layer.
-type crossTwin struct {
-	*MultiHeadAttention
-	to twinOutput
-}
-
-func (tw *batchTwin) cross(c *crossTwin, x [][]float64, shape []int) ([][]float64, []int) {
-	return tw.attend(c.MultiHeadAttention, x, shape, []twinOutput{{y: x, shape: shape, mask: tw.mask}, c.to})
+	return tw.run(layers, inputs[0].y, inputs[0].shape)
 }
 
 func (tw *batchTwin) rms(l *RMSNormalization, x [][]float64, c int) [][]float64 {
@@ -178,7 +123,9 @@ func drawnBlock(t *rapid.T, steps, at int) (layers []LayerSpec) {
 		b.RotaryScaling = rapid.SampledFrom([]RotaryScaling{{}, {Factor: 2}, {4, 1, 4, 64}}).Draw(t, "scaling")
 	}
 	b.Normalization = rapid.SampledFrom([]string{"layer_normalization", "rms_normalization"}).Draw(t, "normalization")
-	switch rapid.IntRange(0, 5).Draw(t, "block") {
+	switch rapid.IntRange(0, 6).Draw(t, "block") {
+	case 5:
+		return append(layers, drawnComposedBlock(t))
 	case 0:
 		p := NewPositionEmbedding(steps + few.Draw(t, "more steps"))
 		p.Trainable = yes.Draw(t, "learns")

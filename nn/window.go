@@ -48,8 +48,10 @@ func (b *builder) image(axes int) (h, w, c int, err error) {
 	return 0, 0, 0, fmt.Errorf("expected an input of shape height x width x channels, got %s: add a reshape layer before it, for example to [28, 28, 1]", shapeString(b.shape))
 }
 
-func (b *builder) wantSequence() error {
-	return fmt.Errorf("expected an input of shape timesteps x features, got %s: add an embedding or reshape layer before it", shapeString(b.shape))
+func (b *builder) wantSequence() error { return notASequence(b.shape) }
+
+func notASequence(shape []int) error {
+	return fmt.Errorf("expected an input of shape timesteps x features, got %s: add an embedding or reshape layer before it", shapeString(shape))
 }
 
 func (b *builder) wantVector() error {

@@ -52,17 +52,21 @@ func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 		IrVersion: cmp.Or(irVersions[opset], 8), ProducerName: "dlnode", ProducerVersion: o.Version, Graph: e.GraphProto,
 		OpsetImport: []*onnxpb.OperatorSetIdProto{{Version: int64(opset)}},
 	}}
-	v := e.inputs(m, spec.Inputs, prep)
-	if v, err = e.layers(spec.Layers, v); err != nil {
+	nodes, outputs, err := spec.Graph(prep.Input)
+	if err != nil {
+		return nil, err
+	}
+	values, err := e.nodes(nodes, e.inputs(m, spec.Inputs, prep))
+	if err != nil {
 		return nil, err
 	}
 	if len(spec.Outputs) == 0 {
-		e.output(m, "output", v, spec.Loss, prep.Preprocess.TargetColumns(), prep.ClassNames)
+		e.output(m, "output", values[outputs[0]], spec.Loss, prep.Preprocess.TargetColumns(), prep.ClassNames)
 	}
 	for i, o := range spec.Outputs {
 		label := prep.Labels[i]
 		others := func(c dataset.Column) bool { return c.Name != label.Name }
-		e.output(m, o.Layer, e.outputs[o.Layer], o.Loss, slices.DeleteFunc(slices.Clone(prep.Preprocess.TargetColumns()), others), label.ClassNames)
+		e.output(m, o.Layer, values[outputs[i]], o.Loss, slices.DeleteFunc(slices.Clone(prep.Preprocess.TargetColumns()), others), label.ClassNames)
 	}
 	m.describe(snap, prep)
 	return m, nil
@@ -130,16 +134,12 @@ func inputShape(layers []nn.LayerSpec, weights []checkpoint.Tensor) ([]int, erro
 	return nil, ErrShape
 }
 
-// exporter converts the layers of a model one by one.
+// exporter converts the primitive layers of a model one by one.
 type exporter struct {
 	*graph
 	network       *nn.Model
-	zeroAtPadding bool     // bidirectional layers output 0 at padded steps
-	rows          []nn.Row // of the layers that are not yet converted
-	depth         int      // nesting depth of the current layer
+	zeroAtPadding bool // bidirectional layers output 0 at padded steps
 	weights       []checkpoint.Tensor
-	specs         map[string]nn.LayerSpec // of the layers so far, by name
-	outputs       map[string]*value       // of the layers so far and of the inputs, by name
 }
 
 // newExporter returns an exporter for a network, after checking that the weights match it.
@@ -148,8 +148,7 @@ func newExporter(spec nn.Spec, prep *dataset.Preprocessing, weights []checkpoint
 	if err != nil {
 		return nil, err
 	}
-	e := &exporter{graph: newGraph(opset), network: network, zeroAtPadding: !repeatsAtPadding(spec), rows: network.Summary(), depth: 1, weights: weights,
-		specs: map[string]nn.LayerSpec{}, outputs: map[string]*value{}}
+	e := &exporter{graph: newGraph(opset), network: network, zeroAtPadding: !repeatsAtPadding(spec), weights: weights}
 	if err := e.checkWeights(); err != nil {
 		return nil, err
 	}
@@ -175,50 +174,25 @@ type site struct {
 	output  []int    // output shape of a sample
 }
 
-func (e *exporter) layers(all []nn.LayerSpec, in *value) (*value, error) {
-	for _, l := range all {
-		var err error
-		if in, err = e.layer(l, in); err != nil {
-			return nil, err
+// nodes converts the graph of a model, given the values of its inputs. It returns the value of each node.
+func (e *exporter) nodes(nodes []nn.Node, values []*value) ([]*value, error) {
+	for _, n := range nodes[len(values):] {
+		convert, ok := conversions[n.Layer.Kind()]
+		if !ok {
+			return nil, fmt.Errorf("layer %s: %s can't be exported", n.Name, n.Layer.Kind())
 		}
-	}
-	return in, nil
-}
-
-// layer converts one layer. in is the output of the previous one.
-func (e *exporter) layer(l nn.LayerSpec, in *value) (*value, error) {
-	rows := e.rows
-	own := slices.IndexFunc(rows, func(r nn.Row) bool { return r.Depth == e.depth }) // rows of nested layers come first
-	row := rows[own]
-	at := site{tensors: row.Name, in: []*value{in}, output: row.Output}
-	if len(row.Inputs) > 0 {
-		at.in = nil
-		for _, name := range row.Inputs {
-			at.in = append(at.in, e.outputs[name])
+		at := site{tensors: n.Name, output: n.Shape}
+		for _, i := range n.Inputs {
+			at.in = append(at.in, values[i])
 		}
+		e.scope = n.Name
+		v, err := convert(e, n.Layer, at)
+		if err != nil {
+			return nil, fmt.Errorf("layer %s: %w", n.Name, err)
+		}
+		values = append(values, v)
 	}
-	outer := e.scope
-	e.scope = row.Name
-	e.depth++
-	out, err := e.convert(l, at)
-	e.depth--
-	e.scope = outer
-	if err != nil {
-		return nil, fmt.Errorf("layer %s: %w", row.Name, err)
-	}
-	e.rows = rows[own+1:]
-	if _, again := e.outputs[row.Name]; !again {
-		e.specs[row.Name], e.outputs[row.Name] = l, out
-	}
-	return out, nil
-}
-
-func (e *exporter) convert(l nn.LayerSpec, at site) (*value, error) {
-	convert, ok := conversions[l.Kind()]
-	if !ok {
-		return nil, fmt.Errorf("%s can't be exported", l.Kind())
-	}
-	return convert(e, l, at)
+	return values, nil
 }
 
 // tensor returns a tensor of the layer, and whether it exists.

@@ -2,53 +2,61 @@ package onnx
 
 import (
 	"cmp"
+	"fmt"
 	"math"
-	"slices"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/nn"
 )
 
-func (e *exporter) multiHeadAttention(l *nn.MultiHeadAttention, at site) (*value, error) {
-	query := at.in[0]
-	values, keys := query, query
-	if len(at.in) > 1 {
-		values, keys = at.in[1], at.in[len(at.in)-1]
+// projection multiplies with the axes of a timestep merged.
+func (e *exporter) projection(l *nn.Projection, at site) (*value, error) {
+	in, units := at.in[0], volume(l.OutputShape)
+	x, features := e.asLast(in), volume(in.shape[1:])
+	if len(in.shape) > 2 {
+		x = e.reshape(x, in.shape[0], features)
 	}
-	return e.attend(l, at.tensors, query, values, keys), nil
+	kernel, _ := e.tensor(at, "kernel")
+	x = e.on("MatMul", x, e.floats(kernel.Name, []int{features, units}, kernel.Data))
+	if bias, ok := e.tensor(at, "bias"); ok {
+		x = e.on("Add", x, e.floats(bias.Name, []int{units}, bias.Data))
+	}
+	if len(at.output) > 2 {
+		x = e.reshape(x, at.output...)
+	}
+	return &value{shape: at.output, last: x, mask: in.mask}, nil
 }
 
-// attend converts an attention layer whose tensor names start with name.
+// dotProductAttention computes with the heads as the leading axis:
 //
 //	q [batch, heads, queries, dim]   k [batch, groups, dim, keys]   v [batch, groups, keys, dim]
 //
 // Heads that share keys are adjacent, so stacking the queries of a group gives one matrix product per group.
-func (e *exporter) attend(l *nn.MultiHeadAttention, name string, query, values, keys *value) *value {
-	groups, valueDim := cmp.Or(l.NumKeyValueHeads, l.NumHeads), cmp.Or(l.ValueDim, l.KeyDim)
-	steps, seen := query.shape[0], values.shape[0]
-	q := e.heads(query, name+"/query", l.NumHeads, l.KeyDim, l.Rotary, l.RotaryScaling)
-	k := e.heads(keys, name+"/key", groups, l.KeyDim, l.Rotary, l.RotaryScaling)
-	v := e.heads(values, name+"/value", groups, valueDim, 0, nn.RotaryScaling{})
-	q = e.on("Mul", q, e.scalar(float32(1/math.Sqrt(float64(l.KeyDim)))))
-	k = e.node("Transpose", []string{k}, integers("perm", 0, 1, 3, 2))
+func (e *exporter) dotProductAttention(l *nn.DotProductAttention, at site) (*value, error) {
+	query, keys, values := at.in[0], at.in[1], at.in[2]
+	steps, heads, dim := query.shape[0], query.shape[1], query.shape[2]
+	seen, groups, valueDim := values.shape[0], values.shape[1], values.shape[2]
+	transposed := func(x string, order ...int) string {
+		return e.node("Transpose", []string{x}, integers("perm", order...))
+	}
+	q := e.on("Mul", transposed(e.asLast(query), 0, 2, 1, 3), e.scalar(float32(1/math.Sqrt(float64(dim)))))
+	k, v := transposed(e.asLast(keys), 0, 2, 3, 1), transposed(e.asLast(values), 0, 2, 1, 3)
 	together := func(x string, width int) string { // the heads of a group
-		if groups == l.NumHeads {
+		if groups == heads {
 			return x
 		}
-		return e.reshape(x, groups, l.NumHeads/groups*steps, width)
+		return e.reshape(x, groups, heads/groups*steps, width)
 	}
 	apart := func(x string, width int) string {
-		if groups == l.NumHeads {
+		if groups == heads {
 			return x
 		}
-		return e.reshape(x, l.NumHeads, steps, width)
+		return e.reshape(x, heads, steps, width)
 	}
-	p := e.attentionWeights(apart(e.on("MatMul", together(q, l.KeyDim), k), seen), l.UseCausalMask, steps, seen, cmp.Or(values.mask, keys.mask))
+	p := e.attentionWeights(apart(e.on("MatMul", together(q, dim), k), seen), l.UseCausalMask, steps, seen, cmp.Or(values.mask, keys.mask))
 	y := apart(e.on("MatMul", together(p, seen), v), valueDim)
-	y = e.reshape(e.node("Transpose", []string{y}, integers("perm", 0, 2, 1, 3)), steps, l.NumHeads*valueDim)
-	return &value{shape: query.shape, last: e.project(y, name+"/attention_output", l.NumHeads*valueDim, query.shape[1]), mask: query.mask}
+	return &value{shape: at.output, last: transposed(y, 0, 2, 1, 3), mask: query.mask}, nil
 }
 
 // attentionWeights applies the masks and softmax to the scores. Masked keys get weight 0, even if all keys of a query are masked.
@@ -61,7 +69,7 @@ func (e *exporter) attentionWeights(scores string, causal bool, queries, keys in
 				triangle[i*keys+j] = 1
 			}
 		}
-		visible = e.floats(e.scope+"/causal", []int{queries, keys}, triangle)
+		visible = e.floats(fmt.Sprintf("constant/causal_%dx%d", queries, keys), []int{queries, keys}, triangle)
 	}
 	if m != nil {
 		real := e.on("Unsqueeze", e.cast(m.steps, onnxpb.TensorProto_FLOAT), e.ints(1, 2))
@@ -82,35 +90,16 @@ func (e *exporter) attentionWeights(scores string, causal bool, queries, keys in
 	return p
 }
 
-// heads returns a projection [batch, heads, steps, dim], with rotary position embeddings if wavelength is positive.
-func (e *exporter) heads(v *value, name string, heads, dim int, wavelength float64, scaling nn.RotaryScaling) string {
-	steps := v.shape[0]
-	x := e.reshape(e.project(e.asLast(v), name, v.shape[1], heads*dim), steps, heads, dim)
-	if wavelength > 0 {
-		x = e.rotated(x, steps, dim, wavelength, scaling)
-	}
-	return e.node("Transpose", []string{x}, integers("perm", 0, 2, 1, 3))
-}
-
-// project computes x·kernel + bias with the heads concatenated.
-func (e *exporter) project(x, name string, in, out int) string {
-	kernel, _ := checkpoint.Find(e.weights, name+"/kernel")
-	x = e.on("MatMul", x, e.floats(name+"/kernel", []int{in, out}, kernel.Data))
-	if bias, ok := checkpoint.Find(e.weights, name+"/bias"); ok {
-		x = e.on("Add", x, e.floats(name+"/bias", []int{out}, bias.Data))
-	}
-	return x
-}
-
-// rotated applies rotary embeddings to x [batch, steps, heads, dim] as x·cos + swapped·sin, where swapped has the two halves of each
-// vector exchanged and sin includes the sign.
-func (e *exporter) rotated(x string, steps, dim int, wavelength float64, scaling nn.RotaryScaling) string {
+// rotaryEmbedding computes x·cos + swapped·sin for x [batch, steps, heads, dim], where swapped has the two halves of each vector exchanged
+// and sin includes the sign. Layers with the same settings share the tables.
+func (e *exporter) rotaryEmbedding(l *nn.RotaryEmbedding, at site) (*value, error) {
+	x, steps, dim := e.asLast(at.in[0]), at.output[0], at.output[2]
 	turns, half := make([]float32, steps*dim), dim/2
-	kernel.RotaryScaling(scaling).Table(turns, dim, wavelength)
+	kernel.RotaryScaling(l.Scaling).Table(turns, dim, l.MaxWavelength)
 	var cos, sin []float32
 	for t := range steps {
 		c, s := turns[t*dim:][:half], turns[t*dim+half:][:half]
-		cos = slices.Concat(cos, c, c)
+		cos = append(append(cos, c...), c...)
 		for _, v := range s {
 			sin = append(sin, -v)
 		}
@@ -121,8 +110,9 @@ func (e *exporter) rotated(x string, steps, dim int, wavelength float64, scaling
 		other = append(other, (i+half)%dim)
 	}
 	table := func(name string, data []float32) string {
-		return e.floats(e.scope+"/"+name, []int{steps, 1, dim}, data)
+		return e.floats(fmt.Sprintf("constant/%s_%dx%d_%v_%v", name, steps, dim, l.MaxWavelength, l.Scaling), []int{steps, 1, dim}, data)
 	}
 	swapped := e.node("Gather", []string{x, e.ints(other...)}, integer("axis", 3))
-	return e.on("Add", e.on("Mul", x, table("cos", cos)), e.on("Mul", swapped, table("sin", sin)))
+	y := e.on("Add", e.on("Mul", x, table("cos", cos)), e.on("Mul", swapped, table("sin", sin)))
+	return &value{shape: at.output, last: y, mask: at.in[0].mask}, nil
 }

@@ -26,18 +26,18 @@ var numpy = map[onnxpb.TensorProto_DataType]string{
 	onnxpb.TensorProto_UINT8: "uint8", onnxpb.TensorProto_UINT16: "uint16",
 }
 
-// inputs appends the graph's inputs and their preprocessing. It returns the first input, which feeds the first layer.
-func (e *exporter) inputs(m *Model, parts []nn.Input, prep *dataset.Preprocessing) *value {
+// inputs appends the graph's inputs and their preprocessing. It returns their values.
+func (e *exporter) inputs(m *Model, parts []nn.Input, prep *dataset.Preprocessing) (values []*value) {
 	e.scope = dataName
 	if len(parts) == 0 {
 		parts = []nn.Input{{Name: dataName, Shape: prep.Input}}
 	}
 	lo := 0
 	for i, p := range parts {
-		e.outputs[p.Name] = e.input(m, p, lo, stepsOf(prep.Preprocess, i))
+		values = append(values, e.input(m, p, lo, stepsOf(prep.Preprocess, i)))
 		lo += volume(p.Shape)
 	}
-	return e.outputs[parts[0].Name]
+	return values
 }
 
 // stepsOf returns the preprocessing of input i. A table has one input per image column and per text column, and one for all other columns.

@@ -2,6 +2,7 @@ package onnx
 
 import (
 	"math"
+	"strings"
 
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -74,11 +75,12 @@ func (e *exporter) addPositions(at site, table []float32) *value {
 }
 
 // reversed computes x·tableᵀ with the table of an embedding layer (tied weights).
-func (e *exporter) reversed(l nn.LayerSpec, at site) *value {
-	if _, ok := l.(*nn.TokenAndPositionEmbedding); ok {
+func (e *exporter) reversed(l *nn.Shared, at site) (*value, error) {
+	at.tensors = at.tensors[:strings.LastIndexByte(at.tensors, '/')+1] + l.Layer
+	if _, ok := e.tensor(at, "embeddings"); !ok {
 		at.tensors += "/token_embedding"
 	}
 	in := at.in[0]
 	table := e.node("Transpose", []string{e.constantOf(at, "embeddings")}, integers("perm", 1, 0))
-	return &value{shape: at.output, last: e.on("MatMul", e.asLast(in), table), mask: in.mask}
+	return &value{shape: at.output, last: e.on("MatMul", e.asLast(in), table), mask: in.mask}, nil
 }

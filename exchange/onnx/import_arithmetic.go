@@ -121,7 +121,7 @@ func (r *importer) affine(n *node, x *term, factor, shift []float32) (*term, err
 		return x, nil
 	}
 	switch {
-	case x.data && r.uses[x.name] == 1 && len(factor) == 1 && math.Abs(float64(factor[0])*255-1) < 1e-6:
+	case x.data && r.uses[x.name] == 1 && len(factor) == 1 && math.Abs(float64(float64(factor[0])*255)-1) < 1e-6:
 		r.note("the file divides pixels by 255; this is omitted, because dlnode already does it when it loads images")
 		r.pixels = true
 		return &term{layer: x.layer, order: x.order, shape: x.shape}, nil

@@ -7,68 +7,63 @@ import (
 // conversion appends the operators of a layer.
 type conversion func(e *exporter, l nn.LayerSpec, at site) (*value, error)
 
-// conversions maps each layer kind of package nn to its conversion. It is set in init because container layers refer to it.
-var conversions map[string]conversion
-
-func init() {
-	conversions = map[string]conversion{
-		"activation":                   of((*exporter).activation),
-		"add":                          of(joining[*nn.Add]("Sum")),
-		"average":                      of(joining[*nn.Average]("Mean")),
-		"average_pooling1d":            of((*exporter).averagePooling1D),
-		"average_pooling2d":            of((*exporter).averagePooling2D),
-		"batch_normalization":          of((*exporter).batchNormalization),
-		"bidirectional":                of((*exporter).bidirectional),
-		"concat":                       of((*exporter).concat),
-		"conv1d":                       of((*exporter).conv1D),
-		"conv2d":                       of((*exporter).conv2D),
-		"conv2d_transpose":             of((*exporter).conv2DTranspose),
-		"cropping1d":                   of((*exporter).cropping1D),
-		"cropping2d":                   of((*exporter).cropping2D),
-		"dense":                        of((*exporter).dense),
-		"depthwise_conv2d":             of((*exporter).depthwiseConv2D),
-		"dropout":                      of(same[*nn.Dropout]),
-		"embedding":                    of((*exporter).embedding),
-		"flatten":                      of((*exporter).flatten),
-		"global_average_pooling1d":     of((*exporter).maskedAverage),
-		"global_average_pooling2d":     of(globalPooling[*nn.GlobalAveragePooling2D]("GlobalAveragePool")),
-		"global_max_pooling1d":         of(globalPooling[*nn.GlobalMaxPooling1D]("GlobalMaxPool")),
-		"global_max_pooling2d":         of(globalPooling[*nn.GlobalMaxPooling2D]("GlobalMaxPool")),
-		"gru":                          of((*exporter).gru),
-		"layer_normalization":          of((*exporter).layerNormalization),
-		"layer_scale":                  of((*exporter).layerScale),
-		"leaky_relu":                   of((*exporter).leakyReLU),
-		"lstm":                         of((*exporter).lstm),
-		"max_pooling1d":                of((*exporter).maxPooling1D),
-		"max_pooling2d":                of((*exporter).maxPooling2D),
-		"maximum":                      of(joining[*nn.Maximum]("Max")),
-		"multi_head_attention":         of((*exporter).multiHeadAttention),
-		"multiply":                     of(joining[*nn.Multiply]("Mul")),
-		"normalization":                of((*exporter).normalization),
-		"patch_position_embedding":     of((*exporter).patchPositionEmbedding),
-		"permute":                      of((*exporter).permute),
-		"position_embedding":           of((*exporter).positionEmbedding),
-		"prelu":                        of((*exporter).prelu),
-		"repeat_vector":                of((*exporter).repeatVector),
-		"rescaling":                    of((*exporter).rescaling),
-		"reshape":                      of((*exporter).reshaped),
-		"residual":                     of((*exporter).residual),
-		"rms_normalization":            of((*exporter).rmsNormalization),
-		"separable_conv1d":             of((*exporter).separableConv1D),
-		"separable_conv2d":             of((*exporter).separableConv2D),
-		"shared":                       of((*exporter).shared),
-		"sine_position_encoding":       of((*exporter).sinePositionEncoding),
-		"spatial_dropout2d":            of(same[*nn.SpatialDropout2D]),
-		"subtract":                     of(joining[*nn.Subtract]("Sub")),
-		"token_and_position_embedding": of((*exporter).tokenAndPositionEmbedding),
-		"token_pooling":                of((*exporter).tokenPooling),
-		"transformer_decoder":          of((*exporter).transformerDecoder),
-		"transformer_encoder":          of((*exporter).transformerEncoder),
-		"up_sampling1d":                of((*exporter).upSampling1D),
-		"up_sampling2d":                of((*exporter).upSampling2D),
-		"zero_padding1d":               of((*exporter).zeroPadding1D),
-		"zero_padding2d":               of((*exporter).zeroPadding2D),
-	}
+// conversions maps each kind of primitive layer to its conversion: see [nn.Spec.Graph].
+var conversions = map[string]conversion{
+	"activation":                   of((*exporter).activation),
+	"add":                          of(joining[*nn.Add]("Sum")),
+	"average":                      of(joining[*nn.Average]("Mean")),
+	"average_pooling1d":            of((*exporter).averagePooling1D),
+	"average_pooling2d":            of((*exporter).averagePooling2D),
+	"batch_normalization":          of((*exporter).batchNormalization),
+	"bidirectional":                of((*exporter).bidirectional),
+	"concat":                       of((*exporter).concat),
+	"conv1d":                       of((*exporter).conv1D),
+	"conv2d":                       of((*exporter).conv2D),
+	"conv2d_transpose":             of((*exporter).conv2DTranspose),
+	"cropping1d":                   of((*exporter).cropping1D),
+	"cropping2d":                   of((*exporter).cropping2D),
+	"dense":                        of((*exporter).dense),
+	"depthwise_conv2d":             of((*exporter).depthwiseConv2D),
+	"dot_product_attention":        of((*exporter).dotProductAttention),
+	"dropout":                      of(same[*nn.Dropout]),
+	"embedding":                    of((*exporter).embedding),
+	"flatten":                      of((*exporter).flatten),
+	"global_average_pooling1d":     of((*exporter).maskedAverage),
+	"global_average_pooling2d":     of(globalPooling[*nn.GlobalAveragePooling2D]("GlobalAveragePool")),
+	"global_max_pooling1d":         of(globalPooling[*nn.GlobalMaxPooling1D]("GlobalMaxPool")),
+	"global_max_pooling2d":         of(globalPooling[*nn.GlobalMaxPooling2D]("GlobalMaxPool")),
+	"gru":                          of((*exporter).gru),
+	"layer_normalization":          of((*exporter).layerNormalization),
+	"layer_scale":                  of((*exporter).layerScale),
+	"leaky_relu":                   of((*exporter).leakyReLU),
+	"lstm":                         of((*exporter).lstm),
+	"max_pooling1d":                of((*exporter).maxPooling1D),
+	"max_pooling2d":                of((*exporter).maxPooling2D),
+	"maximum":                      of(joining[*nn.Maximum]("Max")),
+	"multiply":                     of(joining[*nn.Multiply]("Mul")),
+	"normalization":                of((*exporter).normalization),
+	"patch_position_embedding":     of((*exporter).patchPositionEmbedding),
+	"permute":                      of((*exporter).permute),
+	"position_embedding":           of((*exporter).positionEmbedding),
+	"prelu":                        of((*exporter).prelu),
+	"projection":                   of((*exporter).projection),
+	"repeat_vector":                of((*exporter).repeatVector),
+	"rescaling":                    of((*exporter).rescaling),
+	"reshape":                      of((*exporter).reshaped),
+	"rms_normalization":            of((*exporter).rmsNormalization),
+	"rotary_embedding":             of((*exporter).rotaryEmbedding),
+	"separable_conv1d":             of((*exporter).separableConv1D),
+	"separable_conv2d":             of((*exporter).separableConv2D),
+	"shared":                       of((*exporter).reversed),
+	"sine_position_encoding":       of((*exporter).sinePositionEncoding),
+	"spatial_dropout2d":            of(same[*nn.SpatialDropout2D]),
+	"subtract":                     of(joining[*nn.Subtract]("Sub")),
+	"token_and_position_embedding": of((*exporter).tokenAndPositionEmbedding),
+	"token_pooling":                of((*exporter).tokenPooling),
+	"up_sampling1d":                of((*exporter).upSampling1D),
+	"up_sampling2d":                of((*exporter).upSampling2D),
+	"zero_padding1d":               of((*exporter).zeroPadding1D),
+	"zero_padding2d":               of((*exporter).zeroPadding2D),
 }
 
 // of adapts a function for one layer type to a conversion.
@@ -174,44 +169,6 @@ func (e *exporter) concatenate(values []*value, shape []int) *value {
 	})
 }
 
-func (e *exporter) residual(l *nn.Residual, at site) (*value, error) {
-	branches, err := e.parts(l, at.in[0])
-	if err != nil {
-		return nil, err
-	}
-	return e.join("Sum", branches, at.output), nil
-}
-
-func (e *exporter) concat(l *nn.Concat, at site) (*value, error) {
-	branches := at.in
-	if len(l.Branches) > 0 {
-		var err error
-		if branches, err = e.parts(l, at.in[0]); err != nil {
-			return nil, err
-		}
-	}
-	return e.concatenate(branches, at.output), nil
-}
-
-// parts converts the branches of a container, which all have the same input.
-func (e *exporter) parts(l nn.Container, in *value) (branches []*value, err error) {
-	for _, p := range l.Parts() {
-		out, err := e.layers(p.Layers, in)
-		if err != nil {
-			return nil, err
-		}
-		branches = append(branches, out)
-	}
-	return branches, nil
-}
-
-func (e *exporter) shared(l *nn.Shared, at site) (*value, error) {
-	at.tensors = l.Layer
-	if l.Reverse {
-		return e.reversed(e.specs[l.Layer], at), nil
-	}
-	if _, again := e.specs[l.Layer].(*nn.Shared); !again {
-		return e.convert(e.specs[l.Layer], at)
-	}
-	return e.shared(e.specs[l.Layer].(*nn.Shared), at)
+func (e *exporter) concat(_ *nn.Concat, at site) (*value, error) {
+	return e.concatenate(at.in, at.output), nil
 }

@@ -123,7 +123,26 @@ def translation(x):
     return last(decoder(there, source, decoder_padding_mask=mask, encoder_padding_mask=mask)), [*e.weights, *places.weights, *in_order(encoder, True), *in_order(decoder, False), *last.weights]
 
 
+def composed(x):
+    """Causal attention with normalized queries and keys, and one key-value head."""
+    e, last = K.Embedding(7, 6), K.Dense(7, activation="softmax")
+    query, key, value = (K.EinsumDense("btf,fhd->bthd", (None, heads, 4), bias_axes="hd") for heads in (2, 1, 1))
+    output, norms = K.EinsumDense("bthd,hdf->btf", (None, 6), bias_axes="f"), [K.RMSNormalization() for _ in range(2)]
+    h = e(x)
+    q, k = (H.RotaryEmbedding(100)(norm(p(h))) for norm, p in zip(norms, (query, key)))
+
+    def attend(qkv):  # keras.ops.dot_product_attention computes in float32
+        return torch.nn.functional.scaled_dot_product_attention(*(t.transpose(1, 2) for t in qkv), is_causal=True, enable_gqa=True).transpose(1, 2)
+
+    out = last(h + output(K.Lambda(attend, output_shape=q.shape[1:])([q, k, value(h)])))
+    return out, [w for layer in (e, query, norms[0], key, norms[1], value, output, last) for w in layer.weights]
+
+
 def main():
+    heads = [layer for name, n in (("q", 2), ("k", 1)) for layer in (
+        L("projection", output_shape=[n, 4], inputs="input"), L("rms_normalization"), L("rotary_embedding", max_wavelength=100, name=name))]
+    primitives = [*heads, L("projection", output_shape=[1, 4], inputs="input", name="v"), L("dot_product_attention", use_causal_mask=True, inputs="q, k, v"),
+                  L("projection", output_shape=[6], name="output"), L("add", inputs="input, output")]
     block = L("transformer_decoder", intermediate_dim=5, num_heads=2, activation="gelu", normalize_first=True)
     cases = [
         case("transformer_encoder of padded sequences", 5,
@@ -137,6 +156,9 @@ def main():
               L("transformer_encoder", intermediate_dim=5, num_heads=2, normalize_first=True, name="source"),
               L("transformer_decoder", intermediate_dim=5, num_heads=2, inputs="text, source"), L("dense", units=4, activation="softmax")],
              translation, 7, 4, True),
+        case("a block of primitive layers", 5,
+             [L("embedding", input_dim=7, output_dim=6), L("block", layers=primitives), L("dense", units=7, activation="softmax")],
+             composed, 7, 7, True, padded=False),
     ]
     lines = [json.dumps(c, separators=(",", ":")) for c in cases]
     pathlib.Path(__file__).with_suffix(".json").write_text('{"cases":[\n' + ",\n".join(lines) + "\n]}\n")
