@@ -6,8 +6,9 @@
 //	                       job ── Load ──► training ──► checkpoint ── Export ──► directory
 //
 // A family is one function in one file. It reads config.json, lists the layers, and lists in a table where the published files store
-// each of their tensors. That table serves both directions. Every setting of a directory is applied, known to be harmless, or rejected
-// by name: see [settings].
+// each of their tensors. That table serves both directions. If no layer of package nn is the family's transformer block, the family
+// composes it from primitive layers: see [block]. Every setting of a directory is applied, known to be harmless, or rejected by name: see
+// [settings].
 //
 // The families are used only when a run starts. An expanded job holds the layers and an [Origin], from which the model is exported, so a
 // later change of a family changes no run that has begun.

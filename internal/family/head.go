@@ -1,7 +1,6 @@
 package family
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -127,6 +126,3 @@ func outputActivation(loss string) string {
 	}
 	return "linear"
 }
-
-// blockName returns the name of the i-th transformer block, from 0.
-func blockName(i int) string { return fmt.Sprintf("block_%d", i) }

@@ -1,6 +1,7 @@
 package family
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,11 +27,30 @@ func llama(d *directory, n *network) {
 
 // llamaBackbone adds all layers of a model with Llama's architecture and tensor names.
 func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
+	n.llamaStack(d, 0, func(t nn.TransformerBlock, theirs string) {
+		t.UseBias, t.QKVBias, t.Dropout = bias, qkvBias, n.dropout
+		n.add(&nn.TransformerDecoder{TransformerBlock: t})
+		ours := t.Name + "/"
+		n.tensor(theirs+"input_layernorm.weight", nil, ours+"self_attention_layer_norm/scale")
+		n.linearWith(theirs+"self_attn.q_proj", ours+"self_attention/query", bias || qkvBias)
+		n.linearWith(theirs+"self_attn.k_proj", ours+"self_attention/key", bias || qkvBias)
+		n.linearWith(theirs+"self_attn.v_proj", ours+"self_attention/value", bias || qkvBias)
+		n.linearWith(theirs+"self_attn.o_proj", ours+"self_attention/attention_output", bias)
+		n.tensor(theirs+"post_attention_layernorm.weight", nil, ours+"feedforward_layer_norm/scale")
+		n.linearWith(theirs+"mlp.gate_proj", ours+"feedforward_gate_dense", bias)
+		n.linearWith(theirs+"mlp.up_proj", ours+"feedforward_intermediate_dense", bias)
+		n.linearWith(theirs+"mlp.down_proj", ours+"feedforward_output_dense", bias)
+	})
+}
+
+// llamaStack adds what Llama's descendants have in common: the embeddings, the last normalization and the head. It calls addBlock for each
+// block between them, with its name and settings and with the prefix of its published tensors. headDim is the default of head_dim; 0 means
+// the width divided by the number of heads.
+func (n *network) llamaStack(d *directory, headDim int, addBlock func(t nn.TransformerBlock, published string)) {
 	c := d.config
 	c.harmless("attention_dropout")
 	n.Head, n.Width = Language, c.size("hidden_size", 0)
-	base, block := n.base("model."), llamaBlock(c, n.Width)
-	block.UseBias, block.QKVBias, block.Dropout = bias, qkvBias, n.dropout
+	base, block := n.base("model."), llamaBlock(c, n.Width, headDim)
 	n.ignore("rotary_emb.inv_freq")
 
 	tokens := nn.NewEmbedding(c.size("vocab_size", 0), n.Width)
@@ -40,24 +60,7 @@ func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
 
 	for i := range c.count("num_hidden_layers", 0) {
 		block.Name = blockName(i)
-		n.add(&nn.TransformerDecoder{TransformerBlock: block})
-		theirs := fmt.Sprintf("%slayers.%d.", base, i)
-		linear := func(published, ours string, hasBias bool) {
-			if ours = block.Name + "/" + ours; hasBias {
-				n.linear(theirs+published, ours)
-			} else {
-				n.tensor(theirs+published+".weight", linearAxes, ours+"/kernel")
-			}
-		}
-		n.tensor(theirs+"input_layernorm.weight", nil, block.Name+"/self_attention_layer_norm/scale")
-		linear("self_attn.q_proj", "self_attention/query", bias || qkvBias)
-		linear("self_attn.k_proj", "self_attention/key", bias || qkvBias)
-		linear("self_attn.v_proj", "self_attention/value", bias || qkvBias)
-		linear("self_attn.o_proj", "self_attention/attention_output", bias)
-		n.tensor(theirs+"post_attention_layernorm.weight", nil, block.Name+"/feedforward_layer_norm/scale")
-		linear("mlp.gate_proj", "feedforward_gate_dense", bias)
-		linear("mlp.up_proj", "feedforward_intermediate_dense", bias)
-		linear("mlp.down_proj", "feedforward_output_dense", bias)
+		addBlock(block, fmt.Sprintf("%slayers.%d.", base, i))
 	}
 
 	norm := nn.NewRMSNormalization()
@@ -68,14 +71,14 @@ func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
 }
 
 // llamaBlock reads the settings that all blocks share.
-func llamaBlock(c *settings, width int) nn.TransformerBlock {
+func llamaBlock(c *settings, width, headDim int) nn.TransformerBlock {
 	b := nn.NewTransformerDecoder(c.size("intermediate_size", 0), c.size("num_attention_heads", 0)).TransformerBlock
 	b.Gated, b.NormalizeFirst, b.Normalization = true, true, "rms_normalization"
 	b.Activation, b.LayerNormEpsilon = c.activation("hidden_act", "silu"), c.number("rms_norm_eps", 1e-6, minEpsilon, 1)
 	if b.NumKeyValueHeads = c.size("num_key_value_heads", b.NumHeads); b.NumHeads%b.NumKeyValueHeads != 0 {
 		c.reject("num_key_value_heads", "a divisor of num_attention_heads (%d)", b.NumHeads)
 	}
-	if b.KeyDim = c.size("head_dim", width/b.NumHeads); b.KeyDim%2 != 0 {
+	if b.KeyDim = c.size("head_dim", cmp.Or(headDim, width/b.NumHeads)); b.KeyDim%2 != 0 {
 		c.reject("head_dim", "an even number")
 	}
 	b.Rotary, b.RotaryScaling = rotary(c)

@@ -8,12 +8,17 @@ func init() { register("qwen2", qwen2) }
 func qwen2(d *directory, n *network) {
 	c := d.config
 	c.only("use_mrope", false)
+	rejectSlidingWindow(c)
+	n.exportAs("Qwen2ForCausalLM")
+	n.Length = c.size("max_position_embeddings", 32768)
+	n.llamaBackbone(d, false, true)
+}
+
+// rejectSlidingWindow rejects the settings with which a Qwen model limits attention to a window.
+func rejectSlidingWindow(c *settings) {
 	c.only("use_sliding_window", false)
 	c.harmless("sliding_window", "max_window_layers") // they apply only with use_sliding_window
 	if slices.ContainsFunc(get[[]string](c, "layer_types", nil), func(kind string) bool { return kind != "full_attention" }) {
 		c.reject("layer_types", "only full_attention")
 	}
-	n.exportAs("Qwen2ForCausalLM")
-	n.Length = c.size("max_position_embeddings", 32768)
-	n.llamaBackbone(d, false, true)
 }

@@ -36,9 +36,14 @@ func (n *network) tensor(published string, axes []int, ours ...string) {
 }
 
 // linear adds the weight and the bias of a torch.nn.Linear.
-func (n *network) linear(published, ours string) {
+func (n *network) linear(published, ours string) { n.linearWith(published, ours, true) }
+
+// linearWith is linear for a module that may have no bias.
+func (n *network) linearWith(published, ours string, bias bool) {
 	n.tensor(published+".weight", linearAxes, ours+"/kernel")
-	n.tensor(published+".bias", nil, ours+"/bias")
+	if bias {
+		n.tensor(published+".bias", nil, ours+"/bias")
+	}
 }
 
 // norm adds the weight and the bias of a normalization layer.
