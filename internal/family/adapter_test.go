@@ -77,6 +77,7 @@ func TestAnAdapterTurnsThePublishedModelIntoTheExportedOne(t *testing.T) {
 	t.Parallel()
 	for name, layers := range map[string][]string{
 		"llama": {"query", "key", "value", "attention_output", "feedforward_*"},
+		"qwen3": {"query", "key", "value", "attention_output", "feedforward_*"},
 		"gpt2":  {"query", "value", "feedforward_output_dense"},
 		"bert":  {"query", "value"},
 	} {
