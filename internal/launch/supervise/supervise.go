@@ -30,6 +30,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Config says how a Supervisor starts its nodes. Command and LogDir are required.
@@ -68,7 +70,7 @@ type Supervisor struct {
 	mail  []func(now time.Time)
 	known map[string]bool
 	over  bool
-	wake  chan struct{}
+	wake  notify.Signal
 
 	done    chan struct{} // closed when all nodes have ended and their events were reported
 	reports []Report      // set before done is closed
@@ -89,7 +91,7 @@ func Start(cfg Config, ids ...string) (*Supervisor, error) {
 	}
 	s := &Supervisor{
 		cfg: cfg, machine: newMachine(cfg.Policy), running: map[string]*process{}, oom: newOOMKills(os.DirFS("/")),
-		known: map[string]bool{}, wake: make(chan struct{}, 1), done: make(chan struct{}),
+		known: map[string]bool{}, wake: notify.NewSignal(), done: make(chan struct{}),
 	}
 	for _, id := range ids {
 		if err := s.Add(id); err != nil {
@@ -176,10 +178,7 @@ func (s *Supervisor) post(f func(now time.Time)) {
 // postLocked never blocks: callbacks may call it.
 func (s *Supervisor) postLocked(f func(now time.Time)) {
 	s.mail = append(s.mail, f)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Send()
 }
 
 func (s *Supervisor) take() []func(now time.Time) {

@@ -40,7 +40,7 @@ func (t *Tuner) join(ctx context.Context, one *trial) error {
 func (t *Tuner) attend(ctx context.Context, one *trial) {
 	for {
 		t.mu.Lock()
-		w, changed := t.look(), t.changed
+		w, changed := t.look(), t.changed.Next()
 		t.mu.Unlock()
 		if w.Verb == tune.Train || w.Verb == tune.Add {
 			return

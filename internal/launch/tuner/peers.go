@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -23,7 +24,7 @@ type peers struct {
 	t      *Tuner
 	gossip *cluster.Gossip
 	mail   chan []byte   // messages of others
-	wake   chan struct{} // there is something to send
+	wake   notify.Signal // there is something to send
 
 	// The mutex of the Tuner guards these.
 	unsent []tune.Result
@@ -39,7 +40,7 @@ const (
 // connect finds the other workers. It returns when it has their results, or after a timeout.
 func (t *Tuner) connect(ctx context.Context, cfg cluster.Config) (*peers, error) {
 	p := &peers{
-		t: t, mail: make(chan []byte, 1024), wake: make(chan struct{}, 1), known: map[string]view.Node{}, lack: map[string]view.Node{},
+		t: t, mail: make(chan []byte, 1024), wake: notify.NewSignal(), known: map[string]view.Node{}, lack: map[string]view.Node{},
 	}
 	run := sha256.Sum256(fmt.Appendf(nil, "%s %+v", t.cfg.Search.ID(), t.origin))
 	cfg.Label = fmt.Sprintf("tune/%x", run[:16]) // keeps other searches on the network apart
@@ -92,19 +93,11 @@ func (p *peers) event(e cluster.Event) {
 	switch e.Kind {
 	case cluster.Up:
 		p.known[name], p.lack[name] = e.Fact.Node(), e.Fact.Node()
-		p.ring()
+		p.wake.Send()
 	case cluster.Left, cluster.Failed:
 		delete(p.known, name)
 		p.t.board.Gone(name)
-		p.t.notify()
-	}
-}
-
-// ring wakes tell up.
-func (p *peers) ring() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
+		p.t.changed.Send()
 	}
 }
 
@@ -147,7 +140,7 @@ func (p *peers) take(m tune.Message) (twice []*trial, err error) {
 	t := p.t
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	defer t.notify()
+	defer t.changed.Send()
 	news, lacks, errs := t.board.Hear(m)
 	for _, err := range errs {
 		t.cfg.Warn(err)
@@ -159,7 +152,7 @@ func (p *peers) take(m tune.Message) (twice []*trial, err error) {
 	}
 	if n, ok := p.known[m.From]; ok && lacks {
 		p.lack[m.From] = n
-		p.ring()
+		p.wake.Send()
 	}
 	for _, r := range t.running {
 		if known, ok := t.board.Get(r.number); ok && known.Ended() || t.board.Yields(r.announcement()) {
@@ -171,17 +164,10 @@ func (p *peers) take(m tune.Message) (twice []*trial, err error) {
 
 // talk sends messages until ctx ends.
 func (p *peers) talk(ctx context.Context) error {
-	tick := time.NewTicker(tellEvery)
-	defer tick.Stop()
-	for {
+	for p.tell(); notify.Wait(ctx, p.wake, tellEvery); {
 		p.tell()
-		select {
-		case <-p.wake:
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }
 
 // tell sends new results to all peers, and the whole list to those that are missing some.

@@ -202,17 +202,17 @@ func (r *trial) remember() {
 	}
 	for _, rec := range j.Records {
 		if rec.T == "epoch" && !rec.Flawed {
-			for _, v := range rec.Values {
-				r.epoch(rec.Epoch, v.Name, float64(v.Value))
-			}
+			r.epoch(rec.Epoch, rec.Values)
 		}
 	}
 }
 
-// epoch notes a number after an epoch if it is the objective. Epochs that come before those that are known are repeated ones.
-func (r *trial) epoch(epoch int, name string, value float64) {
-	if name == r.t.cfg.Search.Objective.Name && epoch == len(r.curve)+1 {
-		r.curve = append(r.curve, r.scored(value))
+// epoch notes the objective among the values of an epoch. Epochs that come before those that are known are repeated ones.
+func (r *trial) epoch(epoch int, values []train.Value) {
+	for _, v := range values {
+		if v.Name == r.t.cfg.Search.Objective.Name && epoch == len(r.curve)+1 {
+			r.curve = append(r.curve, r.scored(float64(v.Value)))
+		}
 	}
 }
 
@@ -264,7 +264,7 @@ func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
 		Job: j, Data: cfg.Data.Env, Dir: dir.Node(id), Checkpoints: dir.Checkpoints(), Threads: cfg.Threads, Gossip: cluster.Config{Name: id},
 		Line: func(l train.Line) {
 			if l.Epoch != nil {
-				r.EndEpoch(fleet.DisplayEpoch(l.Epoch))
+				r.EndEpoch(*l.Epoch)
 			}
 		},
 	})
@@ -378,12 +378,10 @@ func (r *trial) Progress(p ui.Progress) {
 }
 
 // EndEpoch notes the objective, and pauses the trial if the stopping rule says so.
-func (r *trial) EndEpoch(e ui.Epoch) {
+func (r *trial) EndEpoch(e train.EpochEnd) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, v := range e.Values {
-		r.epoch(e.Epoch, v.Name, v.Value)
-	}
+	r.epoch(e.Epoch, e.Values)
 	r.judge()
 }
 

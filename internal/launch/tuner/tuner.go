@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -68,8 +69,8 @@ type Tuner struct {
 
 	mu      sync.Mutex
 	board   *tune.Board
-	running map[int]*trial // of this machine, by number
-	changed chan struct{}  // closed and replaced when board or running have changed
+	running map[int]*trial   // of this machine, by number
+	changed notify.Broadcast // board or running have changed
 	pruned  map[int]bool
 	peers   *peers // nil without others
 	apart   bool   // it takes no part in trials of other machines
@@ -82,7 +83,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 	if cfg.Gossip != nil {
 		name = view.Node{ID: cfg.Gossip.Name, Incarnation: cfg.Gossip.Incarnation}.String()
 	}
-	t := &Tuner{cfg: cfg, board: tune.NewBoard(name), running: map[int]*trial{}, changed: make(chan struct{}), pruned: map[int]bool{}}
+	t := &Tuner{cfg: cfg, board: tune.NewBoard(name), running: map[int]*trial{}, pruned: map[int]bool{}}
 	t.data = &searchData{loader: cfg.Data}
 	defer func() { err = errors.Join(err, t.data.close()) }()
 	if t.origin, err = t.data.fit(ctx, cfg.Search, cfg.Dir); err != nil {
@@ -165,11 +166,7 @@ func (t *Tuner) work(ctx context.Context) error {
 		case next.verb == tune.Join:
 			err = t.join(ctx, next.trial)
 		default:
-			select {
-			case <-next.changed:
-			case <-time.After(lookEvery):
-			case <-ctx.Done():
-			}
+			notify.Wait(ctx, next.changed, lookEvery)
 		}
 		if err != nil {
 			return err
@@ -187,7 +184,7 @@ func (t *Tuner) next() (assignment, error) {
 	defer t.mu.Unlock()
 	for {
 		w := t.look()
-		next := assignment{verb: w.Verb, trial: t.running[w.Trial], changed: t.changed}
+		next := assignment{verb: w.Verb, trial: t.running[w.Trial], changed: t.changed.Next()}
 		switch {
 		case w.Verb == tune.Add:
 			if err := t.learn(w.Result, 0); err != nil {
@@ -222,7 +219,7 @@ func (t *Tuner) look() tune.Work {
 func (t *Tuner) announce(news ...tune.Result) {
 	if t.peers != nil {
 		t.peers.unsent = append(t.peers.unsent, news...)
-		t.peers.ring()
+		t.peers.wake.Send()
 	}
 }
 
@@ -243,7 +240,7 @@ func (t *Tuner) train(ctx context.Context, one *trial) error {
 	delete(t.running, one.number)
 	close(one.over)
 	t.announce()
-	t.notify()
+	t.changed.Send()
 	if err != nil || r == nil { // without a result it was interrupted, or has yielded to another machine
 		return err
 	}
@@ -272,14 +269,8 @@ func (t *Tuner) keep(r tune.Result, took time.Duration) error {
 		t.cfg.Ended(t.ended(r, took))
 		t.prune()
 	}
-	t.notify()
+	t.changed.Send()
 	return nil
-}
-
-// notify wakes all waiting workers up. The caller holds mu.
-func (t *Tuner) notify() {
-	close(t.changed)
-	t.changed = make(chan struct{})
 }
 
 func (t *Tuner) ended(r tune.Result, took time.Duration) Ended {

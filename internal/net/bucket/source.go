@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Source reads packed data from a bucket. It is a pack.Source, like those in package dataset/pack for web servers and other nodes.
@@ -71,10 +73,7 @@ func (s Source) again(ctx context.Context, f func() error) error {
 		if err == nil || n == 4 || ctx.Err() != nil || errors.As(err, new(final)) || Lasting(err) {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, nil, pause)
 	}
 }
 

@@ -1,11 +1,7 @@
-// Package bridge gives this module's packages access to an internal value within a public type, without adding an exported name to
-// that type. The public type embeds a [Hidden] under an unexported alias, and [Of] returns the value.
+// Package bridge forwards to internal/sys/bridge.
 package bridge
 
-// Hidden holds a value that only [Of] can reach.
-type Hidden[T any] struct{ value T }
+import "github.com/dlnode/dlnode/internal/sys/bridge"
 
-func (h *Hidden[T]) get() *T { return &h.value }
-
-// Of returns the hidden value of v, a pointer to a struct that embeds a Hidden.
-func Of[T any](v interface{ get() *T }) *T { return v.get() }
+// Of returns the hidden value of v.
+func Of[T any](v bridge.Holder[T]) *T { return bridge.Of(v) }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Writer appends records to a journal on a separate goroutine, since a network disk can be arbitrarily slow. Step records are batched; all
@@ -20,7 +22,7 @@ import (
 type Writer struct {
 	file io.WriteCloser
 	path string
-	wake chan struct{} // signals work to the goroutine
+	wake notify.Signal // there is work for the goroutine
 	done chan struct{} // closed when the goroutine has ended
 
 	last seal   // of the last line; used by the goroutine alone, as is text
@@ -63,7 +65,7 @@ func Open(dir string) (*Writer, error) {
 
 // start starts a Writer that appends to a journal after the line with the seal last.
 func start(file io.WriteCloser, path string, last seal, torn bool) *Writer {
-	w := &Writer{file: file, path: path, last: last, wake: make(chan struct{}, 1), done: make(chan struct{}), closeLimit: 5 * time.Second}
+	w := &Writer{file: file, path: path, last: last, wake: notify.NewSignal(), done: make(chan struct{}), closeLimit: 5 * time.Second}
 	if torn {
 		w.text = append(w.text, '\n')
 	}
@@ -167,15 +169,7 @@ func (w *Writer) Write(r Record) {
 	}
 	w.pending++
 	if w.records = append(w.records, r); r.T != "step" || len(w.records) > maxSteps {
-		w.signal()
-	}
-}
-
-// signal wakes the goroutine up. The caller holds the lock.
-func (w *Writer) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
+		w.wake.Send()
 	}
 }
 
@@ -183,7 +177,7 @@ func (w *Writer) signal() {
 func (w *Writer) Flush() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.signal()
+	w.wake.Send()
 	return w.err
 }
 
@@ -192,7 +186,7 @@ func (w *Writer) Then(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.after = append(w.after, f)
-	w.signal()
+	w.wake.Send()
 }
 
 // Close writes the remaining records and returns an error if that fails. If the disk does not respond, it
@@ -200,7 +194,7 @@ func (w *Writer) Then(f func()) {
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	w.closed = true
-	w.signal()
+	w.wake.Send()
 	w.mu.Unlock()
 	select {
 	case <-w.done:
