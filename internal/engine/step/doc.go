@@ -31,13 +31,16 @@
 //	state_numerics2.go                      how runs of numerics version 2 differ
 //	attempt.go                              Attempt and its retries
 //	samples.go, prefetch.go, worker.go      loading and computing one microbatch
+//	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large embeddings
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
 //	rounds.go, moments.go                   local steps and the outer step
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads
-//	header.go, judge.go, spotcheck.go       what ranks report, and the verdict on it
-//	commit.go, metrics.go, callbacks.go     the next state; early stopping and learning rate reduction
+//	header.go, header_sums.go, costs.go     what ranks report: their sums, and the costs of the next step
+//	judge.go, spotcheck.go                  the verdict on an attempt
+//	commit.go, callbacks.go                 the next state; early stopping and learning rate reduction
+//	metrics.go, metrics_numerics3.go        the loss and the metrics; how they differ up to numerics version 3
 //	solo.go, evaluate.go, epochstate.go     training and evaluation in one process; the model after each epoch
-//	memory.go, drill.go                     memory estimates; the all-reduce benchmark
+//	notes.go, memory.go, drill.go           warnings about a task; memory estimates; the all-reduce benchmark
 //
 // The neighboring packages build the model and optimizer of a job (task), cache the features of frozen layers (backbone), transfer the
 // state to joining nodes (catchup), inject bit flips (fault) and make predictions (inference).

@@ -50,6 +50,15 @@ type Fault struct {
 	Evidence string // a sentence for the user
 }
 
+// judge validates the headers of one attempt.
+type judge struct {
+	task    *Task
+	attempt *Attempt
+	view    *view.View
+	headers []header // by rank
+	verdict *Verdict // so far
+}
+
 // Judge checks the headers of an attempt. ranges holds the share of each rank, and total is the sum mod 2^64 of the integers that the
 // all-reduce produced.
 func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]byte, total uint64) *Verdict {
@@ -71,17 +80,18 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 		}
 		vd.add(rank, h)
 	}
-	if t.compareReplicas(a, v, hs, vd); vd.Fatal != nil || vd.Faults != nil {
+	j := judge{t, a, v, hs, vd}
+	if j.compareReplicas(); vd.Fatal != nil || vd.Faults != nil {
 		return vd
 	}
-	if vd.Fatal = t.checkSamples(a, v, ranges, hs); vd.Fatal != nil {
+	if vd.Fatal = j.checkSamples(ranges); vd.Fatal != nil {
 		return vd
 	}
-	if t.compareSpotChecks(a, v, hs, vd); vd.Retry != nil || vd.Fatal != nil || vd.Faults != nil {
+	if j.compareSpotChecks(); vd.Retry != nil || vd.Fatal != nil || vd.Faults != nil {
 		return vd
 	}
-	t.checkExponents(a, v, hs, vd)
-	t.checkGradSum(a, v, vd, total)
+	j.checkExponents()
+	j.checkGradSum(total)
 	if vd.Retry == nil && vd.Fatal == nil {
 		vd.Fatal = vd.nonfinite
 	}
@@ -106,7 +116,8 @@ func (vd *Verdict) add(rank int, h *header) {
 }
 
 // compareReplicas finds the ranks whose state differs from the majority's (I9).
-func (t *Task) compareReplicas(a *Attempt, v *view.View, hs []header, vd *Verdict) {
+func (j *judge) compareReplicas() {
+	a, v, hs, vd := j.attempt, j.view, j.headers, j.verdict
 	if !slices.ContainsFunc(hs, func(h header) bool { return h.Watch != hs[0].Watch || h.Audit != hs[0].Audit }) {
 		return
 	}
@@ -125,7 +136,8 @@ func (t *Task) compareReplicas(a *Attempt, v *view.View, hs []header, vd *Verdic
 }
 
 // checkSamples returns an error if the ranks did not load the planned samples (I6).
-func (t *Task) checkSamples(a *Attempt, v *view.View, ranges []shard.Range, hs []header) error {
+func (j *judge) checkSamples(ranges []shard.Range) error {
+	a, hs := j.attempt, j.headers
 	if a.Kind != Update && a.Kind != Evaluate {
 		return nil
 	}
@@ -134,15 +146,16 @@ func (t *Task) checkSamples(a *Attempt, v *view.View, ranges []shard.Range, hs [
 		count += hs[i].Count
 		sum += hs[i].IDSum
 	}
-	wantCount, wantSum := t.plannedSamples(a)
+	wantCount, wantSum := j.plannedSamples()
 	if count != wantCount || sum != wantSum {
 		return fmt.Errorf("step %d: the nodes loaded %d samples (id-sum %016x) instead of the planned %d (%016x): %s",
-			a.Step, count, sum, wantCount, wantSum, t.describeWrongSamples(a, v, ranges, hs))
+			a.Step, count, sum, wantCount, wantSum, j.describeWrongSamples(ranges))
 	}
 	return nil
 }
 
-func (t *Task) plannedSamples(a *Attempt) (count, idSum uint64) {
+func (j *judge) plannedSamples() (count, idSum uint64) {
+	t, a := j.task, j.attempt
 	if a.Kind == Evaluate {
 		return uint64(t.EvalPlan.N), t.EvalPlan.IDSum(t.Validation.ID)
 	}
@@ -153,26 +166,27 @@ func (t *Task) plannedSamples(a *Attempt) (count, idSum uint64) {
 	return t.plannedCount(a.Step, steps), idSum
 }
 
-func (t *Task) describeWrongSamples(a *Attempt, v *view.View, ranges []shard.Range, hs []header) string {
+func (j *judge) describeWrongSamples(ranges []shard.Range) string {
 	text := "each node loaded its share"
 	for rank, r := range ranges {
 		var count, sum uint64
-		for _, mb := range t.listMicrobatches(a, r) {
-			data, indices := t.samplesOf(mb, nil)
+		for _, mb := range j.listMicrobatches(r) {
+			data, indices := j.task.samplesOf(mb, nil)
 			for _, i := range indices {
 				count++
 				sum += shard.Mix(data.ID(i))
 			}
 		}
-		if count != hs[rank].Count || sum != hs[rank].IDSum {
-			text = fmt.Sprintf("%s loaded %d samples that do not match the %d assigned to it: check that it has the same data as the other nodes", v.Members[rank].ID, hs[rank].Count, count)
+		if h := &j.headers[rank]; count != h.Count || sum != h.IDSum {
+			text = fmt.Sprintf("%s loaded %d samples that do not match the %d assigned to it: check that it has the same data as the other nodes", j.view.Members[rank].ID, h.Count, count)
 		}
 	}
 	return text
 }
 
-// listMicrobatches returns all microbatches of the given units of an attempt.
-func (t *Task) listMicrobatches(a *Attempt, units shard.Range) (all []microbatch) {
+// listMicrobatches returns all microbatches of the given units.
+func (j *judge) listMicrobatches(units shard.Range) (all []microbatch) {
+	t, a := j.task, j.attempt
 	add := func(step uint64, r shard.Range) {
 		for mb := r.Lo; mb < r.Hi; mb++ {
 			all = append(all, microbatch{a.Kind, step, mb})
@@ -189,7 +203,8 @@ func (t *Task) listMicrobatches(a *Attempt, units shard.Range) (all []microbatch
 }
 
 // compareSpotChecks compares the digests that several ranks report of the same microbatch.
-func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verdict) {
+func (j *judge) compareSpotChecks() {
+	t, a, hs, vd := j.task, j.attempt, j.headers, j.verdict
 	byMicrobatch := map[int][]claim{}
 	for rank := range hs {
 		claims := hs[rank].claims(rank)
@@ -201,7 +216,7 @@ func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verd
 		}
 	}
 	if a.Dispute != nil {
-		t.resolveDispute(a, v, byMicrobatch[a.Dispute.Microbatch], vd)
+		j.resolveDispute(byMicrobatch[a.Dispute.Microbatch])
 		return
 	}
 	for _, mb := range slices.Sorted(maps.Keys(byMicrobatch)) {
@@ -217,7 +232,8 @@ func (t *Task) compareSpotChecks(a *Attempt, v *view.View, hs []header, vd *Verd
 
 // resolveDispute finds the ranks that computed the disputed microbatch incorrectly: those that contradict their own digest of the previous
 // attempt, and those that the majority contradicts. now holds the new digests of all ranks.
-func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict) {
+func (j *judge) resolveDispute(now []claim) {
+	a, v, vd := j.attempt, j.view, j.verdict
 	what := fmt.Sprintf("the gradient of microbatch %d of step %d", a.Dispute.Microbatch, a.SpotCheckStep())
 	if a.Dispute.Kind == Evaluate {
 		what = fmt.Sprintf("microbatch %d of the evaluation after step %d", a.Dispute.Microbatch, a.Step)
@@ -253,7 +269,7 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 	case len(vd.Faults) > 0:
 		slices.SortFunc(vd.Faults, func(a, b Fault) int { return cmp.Compare(a.Rank, b.Rank) })
 		vd.Rollback = true
-		t.Backbone.Forget()
+		j.task.Backbone.Forget()
 	default: // an overflow that all ranks confirm, or all were wrong in the same way
 		vd.SpotChecked = a.Dispute.Kind == Update && len(now) == v.World() // an evaluation has no gradients
 		vd.nonfiniteConfirmed = len(now) > 0 && now[0].Digest == notFinite
@@ -266,7 +282,8 @@ func (t *Task) resolveDispute(a *Attempt, v *view.View, now []claim, vd *Verdict
 // The values that an attempt sees are a function of the state and the step, unless a rank is faulty. One incorrect gradient must neither
 // raise the exponents, which would cost precision, nor end the run. So the retry must see the same overflow, and all ranks compute the
 // microbatch that caused it.
-func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict) {
+func (j *judge) checkExponents() {
+	t, a, hs, vd := j.task, j.attempt, j.headers, j.verdict
 	if a.Kind != Update && a.Kind != Evaluate {
 		return
 	}
@@ -277,7 +294,7 @@ func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict
 	}
 	switch {
 	case a.Overflow != nil && !a.Overflow.sameAs(vd), vd.nonfiniteConfirmed && !badGrad && !badScalar:
-		t.retryForFault(a.retry(), v, vd, "gradient mismatch between two attempts")
+		j.retryForFault(a.retry(), "gradient mismatch between two attempts")
 	case (badGrad || badScalar) && !vd.nonfiniteConfirmed && (a.NonfiniteRetries == 0 || a.worstOverflow(t, hs) != nil):
 		vd.Retry = a.retry() // confirm it on other ranks
 		vd.Retry.NonfiniteRetries++
@@ -296,18 +313,20 @@ func (t *Task) checkExponents(a *Attempt, v *view.View, hs []header, vd *Verdict
 
 // checkGradSum compares the sum of the ranks' integers with that of the totals (I9). A bit that
 // flipped in between, in memory or on the network, would reach all replicas alike.
-func (t *Task) checkGradSum(a *Attempt, v *view.View, vd *Verdict, total uint64) {
+func (j *judge) checkGradSum(total uint64) {
+	a, vd := j.attempt, j.verdict
 	if a.Kind != Update || vd.Retry != nil || vd.Fatal != nil || vd.nonfinite != nil || vd.Skip || vd.GradSum == total {
 		return // the attempt is not committed, or the sums are equal
 	}
-	t.retryForFault(a.again(), v, vd, "gradient checksum mismatch after all-reduce")
+	j.retryForFault(a.again(), "gradient checksum mismatch after all-reduce")
 }
 
 // maxFaultRetries is the maximum number of consecutive retries for a suspected fault.
 const maxFaultRetries = 2
 
 // retryForFault sets the attempt to make next, or ends the run if retries haven't helped.
-func (t *Task) retryForFault(next *Attempt, v *view.View, vd *Verdict, why string) {
+func (j *judge) retryForFault(next *Attempt, why string) {
+	v, vd := j.view, j.verdict
 	if next.FaultRetries == maxFaultRetries {
 		vd.Fatal = fmt.Errorf("step %d: %s, %d times in a row: one of %s has faulty memory, CPU or network hardware",
 			next.Step, why, next.FaultRetries+1, strings.Join(v.IDs(), ", "))

@@ -137,7 +137,7 @@ func oneStep(t *testing.T, task *Task, s *State) *State {
 		}
 		vd := &Verdict{grad: c.Grad.Seen(), scalar: c.Scalars.Seen(), scalars: c.Scalars.Acc(), Count: c.Count}
 		a.NonfiniteRetries = 1
-		task.checkExponents(a, AnonymousView(1), nil, vd)
+		(&judge{task, a, AnonymousView(1), nil, vd}).checkExponents()
 		if vd.Fatal != nil {
 			t.Fatal(vd.Fatal)
 		}

@@ -65,7 +65,7 @@ func TestSumsOfRawSquaredErrorsAreExact(t *testing.T) {
 		}
 		a.NonfiniteRetries = 1
 		vd := &Verdict{grad: c.Grad.Seen(), scalar: c.Scalars.Seen(), scalars: c.Scalars.Acc(), Count: c.Count}
-		if task.checkExponents(a, AnonymousView(1), nil, vd); vd.Retry == nil {
+		if (&judge{task, a, AnonymousView(1), nil, vd}).checkExponents(); vd.Retry == nil {
 			break
 		}
 		a = vd.Retry
