@@ -75,13 +75,8 @@ func (s *Search) scores(t int, results map[int]Result) []float64 {
 		if r.Saved > 0 && n.Epochs == s.Epochs { // at an earlier rung, another worker may only know the trial as paused
 			score = r.Score
 		}
-		switch {
-		case r.State == Failed || !ok:
+		if out[i] = s.cost(score); r.State == Failed || !ok {
 			out[i] = math.Inf(1)
-		case s.Objective.Maximize:
-			out[i] = -score
-		default:
-			out[i] = score
 		}
 	}
 	return out

@@ -127,10 +127,7 @@ func (s *Search) Pin(version int) {
 
 // summary returns a short label for a choice: the kind of a layer or an optimizer, or else its YAML on one line.
 func summary(n *yaml.Node, short bool) string {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
-	if n.Kind == yaml.ScalarNode {
+	if n = resolve(n); n.Kind == yaml.ScalarNode {
 		return n.Value
 	}
 	parts := make([]string, 0, len(n.Content))

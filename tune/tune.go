@@ -10,6 +10,8 @@
 // The package is pure: it uses no clock, file, network or goroutine, and its results are bit-identical on all processors.
 package tune
 
+import "slices"
+
 // Search is a parsed search file: a job file with ranges, and the search settings.
 type Search struct {
 	File      string    // name of the file, for messages
@@ -106,10 +108,5 @@ func (o Objective) Better(a, b float64) bool {
 
 // Active reports whether a trial with these values has the parameter.
 func (p *Param) Active(v Values) bool {
-	for _, c := range p.When {
-		if x, ok := v[c.Param]; !ok || x < c.Min || x > c.Max {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(p.When, func(c Condition) bool { return !met(c, v) })
 }
