@@ -41,12 +41,9 @@ func TestInternalErrorsBecomePublicOnes(t *testing.T) {
 // Each field gets a value of its own, so that a missing or swapped one shows.
 func TestConversionsKeepAllFields(t *testing.T) {
 	var c Config
-	var r agent.Result
 	fill(&c)
-	fill(&r)
 	c.Task, c.FromPeers, c.Health, c.Epoch, c.WithoutGradient = nil, nil, nil, nil, true
 	compare(t, c.internal().Config, c)
-	compare(t, *publicResult(&r), r)
 }
 
 func fill(pointer any) {

@@ -30,7 +30,7 @@ type (
 	Kind = step.Kind
 	// Deprecated: Memory is internal to dlnode. "dlnode job show --summary" estimates the memory use of a job.
 	Memory = step.Memory
-	// Deprecated: State is internal to dlnode. Use [Result.Snapshot] or [Fitted.Snapshot].
+	// Deprecated: State is internal to dlnode. Use Result.Snapshot or [Fitted.Snapshot].
 	State = step.State
 
 	// Deprecated: Past is internal to the observers of this module. For TensorBoard, use tensorboard.Writer.Attach.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/bridge"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 )
 
@@ -34,7 +34,7 @@ type Observer struct {
 	// twice that while an earlier call is running. A panic is logged, later observers miss that epoch, and training continues.
 	Epoch func(EpochState)
 
-	// Gradients requests [EpochTensor.Gradient] for Epoch, which uses up to three times as much memory.
+	// Gradients requests [report.EpochTensor.Gradient] for Epoch, which uses up to three times as much memory.
 	Gradients bool
 
 	// Status receives the node's status twenty times a second, on the training goroutine. It must not block or modify the status.
@@ -75,15 +75,6 @@ func untilPanic[T any](f func(T), log *slog.Logger) func(T) {
 	}
 }
 
-// A Line is one report of a running node. Exactly one field is set. "dlnode run --events" prints each Line as a line of JSON.
-type Line struct {
-	Ready    *Ready    `json:"ready,omitempty"`    // when the node has started
-	Progress *Progress `json:"progress,omitempty"` // about five times a second
-	Epoch    *EpochEnd `json:"epoch,omitempty"`    // after each epoch
-	Event    *Event    `json:"event,omitempty"`    // when something happens, such as a node failure
-	Result   *Result   `json:"result,omitempty"`   // when the node has stopped
-}
-
 // hidden is embedded in the types that have an internal part for other packages of this module.
 //
 //lint:ignore U1000 it is only embedded
@@ -106,9 +97,7 @@ func publicEpoch(e step.EpochState, t *Task) EpochState {
 }
 
 // Tensors returns all parameters, in the order of the layers. It is nil if only the results of the epoch are known.
-func (e EpochState) Tensors() []EpochTensor {
-	return convert(bridge.Of(&e).Tensors(), func(t step.EpochTensor) EpochTensor { return EpochTensor(t) })
-}
+func (e EpochState) Tensors() []EpochTensor { return bridge.Of(&e).Tensors() }
 
 // Predictor returns the model at the end of the epoch. It is nil if only the results of the epoch are known.
 func (e EpochState) Predictor() *Predictor { return e.public(bridge.Of(&e).Predictor()) }
@@ -128,16 +117,4 @@ func (e EpochState) public(p *inference.Predictor) *Predictor {
 		return nil
 	}
 	return &Predictor{bridge.Of(&e).Task.Model, p}
-}
-
-// An EpochTensor is one parameter tensor of a layer.
-type EpochTensor struct {
-	Layer string    // such as "dense_1"
-	Name  string    // such as "kernel", or "forward_lstm/kernel" in a bidirectional layer
-	Shape []int     // Data and Gradient are row-major
-	Data  []float32 // the values at the end of the epoch
-
-	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil unless it was requested, for
-	// frozen tensors and batch statistics, if that step was skipped, in rounds of local steps, and if this process joined after that step.
-	Gradient []float32
 }

@@ -18,6 +18,14 @@ type (
 	Event = report.Event
 	// Value is a named loss or metric. See [report.Value].
 	Value = report.Value
+	// Line is one report of a running node, which [Observer.Line] receives. See [report.Line].
+	Line = report.Line
+	// Result describes how a node's run ended, and has its final state. See [report.Result].
+	Result = report.Result
+	// Evaluation holds the loss and the metrics of a model on a dataset. See [report.Evaluation].
+	Evaluation = report.Evaluation
+	// EpochTensor is one parameter tensor of a layer, with its gradient. See [report.EpochTensor].
+	EpochTensor = report.EpochTensor
 	// Assessment compares a trained model with trivial baselines. See [report.Assessment].
 	Assessment = report.Assessment
 	// Comparison holds a metric of a model and of its baseline. See [report.Comparison].

@@ -72,22 +72,11 @@ func (t *Task) engine() *step.Task {
 	return &e
 }
 
-// Evaluation holds the loss and the metrics of a model on a dataset.
-type Evaluation struct {
-	// Scalars holds the loss and the metrics, in the order of [Task.Scalars]. A value is NaN if it is undefined, or not
-	// finite for some sample.
-	Scalars []float64
-	// Confusion is the confusion matrix, indexed [true class][predicted class]. It is nil unless the job has that metric.
-	Confusion [][]uint64
-	// PerUnit holds, by metric name, the value for each target, label or class of a metric that averages over several of them.
-	PerUnit map[string][]float64
-}
-
 // Evaluate returns the loss and the metrics of the model on a dataset: Test, Validation, Train, or any other with samples of the
 // same shape. params is [Fitted.Params] or the result of [Task.LoadModel]. It uses all cores; the result doesn't depend on their number.
 func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Dataset) (*Evaluation, error) {
 	e, err := t.engine().Evaluate(ctx, params, data)
-	return (*Evaluation)(e), publicError(err)
+	return e, publicError(err)
 }
 
 // Predict is like [Predictor.Predict], with the parameters params: [Fitted.Params] or the result of [Task.LoadModel].

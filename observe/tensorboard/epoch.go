@@ -41,7 +41,7 @@ func (w *Writer) Epoch(e train.EpochState) {
 		}
 		return w.addEpoch(e, all)
 	})
-	w.changed()
+	w.news.Send()
 }
 
 // knows reports whether an epoch is already in the logs.

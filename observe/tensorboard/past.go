@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 )
 
@@ -40,9 +41,7 @@ func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
 		if news == nil {
 			return answer, err
 		}
-		select {
-		case <-news:
-		case <-ctx.Done():
+		if !notify.Wait(ctx, news, 0) {
 			return nil, nil
 		}
 	}
@@ -57,7 +56,7 @@ func (w *Writer) encodePast(epoch int64) (answer []byte, news <-chan struct{}, e
 		return nil, nil, fs.ErrNotExist
 	}
 	if !w.train.has(epochLoss, epoch) && !w.asking {
-		return nil, w.news, nil
+		return nil, w.news.Next(), nil
 	}
 	through := w.train.last[epochLoss]
 	var parts [2]map[int64][]byte // by epoch
@@ -129,13 +128,7 @@ func (w *Writer) setAsking(is bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.asking = is
-	w.changed()
-}
-
-// changed wakes the goroutines that wait for an epoch. The caller holds the mutex.
-func (w *Writer) changed() {
-	close(w.news)
-	w.news = make(chan struct{})
+	w.news.Send()
 }
 
 // entriesIn reads the answer of another node, by epoch.

@@ -21,9 +21,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/node/bridge"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/train"
 )
@@ -73,8 +74,8 @@ type Writer struct {
 	written     time.Time // when the journal was last read
 	err         error     // of the last attempt to write
 
-	asking bool          // Epoch is backfilling from other nodes
-	news   chan struct{} // closed and replaced when asking changes, or an epoch was written
+	asking bool             // Epoch is backfilling from other nodes
+	news   notify.Broadcast // asking has changed, or an epoch was written
 
 	copied map[int64][]entry // another node's entries for epochs that are not written yet; only Epoch uses it
 }
@@ -84,7 +85,7 @@ func New(cfg Config) *Writer {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Writer{cfg: cfg, news: make(chan struct{}), journal: journal.NewLosses(filepath.Join(cfg.Dir, journal.FileName))}
+	return &Writer{cfg: cfg, journal: journal.NewLosses(filepath.Join(cfg.Dir, journal.FileName))}
 }
 
 // Attach adds w to the observers of a node. It also makes the node backfill the losses, histograms and images that it has missed from

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/observe"
 )
 
@@ -36,33 +37,30 @@ const (
 type feed struct {
 	source Source
 	log    *slog.Logger
-	wake   chan struct{} // signals a new reader
+	wake   notify.Signal // there is a new reader
 	failed sync.Once     // an encoding error was logged
 
 	mu      sync.Mutex
 	readers int
-	current bool           // the fields below are up to date
-	state   observe.Update // the state that the lines describe
-	whole   []byte         // state as a line; nil until a reader needs it
-	lines   [][]byte       // the last ones
-	next    uint64         // number of the line that comes next
-	sent    time.Time      // when the last line was added
-	news    chan struct{}  // closed when one of these fields changes
+	current bool             // the fields below are up to date
+	state   observe.Update   // the state that the lines describe
+	whole   []byte           // state as a line; nil until a reader needs it
+	lines   [][]byte         // the last ones
+	next    uint64           // number of the line that comes next
+	sent    time.Time        // when the last line was added
+	news    notify.Broadcast // one of these fields has changed
 	closed  bool
 }
 
 func newFeed(source Source, log *slog.Logger) *feed {
-	return &feed{source: source, log: log, wake: make(chan struct{}, 1), news: make(chan struct{})}
+	return &feed{source: source, log: log, wake: notify.NewSignal()}
 }
 
 // run reads the source until ctx ends. It then reads it one last time, and ends the streams.
 func (f *feed) run(ctx context.Context) {
 	for f.awaitReader(ctx) {
 		f.read(ctx, readTimeout)
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, nil, interval)
 	}
 	f.end()
 }
@@ -84,10 +82,7 @@ func (f *feed) awaitReader(ctx context.Context) bool {
 		}
 		f.current, f.lines, f.whole = false, nil, nil
 		f.mu.Unlock()
-		select {
-		case <-f.wake:
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, f.wake, 0)
 	}
 	return false
 }
@@ -112,7 +107,7 @@ func (f *feed) renew(to observe.Update, now time.Time) {
 	if !c.empty() {
 		f.whole = nil
 	}
-	f.changed()
+	f.news.Send()
 }
 
 // add adds a line. The caller holds the mutex.
@@ -130,12 +125,6 @@ func encode(l line) ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// changed wakes the readers. The caller holds the mutex.
-func (f *feed) changed() {
-	close(f.news)
-	f.news = make(chan struct{})
-}
-
 func (f *feed) end() {
 	f.mu.Lock()
 	readers := f.readers
@@ -146,7 +135,7 @@ func (f *feed) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
-	f.changed()
+	f.news.Send()
 }
 
 // reader is a position in a feed.
@@ -161,7 +150,7 @@ func (f *feed) open() *reader {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.readers++
-	signal(f.wake)
+	f.wake.Send()
 	return &reader{feed: f}
 }
 
@@ -178,9 +167,7 @@ func (r *reader) next(ctx context.Context) ([]byte, error) {
 		if b != nil || err != nil {
 			return b, err
 		}
-		select {
-		case <-news:
-		case <-ctx.Done():
+		if !notify.Wait(ctx, news, 0) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -203,7 +190,7 @@ func (r *reader) take() ([]byte, <-chan struct{}, error) {
 	case f.closed:
 		return nil, nil, io.EOF
 	}
-	return nil, f.news, nil
+	return nil, f.news.Next(), nil
 }
 
 // all returns the whole state as a line. The caller holds the mutex.

@@ -1,12 +1,14 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/observe"
 )
 
@@ -20,58 +22,39 @@ type History interface {
 type historyReader struct {
 	open   func() (History, error) // the error wraps fs.ErrNotExist while there is no journal
 	log    *slog.Logger
-	wanted chan struct{} // signals that a caller is waiting
+	wanted notify.Signal    // a caller is waiting
+	read   notify.Broadcast // the journal has been read
+	run    atomic.Pointer[observe.Run]
 
 	// The goroutine alone uses these.
 	history History
 	failed  string // the last error in the log
-
-	mu   sync.Mutex
-	run  observe.Run
-	read chan struct{} // closed when run is next updated
 }
 
 func newHistoryReader(open func() (History, error), log *slog.Logger) *historyReader {
-	return &historyReader{open: open, log: log, wanted: make(chan struct{}, 1), read: make(chan struct{})}
+	return &historyReader{open: open, log: log, wanted: notify.NewSignal()}
 }
 
 // now returns the current run, or the last known one if ctx ends first.
 func (f *historyReader) now(ctx context.Context) observe.Run {
-	f.mu.Lock()
-	read := f.read
-	f.mu.Unlock()
-	signal(f.wanted)
-	select {
-	case <-read:
-	case <-ctx.Done():
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.run
+	read := f.read.Next()
+	f.wanted.Send()
+	notify.Wait(ctx, read, 0)
+	return *cmp.Or(f.run.Load(), &observe.Run{})
 }
 
 // follow reads the history on demand until ctx ends.
 func (f *historyReader) follow(ctx context.Context) {
-	for {
-		select {
-		case <-f.wanted:
-		case <-ctx.Done():
-			return
-		}
+	for notify.Wait(ctx, f.wanted, 0) {
 		news, err := f.poll()
 		if err != nil && err.Error() != f.failed {
 			f.failed = err.Error()
 			f.log.Warn("cannot read the journal; the live page will not show learning curves", "error", err)
 		}
-		run := f.run // only this goroutine changes it
 		if news {
-			run = f.history.Run()
+			f.run.Store(new(f.history.Run()))
 		}
-		f.mu.Lock()
-		f.run = run
-		close(f.read)
-		f.read = make(chan struct{})
-		f.mu.Unlock()
+		f.read.Send()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
@@ -21,8 +22,8 @@ type Node struct {
 	peers   *peers
 	status  atomic.Pointer[train.Status]
 	past    atomic.Pointer[past]
-	joined  chan struct{} // signals that there may be a node to backfill from
-	read    chan struct{} // signals that the page was read while the node is on standby
+	joined  notify.Signal // there may be a node to backfill from
+	read    notify.Signal // the page was read while the node is on standby
 
 	mu    sync.Mutex
 	about observe.Run // what doesn't change: Job, Layers, Settings, Given
@@ -46,7 +47,7 @@ type Samples interface {
 
 // NewNode returns the Source of a node.
 func NewNode(cfg NodeConfig) *Node {
-	n := &Node{cfg: cfg, journal: newHistoryReader(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: make(chan struct{}, 1), read: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, journal: newHistoryReader(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: notify.NewSignal(), read: notify.NewSignal()}
 	p, err := loadPast(cfg.Dir)
 	if err != nil {
 		cfg.Log.Warn("the live page is missing the start of the run", "error", err)
@@ -66,7 +67,7 @@ func (n *Node) Describe(about observe.Run) {
 func (n *Node) Report(s *train.Status) {
 	if last := n.status.Swap(s); last == nil || !sameNodes(last, s) {
 		n.peers.changed(s, time.Now())
-		signal(n.joined)
+		n.joined.Send()
 	}
 }
 
@@ -96,7 +97,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	}
 	n.peers.refresh()
 	if s.State == "standby" {
-		signal(n.read)
+		n.read.Send()
 	}
 	r := n.past.Load().with(n.journal.now(ctx))
 	n.mu.Lock()

@@ -26,7 +26,7 @@ func TestAPanicOfThePageIsOnlyLogged(t *testing.T) {
 		<-b.ran
 		cancel()
 	}()
-	signal(n.journal.wanted)
+	n.journal.wanted.Send()
 	n.Run(ctx)
 	if answer, _ := n.Past(ctx, 0); answer != nil || strings.Count(log.String(), "the live page panicked") != 2 {
 		t.Errorf("answer %q, log:\n%s", answer, log)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -17,7 +18,7 @@ import (
 // same in a cluster of any size.
 type peers struct {
 	ask  func(ctx context.Context, addr string) (*train.Status, error)
-	news chan struct{} // signals that there may be a node to poll
+	news notify.Signal // there may be a node to poll
 
 	mu       sync.Mutex
 	present  []train.MemberStatus // the other nodes of the newest Status
@@ -49,7 +50,7 @@ const (
 
 func newPeers(ask func(context.Context, string) (*train.Status, error)) *peers {
 	return &peers{
-		ask: ask, news: make(chan struct{}, 1),
+		ask: ask, news: notify.NewSignal(),
 		reported: map[uint64]peer{}, lost: map[string]lostNode{}, seen: map[string]bool{},
 	}
 }
@@ -77,7 +78,7 @@ func (p *peers) changed(s *train.Status, now time.Time) {
 	}
 	maps.DeleteFunc(p.lost, func(_ string, l lostNode) bool { return now.Sub(l.since) > lostFor })
 	p.reported = reported
-	signal(p.news)
+	p.news.Send()
 }
 
 // refresh records that the page is being read.
@@ -85,33 +86,19 @@ func (p *peers) refresh() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.watched = true
-	signal(p.news)
-}
-
-// signal wakes the receiver of a buffered channel, without blocking.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	p.news.Send()
 }
 
 // run asks other nodes until ctx ends.
 func (p *peers) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		m, found, unknown := p.next(time.Now())
-		if found {
+		switch m, found, unknown := p.next(time.Now()); {
+		case found:
 			p.poll(ctx, m)
-			continue
-		}
-		var again <-chan time.Time
-		if unknown {
-			again = time.After(askEvery)
-		}
-		select {
-		case <-p.news:
-		case <-again:
-		case <-ctx.Done():
+		case unknown:
+			notify.Wait(ctx, p.news, askEvery)
+		default:
+			notify.Wait(ctx, p.news, 0)
 		}
 	}
 }

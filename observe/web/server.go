@@ -78,7 +78,7 @@ func serveOn(l net.Listener, cfg Config) (_ *Server, err error) {
 		cfg: cfg, guard: &guard{name: cfg.Name, source: cfg.Source}, feed: newFeed(cfg.Source, cfg.Log),
 		gate: gate.NewGate(), addr: l.Addr().String(), scheme: "http",
 	}
-	l = &gated{l, s.gate}
+	l = s.gate.Listener(l)
 	if at, ok := l.Addr().(*net.TCPAddr); !ok || !at.IP.IsLoopback() {
 		if l, err = s.protect(l); err != nil {
 			return nil, errors.Join(err, l.Close())

@@ -54,3 +54,26 @@ type Value struct {
 	Name  string `json:"name"`  // as in job files: "loss", "val_accuracy"
 	Value Number `json:"value"` // can be NaN or infinite
 }
+
+// Evaluation holds the loss and the metrics of a model on a dataset.
+type Evaluation struct {
+	// Scalars holds the loss and the metrics, in the order of Task.Scalars. A value is NaN if it is undefined, or not
+	// finite for some sample.
+	Scalars []float64
+	// Confusion is the confusion matrix, indexed [true class][predicted class]. It is nil unless the job has that metric.
+	Confusion [][]uint64
+	// PerUnit holds, by metric name, the value for each target, label or class of a metric that averages over several of them.
+	PerUnit map[string][]float64
+}
+
+// An EpochTensor is one parameter tensor of a layer.
+type EpochTensor struct {
+	Layer string    // such as "dense_1"
+	Name  string    // such as "kernel", or "forward_lstm/kernel" in a bidirectional layer
+	Shape []int     // Data and Gradient are row-major
+	Data  []float32 // the values at the end of the epoch
+
+	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil unless it was requested, for
+	// frozen tensors and batch statistics, if that step was skipped, in rounds of local steps, and if this process joined after that step.
+	Gradient []float32
+}

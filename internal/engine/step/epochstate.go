@@ -42,20 +42,8 @@ func (e EpochState) Restored() (m *inference.Predictor, epoch int) {
 	return e.predictor(e.best), e.bestEpoch
 }
 
-// EpochTensor is one parameter tensor of a layer.
-type EpochTensor struct {
-	Layer string    // such as "dense_1"
-	Name  string    // such as "kernel", or "forward_lstm/kernel" in a bidirectional layer
-	Shape []int     // Data and Gradient are row-major
-	Data  []float32 // at the end of the epoch
-
-	// Gradient is the mean gradient of the epoch's last step, before clipping and regularization. It is nil for frozen tensors and batch
-	// statistics, if that step was skipped, in rounds of local steps, and if this process joined after that step.
-	Gradient []float32
-}
-
 // Tensors returns all parameters, in the order of the layers. It is nil if only the results of the epoch are known.
-func (e EpochState) Tensors() (all []EpochTensor) {
+func (e EpochState) Tensors() (all []report.EpochTensor) {
 	if e.params == nil {
 		return nil
 	}
@@ -65,10 +53,10 @@ func (e EpochState) Tensors() (all []EpochTensor) {
 	return append(all, epochTensors(e.Task.Trained, e.params, e.gradient)...)
 }
 
-func epochTensors(m *nn.Model, params, gradient []float32) (all []EpochTensor) {
+func epochTensors(m *nn.Model, params, gradient []float32) (all []report.EpochTensor) {
 	for _, w := range m.Tensors() {
 		layer, name, _ := strings.Cut(w.Name, "/")
-		t := EpochTensor{Layer: layer, Name: name, Shape: w.Shape, Data: params[w.Off : w.Off+w.Len : w.Off+w.Len]}
+		t := report.EpochTensor{Layer: layer, Name: name, Shape: w.Shape, Data: params[w.Off : w.Off+w.Len : w.Off+w.Len]}
 		if gradient != nil && w.Use == nn.Weight {
 			t.Gradient = gradient[w.Off : w.Off+w.Len : w.Off+w.Len]
 		}

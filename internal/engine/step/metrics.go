@@ -149,15 +149,8 @@ func EpochMeans(t *Task, s *State) (values []report.Number) {
 	return values
 }
 
-// Evaluation holds the loss and the metrics of a model on a dataset.
-type Evaluation struct {
-	Scalars []float64 // in the order of Task.Scalars; NaN if undefined, or if the value of any sample is not finite
-	// Confusion is the confusion matrix, if the job has the metric confusion_matrix: row i and
-	// column j count the samples of class i that the model predicted as class j.
-	Confusion [][]uint64
-	// PerUnit has the values for each target, label or class of the metrics that average over several, by metric name.
-	PerUnit map[string][]float64
-}
+// Evaluation is the result of Task.Evaluate.
+type Evaluation = report.Evaluation
 
 // evaluationOf returns the loss and the metrics of a successful attempt. totals holds their fixed-point sums, count is the number of
 // samples, and penalty is added to the loss. bad marks the metrics that are not finite.

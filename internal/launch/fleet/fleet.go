@@ -65,7 +65,7 @@ type Config struct {
 // Display shows what the nodes report. *ui.Display implements it.
 type Display interface {
 	Progress(ui.Progress)
-	EndEpoch(ui.Epoch)
+	EndEpoch(train.EpochEnd)
 	Event(text string)
 }
 
@@ -351,11 +351,11 @@ func (f *Fleet) show() {
 		for _, t := range all {
 			switch {
 			case t.Epoch != nil:
-				f.cfg.Display.EndEpoch(DisplayEpoch(t.Epoch))
+				f.cfg.Display.EndEpoch(*t.Epoch)
 			case t.Progress == nil:
 				f.cfg.Display.Event(t.Text)
 			default:
-				f.cfg.Display.Progress(DisplayProgress(t.Progress))
+				f.cfg.Display.Progress(ui.ProgressOf(t.Progress))
 				if f.cfg.Watch != nil {
 					f.cfg.Watch(f, *t.Progress)
 				}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Display writes a Screen. Its methods may be called from any goroutine.
@@ -73,7 +75,7 @@ func (d *Display) Progress(p Progress) {
 }
 
 // EndEpoch shows the figures of an epoch. It keeps e.Values.
-func (d *Display) EndEpoch(e Epoch) {
+func (d *Display) EndEpoch(e report.EpochEnd) {
 	d.write(func(s *Screen, now time.Time, width int) []byte { return s.EndEpoch(now, e, width) })
 }
 

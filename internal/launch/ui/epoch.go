@@ -3,21 +3,23 @@ package ui
 import (
 	"slices"
 	"strings"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // EpochText formats the metrics of an epoch in lines of at most width columns; 0 is no limit. It omits throughput,
 // nodes and steps if they don't fit, then training metrics that have a validation counterpart. The rest continues
 // on a second line: the loss and the validation metrics are never omitted.
-func EpochText(e Epoch, rate float64, world, width int) string {
+func EpochText(e report.EpochEnd, rate float64, world, width int) string {
 	p := Progress{Epoch: e.Epoch, Epochs: e.Epochs, Step: e.Step, Steps: e.Steps, World: world}
 	parts := []part{{epochText(p), 0}, {stepText(p), rankSteps}}
-	validated := slices.ContainsFunc(e.Values, func(v Value) bool { return strings.HasPrefix(v.Name, "val_") })
+	validated := slices.ContainsFunc(e.Values, func(v report.Value) bool { return strings.HasPrefix(v.Name, "val_") })
 	for i, v := range e.Values {
 		rank := 0
 		if validated && i > 0 && !strings.HasPrefix(v.Name, "val_") {
 			rank = rankTraining
 		}
-		parts = append(parts, part{v.String(), rank})
+		parts = append(parts, part{valueOf(v).String(), rank})
 	}
 	parts = append(parts, part{rateText(rate), rankRate}, part{worldText(world), rankWorld})
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.text == "" })

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Config configures a Screen.
@@ -37,12 +39,12 @@ type Screen struct {
 	progress Progress
 	samples  Meter
 	steps    Meter
-	ended    *Epoch    // the last epoch, if it has no plain line yet
-	complete bool      // the last epoch has ended
-	started  bool      // Progress was called
-	stale    bool      // progress has changed since it was written
-	drawn    bool      // the cursor is on the live line
-	last     time.Time // when progress was last written
+	ended    *report.EpochEnd // the last epoch, if it has no plain line yet
+	complete bool             // the last epoch has ended
+	started  bool             // Progress was called
+	stale    bool             // progress has changed since it was written
+	drawn    bool             // the cursor is on the live line
+	last     time.Time        // when progress was last written
 	closed   bool
 }
 
@@ -68,7 +70,7 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 
 // EndEpoch writes a line with the metrics of an epoch. A plain one waits until the last line is old enough, and
 // is replaced if another epoch ends before.
-func (s *Screen) EndEpoch(now time.Time, e Epoch, width int) []byte {
+func (s *Screen) EndEpoch(now time.Time, e report.EpochEnd, width int) []byte {
 	if s.closed {
 		return nil
 	}

@@ -19,30 +19,36 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
-// Value is a named number, such as {"val_accuracy", 0.9712}.
+// Value formats a named number, such as {"val_accuracy", 0.9712}.
 type Value struct {
 	Name  string
 	Value float64
 }
 
+func valueOf(v report.Value) Value { return Value{v.Name, float64(v.Value)} }
+
 // Progress is the progress of a run. Fields that are zero are not shown.
 type Progress struct {
-	Title         string  // in place of the epoch
-	Epoch, Epochs int     // current epoch, from 1, and their number
-	Step, Steps   uint64  // completed steps of the whole run, and their number
-	Values        []Value // losses and metrics, the most important first
-	Samples       uint64  // processed since the start of the run; its growth is the rate
-	World         int     // nodes that train together
-	Note          string  // such as "waiting for 2 more nodes"
+	Title         string         // in place of the epoch
+	Epoch, Epochs int            // current epoch, from 1, and their number
+	Step, Steps   uint64         // completed steps of the whole run, and their number
+	Values        []report.Value // losses and metrics, the most important first
+	Samples       uint64         // processed since the start of the run; its growth is the rate
+	World         int            // nodes that train together
+	Note          string         // such as "waiting for 2 more nodes"
 }
 
-// Epoch is an epoch that has ended.
-type Epoch struct {
-	Epoch, Epochs int
-	Step, Steps   uint64
-	Values        []Value // losses and metrics; those of the validation samples are called val_...
+// ProgressOf returns the progress that a node reports.
+func ProgressOf(p *report.Progress) Progress {
+	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: p.Values, Samples: p.Samples, World: p.World}
+	if p.Waiting != "" {
+		shown.Note = "waiting for " + p.Waiting
+	}
+	return shown
 }
 
 // Line writes progress in at most width columns. It omits the least important parts that don't fit; the
@@ -92,7 +98,7 @@ func partsOf(p Progress, rate float64, eta time.Duration) []part {
 		if i > 0 {
 			rank = 8 + i
 		}
-		add(rank, v.String())
+		add(rank, valueOf(v).String())
 	}
 	add(8, rateText(rate))
 	add(7, worldText(p.World))

@@ -16,6 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -23,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func sample() Progress {
 	return Progress{
 		Epoch: 2, Epochs: 5, Step: 812, Steps: 2110, Samples: 103936, World: 3,
-		Values: []Value{{"loss", 0.23412}, {"val_loss", 0.2011}, {"val_accuracy", 0.94321}},
+		Values: []report.Value{{Name: "loss", Value: 0.23412}, {Name: "val_loss", Value: 0.2011}, {Name: "val_accuracy", Value: 0.94321}},
 	}
 }
 
@@ -74,7 +76,7 @@ func TestTheLineNeverExceedsItsWidth(t *testing.T) {
 			World: rapid.Int().Draw(t, "world"), Note: rapid.StringMatching(`[a-z ]{0,30}`).Draw(t, "note"),
 		}
 		for range rapid.IntRange(0, 4).Draw(t, "values") {
-			p.Values = append(p.Values, Value{"m", rapid.Float64().Draw(t, "value")})
+			p.Values = append(p.Values, report.Value{Name: "m", Value: report.Number(rapid.Float64().Draw(t, "value"))})
 		}
 		width := rapid.IntRange(-1, 200).Draw(t, "width")
 		line := Line(p, rapid.Float64().Draw(t, "rate"), time.Duration(rapid.Int64().Draw(t, "eta")), width, false)
@@ -235,8 +237,8 @@ func TestEventsScrollAboveTheLiveLine(t *testing.T) {
 }
 
 // epochs returns the end of an epoch of n, of one step each.
-func epochEnd(epoch, n int) Epoch {
-	return Epoch{Epoch: epoch, Epochs: n, Step: uint64(epoch), Steps: uint64(n), Values: []Value{{"loss", 0.5}, {"val_loss", 0.25}}}
+func epochEnd(epoch, n int) report.EpochEnd {
+	return report.EpochEnd{Epoch: epoch, Epochs: n, Step: uint64(epoch), Steps: uint64(n), Values: []report.Value{{Name: "loss", Value: 0.5}, {Name: "val_loss", Value: 0.25}}}
 }
 
 func TestEachEpochLeavesALineOnATerminal(t *testing.T) {
@@ -262,11 +264,11 @@ func TestEachEpochLeavesALineOnATerminal(t *testing.T) {
 }
 
 func TestTheFiguresOfAnEpochFitTheTerminal(t *testing.T) {
-	classes := []Value{{"loss", 0.432}, {"accuracy", 0.8755}, {"val_loss", 0.1698}, {"val_accuracy", 0.9533}}
-	long := []Value{{"loss", 1234.5}, {"mean_absolute_error", 25}, {"val_loss", 1345.1}, {"val_mean_absolute_error", 26}}
+	classes := []report.Value{{Name: "loss", Value: 0.432}, {Name: "accuracy", Value: 0.8755}, {Name: "val_loss", Value: 0.1698}, {Name: "val_accuracy", Value: 0.9533}}
+	long := []report.Value{{Name: "loss", Value: 1234.5}, {Name: "mean_absolute_error", Value: 25}, {Name: "val_loss", Value: 1345.1}, {Name: "val_mean_absolute_error", Value: 26}}
 	for _, c := range []struct {
 		epochs, width int
-		values        []Value
+		values        []report.Value
 		want          string
 	}{
 		{5, 0, classes, "epoch 1/5   422/2110  loss 0.4320  accuracy 0.8755  val_loss 0.1698  val_accuracy 0.9533  20.4k samples/s  4 nodes"},
@@ -278,7 +280,7 @@ func TestTheFiguresOfAnEpochFitTheTerminal(t *testing.T) {
 		{5, 79, long, "epoch 1/5  loss 1234.5000  val_loss 1345.1000  val_mean_absolute_error 26.0000"},
 		{5, 45, long[:2], "epoch 1/5  loss 1234.5000\n  mean_absolute_error 25.0000"},
 	} {
-		e := Epoch{Epoch: 1, Epochs: c.epochs, Step: 422, Steps: 2110, Values: c.values}
+		e := report.EpochEnd{Epoch: 1, Epochs: c.epochs, Step: 422, Steps: 2110, Values: c.values}
 		if got := EpochText(e, 20400, 4, c.width); got != c.want {
 			t.Errorf("%d columns:\ngot  %q\nwant %q", c.width, got, c.want)
 		}
@@ -313,7 +315,7 @@ func plain(epochs, steps int, each time.Duration) string {
 		must(&out, s.Progress(now, p, 80))
 		now = now.Add(each)
 		if (step+1)%steps == 0 {
-			must(&out, s.EndEpoch(now, Epoch{Epoch: p.Epoch, Epochs: epochs, Step: p.Step + 1, Steps: p.Steps, Values: []Value{{"val_loss", 1 / float64(p.Epoch)}}}, 80))
+			must(&out, s.EndEpoch(now, report.EpochEnd{Epoch: p.Epoch, Epochs: epochs, Step: p.Step + 1, Steps: p.Steps, Values: []report.Value{{Name: "val_loss", Value: report.Number(1 / float64(p.Epoch))}}}, 80))
 		}
 		must(&out, s.Tick(now, 80))
 	}
@@ -449,8 +451,8 @@ func TestAnErrorOfTheWriterIsReturnedOnce(t *testing.T) {
 }
 
 func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
-	values := []Value{{"loss", math.NaN()}, {"precision", math.NaN()}}
-	if got := EpochText(Epoch{Values: values}, 0, 1, 200); !strings.Contains(got, "loss NaN") || !strings.Contains(got, "precision undefined") {
+	values := []report.Value{{Name: "loss", Value: report.Number(math.NaN())}, {Name: "precision", Value: report.Number(math.NaN())}}
+	if got := EpochText(report.EpochEnd{Values: values}, 0, 1, 200); !strings.Contains(got, "loss NaN") || !strings.Contains(got, "precision undefined") {
 		t.Errorf("the line of an epoch: %q", got)
 	}
 	if got := partsOf(Progress{Values: values}, 0, 0); !strings.Contains(fmt.Sprint(got), "precision undefined") {

@@ -30,6 +30,8 @@ const (
 // a connection from the address that uses the most. An address that fails repeatedly is blocked for a while, unless a member
 // uses it too. So no host can lock out hosts with other addresses, however many connections it opens.
 type Gate struct {
+	limit int // of unauthenticated connections
+
 	mu       sync.Mutex
 	closed   bool
 	conns    []*Conn                  // unauthenticated, oldest first
@@ -53,7 +55,7 @@ type load struct{ conns, bytes int }
 // NewGate returns a Gate without connections.
 func NewGate() *Gate {
 	return &Gate{
-		hosts: map[netip.Addr]*load{}, networks: map[netip.Addr]*load{},
+		limit: maxPending, hosts: map[netip.Addr]*load{}, networks: map[netip.Addr]*load{},
 		failures: map[netip.Addr]int{}, members: map[netip.Addr]time.Time{},
 	}
 }
@@ -163,7 +165,7 @@ func (g *Gate) Enter(raw net.Conn) (*Conn, error) {
 	g.conns = append(g.conns, c)
 	g.pending.conns++
 	c.host, c.network = join(g.hosts, c.addr), join(g.networks, networkOf(c.addr))
-	if g.pending.conns > maxPending {
+	if g.pending.conns > g.limit {
 		g.evict(func(c *Conn) [3]int { return [3]int{c.network.conns, c.host.conns} })
 		g.dropped++
 	}

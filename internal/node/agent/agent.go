@@ -52,7 +52,7 @@ type Config struct {
 	Flip *fault.Flip // fault to inject, for tests; optional
 	Even bool        // split microbatches evenly regardless of speed, for benchmarks; must be the same on all nodes
 
-	Line            func(Line)            // called on a goroutine of its own
+	Line            func(report.Line)     // called on a goroutine of its own
 	Epoch           func(step.EpochState) // likewise; see epochWatcher
 	Status          func(*report.Status)  // called by the loop
 	WithoutGradient bool
@@ -127,20 +127,20 @@ func (cfg Config) withDefaults() (Config, error) {
 //
 // If the node is expelled for incorrect results, Run restarts it with a new incarnation and the state of the other nodes. After
 // view.MaxReturns restarts it fails with a *replica.ExpelledError. Run also restarts a node that finds a fork of its run: see adoptFork.
-func Run(ctx context.Context, cfg Config) (Result, error) {
+func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
-		return Result{}, err
+		return report.Result{}, err
 	}
 	if _, err := cfg.withDefaults(); err != nil {
-		return Result{}, err
+		return report.Result{}, err
 	}
 	if !cfg.Locked {
 		lock, err := rundir.Acquire(cfg.Dir, "node "+cfg.Gossip.Name)
 		if errors.As(err, new(*rundir.InUseError)) {
-			return Result{}, &ConfigError{err}
+			return report.Result{}, &ConfigError{err}
 		}
 		if err != nil {
-			return Result{}, err
+			return report.Result{}, err
 		}
 		defer lock.Release() // the process releases it in any case
 	}
@@ -148,7 +148,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	for returns := 0; ; {
 		a, err := newAgent(cfg, returns)
 		if err != nil {
-			return Result{}, err
+			return report.Result{}, err
 		}
 		r, err := a.run(ctx)
 		switch {
@@ -239,7 +239,7 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 }
 
 // run is one incarnation from start to end.
-func (a *agent) run(ctx context.Context) (Result, error) {
+func (a *agent) run(ctx context.Context) (report.Result, error) {
 	defer a.report.close()
 	defer func() { a.epochs.close() }() // start sets it
 	if a.task == nil {
@@ -253,7 +253,7 @@ func (a *agent) run(ctx context.Context) (Result, error) {
 	}
 	if err != nil {
 		a.stop()
-		return Result{}, err
+		return report.Result{}, err
 	}
 	defer a.cfg.Health.gone()
 	a.loop(ctx)

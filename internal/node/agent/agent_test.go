@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestMain(m *testing.M) {
@@ -48,7 +49,7 @@ type testCluster struct {
 }
 
 type outcome struct {
-	Result
+	report.Result
 	err error
 }
 
@@ -71,7 +72,7 @@ func (f *testCluster) config(name, join string, expect int) Config {
 // start starts a node. The channel is closed when it has ended.
 func (f *testCluster) start(ctx context.Context, c Config) (ended <-chan struct{}) {
 	first := len(c.Gossip.Join) == 0
-	c.Line = func(l Line) {
+	c.Line = func(l report.Line) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if l.Ready != nil && first {
@@ -288,10 +289,10 @@ func TestTheResultHasTheState(t *testing.T) {
 	<-f.seed
 	f.wg.Wait()
 	o := f.out["a"]
-	if o.err != nil || o.Snapshot == nil {
-		t.Fatalf("%v, snapshot %v", o.err, o.Snapshot)
+	if o.err != nil || o.Snapshot() == nil {
+		t.Fatalf("%v, snapshot %v", o.err, o.Snapshot())
 	}
-	if got := checkpoint.Digest(o.Snapshot); hex.EncodeToString(got[:]) != o.StateSHA256 {
+	if got := checkpoint.Digest(o.Snapshot()); hex.EncodeToString(got[:]) != o.StateSHA256 {
 		t.Errorf("the snapshot is of state %x, want %s", got, o.StateSHA256)
 	}
 }

@@ -2,19 +2,16 @@ package agent
 
 import (
 	"context"
-	"io/fs"
 	"time"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // A run that machines join without data depends on the node that has the data. Each joined node therefore copies the whole training
 // set in the background, and the inviting node reports when the first copy is complete.
-
-// copiedFile is an empty file that the server has once this node has copied all data.
-const copiedFile = "data-copied"
 
 // copiedInterval is the interval at which a node asks the others whether they have copied the data.
 const copiedInterval = 500 * time.Millisecond
@@ -52,31 +49,15 @@ func (a *agent) fetchData(ctx context.Context) bool {
 
 // awaitCopy returns the name of a node that has copied all data, or false when ctx ends.
 func (a *agent) awaitCopy(ctx context.Context) (node string, ok bool) {
-	tick := time.NewTicker(copiedInterval)
-	defer tick.Stop()
-	for {
-		for _, f := range a.peers.training() {
-			if f.Trajectory != a.task.Trajectory {
-				continue
-			}
-			if _, err := a.client.Part(ctx, f.Addr, rpc.PartRequest{Name: copiedFile}, 1, partSilence); err == nil {
+	for ctx.Err() == nil {
+		for _, f := range a.others() {
+			if _, err := pull.Copied.Get(ctx, a.client, f.Addr, 0, 0); err == nil {
 				return f.ID, true
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return "", false
-		}
+		notify.Wait(ctx, nil, copiedInterval)
 	}
-}
-
-// answerCopied serves copiedFile.
-func (s *server) answerCopied() ([]byte, error) {
-	if !s.copied.Load() {
-		return nil, fs.ErrNotExist
-	}
-	return nil, nil
+	return "", false
 }
 
 // reportData reports an event about the data of a node, from any goroutine.

@@ -29,7 +29,7 @@
 // The server listens before gossip announces its address. On shutdown the node leaves gossip first, so the others don't have to wait for a
 // timeout. If the node was expelled for incorrect results, Run restarts it with a new incarnation.
 //
-// Other files: peerdata.go reads the dataset from other nodes, saver.go writes checkpoints, reporter.go writes log and journal, epochs.go
-// calls Config.Epoch, status.go computes the status and the progress, health.go answers health checks, and past.go and losses.go backfill
-// the history of a late node.
+// Other files: payloads.go serves what other nodes copy, peerdata.go reads the dataset from other nodes, saver.go writes checkpoints,
+// reporter.go writes log and journal, epochs.go calls Config.Epoch, status.go computes the status and the progress, health.go answers health
+// checks, and past.go and losses.go backfill the history of a late node.
 package agent

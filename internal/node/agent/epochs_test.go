@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // watched holds what Config.Epoch of a node got. sums has the epochs that came with parameters.
@@ -96,13 +97,13 @@ func TestTrainingDoesNotWaitForConfigEpoch(t *testing.T) {
 	c.Stay, c.WithoutGradient = true, true
 	c.Epoch = func(e step.EpochState) {
 		<-finished
-		if slices.ContainsFunc(e.Tensors(), func(w step.EpochTensor) bool { return w.Gradient != nil }) {
+		if slices.ContainsFunc(e.Tensors(), func(w report.EpochTensor) bool { return w.Gradient != nil }) {
 			t.Error("there are gradients, which nobody wanted")
 		}
 		w.epoch(e)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	c.Line = func(l Line) {
+	c.Line = func(l report.Line) {
 		if l.Event != nil && l.Event.Kind == "finished" {
 			close(finished)
 			stop()

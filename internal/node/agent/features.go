@@ -8,10 +8,9 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
-
-// featuresFile is the name under which the server sends this node's cached features. Offsets count samples.
-const featuresFile = "features"
 
 // featuresEvery is the interval at which a node asks the others for new cached features.
 const featuresEvery = 500 * time.Millisecond
@@ -19,29 +18,22 @@ const featuresEvery = 500 * time.Millisecond
 // copyFeatures copies the cached features of the frozen backbone from other nodes until ctx ends. This node computes any that it doesn't
 // receive.
 func (a *agent) copyFeatures(ctx context.Context) {
-	tick := time.NewTicker(featuresEvery)
-	defer tick.Stop()
 	taken := map[view.Node]int64{} // how many each node has sent; -1 for a node that sent incorrect ones
-	for {
-		changed := a.peers.change()
-		for _, f := range a.peers.training() {
-			if n := f.Node(); f.ID != a.self.ID && f.Trajectory == a.task.Trajectory && taken[n] >= 0 {
+	for ctx.Err() == nil {
+		changed := a.peers.changed.Next()
+		for _, f := range a.others() {
+			if n := f.Node(); taken[n] >= 0 {
 				taken[n] = a.featuresOf(ctx, f, taken[n])
 			}
 		}
-		select {
-		case <-changed:
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+		notify.Wait(ctx, changed, featuresEvery)
 	}
 }
 
 // featuresOf copies the features of a node starting at an offset, and returns the next offset.
 func (a *agent) featuresOf(ctx context.Context, f view.Fact, next int64) int64 {
 	for ctx.Err() == nil {
-		b, err := a.client.Part(ctx, f.Addr, rpc.PartRequest{Name: featuresFile, Offset: next, Length: rpc.MaxPart}, rpc.MaxPart, partSilence)
+		b, err := pull.Features.Get(ctx, a.client, f.Addr, next, rpc.MaxPart)
 		if err != nil {
 			a.log.Debug("copying cached features from a peer failed", "peer", f.ID, "addr", f.Addr, "error", err)
 			return next

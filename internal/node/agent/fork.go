@@ -1,13 +1,11 @@
 package agent
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train/report"
@@ -22,9 +21,6 @@ import (
 
 // A fork starts from a checkpoint that other machines may not have. A node that was started without it copies the initial state from the
 // first node that it finds, and restarts as a node of the fork. That state includes the preprocessing, with which the node reads its data.
-
-// forkStart is the name under which the server sends the initial state. Names of data files contain a slash or an extension.
-const forkStart = "fork-start"
 
 // marshalStart returns the initial state of a fork as the pieces of a blob, which share their memory with the task, or else nil.
 func (a *agent) marshalStart() [][]byte {
@@ -35,39 +31,23 @@ func (a *agent) marshalStart() [][]byte {
 }
 
 // startPart returns a part of that blob, which is short at its end.
-func (s *server) startPart(r rpc.PartRequest) ([]byte, error) {
+func (s *server) startPart(skip int64, length int) ([]byte, error) {
 	pieces := s.start()
 	if pieces == nil {
 		return nil, fmt.Errorf("this run was not forked: %w", fs.ErrNotExist)
 	}
-	part, skip := make([]byte, 0, r.Length), r.Offset
+	part := make([]byte, 0, length)
 	for _, p := range pieces {
 		n := min(skip, int64(len(p)))
 		p, skip = p[n:], skip-n
-		part = append(part, p[:min(len(p), r.Length-len(part))]...)
+		part = append(part, p[:min(len(p), length-len(part))]...)
 	}
 	return part, nil
 }
 
 // readStart copies the initial state in parts, so that neither side has it in memory twice. part fills dst from an offset of the blob.
 func readStart(part func(offset int64, dst []byte) (int, error)) (*checkpoint.Snapshot, error) {
-	return checkpoint.UnmarshalFrom(bufio.NewReaderSize(&partReader{part: part}, startPartBytes), memlimit.Bytes())
-}
-
-const startPartBytes = rpc.MaxPart / 4
-
-// partReader reads a remote file from its start.
-type partReader struct {
-	part   func(offset int64, dst []byte) (int, error)
-	offset int64
-}
-
-func (r *partReader) Read(b []byte) (int, error) {
-	n, err := r.part(r.offset, b[:min(len(b), startPartBytes)])
-	if r.offset += int64(n); n == 0 && err == nil {
-		err = io.EOF
-	}
-	return n, err
+	return checkpoint.UnmarshalFrom(pull.NewReader(rpc.MaxPart/4, part), memlimit.Bytes())
 }
 
 // joinedFork is a fork that a node has to join.
@@ -85,7 +65,7 @@ func (a *agent) adoptFork(ended error) {
 		return
 	}
 	start, err := readStart(func(offset int64, dst []byte) (int, error) {
-		b, err := a.client.Part(a.ctx, other.Addr, rpc.PartRequest{Name: forkStart, Offset: offset, Length: len(dst)}, int64(len(dst)), partTimeout)
+		b, err := pull.Start.Get(a.ctx, a.client, other.Addr, offset, len(dst))
 		return copy(dst, b), err
 	})
 	if err != nil {
@@ -142,7 +122,7 @@ func (f *joinedFork) check(t *step.Task, err error) (*step.Task, error) {
 // argument of [FromPeers.Open].
 func CopyStart(ctx context.Context, others dataset.Source) (*checkpoint.Snapshot, error) {
 	return readStart(func(offset int64, dst []byte) (int, error) {
-		return others.Part(ctx, forkStart, offset, dst, func(int) error { return nil }) // the blob has its own digests
+		return others.Part(ctx, pull.Start.Name, offset, dst, func(int) error { return nil }) // the blob has its own digests
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -87,11 +88,14 @@ func (a *agent) checkData(got [32]byte) error {
 	return err
 }
 
+// searchInterval is the interval at which a node without data asks the others for their jobs.
+const searchInterval = 250 * time.Millisecond
+
 // findData waits for a node that trains the same job. It fails if all nodes that answer train a different job.
 func (a *agent) findData(ctx context.Context) error {
 	started, reportAfter := time.Now(), 3*time.Second
 	for {
-		changed := a.peers.change()
+		changed := a.peers.changed.Next()
 		same, data, different := a.compareJobs(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -117,30 +121,21 @@ func (a *agent) findData(ctx context.Context) error {
 			text := fmt.Sprintf("still looking for a node that has the %s: %v. To continue, start a node that has the %[1]s", a.cfg.FromPeers.wanted(), reason)
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
 		}
-		select {
-		case <-changed:
-		case <-time.After(250 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, changed, searchInterval)
 	}
 }
 
 // followJob switches to another node with the same job when no node of the original run is left; they may have joined a fork.
 func (a *agent) followJob(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed := a.peers.change()
-		var again <-chan time.Time
+		changed, again := a.peers.changed.Next(), time.Duration(0)
 		if a.peers.lost() {
 			if same, _, _ := a.compareJobs(ctx); same != nil {
 				a.peers.restrict(same.Trajectory)
 			}
-			again = time.After(250 * time.Millisecond)
+			again = searchInterval
 		}
-		select {
-		case <-changed:
-		case <-again:
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, changed, again)
 	}
 }
 
@@ -184,15 +179,15 @@ func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte
 }
 
 // endWithoutData stops a node that has no task and returns how its run ended.
-func (a *agent) endWithoutData(err error) (Result, error) {
+func (a *agent) endWithoutData(err error) (report.Result, error) {
 	a.server.exited.Store(true)
 	a.stop()
-	r := Result{Node: a.cfg.Gossip.Name}
+	r := report.Result{Node: a.cfg.Gossip.Name}
 	if errors.Is(err, errStopped) {
 		r.Reason, err = err.Error(), nil
 	} else {
 		r.Error = err.Error()
 	}
-	a.report.parent.send(Line{Result: &r})
+	a.report.parent.send(report.Line{Result: &r})
 	return r, err
 }

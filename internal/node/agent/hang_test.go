@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // An operation that hangs in the operating system can't be interrupted. These tests let it continue at their end, so that no
@@ -188,7 +189,7 @@ func TestTrainingContinuesWhenTheParentDoesNotRead(t *testing.T) {
 	defer resume()
 	done := make(chan outcome, 1)
 	c := f.config("b", seed, 2)
-	c.Line = func(Line) { <-read }
+	c.Line = func(report.Line) { <-read }
 	go func() {
 		r, err := Run(t.Context(), c)
 		done <- outcome{r, err}

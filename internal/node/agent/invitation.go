@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Invitation is what a node tells a machine that wants to join its run and has nothing but the secret. It names no file, URL or
@@ -28,14 +30,9 @@ type Invitation struct {
 	EverySteps, Keep, Replicas, MinNodes int // as in job.Running
 }
 
-const (
-	invitationFile = "invitation" // name under which the server sends the Invitation
-	maxInvitation  = 64 << 20     // in bytes
-)
-
 // AskToJoin requests the Invitation of the node whose gRPC server is at addr.
 func AskToJoin(ctx context.Context, client *rpc.Client, addr string) (*Invitation, error) {
-	text, err := client.Part(ctx, addr, rpc.PartRequest{Name: invitationFile}, maxInvitation, partSilence)
+	text, err := pull.Invitation.Get(ctx, client, addr, 0, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("the node at %s runs an older release of dlnode", addr)
 	}
@@ -100,18 +97,12 @@ const metInterval = time.Second
 
 // reportPeers calls met until ctx ends.
 func (a *agent) reportPeers(ctx context.Context, met func(addrs []string)) {
-	tick := time.NewTicker(metInterval)
-	defer tick.Stop()
 	var last []string
-	for {
+	for ctx.Err() == nil {
 		if addrs := a.gossip.Others(); !slices.Equal(addrs, last) {
 			last = addrs
 			met(addrs)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+		notify.Wait(ctx, nil, metInterval)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -22,7 +23,7 @@ type losses struct {
 
 	mu      sync.Mutex
 	missing uint64        // losses may be missing up to this step; 0 if none are
-	wake    chan struct{} // signals that missing has changed
+	wake    notify.Signal // missing has changed
 
 	copying chan struct{} // holds a token during a backfill
 }
@@ -35,7 +36,7 @@ const (
 )
 
 func newLosses(path string, j *journal.Writer) *losses {
-	return &losses{journal: j, known: journal.NewLosses(path), wake: make(chan struct{}, 1), copying: make(chan struct{}, 1)}
+	return &losses{journal: j, known: journal.NewLosses(path), wake: notify.NewSignal(), copying: make(chan struct{}, 1)}
 }
 
 // committed records an update from one step to another. If it does not follow the previous one, this node has missed steps.
@@ -51,10 +52,7 @@ func (l *losses) miss(upTo uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.missing = max(l.missing, upTo)
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Send()
 }
 
 // read flushes the journal and calls f with all losses in it.
@@ -121,21 +119,19 @@ func (l *losses) nextGap(ctx context.Context, after, upTo uint64) (lo, hi uint64
 
 // keepBackfilling runs the scheduled backfills until ctx ends.
 func (a *agent) keepBackfilling(ctx context.Context) {
-	for {
-		select {
-		case <-a.losses.wake:
-			a.backfill(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for notify.Wait(ctx, a.losses.wake, 0) {
+		a.backfill(ctx)
 	}
 }
+
+// backfillTimeout limits each wait for the history of other nodes at the end of a run.
+const backfillTimeout = 3 * time.Second
 
 // finalBackfill runs at the end of the run, for a node that joined shortly before.
 func (a *agent) finalBackfill(last uint64) {
 	if a.cfg.AllLosses {
 		a.losses.committed(last, last)
-		ctx, cancel := context.WithTimeout(a.ctx, partSilence)
+		ctx, cancel := context.WithTimeout(a.ctx, backfillTimeout)
 		defer cancel()
 		a.backfill(ctx)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 const (
@@ -44,14 +45,7 @@ func (l *lags) add(now time.Time, delay time.Duration) uint8 {
 // delays them too.
 func (a *agent) watchLoad(ctx context.Context) {
 	var recent lags
-	timer := time.NewTimer(lagUnit)
-	defer timer.Stop()
-	for due := time.Now().Add(lagUnit); ; timer.Reset(lagUnit) {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
+	for due := time.Now().Add(lagUnit); notify.Wait(ctx, nil, lagUnit); {
 		now := time.Now()
 		overload := recent.add(now, now.Sub(due))
 		if due = now.Add(lagUnit); a.overload.Swap(uint32(overload)) != uint32(overload) {

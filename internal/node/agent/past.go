@@ -5,11 +5,10 @@ import (
 	"context"
 	"io/fs"
 	"slices"
-	"strings"
 	"sync"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/node/pull"
 )
 
 // Past lets a node that joins late, or was offline, backfill the history of a run from other nodes: per-step losses, the curves of the live
@@ -26,11 +25,6 @@ type Teller func(ctx context.Context, from int64) ([]byte, error)
 
 // MaxTold is the approximate size limit, in bytes, of what a Teller returns.
 const MaxTold = 4 << 20
-
-const (
-	maxAnswer  = 64 << 20 // size limit for an answer of another node, in bytes
-	pastPrefix = "past/"  // of the names of payloads on the wire
-)
 
 // NewPast returns a Past for the Config of a node.
 func NewPast() *Past { return &Past{tellers: map[string]Teller{}} }
@@ -54,13 +48,13 @@ func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node s
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	defer context.AfterFunc(a.ctx, stop)()
-	others := slices.DeleteFunc(a.peers.training(), func(f view.Fact) bool { return f.ID == a.self.ID || f.Trajectory != a.task.Trajectory })
+	others := a.others()
 	slices.SortStableFunc(others, func(a, b view.Fact) int { return cmp.Compare(a.Entry-1, b.Entry-1) }) // 0 (not a member yet) sorts last
 	for _, f := range others {
 		if ctx.Err() != nil {
 			return
 		}
-		b, err := a.client.Part(ctx, f.Addr, rpc.PartRequest{Name: pastPrefix + name, Offset: from}, maxAnswer, partTimeout)
+		b, err := pull.History.Join(name).Get(ctx, a.client, f.Addr, from, 0)
 		if err != nil {
 			a.log.Debug("backfilling from a peer failed", "of", name, "from", from, "peer", f.ID, "addr", f.Addr, "error", err)
 			continue
@@ -72,14 +66,14 @@ func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node s
 }
 
 // answer serves the request of another node.
-func (p *Past) answer(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
+func (p *Past) answer(ctx context.Context, name string, from int64) ([]byte, error) {
 	p.mu.Lock()
-	teller := p.tellers[strings.TrimPrefix(r.Name, pastPrefix)]
+	teller := p.tellers[name]
 	p.mu.Unlock()
 	if teller == nil {
 		return nil, fs.ErrNotExist
 	}
-	return teller(ctx, r.Offset)
+	return teller(ctx, from)
 }
 
 // attach sets the running node, or nil.

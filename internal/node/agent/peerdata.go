@@ -15,21 +15,23 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // peerData reads the dataset from other nodes. It tries one node after another until an answer passes the caller's check. If none does, it
 // retries until the caller's context ends, since the node with the data may return. It backs off from a node that fails or sends corrupt
 // data. It is safe for concurrent use.
 type peerData struct {
-	client *rpc.Client
-	log    *slog.Logger
+	client  *rpc.Client
+	log     *slog.Logger
+	changed notify.Broadcast // a node has appeared, changed or gone
 
-	mu      sync.Mutex
-	nodes   map[view.Node]*dataNode
-	changed chan struct{} // closed and replaced when a node appears, changes or goes
-	run     [32]byte      // only nodes with this run fingerprint are asked; zero is all that have one
-	stuck   int           // number of reads that no node has answered so far
-	reason  string        // why the last of them was not answered
+	mu     sync.Mutex
+	nodes  map[view.Node]*dataNode
+	run    [32]byte // only nodes with this run fingerprint are asked; zero is all that have one
+	stuck  int      // number of reads that no node has answered so far
+	reason string   // why the last of them was not answered
 }
 
 var _ dataset.Source = (*peerData)(nil)
@@ -43,7 +45,6 @@ type dataNode struct {
 }
 
 const (
-	partSilence  = 3 * time.Second  // longest pause within an answer
 	partTimeout  = 30 * time.Second // for a part of a file
 	wholeTimeout = 4 * time.Minute  // for a whole file
 	minBackoff   = 250 * time.Millisecond
@@ -54,7 +55,7 @@ const (
 )
 
 func newPeerData(client *rpc.Client, log *slog.Logger) *peerData {
-	return &peerData{client: client, log: log, nodes: map[view.Node]*dataNode{}, changed: make(chan struct{})}
+	return &peerData{client: client, log: log, nodes: map[view.Node]*dataNode{}}
 }
 
 // up adds a node that gossip has found, or updates it.
@@ -66,7 +67,7 @@ func (p *peerData) up(f view.Fact) {
 	} else {
 		p.nodes[f.Node()] = &dataNode{Fact: f, hits: 1}
 	}
-	p.notify()
+	p.changed.Send()
 }
 
 // down removes a node that has left or failed.
@@ -74,20 +75,7 @@ func (p *peerData) down(f view.Fact) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.nodes, f.Node())
-	p.notify()
-}
-
-// notify wakes all goroutines that wait for a change. The caller holds mu.
-func (p *peerData) notify() {
-	close(p.changed)
-	p.changed = make(chan struct{})
-}
-
-// change returns a channel that is closed when a node appears, changes or goes.
-func (p *peerData) change() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.changed
+	p.changed.Send()
 }
 
 // training returns the nodes that have a run fingerprint, and so data, by name.
@@ -190,7 +178,7 @@ func (p *peerData) String() string { return "peers" }
 // Whole implements dataset.Source.
 func (p *peerData) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) (text []byte, err error) {
 	err = p.read(ctx, name, wholeTimeout, func(ctx context.Context, addr string) error {
-		got, err := p.client.Part(ctx, addr, rpc.PartRequest{Name: name}, limit, wholeTimeout)
+		got, err := pull.Payload{Name: name, Limit: limit, Silence: wholeTimeout}.Get(ctx, p.client, addr, 0, 0)
 		if err != nil {
 			return err
 		}
@@ -205,9 +193,8 @@ func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte,
 	if len(dst) > rpc.MaxPart { // no node would ever answer
 		return 0, fmt.Errorf("a read of %d bytes from %s exceeds the limit of %d for peer transfers", len(dst), name, rpc.MaxPart)
 	}
-	r := rpc.PartRequest{Name: name, Offset: off, Length: len(dst)}
 	err = p.read(ctx, name, partTimeout, func(ctx context.Context, addr string) error {
-		got, err := p.client.Part(ctx, addr, r, int64(len(dst)), partSilence)
+		got, err := pull.Data.Join(name).Get(ctx, p.client, addr, off, len(dst))
 		if err != nil {
 			return err
 		}
@@ -240,7 +227,7 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 		}
 	}()
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		changed := p.change()
+		changed := p.changed.Next()
 		err := p.round(ctx, file, limit, get)
 		if err == nil {
 			return nil
@@ -257,11 +244,7 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 			warned = true
 			p.log.Warn("waiting for data: no node is serving it", "reason", err)
 		}
-		select {
-		case <-changed:
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, changed, pause)
 	}
 }
 

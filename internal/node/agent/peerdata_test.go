@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
@@ -153,7 +154,7 @@ func TestNodeThatDoesNotAnswerIsSkippedAfterATimeout(t *testing.T) {
 	go func() { done <- get(t.Context(), p, 7) }()
 	p.up(dataServer(t, "good", good))
 	started := time.Now()
-	if err := <-done; err != nil || time.Since(started) > 2*partSilence {
+	if err := <-done; err != nil || time.Since(started) > 2*pull.Data.Silence {
 		t.Errorf("%v after %v", err, time.Since(started))
 	}
 }

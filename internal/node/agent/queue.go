@@ -1,6 +1,10 @@
 package agent
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
+)
 
 // queue holds functions for one goroutine to execute. It is unbounded, since callbacks of gossip and of groups must never block.
 type queue struct {
@@ -8,10 +12,10 @@ type queue struct {
 	todo   []func()
 	closed bool
 	silent bool          // a goroutine is in drain, and needs no token
-	filled chan struct{} // holds a token while todo is not empty
+	filled notify.Signal // holds a token while todo is not empty
 }
 
-func newQueue() *queue { return &queue{filled: make(chan struct{}, 1)} }
+func newQueue() *queue { return &queue{filled: notify.NewSignal()} }
 
 // post appends f. After close it does nothing.
 func (q *queue) post(f func()) {
@@ -20,12 +24,8 @@ func (q *queue) post(f func()) {
 	if q.closed {
 		return
 	}
-	if q.todo = append(q.todo, f); q.silent {
-		return
-	}
-	select {
-	case q.filled <- struct{}{}:
-	default:
+	if q.todo = append(q.todo, f); !q.silent {
+		q.filled.Send()
 	}
 }
 

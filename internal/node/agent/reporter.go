@@ -46,7 +46,7 @@ func (r *reporter) event(e report.Event) {
 		level = slog.LevelWarn
 	}
 	r.write(e, level)
-	r.parent.send(Line{Event: &e})
+	r.parent.send(report.Line{Event: &e})
 }
 
 // record is event for routine events. The parent gets no event for an epoch, which has a line of its own, and none for a resume,
@@ -54,7 +54,7 @@ func (r *reporter) event(e report.Event) {
 func (r *reporter) record(e report.Event) {
 	r.write(e, slog.LevelDebug)
 	if e.EventKind() != report.EventEpoch && e.EventKind() != report.EventResume {
-		r.parent.send(Line{Event: &e})
+		r.parent.send(report.Line{Event: &e})
 	}
 }
 
@@ -149,12 +149,12 @@ func (r *reporter) close() {
 // lineSender calls Config.Line in the background.
 type lineSender struct {
 	*background
-	line func(Line) // nil if no lines are wanted
+	line func(report.Line) // nil if no lines are wanted
 }
 
-func newLineSender(line func(Line)) *lineSender { return &lineSender{newBackground(), line} }
+func newLineSender(line func(report.Line)) *lineSender { return &lineSender{newBackground(), line} }
 
-func (s *lineSender) send(l Line) {
+func (s *lineSender) send(l report.Line) {
 	if s.line != nil {
 		s.queue.post(func() { s.line(l) })
 	}

@@ -59,7 +59,7 @@ func testReporter(t *testing.T) (r *reporter, log *testlog.Text, sent *[]string)
 		t.Fatal(err)
 	}
 	log, sent = &testlog.Text{}, new([]string)
-	parent := newLineSender(func(l Line) { *sent = append(*sent, l.Event.Text) })
+	parent := newLineSender(func(l report.Line) { *sent = append(*sent, l.Event.Text) })
 	return &reporter{log: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})), journal: j, parent: parent}, log, sent
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/net/wire"
-	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -141,69 +139,4 @@ func (s *server) onFollow(ctx context.Context, r wire.FollowRequest) (wire.Piece
 	case <-s.agent.ctx.Done():
 		return wire.Piece{}, replica.ErrGone
 	}
-}
-
-// maxSharedFile limits the size in bytes of a file that is sent whole, such as the index of a dataset.
-const maxSharedFile = 1 << 30
-
-// onPart serves a part of a dataset file, or the whole file if Length is 0. It also serves the Invitation, the initial state of a fork,
-// checkpoints, cached features and the payloads of Past.
-func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
-	if err := s.running(); err != nil {
-		return nil, err
-	}
-	if strings.HasPrefix(r.Name, pastPrefix) {
-		return s.agent.cfg.Past.answer(ctx, r)
-	}
-	if s.exited.Load() {
-		return nil, replica.ErrGone
-	}
-	switch r.Name {
-	case invitationFile:
-		return s.encodedInvitation()
-	case copiedFile:
-		return s.answerCopied()
-	case forkStart:
-		return s.startPart(r)
-	case featuresFile:
-		return s.agent.task.Backbone.Export(r.Offset, r.Length), nil
-	}
-	if blob, ok, err := pull.Answer(s.agent.cfg.Checkpoints, r); ok {
-		return blob, err
-	}
-	data, err := s.data.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if r.Length == 0 {
-		return data.Whole(ctx, r.Name, maxSharedFile, func([]byte) error { return nil })
-	}
-	blob := make([]byte, r.Length)
-	n, err := data.Part(ctx, r.Name, r.Offset, blob, func(int) error { return nil })
-	return blob[:n], err
-}
-
-// sharedData is this node's dataset in the form in which other nodes read it. The first request prepares it, which may read
-// all of the data once. After an error, the next request tries again.
-type sharedData struct {
-	open func() (*dataset.Share, error)
-	busy chan struct{} // holds a token while a request uses the next field
-	data *dataset.Share
-}
-
-func (s *sharedData) get(ctx context.Context) (*dataset.Share, error) {
-	select {
-	case s.busy <- struct{}{}:
-		defer func() { <-s.busy }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	if s.data == nil {
-		data, err := s.open()
-		if err != nil {
-			return nil, err
-		}
-		s.data = data
-	}
-	return s.data, nil
 }

@@ -338,7 +338,7 @@ func unansweredText(failed *cluster.JoinError, trains, waits bool, minNodes int)
 // sendReady sends the addresses of this node to the parent process.
 func (a *agent) sendReady() {
 	r := a.ready()
-	a.report.parent.send(Line{Ready: &r})
+	a.report.parent.send(report.Line{Ready: &r})
 }
 
 func (a *agent) ready() report.Ready {

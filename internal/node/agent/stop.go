@@ -12,11 +12,12 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // end stops a node whose Host has exited and returns how the run ended.
-func (a *agent) end(ctx context.Context) (Result, error) {
+func (a *agent) end(ctx context.Context) (report.Result, error) {
 	a.server.exited.Store(true)
 	exit := *a.host.Exit()
 	if err := (*replica.ExpelledError)(nil); errors.As(exit.Err, &err) {
@@ -31,7 +32,7 @@ func (a *agent) end(ctx context.Context) (Result, error) {
 	a.lastPeers = a.gossip.Others()
 	a.finalBackfill(r.Step)
 	a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
-	a.epochs.settle(partSilence) // Config.Epoch may ask other nodes
+	a.epochs.settle(backfillTimeout) // Config.Epoch may ask other nodes
 	a.stop()
 	a.report.history(time.Now(), a.task, r.History)
 	end := journal.Record{T: "end", Node: a.self.ID, Transition: r.Transition, Step: r.Step, Text: r.Reason + r.Error}
@@ -44,7 +45,7 @@ func (a *agent) end(ctx context.Context) (Result, error) {
 	end.Time = time.Now()
 	a.report.journal.Write(end)
 	if !replica.Returns(exit.Err, a.returns) && a.fork == nil {
-		a.report.parent.send(Line{Result: &r})
+		a.report.parent.send(report.Line{Result: &r})
 	}
 	return r, exit.Err
 }
@@ -61,16 +62,17 @@ func (a *agent) reportExpelled(err *replica.ExpelledError) error {
 	return &e
 }
 
-func (a *agent) result(exit replica.Exit) Result {
+func (a *agent) result(exit replica.Exit) report.Result {
 	s := a.host.Node().State()
 	model, state := a.host.Digests()
-	r := Result{
+	r := report.Result{
 		Node: a.self.ID, Finished: exit.Finished, Reason: exit.Reason, Transition: s.Transition, Step: s.Step,
 		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
 		Phases: phaseMeans(a.phaseTotals()), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
-		PositiveClass: a.task.PositiveText(), Snapshot: step.Snapshot(a.task, s),
+		PositiveClass: a.task.PositiveText(),
 	}
+	*bridge.Of(&r) = step.Snapshot(a.task, s)
 	if exit.Err != nil {
 		r.Error = exit.Err.Error()
 	}

@@ -189,7 +189,7 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	a.report.epoch(now, a.task, e, later)
 	values := epochValues(a.task, e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
-	a.report.parent.send(Line{Epoch: &report.EpochEnd{
+	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
 		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values,
 	}})
 	text := fmt.Sprintf("epoch %d:", e.Epoch)

@@ -24,11 +24,11 @@ func serve(t *testing.T, dir string, before func(rpc.PartRequest) error) (addr s
 		if err := before(r); err != nil {
 			return nil, err
 		}
-		blob, ok, err := Answer(dir, r)
-		if !ok {
+		p, path := Of(r.Name)
+		if p != Checkpoints {
 			return nil, errors.New("it asks for something else")
 		}
-		return blob, err
+		return Answer(dir, path, r.Offset, r.Length)
 	}}})
 	t.Cleanup(s.Close)
 	c = rpc.NewClient(rpc.ClientConfig{})
@@ -92,14 +92,20 @@ func TestOnlyCheckpointsAreServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"secret", "../secret", "/etc/", "0123456789abcdef/../secret", "0123456789abcdef/000000000001/.hold", "./"} {
-		if b, ok, err := Answer(dir, rpc.PartRequest{Name: prefix + name, Length: 10}); !ok || err == nil {
+		if b, err := Answer(dir, name, 0, 10); err == nil {
 			t.Errorf("%s: %q", name, b)
 		}
 	}
-	if _, ok, _ := Answer(dir, rpc.PartRequest{Name: "pack/index.json"}); ok {
-		t.Error("a request for data is taken for one for checkpoints")
-	}
-	if !served.MatchString("") {
-		t.Error("the runs can't be listed")
+}
+
+// Nodes of different releases train together, so the names must not change.
+func TestRequestsNameTheirPayloads(t *testing.T) {
+	for name, want := range map[string]Payload{
+		"invitation": Invitation, "data-copied": Copied, "fork-start": Start, "features": Features, "past/losses": History,
+		"checkpoints/": Checkpoints, "pack/index.json": Data, "features.npy": Data,
+	} {
+		if got, rest := Of(name); got != want || got.Join(rest).Name != name {
+			t.Errorf("%s is %q of %+v, want %+v", name, rest, got, want)
+		}
 	}
 }

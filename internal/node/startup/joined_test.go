@@ -59,7 +59,7 @@ func startInviter(w *workspace, lines ...string) *inviter {
 	addr := make(chan string, 1)
 	c := w.node("inviter", nil, lines...)
 	c.ExpectFor, c.LabelByRun = time.Hour, true
-	c.Line = func(l agent.Line) {
+	c.Line = func(l report.Line) {
 		if l.Ready != nil {
 			addr <- l.Ready.GRPC
 		} else if l.Event != nil && l.Event.EventKind() == report.EventData {

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Config is the internal form of train.Config, which documents the fields.
@@ -49,7 +50,7 @@ type node struct {
 
 // Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
 // job under a different numerics version, or if its default name is taken.
-func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
+func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	if cfg.Job == nil {
 		return cfg.train(ctx)
 	}
@@ -90,7 +91,7 @@ func Run(ctx context.Context, cfg Config) (result agent.Result, err error) {
 }
 
 // train calls agent.Run, with GOMAXPROCS raised if ReserveProc is set.
-func (c Config) train(ctx context.Context) (agent.Result, error) {
+func (c Config) train(ctx context.Context) (report.Result, error) {
 	procs := runtime.GOMAXPROCS(0)
 	if c.Threads = cmp.Or(c.Threads, procs); c.ReserveProc && c.Threads >= procs {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(c.Threads + 1))

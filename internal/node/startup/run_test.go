@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // node returns the configuration of one of three nodes, which has its own cache.
@@ -48,7 +48,7 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 			}
 			seed := make(chan string, 1)
 			a := w.node("has-source", nil, texts("more"), textModel(3), weights[0])
-			a.Line = func(l agent.Line) {
+			a.Line = func(l report.Line) {
 				if l.Ready != nil {
 					seed <- l.Ready.Gossip
 				}

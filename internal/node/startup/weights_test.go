@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -39,7 +38,7 @@ func TestSharedCheckpointsAreResumedAfterVersion0WasDeleted(t *testing.T) {
 	w.must(os.RemoveAll(filepath.Join(shared[0], "../../000000000000")))
 
 	c := w.node("node", nil, lines...)
-	c.Expect, c.Line = 1, func(l agent.Line) {
+	c.Expect, c.Line = 1, func(l report.Line) {
 		if l.Event != nil && l.Event.EventKind() == report.EventCorrupt {
 			t.Error(l.Event.Text)
 		}

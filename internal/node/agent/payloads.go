@@ -1,0 +1,86 @@
+package agent
+
+import (
+	"context"
+	"io/fs"
+	"slices"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/replica"
+)
+
+// onPart serves the payloads of package pull.
+func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
+	if err := s.running(); err != nil {
+		return nil, err
+	}
+	p, name := pull.Of(r.Name)
+	if s.exited.Load() && p != pull.History { // nodes that end together still backfill from each other
+		return nil, replica.ErrGone
+	}
+	switch a := s.agent; p {
+	case pull.Invitation:
+		return s.encodedInvitation()
+	case pull.Copied:
+		if !s.copied.Load() {
+			return nil, fs.ErrNotExist
+		}
+		return nil, nil
+	case pull.Start:
+		return s.startPart(r.Offset, r.Length)
+	case pull.Features:
+		return a.task.Backbone.Export(r.Offset, r.Length), nil
+	case pull.History:
+		return a.cfg.Past.answer(ctx, name, r.Offset)
+	case pull.Checkpoints:
+		return pull.Answer(a.cfg.Checkpoints, name, r.Offset, r.Length)
+	}
+	return s.data.part(ctx, name, r.Offset, r.Length)
+}
+
+// others returns the other nodes of this run, by name.
+func (a *agent) others() []view.Fact {
+	return slices.DeleteFunc(a.peers.training(), func(f view.Fact) bool { return f.ID == a.self.ID || f.Trajectory != a.task.Trajectory })
+}
+
+// sharedData is this node's dataset in the form in which other nodes read it. The first request prepares it, which may read
+// all of the data once. After an error, the next request tries again.
+type sharedData struct {
+	open func() (*dataset.Share, error)
+	busy chan struct{} // holds a token while a request uses the next field
+	data *dataset.Share
+}
+
+func (s *sharedData) get(ctx context.Context) (*dataset.Share, error) {
+	select {
+	case s.busy <- struct{}{}:
+		defer func() { <-s.busy }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if s.data == nil {
+		data, err := s.open()
+		if err != nil {
+			return nil, err
+		}
+		s.data = data
+	}
+	return s.data, nil
+}
+
+// part returns a part of a file, or the whole file if length is 0.
+func (s *sharedData) part(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
+	data, err := s.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if length == 0 {
+		return data.Whole(ctx, name, pull.Data.Limit, func([]byte) error { return nil })
+	}
+	blob := make([]byte, length)
+	n, err := data.Part(ctx, name, offset, blob, func(int) error { return nil })
+	return blob[:n], err
+}

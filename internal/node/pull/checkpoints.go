@@ -1,0 +1,119 @@
+package pull
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/checkpoint"
+)
+
+// served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, and its files.
+var served = regexp.MustCompile(`^([0-9a-f]{16}/([0-9]{12}/([a-z]+\.(json|safetensors))?)?)?$`)
+
+// Answer serves [Checkpoints] from dir. A directory name ends in a slash, and the answer lists its entries, one per line. A request for
+// zero bytes of a file returns its size.
+func Answer(dir, path string, offset int64, length int) ([]byte, error) {
+	if !served.MatchString(path) {
+		return nil, fmt.Errorf("%q is not part of a checkpoint", path)
+	}
+	name := filepath.Join(dir, filepath.FromSlash(path))
+	if path == "" || strings.HasSuffix(path, "/") {
+		return list(name)
+	}
+	return read(name, offset, length)
+}
+
+func list(dir string) (blob []byte, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		blob = append(append(blob, e.Name()...), '\n')
+	}
+	return blob, err
+}
+
+func read(name string, offset int64, length int) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if length == 0 {
+		info, err := f.Stat()
+		if err != nil {
+			return nil, err
+		}
+		return strconv.AppendInt(nil, info.Size(), 10), nil
+	}
+	blob := make([]byte, length)
+	n, err := f.ReadAt(blob, offset)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return blob[:n], err
+}
+
+// Newest returns the latest valid state of a run that the node at addr has on disk, and the corrupt checkpoints that it skipped. The error
+// wraps checkpoint.ErrNone if there is none.
+func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [32]byte) (*checkpoint.Snapshot, []checkpoint.Skipped, error) {
+	n := &node{ctx: ctx, client: client, addr: addr}
+	store, err := checkpoint.Open(n, ".")
+	if err != nil {
+		return nil, nil, err
+	}
+	snap, skipped, err := store.Latest(fingerprint)
+	if n.failed != nil { // the store would mistake a broken connection for corruption, and return an older state
+		return nil, nil, n.failed
+	}
+	return snap, skipped, err
+}
+
+// node is a read-only file system on the disk of another node.
+type node struct {
+	checkpoint.FS // nil: a store that is only read calls no other method
+	ctx           context.Context
+	client        *rpc.Client
+	addr          string
+	failed        error // the first error other than a missing file
+}
+
+func (n *node) call(name string, offset int64, length int) ([]byte, error) {
+	b, err := Checkpoints.Join(strings.TrimPrefix(filepath.ToSlash(name), "./")).Get(n.ctx, n.client, n.addr, offset, length)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && n.failed == nil {
+		n.failed = err
+	}
+	return b, err
+}
+
+// ReadDir implements checkpoint.FS.
+func (n *node) ReadDir(path string) ([]string, error) {
+	if path = filepath.ToSlash(path) + "/"; path == "./" {
+		path = ""
+	}
+	b, err := n.call(path, 0, 0)
+	return strings.Fields(string(b)), err
+}
+
+// Open implements checkpoint.FS.
+func (n *node) Open(path string) (io.ReadCloser, int64, error) {
+	b, err := n.call(path, 0, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	size, err := strconv.ParseInt(string(b), 10, 64)
+	if err != nil || size < 0 {
+		return nil, 0, fmt.Errorf("the size of %s on %s is invalid: %q", path, n.addr, b)
+	}
+	return io.NopCloser(NewReader(int(min(max(size, 1), rpc.MaxPart)), func(offset int64, dst []byte) (int, error) {
+		b, err := n.call(path, offset, len(dst))
+		return copy(dst, b), err
+	})), size, nil
+}

@@ -1,0 +1,54 @@
+package report
+
+import (
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
+)
+
+// A Line is one report of a running node. Exactly one field is set. "dlnode run --events" prints each Line as a line of JSON.
+type Line struct {
+	Ready    *Ready    `json:"ready,omitempty"`    // when the node has started
+	Progress *Progress `json:"progress,omitempty"` // about five times a second
+	Epoch    *EpochEnd `json:"epoch,omitempty"`    // after each epoch
+	Event    *Event    `json:"event,omitempty"`    // when something happens, such as a node failure
+	Result   *Result   `json:"result,omitempty"`   // when the node has stopped
+}
+
+// Result describes how a node's run ended.
+type Result struct {
+	Node        string      `json:"node"`                  // name of the node
+	Finished    bool        `json:"finished"`              // whether training is complete; false if the node stopped earlier
+	Reason      string      `json:"reason"`                // why the node stopped, such as "finished" or "left"
+	Error       string      `json:"error,omitempty"`       // the error that stopped it, if any
+	Transition  uint64      `json:"transition"`            // version of the final state
+	Step        uint64      `json:"step"`                  // number of completed steps
+	ModelSHA256 string      `json:"model_sha256"`          // SHA-256 of model.safetensors, in hex
+	StateSHA256 string      `json:"state_sha256"`          // SHA-256 of the whole training state, in hex
+	Checkpoint  string      `json:"checkpoint,omitempty"`  // path of the latest checkpoint that this process wrote
+	Scalars     []string    `json:"scalars"`               // names of the loss and the metrics in History, in order
+	History     []Epoch     `json:"history"`               // results of all completed epochs, including those before resuming
+	ClassNames  []string    `json:"class_names,omitempty"` // labels of the rows and columns of the confusion matrices
+	Repeats     uint64      `json:"repeated_attempts"`     // number of retries of steps in the whole run
+	Phases      PhaseMillis `json:"phases_ms"`             // mean time per step in this process, by phase
+	Speedup     *Speedup    `json:"speedup,omitempty"`     // the last measurement; nil for a single node
+	SavedEpoch  int         `json:"saved_epoch,omitempty"` // the epoch whose weights the final model has; 0 if the run is not finished
+
+	// PositiveClass names the positive class of metrics such as recall, as in "fraud (precision, recall)". It is empty if there are none.
+	PositiveClass string `json:"positive_class,omitempty"`
+
+	// Assessment compares the final model with a trivial baseline. It is nil if the run is not finished, if the node was stopped
+	// meanwhile, and if the node reads its data from other nodes.
+	Assessment *Assessment `json:"assessment,omitempty"`
+
+	//lint:ignore U1000 package bridge calls the promoted methods
+	hidden[*checkpoint.Snapshot] // internal; use Snapshot
+}
+
+// Snapshot returns the node's final training state, for [checkpoint.Store.Save] or infer.FromSnapshot. It must not be modified. It is
+// nil if the node had no state yet, and in a Result that was decoded from JSON.
+func (r Result) Snapshot() *checkpoint.Snapshot { return *bridge.Of(&r) }
+
+// hidden is embedded in the types that have an internal part for other packages of this module.
+//
+//lint:ignore U1000 it is only embedded
+type hidden[T any] = bridge.Hidden[T]
