@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -33,12 +34,6 @@ type search struct {
 	joined  bool          // another node was found, or there are no seeds
 	tries   []Try         // the failed attempts of the last round
 	changed chan struct{} // closed and replaced when joined or tries changes
-}
-
-// target is an address to try.
-type target struct {
-	seed string // the seed that it comes from; empty for a lost node
-	addr netip.AddrPort
 }
 
 func newSearch(cfg Config, seeds []seed, p *peers) *search {
@@ -91,12 +86,7 @@ func (s *search) pause(ctx context.Context, d time.Duration) bool {
 }
 
 // foundBy is called when another node has found this one. It does not block.
-func (s *search) foundBy() {
-	select {
-	case s.met <- struct{}{}:
-	default:
-	}
-}
+func (s *search) foundBy() { wake(s.met) }
 
 // round tries all targets once, at the same time.
 func (s *search) round(ctx context.Context) {
@@ -125,9 +115,9 @@ func selves(tries []Try) (n int) {
 	return n
 }
 
-// targets returns the addresses of seeds and lost nodes that are not live nodes. Seeds that can't be tried are returned as
+// targets returns the attempts to make: the seeds and lost nodes that are not live nodes. Seeds that can't be tried are returned as
 // failed attempts.
-func (s *search) targets(ctx context.Context) (targets []target, failed []Try) {
+func (s *search) targets(ctx context.Context) (targets []Try, failed []Try) {
 	seen := map[netip.AddrPort]bool{}
 	for _, seed := range s.seeds {
 		addrs, err := s.resolve(ctx, seed)
@@ -140,7 +130,7 @@ func (s *search) targets(ctx context.Context) (targets []target, failed []Try) {
 			case s.self(a):
 				failed = append(failed, Try{seed.text(), a, errSelf})
 			default:
-				targets = append(targets, target{seed.text(), a})
+				targets = append(targets, Try{Seed: seed.text(), Addr: a})
 			}
 			seen[a] = true
 		}
@@ -149,7 +139,7 @@ func (s *search) targets(ctx context.Context) (targets []target, failed []Try) {
 	targets = targets[:min(len(targets), maxSeeds)]
 	for _, a := range s.peers.search(time.Now(), s.cfg.LostFor, maxRetried) {
 		if !seen[a] {
-			targets = append(targets, target{addr: a})
+			targets = append(targets, Try{Addr: a})
 		}
 	}
 	return targets, failed
@@ -162,23 +152,19 @@ func (s *search) resolve(ctx context.Context, seed seed) ([]netip.AddrPort, erro
 }
 
 // attempt tries all targets at once and returns the failed attempts.
-func (s *search) attempt(targets []target) (failed []Try) {
+func (s *search) attempt(targets []Try) (failed []Try) {
 	var wg sync.WaitGroup
-	errs := make([]error, len(targets))
-	for i, t := range targets {
+	for i := range targets {
 		wg.Go(func() {
-			if errs[i] = s.join(t.addr); errs[i] == nil {
+			if err := s.join(targets[i].Addr); err != nil {
+				targets[i].Err = explain(err)
+			} else {
 				s.record(true, nil) // wait need not wait for the slower ones
 			}
 		})
 	}
 	wg.Wait()
-	for i, err := range errs {
-		if err != nil {
-			failed = append(failed, Try{targets[i].seed, targets[i].addr, explain(err)})
-		}
-	}
-	return failed
+	return slices.DeleteFunc(targets, func(t Try) bool { return t.Err == nil })
 }
 
 func (s *search) record(joined bool, tries []Try) {
@@ -214,6 +200,14 @@ func (s *search) wait(ctx context.Context) error {
 			_, failed.Tries, _ = s.state()
 			return failed
 		}
+	}
+}
+
+// wake wakes the goroutine that receives from c, which has a buffer of one. It does not block.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default: // it is about to wake
 	}
 }
 

@@ -55,10 +55,7 @@ func (m *mailbox) put(now Kind, fact view.Fact) bool {
 		r.changed = true
 		m.changed = append(m.changed, fact.Node())
 	}
-	select {
-	case m.wake <- struct{}{}:
-	default: // the reader is awake
-	}
+	wake(m.wake)
 	return true
 }
 

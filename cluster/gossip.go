@@ -267,10 +267,7 @@ func (g *Gossip) Update(fact view.Fact) {
 		return
 	}
 	g.meta = meta
-	select {
-	case g.fresh <- struct{}{}:
-	default: // announce is awake already
-	}
+	wake(g.fresh)
 }
 
 // moveServer replaces the Addr of all facts.
@@ -384,28 +381,16 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	}
 }
 
-// sendExit sends an exit message to all nodes at once.
+// sendExit sends an exit message to all nodes, and waits for that until directTimeout at most.
 func (g *Gossip) sendExit(ctx context.Context, list *memberlist.Memberlist) {
-	ctx, cancel := context.WithTimeout(ctx, directTimeout)
-	defer cancel()
-	msg := append([]byte{exitMsg}, g.newest()...)
-	var sending sync.WaitGroup
-	for n, addr := range g.peers.all() {
-		sending.Add(1)
-		g.tasks.Go(func() {
-			defer sending.Done()
-			to := &memberlist.Node{Name: n.String(), Addr: addr.Addr().AsSlice(), Port: addr.Port()}
-			if err := list.SendReliable(to, msg); err != nil {
-				g.cfg.Log.Debug("exit message not sent", "node", n.String(), "err", err)
-			}
-		})
-	}
-	all := make(chan struct{})
-	g.tasks.Go(func() { sending.Wait(); close(all) })
-	select {
-	case <-all:
-	case <-ctx.Done():
-	}
+	ctx, sent := context.WithTimeout(ctx, directTimeout)
+	g.tasks.Go(func() {
+		defer sent()
+		if err := sendAll(list, append([]byte{exitMsg}, g.newest()...), g.peers.all()); err != nil {
+			g.cfg.Log.Debug("exit message not sent", "err", err)
+		}
+	})
+	<-ctx.Done()
 }
 
 // Close ends gossip without an announcement, as a crash does. When it returns, the port is free and no more events are emitted.

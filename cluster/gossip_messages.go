@@ -3,6 +3,9 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/memberlist"
@@ -28,21 +31,19 @@ func (g *Gossip) Send(msg []byte, to ...view.Node) error {
 	defer g.tasks.Done()
 
 	live := g.peers.all()
-	if len(to) == 0 {
-		for n := range live {
-			to = append(to, n)
-		}
+	if len(to) > 0 {
+		maps.DeleteFunc(live, func(n view.Node, _ netip.AddrPort) bool { return !slices.Contains(to, n) })
 	}
-	msg = append([]byte{callerMsg}, msg...)
+	return sendAll(list, append([]byte{callerMsg}, msg...), live)
+}
+
+// sendAll sends a message to some nodes at the same time, and waits until each has received it or failed.
+func sendAll(list *memberlist.Memberlist, msg []byte, to map[view.Node]netip.AddrPort) error {
 	errs := make([]error, len(to))
 	var sending sync.WaitGroup
-	for i, n := range to {
-		addr, ok := live[n]
-		if !ok {
-			continue
-		}
+	for i, n := range slices.Collect(maps.Keys(to)) {
 		sending.Go(func() {
-			err := list.SendReliable(&memberlist.Node{Name: n.String(), Addr: addr.Addr().AsSlice(), Port: addr.Port()}, msg)
+			err := list.SendReliable(&memberlist.Node{Name: n.String(), Addr: to[n].Addr().AsSlice(), Port: to[n].Port()}, msg)
 			if err != nil {
 				errs[i] = fmt.Errorf("cluster: message to %v: %w", n, err)
 			}

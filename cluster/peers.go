@@ -39,11 +39,7 @@ func (p *peers) up(n view.Node, addr netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.live[n] = addr
-	for old, l := range p.lost {
-		if old.ID == n.ID || l.addr == addr {
-			delete(p.lost, old)
-		}
-	}
+	maps.DeleteFunc(p.lost, func(old view.Node, l lostPeer) bool { return old.ID == n.ID || l.addr == addr })
 }
 
 // left forgets a node that has left, also if it was presumed dead before its announcement arrived.
@@ -76,14 +72,9 @@ func (p *peers) failed(now time.Time, n view.Node) {
 
 // oldest returns the lost nodes ordered by a time, then by name. The caller holds the lock.
 func (p *peers) oldest(by func(lostPeer) time.Time) []view.Node {
-	nodes := make([]view.Node, 0, len(p.lost))
-	for n := range p.lost {
-		nodes = append(nodes, n)
-	}
-	slices.SortFunc(nodes, func(a, b view.Node) int {
+	return slices.SortedFunc(maps.Keys(p.lost), func(a, b view.Node) int {
 		return cmp.Or(by(p.lost[a]).Compare(by(p.lost[b])), strings.Compare(a.ID, b.ID), cmp.Compare(a.Incarnation, b.Incarnation))
 	})
-	return nodes
 }
 
 // search returns the addresses of at most limit lost nodes, the least recently tried ones first, and forgets those that have
