@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -139,6 +140,10 @@ func (n *Node) currentState() *catchup.Item {
 
 func stateItem(s *step.State, c step.Checksums) *catchup.Item {
 	return catchup.NewItem(catchup.ItemHead{State: &catchup.StateHead{Meta: s.Meta, Watch: c.Watch, Audit: c.Audit}}, step.Vectors(s))
+}
+
+func sumsOf(h *catchup.StateHead) step.Checksums {
+	return step.Checksums{Watch: h.Watch, Audit: h.Audit}
 }
 
 // readItem puts the requested part of an item into a piece.
@@ -292,10 +297,6 @@ func (s *serving) deleteServed() {
 
 // forgetSilent forgets learners that have timed out, and reports whether any are left.
 func (s *serving) forgetSilent(now time.Time) bool {
-	for id, l := range s.learners {
-		if now.Sub(l.askedAt) > forgetAfter {
-			delete(s.learners, id)
-		}
-	}
+	maps.DeleteFunc(s.learners, func(_ string, l learnerProgress) bool { return now.Sub(l.askedAt) > forgetAfter })
 	return len(s.learners) > 0
 }

@@ -45,7 +45,7 @@ func (n *Node) end(now time.Time) {
 
 // endWith is end for a final state that was not confirmed in a view of this node. sums are its expected checksums.
 func (n *Node) endWith(now time.Time, sums step.Checksums) {
-	n.proof.compared, n.proof.sound, n.proof.proved, n.proof.sums = n.state.Transition, n.state.Transition, n.state.Transition, sums
+	n.proof.trust(n.state.Transition, sums)
 	// If the state comes from this node's disk, the process that wrote it may have died before the file name was durable, so it is saved
 	// again.
 	n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: true})

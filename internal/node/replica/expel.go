@@ -82,8 +82,8 @@ func (n *Node) rollBack(now time.Time, r view.Rollback) {
 	n.proof.rollback, n.donor.recent = r, recentCopy{}
 	if k := &n.snapshots; n.restoreSound() {
 		k.due, n.donor.current, n.donor.serving = false, nil, nil
-		n.proof.compared, n.proof.sound, n.proof.proved = k.version, k.version, k.version
-		n.proof.sums, n.proof.auditStep = k.sums, n.state.Step
+		n.proof.trust(k.version, k.sums)
+		n.proof.auditStep = n.state.Step
 		n.views.Finished(false)
 	} else {
 		n.replaceState(n.task.Start())

@@ -245,7 +245,7 @@ func (l *learner) apply(now time.Time) error {
 		if err := t.head.State.Check(n.task, t.state, n.parallel); err != nil {
 			return err
 		}
-		if l.inView && step.FastDigest(t.state, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit}) != n.gen.start.Digest {
+		if l.inView && step.FastDigest(t.state, sumsOf(t.head.State)) != n.gen.start.Digest {
 			return errors.New("it does not match the cluster's expected starting state")
 		}
 		if l.recent && t.state.Next != step.Done {
@@ -267,7 +267,7 @@ func (l *learner) apply(now time.Time) error {
 		n.report(now, report.EventCopied, from, fmt.Sprintf("copied the state of step %d from %s %s (%d bytes)", n.state.Step, from, how, l.bytes), now.Sub(l.began))
 		if !l.inView && n.state.Next == step.Done { // only a confirmed state is served
 			n.stopLearning()
-			n.endWith(now, step.Checksums{Watch: t.head.State.Watch, Audit: t.head.State.Audit})
+			n.endWith(now, sumsOf(t.head.State))
 			return nil
 		}
 	} else {

@@ -251,7 +251,7 @@ func (l *learner) useHead(now time.Time, t *transfer, p wire.Piece) error {
 	isEntry := !t.isState && h.Entry != nil && h.Entry.Attempt.Transition == t.version
 	switch {
 	case t.isState && h.State != nil && h.State.Meta.Transition == p.Transition:
-		switch sums := (step.Checksums{Watch: h.State.Watch, Audit: h.State.Audit}); {
+		switch sums := sumsOf(h.State); {
 		case l.inView:
 		case l.final() && p.Transition == n.state.Transition && sums == step.ChecksumsOf(n.state, n.parallel):
 			n.stopLearning() // the members of its last view could not confirm this state any more

@@ -28,6 +28,11 @@ type proof struct {
 // noVersion is larger than any state version and any step.
 const noVersion = ^uint64(0)
 
+// trust records that a version with these checksums is sound, without an audit in a view of this node.
+func (p *proof) trust(version uint64, sums step.Checksums) {
+	p.compared, p.sound, p.proved, p.sums = version, version, version, sums
+}
+
 // compareDone records that the headers of all ranks had equal checksums. If these covered the whole state and it is sound, it may be kept,
 // saved and served to learners. A state with a flipped bit never gets that far.
 func (n *Node) compareDone() {

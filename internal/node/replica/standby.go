@@ -249,9 +249,8 @@ func (n *Node) adopt(now time.Time, threads int, samples uint64) {
 	every := k.policy.EverySteps
 	due := every > 0 && r.state.Step/every > n.state.Step/every && k.policy.Writes(r.head.World) // if too few members write one
 	n.replaceState(r.state)
-	version := r.state.Transition
-	n.proof.compared, n.proof.sound, n.proof.proved, n.proof.rollback = version, version, version, r.head.Rollback
-	n.proof.sums = step.Checksums{Watch: r.head.State.Watch, Audit: r.head.State.Audit}
+	n.proof.trust(r.state.Transition, sumsOf(r.head.State))
+	n.proof.rollback = r.head.Rollback
 	n.views.Moved(n.stateVersion())
 	k.due, n.measured.report = due, r.head.Speedup
 
