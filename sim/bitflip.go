@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/train/report"
@@ -170,11 +169,7 @@ func (f *bitFlip) checkDisk(k *checks, p *process) {
 	if p.disk.corrupted || p.store == nil {
 		return
 	}
-	store, err := checkpoint.Open(p.disk.Process(), storeDir)
-	if err != nil {
-		k.fail("flip", "%s: %v", p.name(), err)
-	}
-	s, err := replica.LoadState(p.task, store, func(report.Event) {})
+	s, err := p.storedState()
 	if err != nil {
 		k.fail("flip", "%s: %v", p.name(), err)
 	}
@@ -195,9 +190,6 @@ func (p *process) flipSums(vec []float64) {
 	t := p.state().Transition
 	if !p.flipNextSum || len(vec) == 0 || p.c.flippedVersions[t] {
 		return
-	}
-	if p.c.flippedVersions == nil {
-		p.c.flippedVersions = map[uint64]bool{}
 	}
 	p.flipNextSum, p.c.flippedVersions[t] = false, true
 	i, bit := p.c.rnd.IntN(len(vec)), p.c.rnd.IntN(64)
@@ -237,13 +229,7 @@ func (c *Cluster) flipIn(p *process) {
 }
 
 // replicasOf counts the members of a node's view that have its state.
-func (c *Cluster) replicasOf(p *process) (n int) {
-	v, _ := p.host.Node().View()
-	for _, o := range c.running() {
-		w, _ := o.host.Node().View()
-		if v != nil && w != nil && w.Name() == v.Name() && !o.host.Node().Copying() && !o.leaving {
-			n++
-		}
-	}
-	return n
+func (c *Cluster) replicasOf(p *process) int {
+	v := p.view()
+	return len(c.runningThat(func(o *process) bool { return v != nil && v.Equal(o.view()) && !o.host.Node().Copying() && !o.leaving }))
 }

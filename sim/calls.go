@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -16,9 +17,8 @@ const (
 
 // cut drops packets between some nodes.
 type cut struct {
-	what    string
-	blocks  func(from, to string) bool
-	removed bool
+	what   string
+	blocks func(from, to string) bool
 }
 
 // cutFor drops the packets that blocks selects, for the duration d.
@@ -46,18 +46,10 @@ func (c *Cluster) healCuts() {
 }
 
 func (c *Cluster) healCut(k *cut) {
-	if k.removed {
-		return
+	if i := slices.Index(c.cuts, k); i >= 0 {
+		c.trace.logf(c.now, "network", "healed: %s", k.what)
+		c.cuts = slices.Delete(c.cuts, i, i+1)
 	}
-	k.removed = true
-	c.trace.logf(c.now, "network", "healed: %s", k.what)
-	var rest []*cut
-	for _, o := range c.cuts {
-		if !o.removed {
-			rest = append(rest, o)
-		}
-	}
-	c.cuts = rest
 }
 
 // slowLink limits the bandwidth of a node's link for frames and pieces, in bytes per second; 0 removes the limit.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -51,6 +52,13 @@ type checks struct {
 	expectedError string   // part of the error that a directed schedule provokes
 }
 
+func newChecks(c *Cluster) checks {
+	return checks{
+		c: c, states: map[uint64]recordedState{}, quickDigests: map[uint64]uint64{},
+		readIDs: map[workKey][]uint64{}, usedIDs: map[uint64][]uint64{}, kinds: map[uint64]step.Kind{},
+	}
+}
+
 // recordedState is the state that the first node had at a version.
 type recordedState struct {
 	digest [32]byte
@@ -83,9 +91,6 @@ func (k *checks) started(p *process, s *step.State) {
 
 // compare checks a digest against that of the first node that reached this version.
 func (k *checks) compare(p *process, version uint64, d [32]byte, does string) {
-	if k.states == nil {
-		k.states = map[uint64]recordedState{}
-	}
 	if k.flipped.mayDiffer(p) {
 		return
 	}
@@ -119,9 +124,6 @@ func (k *checks) compareState(p *process) {
 		return
 	}
 	s := p.state()
-	if k.quickDigests == nil {
-		k.quickDigests = map[uint64]uint64{}
-	}
 	got := quickDigest(s)
 	old, ok := k.quickDigests[s.Transition]
 	if !ok {
@@ -150,7 +152,7 @@ func (k *checks) fullDigest(p *process, quick uint64) [32]byte {
 }
 
 func (k *checks) opened(p *process, g *group) {
-	v, _ := p.host.Node().View()
+	v := p.view()
 	name := v.Name()
 	if v.Generation < p.generation || v.Generation == p.generation && bytes.Compare(name[:], p.viewName[:]) <= 0 {
 		k.fail("generation", "%s opens %s after generation %d, view %s", p.name(), viewText(v), p.generation, p.viewName)
@@ -184,15 +186,12 @@ func (c *Cluster) standbysOutside(v *view.View) (n int) {
 // finished reports whether a member of the view has the final state. Such a node may run with fewer than
 // min_nodes.
 func (c *Cluster) finished(v *view.View) bool {
-	return slices.ContainsFunc(c.running(), func(p *process) bool {
-		return p.state().Next == step.Done && v.Rank(view.Node{ID: p.id, Incarnation: p.incarnation}) >= 0
+	return c.anyRunning(func(p *process) bool {
+		return p.state().Next == step.Done && v.Rank(p.node()) >= 0
 	})
 }
 
 func (k *checks) computed(p *process, a *step.Attempt, ids []uint64) {
-	if k.readIDs == nil {
-		k.readIDs = map[workKey][]uint64{}
-	}
 	if g := p.currentGroup(); g != nil {
 		key := workKey{g.cfg.Config.Fence, a.Transition, a.Retries}
 		k.readIDs[key] = append(k.readIDs[key], ids...)
@@ -211,10 +210,7 @@ func (k *checks) committed(p *process, c replica.Committed) {
 	if c.Kind != step.Update && c.Kind != step.Evaluate {
 		return
 	}
-	if k.usedIDs == nil {
-		k.usedIDs, k.kinds = map[uint64][]uint64{}, map[uint64]step.Kind{}
-	}
-	v, _ := p.host.Node().View()
+	v := p.view()
 	key := workKey{v.Name().Fence(), c.Version - 1, c.Repeat}
 	ids, fresh := k.readIDs[key]
 	if !fresh {
@@ -233,7 +229,7 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	p.closedAt = p.state().Transition
 	// On a slow link, a member may find that another one has left before the closing note of that one arrives.
 	overtaken := slices.ContainsFunc(k.c.processes, func(q *process) bool {
-		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && (view.Node{ID: q.id, Incarnation: q.incarnation}).String() == note.Blame
+		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && q.node().String() == note.Blame
 	})
 	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done && !overtaken {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
@@ -338,16 +334,11 @@ func (k *checks) atTheEnd() (finished int) {
 
 // epochSamples checks that each epoch used exactly the samples of the dataset.
 func (k *checks) epochSamples() {
-	ts := make([]uint64, 0, len(k.usedIDs))
-	for t := range k.usedIDs {
-		ts = append(ts, t)
-	}
-	slices.Sort(ts)
 	task := k.c.workload.Task
 	perEpoch := task.StepsPerEpoch()
 	var used []uint64
 	var steps, checked uint64
-	for _, t := range ts {
+	for _, t := range slices.Sorted(maps.Keys(k.usedIDs)) {
 		ids := k.usedIDs[t]
 		if k.kinds[t] == step.Evaluate {
 			if !slices.Equal(ids, slices.Sorted(slices.Values(k.c.workload.validation))) {
@@ -376,11 +367,7 @@ func (k *checks) durableStates() {
 		seen[p.disk] = true
 		p.disk.recover()
 		p.disk.PowerLoss(nil)
-		store, err := checkpoint.Open(p.disk.Process(), storeDir)
-		if err != nil {
-			k.fail("durable", "%s: %v", p.name(), err)
-		}
-		s, err := replica.LoadState(p.task, store, func(report.Event) {})
+		s, err := p.storedState()
 		if err != nil || s.Next != step.Done {
 			k.fail("durable", "%s finished, but after a power loss its disk has no final state: %v", p.name(), err)
 		}

@@ -47,9 +47,9 @@ var epoch = time.Unix(1_700_000_000, 0)
 
 func newCluster(opt Options) *Cluster {
 	c := &Cluster{opt: opt, rnd: newRand(opt.Seed, 0x5eed), workload: opt.Workload, disks: map[string]*disk{}, history: fnv.New64a()}
-	c.linkRates = map[string]float64{}
+	c.linkRates, c.flippedVersions = map[string]float64{}, map[uint64]bool{}
 	c.trace.on = opt.Trace
-	c.checks.c = c
+	c.checks = newChecks(c)
 	c.gossipRound()
 	return c
 }
@@ -111,14 +111,31 @@ func (c *Cluster) addToHistory(n uint64) {
 // run runs the events of the next d.
 func (c *Cluster) run(d time.Duration) { c.until(d, func() bool { return false }) }
 
-// running returns the live processes.
-func (c *Cluster) running() (ps []*process) {
+// running returns the live processes, and runningThat those of them that fulfil a condition.
+func (c *Cluster) running() []*process { return c.runningThat(func(*process) bool { return true }) }
+
+func (c *Cluster) runningThat(condition func(*process) bool) (ps []*process) {
 	for _, p := range c.processes {
-		if p.alive {
+		if p.alive && condition(p) {
 			ps = append(ps, p)
 		}
 	}
 	return ps
+}
+
+// anyRunning reports whether a live process fulfils a condition.
+func (c *Cluster) anyRunning(condition func(*process) bool) bool {
+	return c.latest(func(p *process) bool { return p.alive && condition(p) }) != nil
+}
+
+// latest returns the process that started last among those that fulfil a condition, or nil.
+func (c *Cluster) latest(condition func(*process) bool) *process {
+	for _, p := range slices.Backward(c.processes) {
+		if condition(p) {
+			return p
+		}
+	}
+	return nil
 }
 
 // allExited reports whether no process is running or about to restart.
@@ -126,35 +143,17 @@ func (c *Cluster) allExited() bool { return len(c.running()) == 0 && c.restartin
 
 // process returns the running process of a node, or nil.
 func (c *Cluster) process(id string) *process {
-	for _, p := range slices.Backward(c.processes) {
-		if p.id == id {
-			if p.alive {
-				return p
-			}
-			return nil
-		}
-	}
-	return nil
+	return c.latest(func(p *process) bool { return p.alive && p.id == id })
 }
 
 // listenerAt returns the running process that listens at an address, or nil.
 func (c *Cluster) listenerAt(addr string) *process {
-	for _, p := range slices.Backward(c.processes) {
-		if p.alive && p.addr == addr {
-			return p
-		}
-	}
-	return nil
+	return c.latest(func(p *process) bool { return p.alive && p.addr == addr })
 }
 
 // lastAt returns the last process that has listened at an address, or nil.
 func (c *Cluster) lastAt(addr string) *process {
-	for _, p := range slices.Backward(c.processes) {
-		if p.addr == addr {
-			return p
-		}
-	}
-	return nil
+	return c.latest(func(p *process) bool { return p.addr == addr })
 }
 
 // Result is the outcome of one schedule.
@@ -258,22 +257,14 @@ func (c *Cluster) inOneView() bool {
 	if living = slices.DeleteFunc(living, (*process).onStandby); len(living) == 0 {
 		return false
 	}
-	first, _ := living[0].host.Node().View()
-	if first == nil || first.World() != len(living) {
-		return false
-	}
-	for _, p := range living[1:] {
-		if v, _ := p.host.Node().View(); v == nil || v.Name() != first.Name() {
-			return false
-		}
-	}
-	return true
+	first := living[0].view()
+	return first != nil && first.World() == len(living) && !slices.ContainsFunc(living, func(p *process) bool { return !first.Equal(p.view()) })
 }
 
 // status describes the state of each running node.
 func (c *Cluster) status() (s string) {
 	for _, p := range c.running() {
-		v, _ := p.host.Node().View()
+		v := p.view()
 		where := "in no view"
 		if v != nil {
 			where = "in " + viewText(v)

@@ -115,7 +115,7 @@ func (k crash) measure(c *Cluster) (delay float64, repeated int) {
 		c.slowLink(fmt.Sprintf("node-%d", i+1), float64(40*step.SumLen(task))/k.round.Seconds())
 	}
 	c.begin(0)
-	v, _ := c.running()[0].host.Node().View()
+	v := c.running()[0].view()
 	victim := c.process(v.Proposer.ID)
 	if !k.coordinator {
 		victim = c.neighbor(victim, 1+c.rnd.IntN(nodes-1))

@@ -258,7 +258,7 @@ func (c *Cluster) killAll(but *process) {
 
 // inView reports whether a process is in a view.
 func (p *process) inView() bool {
-	v, _ := p.host.Node().View()
+	v := p.view()
 	return v != nil
 }
 

@@ -3,7 +3,11 @@ package sim
 import (
 	"syscall"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // storeDir is the directory of the checkpoints on a simulated disk.
@@ -31,6 +35,15 @@ func (c *Cluster) diskOf(id string) *disk {
 		c.disks[id] = d
 	}
 	return d
+}
+
+// storedState returns the state that a new process would load from the disk of p. No fault is injected.
+func (p *process) storedState() (*step.State, error) {
+	store, err := checkpoint.Open(p.disk.Process(), storeDir)
+	if err != nil {
+		return nil, err
+	}
+	return replica.LoadState(p.task, store, func(report.Event) {})
 }
 
 // beforeIO injects the disk's faults into a file operation.

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -75,7 +74,7 @@ func (c *Cluster) jumpInViewChange(who string, jump time.Duration, now func(sent
 	c.observe(func(_ *process, e any) {
 		if m, ok := e.(sentMessage); ok && jumped == 0 && now(m) {
 			jumped = c.now
-			if slices.ContainsFunc(c.running(), func(p *process) bool { v, _ := p.host.Node().View(); return v == nil }) {
+			if c.anyRunning(func(p *process) bool { v := p.view(); return v == nil }) {
 				c.process(who).clock.offset += jump
 				return
 			}

@@ -291,12 +291,7 @@ func (c *Cluster) drawFaults() {
 
 // victim returns a random running node that is not frozen or leaving. It returns nil if a fault would hide a bit flip.
 func (c *Cluster) victim() *process {
-	var ps []*process
-	for _, p := range c.running() {
-		if !p.frozen && !p.leaving && !c.checks.flipped.mustSurvive(p) {
-			ps = append(ps, p)
-		}
-	}
+	ps := c.runningThat(func(p *process) bool { return !p.frozen && !p.leaving && !c.checks.flipped.mustSurvive(p) })
 	if f := c.checks.flipped; len(ps) == 0 || c.opt.FailOthers && f != nil && !f.named && c.trainedNodes() <= 3 {
 		return nil
 	}
@@ -304,13 +299,8 @@ func (c *Cluster) victim() *process {
 }
 
 // trainedNodes counts the nodes that have trained and are not frozen or leaving.
-func (c *Cluster) trainedNodes() (n int) {
-	for _, p := range c.running() {
-		if p.generation > 0 && !p.frozen && !p.leaving {
-			n++
-		}
-	}
-	return n
+func (c *Cluster) trainedNodes() int {
+	return len(c.runningThat(func(p *process) bool { return p.generation > 0 && !p.frozen && !p.leaving }))
 }
 
 func (c *Cluster) killOne(how killMode) {
@@ -404,10 +394,8 @@ func (c *Cluster) cutDuration() time.Duration { return c.between(200*time.Millis
 // drawSides assigns each node to one of n sides at random.
 func (c *Cluster) drawSides(n int) map[string]int {
 	side := map[string]int{}
-	for _, p := range c.processes {
-		if _, ok := side[p.id]; !ok {
-			side[p.id] = c.rnd.IntN(n)
-		}
+	for _, id := range c.ids() {
+		side[id] = c.rnd.IntN(n)
 	}
 	return side
 }
@@ -534,7 +522,7 @@ func (c *Cluster) heal() {
 	c.trace.logf(c.now, "faults", "end")
 	c.healCuts()
 	clear(c.linkRates)
-	if slices.ContainsFunc(c.running(), func(p *process) bool { return p.slowdown > 1 }) {
+	if c.anyRunning(func(p *process) bool { return p.slowdown > 1 }) {
 		c.opt.FormBound *= 2 // the step in progress stays slow, and nodes join only after it
 	}
 	for _, p := range c.processes {
@@ -544,7 +532,7 @@ func (c *Cluster) heal() {
 			p.thaw()
 		}
 	}
-	c.until(time.Minute, func() bool { return !slices.ContainsFunc(c.running(), func(p *process) bool { return p.leaving }) })
+	c.until(time.Minute, func() bool { return !c.anyRunning(func(p *process) bool { return p.leaving }) })
 	c.restartSome()
 }
 
@@ -574,10 +562,8 @@ func (c *Cluster) keepMinNodes() {
 
 // ids returns the IDs of all nodes.
 func (c *Cluster) ids() (ids []string) {
-	seen := map[string]bool{}
 	for _, p := range c.processes {
-		if !seen[p.id] {
-			seen[p.id] = true
+		if !slices.Contains(ids, p.id) {
 			ids = append(ids, p.id)
 		}
 	}

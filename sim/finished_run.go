@@ -36,12 +36,12 @@ func (c *Cluster) arriveLate(id string) {
 
 // ended reports whether all running nodes have the final state, and none is about to restart.
 func (c *Cluster) ended() bool {
-	return c.restarting == 0 && !slices.ContainsFunc(c.running(), func(p *process) bool { return !p.host.Node().Ended() || p.host.Node().Saving() })
+	return c.restarting == 0 && !c.anyRunning(func(p *process) bool { return !p.host.Node().Ended() || p.host.Node().Saving() })
 }
 
 // hasEnded reports whether a running node has the final state and serves it to others.
 func (c *Cluster) hasEnded() bool {
-	return slices.ContainsFunc(c.running(), func(p *process) bool { return p.host.Node().Ended() })
+	return c.anyRunning(func(p *process) bool { return p.host.Node().Ended() })
 }
 
 // servesState is called when a part of a donor's state is requested. A node must not copy a state that it already has.

@@ -40,6 +40,11 @@ func (p *process) learn(o *process, f view.Fact, seq uint64) {
 	p.handle(func() { p.host.Up(f) })
 }
 
+// others returns the other live processes.
+func (p *process) others() []*process {
+	return p.c.runningThat(func(o *process) bool { return o != p })
+}
+
 func (p *process) gossip(f view.Fact) {
 	if !p.alive {
 		return
@@ -48,10 +53,7 @@ func (p *process) gossip(f view.Fact) {
 	p.facts++
 	seq := p.facts
 	c := p.c
-	for _, o := range c.running() {
-		if o == p {
-			continue
-		}
+	for _, o := range p.others() {
 		d := c.between(20*time.Millisecond, 400*time.Millisecond)
 		if !c.healed && c.chance(c.opt.Faults.LateGossip) {
 			d = c.between(time.Second, 8*time.Second)
@@ -127,10 +129,7 @@ func (p *process) updateBelief(o *process) {
 
 // introduce lets a new process and the others learn about each other.
 func (c *Cluster) introduce(p *process) {
-	for _, o := range c.running() {
-		if o == p {
-			continue
-		}
+	for _, o := range p.others() {
 		c.after(c.between(20*time.Millisecond, 600*time.Millisecond), func() {
 			if c.gossipReaches(o, p) {
 				p.learn(o, o.fact, o.facts)
@@ -145,12 +144,9 @@ func (p *process) checkJoined() {
 	if p.joined || !p.alive || p.host == nil {
 		return
 	}
-	alone := true
-	for _, o := range p.c.running() {
-		alone = alone && o == p
-		p.joined = p.joined || o != p && p.c.gossipReaches(p, o)
-	}
-	if p.joined = p.joined || alone; p.joined {
+	others := p.others()
+	p.joined = len(others) == 0 || slices.ContainsFunc(others, func(o *process) bool { return p.c.gossipReaches(p, o) })
+	if p.joined {
 		p.handle(p.host.Joined)
 	}
 }

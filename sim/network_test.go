@@ -87,7 +87,7 @@ func TestOneOfTwoCoordinatorsWins(t *testing.T) {
 		mustRun(t, o, func(c *Cluster) {
 			c.begin(3)
 			two := c.observeTwoProposals()
-			v, _ := c.processes[0].host.Node().View()
+			v := c.processes[0].view()
 			first := c.process(v.Proposer.ID)
 			c.cutLink(time.Hour, first.id, c.neighbor(first, 1).id)
 			c.await(30*time.Second, "two proposals of one generation to one member", func() bool { return *two != "" })
@@ -210,7 +210,7 @@ func (c *Cluster) separateLong(inside, beyond float64) {
 	four.slowdown = inside
 	c.process("node-5").slowdown = inside
 	inView := func(n int) func() bool {
-		return func() bool { v, _ := four.host.Node().View(); return v != nil && v.World() == n }
+		return func() bool { v := four.view(); return v != nil && v.World() == n }
 	}
 	for range 11 {
 		c.await(time.Minute, "node-4 alone", func() bool {

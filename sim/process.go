@@ -95,6 +95,14 @@ func (p *process) now() time.Time {
 
 func (p *process) state() *step.State { return p.host.Node().State() }
 
+// view returns the view that the process is in, or nil.
+func (p *process) view() *view.View {
+	v, _ := p.host.Node().View()
+	return v
+}
+
+func (p *process) node() view.Node { return view.Node{ID: p.id, Incarnation: p.incarnation} }
+
 func (p *process) onStandby() bool { return p.host.Node().OnStandby() }
 
 func (p *process) name() string { return fmt.Sprintf("%s#%d", p.id, p.incarnation) }
@@ -375,6 +383,12 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 	}
 	r.Packed = p.c.chance(0.5)
 	over := false
+	cancel = func() {
+		if !over {
+			over = true
+			p.pieceRequests--
+		}
+	}
 	var piece wire.Piece
 	p.call("follow", addr, silence, func(to *process, answer func([]byte, error)) {
 		if r.State && !over {
@@ -407,22 +421,17 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 			})
 		}))
 	}, func(_ []byte, err error) {
-		if !over {
-			over = true
-			p.pieceRequests--
-			if err != nil { // the answer was lost
-				piece = wire.Piece{}
-			}
-			p.donorVersion = max(p.donorVersion, piece.Newest)
-			done(piece, err)
+		if over {
+			return
 		}
+		cancel()
+		if err != nil { // the answer was lost
+			piece = wire.Piece{}
+		}
+		p.donorVersion = max(p.donorVersion, piece.Newest)
+		done(piece, err)
 	})
-	return func() {
-		if !over {
-			over = true
-			p.pieceRequests--
-		}
-	}
+	return cancel
 }
 
 // maxPieceRequests is the maximum number of pending requests for pieces: two to each of eight donors.

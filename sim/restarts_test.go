@@ -226,7 +226,7 @@ func (c *Cluster) killAllAtOnce(lost bool) {
 	c.healCuts()
 	c.startAll()
 	c.awaitView(4)
-	if !slices.ContainsFunc(c.running(), func(p *process) bool { return p.version > 0 }) {
+	if !c.anyRunning(func(p *process) bool { return p.version > 0 }) {
 		c.failf("no disk had a checkpoint")
 	}
 }
@@ -283,7 +283,7 @@ func (c *Cluster) restartWhileCounting(round int) {
 		waits[s.Transition] = s.Stopping.Wait
 		return waits[p.disk.durable] > round && s.Stopping.Stopped == 0
 	}
-	c.await(time.Minute, "a checkpoint with such a count", func() bool { return slices.ContainsFunc(c.running(), counts) })
+	c.await(time.Minute, "a checkpoint with such a count", func() bool { return c.anyRunning(counts) })
 	id := c.running()[slices.IndexFunc(c.running(), counts)].id
 	c.killAll(nil)
 	if p := c.start(id, 0); p.state().Stopping.Wait == 0 {

@@ -124,7 +124,7 @@ func (s *scenario) execute(command string) string {
 		})
 	}
 	all := func(holds func(*process) bool) bool {
-		return !slices.ContainsFunc(c.running(), func(p *process) bool { return !holds(p) })
+		return !c.anyRunning(func(p *process) bool { return !holds(p) })
 	}
 	switch strings.Fields(command)[0] {
 	case "start":
@@ -154,7 +154,7 @@ func (s *scenario) execute(command string) string {
 	case "status":
 		for _, p := range c.running() {
 			where := "no view"
-			if v, _ := p.host.Node().View(); v != nil {
+			if v := p.view(); v != nil {
 				where = s.label(v.Name(), v.Generation) + ", coordinator " + v.Proposer.ID
 			}
 			s.print(p, "", "version %d, %s", p.version, where)
@@ -176,7 +176,7 @@ func (s *scenario) execute(command string) string {
 
 // membersOf returns the sorted members of the view that a process trains in.
 func membersOf(p *process) (ids []string) {
-	if v, _ := p.host.Node().View(); v != nil {
+	if v := p.view(); v != nil {
 		for _, m := range v.Members {
 			ids = append(ids, m.ID)
 		}
@@ -225,7 +225,7 @@ func (s *scenario) observe(p *process, e any) {
 			s.print(p, to.id, "ping (dropped)")
 		}
 	case allreduce.GroupConfig:
-		v, _ := p.host.Node().View()
+		v := p.view()
 		s.print(p, "", "install %s", s.label(v.Name(), v.Generation))
 	case copyStarted:
 		s.copied[p] = false
@@ -268,7 +268,7 @@ func (s *scenario) pollState(p *process) {
 // commit reports a step when the first member commits it. Consecutive steps of a view share a line.
 func (s *scenario) commit(p *process, done replica.Committed) {
 	s.versions[p] = done.Version
-	v, _ := p.host.Node().View()
+	v := p.view()
 	label := s.label(v.Name(), v.Generation)
 	if done.Version <= s.committed[label] {
 		return

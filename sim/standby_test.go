@@ -155,7 +155,7 @@ func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
 				}
 			}
 			c.await(10*time.Second, "a step from the newest state", func() bool {
-				return !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version <= newest })
+				return !c.anyRunning(func(o *process) bool { return o.version <= newest })
 			})
 		})
 		if r.Finished < nodes-1 {
@@ -314,7 +314,7 @@ func TestANodeOnStandbyFindsAWrongGradientOfALoneNode(t *testing.T) {
 			f := &bitFlip{node: p, what: "a gradient", at: p.version, gradient: true, single: single, element: 3, bit: 20}
 			c.checks.flipped = f
 			c.await(3*time.Minute, "the rollback", f.hasRecovered)
-			c.await(time.Minute, "a step after it", func() bool { return slices.ContainsFunc(c.running(), func(o *process) bool { return o.recovered }) })
+			c.await(time.Minute, "a step after it", func() bool { return c.anyRunning(func(o *process) bool { return o.recovered }) })
 			if !single && (p.exit == nil || !strings.Contains(p.exit.Err.Error(), "was expelled")) {
 				c.failf("%s is not expelled", p.name())
 			}
@@ -410,7 +410,7 @@ func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
 			had := p.version
 			p.leave()
 			c.await(10*time.Second, "its exit", func() bool { return !p.alive })
-			if !slices.ContainsFunc(c.running(), func(o *process) bool { return o.version >= had }) {
+			if !c.anyRunning(func(o *process) bool { return o.version >= had }) {
 				c.failf("version %d has left with %s", had, p.name())
 			}
 			c.run(3 * time.Second)

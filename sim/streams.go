@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
@@ -54,7 +55,7 @@ func (p *process) openGroup(cfg allreduce.GroupConfig, addrs []string, h replica
 		}
 	}
 	if cfg.Config.World > 1 {
-		p.c.after(setupTimeout, func() { p.handle(func() { g.m.Setup(setupTimeout) }) })
+		p.after(setupTimeout, func() { g.m.Setup(setupTimeout) })
 		p.admitEarlyStreams(g)
 	}
 	return g
@@ -267,7 +268,7 @@ func (g *group) End(note allreduce.ClosingNote) {
 	p := g.p
 	p.logf("group %s ends: %s (by %s)", g.cfg.Config.Fence, note.Reason, note.By)
 	p.c.checks.groupEnds(p, g, note)
-	raw := allreduce.Frame{Fence: g.cfg.Config.Fence, Kind: allreduce.Closing, Payload: note.Append(nil)}.Append(nil)
+	raw := g.closingFrame(note)
 	for _, out := range g.pipes {
 		if out != nil {
 			out.truncate()
@@ -281,6 +282,10 @@ func (g *group) End(note allreduce.ClosingNote) {
 	p.after(wait, func() { g.goDown(note) })
 }
 
+func (g *group) closingFrame(note allreduce.ClosingNote) []byte {
+	return allreduce.Frame{Fence: g.cfg.Config.Fence, Kind: allreduce.Closing, Payload: note.Append(nil)}.Append(nil)
+}
+
 // goDown removes the closed group.
 func (g *group) goDown(note allreduce.ClosingNote) {
 	if g.down {
@@ -288,12 +293,7 @@ func (g *group) goDown(note allreduce.ClosingNote) {
 	}
 	g.down = true
 	p := g.p
-	for i, o := range p.groups {
-		if o == g {
-			p.groups = append(p.groups[:i], p.groups[i+1:]...)
-			break
-		}
-	}
+	p.groups = slices.DeleteFunc(p.groups, func(o *group) bool { return o == g })
 	if p.closedGroups = append(p.closedGroups, g); len(p.closedGroups) > 16 {
 		p.closedGroups = p.closedGroups[1:]
 	}
@@ -362,7 +362,7 @@ func (s *stream) dial() {
 	case !c.connected(p.id, home.id), to == nil && !home.refusesCalls():
 		c.after(c.between(100*time.Millisecond, 400*time.Millisecond), s.dial)
 	case to == nil:
-		c.after(c.latency(), func() { p.handle(func() { g.m.Lost(s.peer, "connection refused") }) })
+		p.after(c.latency(), func() { g.m.Lost(s.peer, "connection refused") })
 	default:
 		to.handle(func() { s.arrive(to) })
 	}
@@ -376,19 +376,16 @@ func (s *stream) arrive(to *process) {
 	}
 	to.earlyStreams = append(to.earlyStreams, s)
 	to.after(groupWait, func() {
-		for i, o := range to.earlyStreams {
-			if o == s {
-				to.earlyStreams = append(to.earlyStreams[:i], to.earlyStreams[i+1:]...)
-				s.reject("no group of view " + s.from.cfg.Config.Fence.String())
-				return
-			}
+		if i := slices.Index(to.earlyStreams, s); i >= 0 {
+			to.earlyStreams = slices.Delete(to.earlyStreams, i, i+1)
+			s.reject("no group of view " + s.from.cfg.Config.Fence.String())
 		}
 	})
 }
 
 func (s *stream) reject(why string) {
 	g := s.from
-	g.p.c.after(g.p.c.latency(), func() { g.p.handle(func() { g.m.Refused(s.peer, why) }) })
+	g.p.after(g.p.c.latency(), func() { g.m.Refused(s.peer, why) })
 }
 
 // offer connects the stream to a group, or rejects it.
@@ -404,11 +401,11 @@ func (s *stream) offer(g *group) {
 	}
 	s.to, s.taken = g, true
 	if note, ended := g.m.Ended(); ended {
-		s.reply(allreduce.Frame{Fence: g.cfg.Config.Fence, Kind: allreduce.Closing, Payload: note.Append(nil)}.Append(nil))
+		s.reply(g.closingFrame(note))
 		return
 	}
 	g.pipes[rank].stream = s
-	f.p.c.after(f.p.c.latency(), func() { f.p.handle(func() { f.m.Taken(s.peer) }) })
+	f.p.after(f.p.c.latency(), func() { f.m.Taken(s.peer) })
 	g.pipes[rank].pump()
 	f.pipes[s.peer].pump()
 }
@@ -519,7 +516,7 @@ func (s *stream) reset(why string) {
 	c := s.from.p.c
 	if s.to == nil {
 		if !s.from.orphaned {
-			c.after(c.latency(), func() { s.from.p.handle(func() { s.from.m.Lost(s.peer, why) }) })
+			s.from.p.after(c.latency(), func() { s.from.m.Lost(s.peer, why) })
 		}
 		return
 	}

@@ -111,7 +111,7 @@ func eventsOf(t *testing.T, ch change, victim string) (events []string) {
 		c.awaitView(ch.after)
 		to := c.maxVersion() + 1
 		c.await(time.Minute, "a version of all nodes", func() bool {
-			return !slices.ContainsFunc(c.running(), func(p *process) bool { return p.version < to })
+			return !c.anyRunning(func(p *process) bool { return p.version < to })
 		})
 		c.hook = nil
 	})
@@ -167,6 +167,6 @@ func (pt point) play(c *Cluster) {
 	c.await(time.Minute, "the death", func() bool { return p != nil && !p.alive && p.exit == nil })
 	c.hook = nil
 	c.await(time.Minute, "a view of the others", func() bool {
-		return c.inOneView() && !slices.ContainsFunc(c.running(), func(p *process) bool { return p.leaving })
+		return c.inOneView() && !c.anyRunning(func(p *process) bool { return p.leaving })
 	})
 }
