@@ -6,6 +6,7 @@ import (
 )
 
 func TestAMessageReachesAllOrThoseItIsFor(t *testing.T) {
+	t.Parallel()
 	received := make(chan string, 10)
 	listening := func(name string, join ...string) Config {
 		cfg := quick(name, join...)

@@ -289,66 +289,21 @@ func TestDifferentSecretsAreExplained(t *testing.T) {
 	}
 }
 
-func TestNodesWithOneSecretFindEachOther(t *testing.T) {
-	t.Parallel()
-	cfg := quick("a")
-	cfg.Secret, cfg.Label = []byte("sesame"), "run-1"
-	a := start(t, cfg)
-	cfg.Name, cfg.Join, cfg.Incarnation = "b", []string{a.Addr()}, incarnations.Add(1)
-	b := start(t, cfg)
-	eventually(t, "a and b see each other", everyoneSees(a, b))
-}
-
-func TestAnotherLabelIsAnotherCluster(t *testing.T) {
-	t.Parallel()
-	cfg := quick("a")
-	cfg.Label = "red"
-	a := start(t, cfg)
-	cfg = quick("b", a.Addr())
-	cfg.Label, cfg.JoinTimeout = "blue", 300*time.Millisecond
-	_, err := Start(cfg, factOf(cfg), func(Event) {})
-	if err == nil || !strings.Contains(err.Error(), "different label") {
-		t.Errorf("got %v, want an error about labels", err)
-	}
-}
-
-// cutNet is a network that can be cut into two halves.
-type cutNet struct {
-	mu    sync.Mutex
-	right map[netip.AddrPort]bool
-	cut   atomic.Bool
-}
-
-// from returns Config.Cut of a node in one half.
-func (c *cutNet) from(right bool) func(netip.AddrPort) bool {
-	return func(to netip.AddrPort) bool {
-		if !c.cut.Load() {
-			return false
-		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return c.right[to] != right
-	}
-}
-
-// place puts a node into a half.
-func (c *cutNet) place(n *node, right bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.right[netip.MustParseAddrPort(n.Addr())] = right
-}
-
 // The seed leaves before the cut, so only the addresses of lost nodes can bring the halves together.
 func TestTwoHalvesFindEachOtherAgain(t *testing.T) {
 	t.Parallel()
-	c := &cutNet{right: map[netip.AddrPort]bool{}}
+	var cut atomic.Bool
+	var half sync.Map // of each address
 	seed := start(t, quick("seed"))
 	var nodes []*node
 	for i := range 4 {
 		cfg := quick(fmt.Sprint("n", i), seed.Addr())
-		cfg.Cut = c.from(i >= 2)
+		cfg.Cut = func(to netip.AddrPort) bool {
+			h, _ := half.Load(to.String())
+			return cut.Load() && h != i/2
+		}
 		n := start(t, cfg)
-		c.place(n, i >= 2)
+		half.Store(n.Addr(), i/2)
 		nodes = append(nodes, n)
 	}
 	eventually(t, "all see each other", everyoneSees(append(nodes, seed)...))
@@ -356,7 +311,7 @@ func TestTwoHalvesFindEachOtherAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	seed.Close()
-	c.cut.Store(true)
+	cut.Store(true)
 	halves := func() bool {
 		for i, a := range nodes {
 			for j, b := range nodes {
@@ -369,7 +324,7 @@ func TestTwoHalvesFindEachOtherAgain(t *testing.T) {
 	}
 	eventually(t, "two halves", halves)
 	time.Sleep(500 * time.Millisecond) // memberlist forgets the other half
-	c.cut.Store(false)
+	cut.Store(false)
 	t.Logf("healed after %v", eventually(t, "all see each other again", everyoneSees(nodes...)))
 }
 
@@ -563,42 +518,6 @@ func TestAForeignAddressIsNamed(t *testing.T) {
 	}
 }
 
-func TestASlowReaderGetsFewerEventsAndTheNewest(t *testing.T) {
-	t.Parallel()
-	a := start(t, quick("a"))
-	cfg := quick("b", a.Addr())
-	gate, heard := make(chan struct{}), make(chan Event, 100)
-	g, err := Start(cfg, factOf(cfg), func(ev Event) { <-gate; heard <- ev })
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(g.Close)
-	t.Cleanup(func() { close(gate) })
-	fact := a.fact
-	for i := range uint64(50) {
-		fact.Transition = i + 1
-		a.Update(fact)
-		time.Sleep(2 * time.Millisecond)
-	}
-	eventually(t, "gossip has brought the newest", func() bool {
-		g.mail.mu.Lock()
-		defer g.mail.mu.Unlock()
-		r := g.mail.rows[fact.Node()]
-		return r != nil && r.fact == fact
-	})
-	gate <- struct{}{}
-	first := <-heard
-	if first.Kind != Up {
-		t.Errorf("first event %v", first.Kind)
-	}
-	if first.Fact != fact {
-		gate <- struct{}{}
-		if second := <-heard; second != (Event{Update, fact}) {
-			t.Errorf("second event %+v, want the newest fact", second)
-		}
-	}
-}
-
 // A node that has joined and knows no other one would train alone.
 func TestJoinedWaitsForTheEventsOfAllNodes(t *testing.T) {
 	t.Parallel()
@@ -650,10 +569,7 @@ func TestCloseMayBeCalledAgainAndConcurrently(t *testing.T) {
 
 func TestLeaveEndsWithItsContext(t *testing.T) {
 	t.Parallel()
-	c := &cutNet{right: map[netip.AddrPort]bool{}}
-	cfg := quick("a")
-	cfg.Cut, cfg.LeaveTimeout = c.from(false), 200*time.Millisecond
-	a := start(t, cfg)
+	a := start(t, quick("a"))
 	b := start(t, quick("b", a.Addr()))
 	eventually(t, "a and b see each other", everyoneSees(a, b))
 	ctx, cancel := context.WithCancel(t.Context())

@@ -85,7 +85,7 @@ func TestASecretIsChangedWithoutAStop(t *testing.T) {
 			if k > 0 {
 				cfg.Join = []string{nodes[0].Addr()}
 			}
-			cfg.Secret = []byte(secrets[0])
+			cfg.Secret, cfg.Label = []byte(secrets[0]), "run-1"
 			for _, s := range secrets[1:] {
 				cfg.Accept = append(cfg.Accept, []byte(s))
 			}

@@ -47,6 +47,7 @@ func TestAReplacedNodeIsNotSearched(t *testing.T) {
 	if live, lost := p.count(); live != 1 || lost != 0 {
 		t.Errorf("%d live, %d lost, want 1 and 0", live, lost)
 	}
+	p.failed(now, other) // it seems dead before its announcement arrives
 	p.left(other)
 	if live, lost := p.count(); live != 0 || lost != 0 {
 		t.Errorf("after it left %d live, %d lost, want none", live, lost)
@@ -65,15 +66,5 @@ func TestTheNumberOfLostNodesIsBounded(t *testing.T) {
 	}
 	if _, kept := p.lost[view.Node{ID: fmt.Sprint(3*maxLost - 1), Incarnation: 1}]; !kept {
 		t.Error("the node that was lost last is forgotten")
-	}
-}
-
-func TestANodeThatLeftIsNotSearchedForThoughItSeemedDead(t *testing.T) {
-	p, n := newPeers(), view.Node{ID: "a", Incarnation: 1}
-	p.up(n, addr(1))
-	p.failed(time.Unix(1000, 0), n)
-	p.left(n)
-	if _, lost := p.count(); lost != 0 {
-		t.Errorf("%d lost, want none", lost)
 	}
 }

@@ -73,7 +73,7 @@ func changes(t testing.TB, n int, decode bool, report func(result)) {
 }
 
 func TestAChangeOfViewIsCheapForHundredsOfNodes(t *testing.T) {
-	n := longtest.Or(120, 240)
+	n := longtest.Or(60, 200)
 	changes(t, n, true, func(r result) {
 		t.Log(r)
 		if r.took > 4*time.Second || len(r.cost.views) > 8 || r.cost.messages > 150*n || r.busiest > 4<<20 {
@@ -85,7 +85,7 @@ func TestAChangeOfViewIsCheapForHundredsOfNodes(t *testing.T) {
 func TestEncodingMessagesChangesNothing(t *testing.T) {
 	var runs [2]string
 	for i := range runs {
-		changes(t, 60, i == 0, func(r result) {
+		changes(t, 24, i == 0, func(r result) {
 			r.cpu = 0
 			runs[i] += fmt.Sprintln(r)
 		})

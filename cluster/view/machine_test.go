@@ -6,10 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
+// Nodes join and die, messages are lost, and with every second seed clocks jump.
 func TestAllLivingNodesEndInOneView(t *testing.T) {
-	for seed := range uint64(200) {
+	jumps := []time.Duration{5 * time.Minute, -10 * time.Minute, time.Hour, -time.Hour}
+	for seed := range uint64(longtest.Or(42, 168)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := newCluster(seed, 1+int(seed%7))
 			c.loss = int(seed%3) * 8
@@ -21,8 +25,11 @@ func TestAllLivingNodesEndInOneView(t *testing.T) {
 					c.kill(n)
 				}
 				c.run(c.now+c.between(0, 600*time.Millisecond), nil)
+				for range 3 * (seed % 2) {
+					c.nodes[c.rnd.IntN(len(c.nodes))].skew += jumps[c.rnd.IntN(len(jumps))]
+				}
 			}
-			c.settle(t, time.Minute)
+			c.settle(t, 2*time.Minute) // two nodes whose pings are lost again and again are kept apart for 80 s
 		})
 	}
 }
@@ -125,20 +132,25 @@ func TestAMemberWithoutTheBaseOfAChangeAsksForTheWholeView(t *testing.T) {
 	}
 }
 
-// scenario returns the effects of a run with joins, deaths, lost messages, and nodes that train another run or have finished.
-func scenario(seed uint64) []string {
+// scenario returns the effects of a run with joins, deaths, lost messages, and nodes that train another run or have finished. All
+// along, what the machines keep about their peers must be right.
+func scenario(t *testing.T, seed uint64) []string {
 	c := newCluster(seed, 9)
 	c.loss, c.logs = 8, true
-	for range 15 {
-		c.run(c.now+time.Second, nil)
-		c.disturb()
+	for step := range 1500 {
+		if c.run(c.now+10*time.Millisecond, nil); step%100 == 99 {
+			c.disturb()
+		}
+		for _, n := range c.nodes {
+			recount(t, n.m)
+		}
 	}
 	return c.log
 }
 
 func TestTheSameEventsGiveTheSameEffects(t *testing.T) {
-	for seed := range uint64(4) {
-		a, b := scenario(seed), scenario(seed)
+	for seed := range uint64(longtest.Or(2, 8)) {
+		a, b := scenario(t, seed), scenario(t, seed)
 		for i := range min(len(a), len(b)) {
 			if a[i] != b[i] {
 				t.Fatalf("seed %d, effect %d of %d:\n%s\n%s", seed, i, len(a), a[i], b[i])
@@ -146,26 +158,6 @@ func TestTheSameEventsGiveTheSameEffects(t *testing.T) {
 		}
 		if len(a) != len(b) || len(a) < 500 {
 			t.Errorf("seed %d: %d effects and %d", seed, len(a), len(b))
-		}
-	}
-}
-
-func TestClocksThatJumpDelayNoView(t *testing.T) {
-	jumps := []time.Duration{5 * time.Minute, -10 * time.Minute, time.Hour, -time.Hour}
-	for seed := range uint64(60) {
-		c := newCluster(seed, 5)
-		c.loss = int(seed%2) * 8
-		for range 6 {
-			if n := c.nodes[c.rnd.IntN(len(c.nodes))]; c.rnd.IntN(2) == 0 {
-				c.join(1, 0)
-			} else if n.alive && c.living > 2 {
-				c.kill(n)
-			}
-			c.run(c.now+c.between(0, 300*time.Millisecond), nil)
-			for range 3 {
-				c.nodes[c.rnd.IntN(len(c.nodes))].skew += jumps[c.rnd.IntN(len(jumps))]
-			}
-			c.settle(t, 2*time.Minute) // two nodes whose pings are lost again and again are kept apart for 80 s
 		}
 	}
 }

@@ -5,24 +5,6 @@ import (
 	"time"
 )
 
-func TestCountsAndCoordinatorMatchThePeers(t *testing.T) {
-	for seed := range uint64(20) {
-		c := newCluster(seed, 6)
-		c.loss = int(seed%3) * 8
-		for step := range 1000 {
-			if step%80 == 40 {
-				c.disturb()
-			}
-			c.run(c.now+10*time.Millisecond, nil)
-			for _, n := range c.nodes {
-				if n.alive {
-					recount(t, n.m)
-				}
-			}
-		}
-	}
-}
-
 // recount compares what a machine keeps with what it would find by looking at each peer.
 func recount(t *testing.T, m *Machine) {
 	t.Helper()
