@@ -1,36 +1,50 @@
 package replica
 
 import (
-	"context"
 	"errors"
+	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/train/report"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // fitter runs a node without other nodes.
 type fitter struct {
-	ctx   context.Context
-	task  *step.Task
-	node  *Node
-	pool  *step.Pool
-	sum   *allreduce.Reducer
-	epoch func(report.Epoch)
-	exit  *Exit
+	t      *testing.T
+	task   *step.Task
+	node   *Node
+	engine *step.Engine
+	sum    *allreduce.Reducer
+	exit   *Exit
 }
 
-// newFitter starts the goroutines of a pool, which the caller must close.
-func newFitter(ctx context.Context, t *step.Task, threads int, epoch func(report.Epoch)) *fitter {
-	f := &fitter{ctx: ctx, task: t, pool: step.NewPool(step.NewEngine(t, threads)), epoch: epoch}
-	cfg := view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 1, Trajectory: t.Trajectory})
-	f.node = NewNode(t, t.Start(), false, cfg, checkpoint.Policy{Replicas: 1}, time.Now())
-	f.node.parallel = f.pool.ParallelFor
+// newFitter returns a node that is ready to train.
+func newFitter(t *testing.T, task *step.Task, incarnation uint64) *fitter {
+	f := &fitter{t: t, task: task, node: newNode(task, "alone", incarnation), engine: step.NewEngine(task, 1)}
 	f.node.Ready(time.Now())
 	return f
+}
+
+func newNode(task *step.Task, id string, incarnation uint64) *Node {
+	cfg := view.DefaultConfig(view.Fact{ID: id, Incarnation: incarnation, Trajectory: task.Trajectory})
+	return NewNode(task, task.Start(), false, cfg, checkpoint.Policy{Replicas: 1}, time.Now())
+}
+
+// advance trains for some versions.
+func (f *fitter) advance(versions uint64) {
+	for to := f.node.state.Transition + versions; f.node.state.Transition < to; {
+		f.turn()
+	}
+}
+
+// ask sends the node a request of a learner.
+func (f *fitter) ask(from string, r wire.FollowRequest) (wire.Piece, error) {
+	r.Trajectory, r.From = f.task.Trajectory, from
+	return f.node.ServeLearner(time.Now(), r)
 }
 
 // turn performs the effects of the node.
@@ -52,27 +66,15 @@ func (f *fitter) do(e Effect) {
 	case CloseGroup:
 		f.node.GroupDown(now, e.View, e.Cause)
 	case Compute:
-		f.compute(e)
+		c, err := f.engine.Compute(f.t.Context(), e.Attempt, e.Range, e.Params, nil)
+		f.node.Computed(now, e.View, c, err)
 	case Reduce:
 		f.reduce(e)
 	case Save:
 		f.node.Saved(now, nil) // the state stays in memory
-	case Committed:
-		if f.epoch != nil && e.Epoch != nil && (e.Kind == step.Evaluate || f.task.Validation == nil) {
-			f.epoch(*e.Epoch)
-		}
 	case Exit:
 		f.exit = &e
 	}
-}
-
-func (f *fitter) compute(e Compute) {
-	done := make(chan struct{})
-	f.pool.Compute(f.ctx, e.Attempt, e.Range, e.Params, nil, func(c step.Contribution, err error) {
-		defer close(done)
-		f.node.Computed(time.Now(), e.View, c, err)
-	})
-	<-done
 }
 
 func (f *fitter) reduce(e Reduce) {

@@ -296,11 +296,8 @@ func TestAGroupThatBrokeWithoutBlameIsOpenedAgain(t *testing.T) {
 // A node that is to leave doesn't wait for donors that send nothing.
 func TestANodeCanLeaveWhileItCopiesTheState(t *testing.T) {
 	task := simTask(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
-	for f.node.state.Transition < 2 {
-		f.turn()
-	}
+	f := newFitter(t, task, 1)
+	f.advance(2)
 	s := newStageFrom(t, task, f.node.state, task.Start()).startView()
 	if !s.hosts[1].Node().Copying() {
 		t.Fatal("the node that is behind does not copy the state")

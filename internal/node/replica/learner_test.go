@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/net/wire"
 )
@@ -19,7 +18,7 @@ func TestASilentDonorIsReplaced(t *testing.T) {
 		t.Run(fmt.Sprintf("state %v, answered %v", c.state, c.answered), func(t *testing.T) {
 			t.Parallel()
 			task := simTask(t)
-			n := NewNode(task, task.Start(), false, view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+			n := newNode(task, "joining", 9)
 			l := &learner{node: n, donors: []donor{{Fact: view.Fact{ID: "silent"}}, {Fact: view.Fact{ID: "answers"}}}, requests: map[uint64]request{}}
 			l.transfers = []*transfer{{isState: true}}
 			if !c.state {
@@ -68,7 +67,7 @@ func TestASilentDonorIsReplaced(t *testing.T) {
 }
 
 func TestANewIncarnationReplacesADonor(t *testing.T) {
-	task := lateOverflow(t)
+	task := simTask(t)
 	n, c := newLearnerNode(task)
 	member := func(id string, incarnation, generation, entry uint64) view.Fact {
 		return view.Fact{ID: id, Incarnation: incarnation, Addr: id + ":7000", Trajectory: task.Trajectory, Generation: generation, Entry: entry}

@@ -88,10 +88,9 @@ func (r *reader) vectors(n *Node, q wire.FollowRequest, body [][]float32) {
 // A reader follows a node from an early state to the final one, with every kind of log entry.
 func TestLogEntriesLeadToTheSameStates(t *testing.T) {
 	t.Parallel()
-	for i, piece := range []int{1, 333, 5000} {
+	for i, piece := range []int{7, 333, 5000} {
 		task := simTask(t)
-		f := newFitter(t.Context(), task, 1, nil)
-		defer f.pool.Close()
+		f := newFitter(t, task, 1)
 		f.node.donor.limits = DonorLimits{PieceElements: piece}.withDefaults(f.node.state)
 		r := newReader(t, task, piece, i%2 == 1)
 		is := map[uint64][32]byte{}
@@ -133,8 +132,7 @@ func TestLogEntriesLeadToTheSameStates(t *testing.T) {
 func TestAnInvalidLogEntryChangesNothing(t *testing.T) {
 	t.Parallel()
 	task := simTask(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
+	f := newFitter(t, task, 1)
 	r := newReader(t, task, 1000, false)
 	type kept struct {
 		head *catchup.LogEntry
@@ -190,31 +188,22 @@ func TestAnInvalidLogEntryChangesNothing(t *testing.T) {
 func TestALearnerThatDiedDoesNotDelayTheNext(t *testing.T) {
 	t.Parallel()
 	task := simTask(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
+	f := newFitter(t, task, 1)
 	const limit = 9000
 	f.node.donor.limits = DonorLimits{EntryBytes: limit, PieceElements: 1000}.withDefaults(f.node.state)
-	turns := func(versions uint64) {
-		for to := f.node.state.Transition + versions; f.node.state.Transition < to; {
-			f.turn()
-		}
-	}
-	now := time.Now()
-	begin := func(who string) (wire.Piece, error) {
-		return f.node.ServeLearner(now, wire.FollowRequest{Trajectory: task.Trajectory, From: who, Begin: true})
-	}
-	turns(2)
+	f.advance(2)
+	begin := wire.FollowRequest{Begin: true}
 	for _, who := range []string{"dead", "next", "third"} {
-		p, err := begin(who)
+		p, err := f.ask(who, begin)
 		if errors.Is(err, errNotYet) {
-			turns(2)
-			p, err = begin(who)
+			f.advance(2)
+			p, err = f.ask(who, begin)
 		}
 		if err != nil || len(p.Bytes) == 0 {
 			t.Fatalf("%s gets %d bytes of version %d, the node is at %d: %v", who, len(p.Bytes), p.Transition, f.node.state.Transition, err)
 		}
 		for f.node.donor.serving.bytes <= limit/2 {
-			turns(1)
+			f.advance(1)
 		}
 	}
 }
@@ -223,32 +212,27 @@ func TestALearnerThatDiedDoesNotDelayTheNext(t *testing.T) {
 func TestAMemberGetsTheStateAfterALearnerHasIt(t *testing.T) {
 	t.Parallel()
 	task := simTask(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
+	f := newFitter(t, task, 1)
 	for f.node.state.Next != step.Done {
 		f.turn()
 	}
 	// The closing all-reduce compares the last state, so the learner's copy has the version at which the node stays.
-	version, now := f.node.state.Transition, time.Now()
-	ask := func(from string, r wire.FollowRequest) (wire.Piece, error) {
-		r.Trajectory, r.From = task.Trajectory, from
-		return f.node.ServeLearner(now, r)
-	}
-	if _, err := ask("learner", wire.FollowRequest{Begin: true}); !errors.Is(err, errNotYet) {
+	version := f.node.state.Transition
+	if _, err := f.ask("learner", wire.FollowRequest{Begin: true}); !errors.Is(err, errNotYet) {
 		t.Fatalf("a learner gets a state that was not compared: %v", err)
 	}
 	for f.node.donor.serving.state == nil {
 		f.turn()
 	}
-	if p, err := ask("learner", wire.FollowRequest{Begin: true}); err != nil || p.Transition != version {
+	if p, err := f.ask("learner", wire.FollowRequest{Begin: true}); err != nil || p.Transition != version {
 		t.Fatalf("the learner gets version %d, the node is at %d: %v", p.Transition, version, err)
 	}
-	if _, err := ask("learner", wire.FollowRequest{At: version, Transition: version}); !errors.Is(err, errNotYet) {
+	if _, err := f.ask("learner", wire.FollowRequest{At: version, Transition: version}); !errors.Is(err, errNotYet) {
 		t.Fatalf("the learner asks for the next log entry: %v", err)
 	}
 	for _, r := range []wire.FollowRequest{{}, {Hi: 10}} {
 		r.At, r.State, r.Transition = version, true, version
-		if p, err := ask("member", r); err != nil || len(p.Bytes) == 0 {
+		if p, err := f.ask("member", r); err != nil || len(p.Bytes) == 0 {
 			t.Errorf("elements [%d, %d): a member gets %d bytes: %v", r.Lo, r.Hi, len(p.Bytes), err)
 		}
 	}
@@ -258,8 +242,7 @@ func TestAMemberGetsTheStateAfterALearnerHasIt(t *testing.T) {
 func TestADonorKeepsWithinItsLimits(t *testing.T) {
 	t.Parallel()
 	task := simTask(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
+	f := newFitter(t, task, 1)
 	const limit = 9000
 	f.node.donor.limits = DonorLimits{EntryBytes: limit, PieceElements: 1000}.withDefaults(f.node.state)
 	turns := func(versions uint64) {
@@ -286,14 +269,10 @@ func TestADonorKeepsWithinItsLimits(t *testing.T) {
 	if p, err := f.node.ServeLearner(now, next); err != nil || len(p.Bytes) != 40 {
 		t.Errorf("%d bytes of ten elements: %v", len(p.Bytes), err)
 	}
-	for what, hi := range map[string]uint64{"more than a piece": 1001, "elements of two vectors": uint64(len(f.node.state.Params())) + 1} {
+	params := len(f.node.state.Params())
+	for what, s := range map[string]span{"more than a piece": {0, 1001}, "elements of two vectors": {params - 1, params + 1}} {
 		bad := next
-		if bad.Hi = hi; hi > 1000 {
-			bad.Lo = max(hi, 1000) - 1000
-		}
-		if what == "more than a piece" {
-			bad.Lo = 0
-		}
+		bad.Lo, bad.Hi = uint64(s.lo), uint64(s.hi)
 		if _, err := f.node.ServeLearner(now, bad); err == nil {
 			t.Errorf("a learner gets %s", what)
 		}
@@ -312,11 +291,9 @@ func TestADonorKeepsWithinItsLimits(t *testing.T) {
 	if p, err = f.node.ServeLearner(now, begin); err != nil || p.Transition+1 != f.node.state.Transition {
 		t.Errorf("a learner that starts again gets version %d, the node is at %d: %v", p.Transition, f.node.state.Transition, err)
 	}
-	if other := begin; true {
-		other.Trajectory[0]++
-		if _, err := f.node.ServeLearner(now, other); err == nil {
-			t.Error("a node of another run gets a state")
-		}
+	begin.Trajectory[0]++
+	if _, err := f.node.ServeLearner(now, begin); err == nil || errors.Is(err, errNotYet) {
+		t.Errorf("a node of another run is not rejected: %v", err)
 	}
 	f.node.Tick(now.Add(forgetAfter/2), nil)
 	if f.node.donor.serving == nil {

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -19,12 +17,12 @@ type earlyPiece struct {
 }
 
 // copyEarly makes the first state change of a node, and copies the first half of the gradient of each attempt while it runs.
-// There must be so many attempts.
-func copyEarly(t *testing.T, f *fitter, attempts int, c *transfer) (pieces []earlyPiece) {
+// The first step has two attempts, since it finds the exponents.
+func copyEarly(t *testing.T, f *fitter, c *transfer) (pieces []earlyPiece) {
 	t.Helper()
 	half := span{0, f.task.Model.NumParams() / 2}
 	ask := func(s span) (wire.Piece, error) {
-		return f.node.ServeLearner(time.Now(), wire.FollowRequest{Trajectory: f.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
+		return f.ask("joining", wire.FollowRequest{Lo: uint64(s.lo), Hi: uint64(s.hi)})
 	}
 	for f.exit == nil && f.node.state.Transition == 0 {
 		for _, e := range f.node.Take() {
@@ -57,8 +55,8 @@ func copyEarly(t *testing.T, f *fitter, attempts int, c *transfer) (pieces []ear
 	for _, p := range pieces {
 		ids[p.Attempt] = true
 	}
-	if len(ids) != attempts || ids[0] {
-		t.Fatalf("pieces of attempts %v were copied early, want %d attempts", ids, attempts)
+	if len(ids) != 2 || ids[0] {
+		t.Fatalf("pieces of attempts %v were copied early, want two", ids)
 	}
 	return pieces
 }
@@ -67,7 +65,7 @@ func copyEarly(t *testing.T, f *fitter, attempts int, c *transfer) (pieces []ear
 func newLearnerNode(task *step.Task) (*Node, *transfer) {
 	c := entryTransfer(0, make([]float32, task.Model.NumParams()))
 	c.headRequested, c.missing = true, nil // everything is requested
-	n := NewNode(task, task.Start(), false, view.DefaultConfig(view.Fact{ID: "joining", Incarnation: 9, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
+	n := newNode(task, "joining", 9)
 	n.learner = &learner{node: n, donors: []donor{{}}, requests: map[uint64]request{}, copiedAt: time.Now(), transfers: []*transfer{c}}
 	return n, c
 }
@@ -75,7 +73,7 @@ func newLearnerNode(task *step.Task) (*Node, *transfer) {
 // copyPiece copies a piece from another node.
 func copyPiece(t *testing.T, n *Node, from *fitter, c *transfer, s span) {
 	t.Helper()
-	p, err := from.node.ServeLearner(time.Now(), wire.FollowRequest{Trajectory: n.task.Trajectory, From: "joining", Lo: uint64(s.lo), Hi: uint64(s.hi)})
+	p, err := from.ask("joining", wire.FollowRequest{Lo: uint64(s.lo), Hi: uint64(s.hi)})
 	if err == nil {
 		err = n.learner.use(time.Now(), request{transfer: c, span: s}, p)
 	}
@@ -103,24 +101,14 @@ func finish(t *testing.T, n *Node, from *fitter, c *transfer, missing span) {
 	}
 }
 
-// lateOverflow returns a task whose first attempt overflows, though only after the sums are complete.
-func lateOverflow(t *testing.T) *step.Task {
-	task := simTask(t)
-	for i := range task.Start().GradExps {
-		task.Start().GradExps[i] = -12
-	}
-	return task
-}
-
 // The piece may come before the head of the log entry or after it.
 func TestAPieceOfARetriedAttemptIsCopiedAgain(t *testing.T) {
 	t.Parallel()
 	for _, late := range []bool{false, true} {
-		task := lateOverflow(t)
-		f := newFitter(t.Context(), task, 1, nil)
-		defer f.pool.Close()
+		task := simTask(t)
+		f := newFitter(t, task, 1)
 		n, c := newLearnerNode(task)
-		repeated := copyEarly(t, f, 2, c)[0]
+		repeated := copyEarly(t, f, c)[0]
 		half, rest := repeated.span, span{repeated.span.hi, len(c.mean)}
 		if late {
 			copyPiece(t, n, f, c, span{})
@@ -139,16 +127,11 @@ func TestAPieceOfARetriedAttemptIsCopiedAgain(t *testing.T) {
 // Two donors that no longer train together have different attempts at the same version. The log entry says which one counts.
 func TestPiecesOfTwoViewsAreNotMixed(t *testing.T) {
 	t.Parallel()
-	task := lateOverflow(t)
-	here, there := newFitter(t.Context(), task, 1, nil), newFitter(t.Context(), task, 1, nil)
-	defer here.pool.Close()
-	defer there.pool.Close()
-	there.node = NewNode(task, task.Start(), false, view.DefaultConfig(view.Fact{ID: "alone", Incarnation: 2, Trajectory: task.Trajectory}), checkpoint.Policy{Replicas: 1}, time.Now())
-	there.node.parallel = there.pool.ParallelFor
-	there.node.Ready(time.Now())
+	task := simTask(t)
+	here, there := newFitter(t, task, 1), newFitter(t, task, 2)
 	n, c := newLearnerNode(task)
-	strange := copyEarly(t, there, 2, c)
-	copyEarly(t, here, 2, c)
+	strange := copyEarly(t, there, c)
+	copyEarly(t, here, c)
 	p := strange[len(strange)-1]
 	if err := n.learner.use(time.Now(), p.request, p.Piece); err != nil {
 		t.Fatal(err)
@@ -163,11 +146,10 @@ func TestPiecesOfTwoViewsAreNotMixed(t *testing.T) {
 
 func TestAPieceOfTheCommittedAttemptIsKept(t *testing.T) {
 	t.Parallel()
-	task := lateOverflow(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
+	task := simTask(t)
+	f := newFitter(t, task, 1)
 	n, c := newLearnerNode(task)
-	pieces := copyEarly(t, f, 2, c)
+	pieces := copyEarly(t, f, c)
 	counts, broken := pieces[len(pieces)-1], pieces[0]
 	broken.Bytes = broken.Bytes[1:]
 	if n.learner.use(time.Now(), broken.request, broken.Piece) == nil {
@@ -186,8 +168,7 @@ func TestAPieceOfTheCommittedAttemptIsKept(t *testing.T) {
 func TestAMemberThatCopiedAStateHasNoOlderLogEntries(t *testing.T) {
 	t.Parallel()
 	task := simTask(t)
-	f := newFitter(t.Context(), task, 1, nil)
-	defer f.pool.Close()
+	f := newFitter(t, task, 1)
 	n, c := newLearnerNode(task)
 	for f.node.views.Fact().Entry == 0 {
 		f.turn()
