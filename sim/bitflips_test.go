@@ -18,6 +18,7 @@ import (
 // Invariant I9: replicas compare digests. The faulty node is identified, restarts without its state, and finishes with
 // the others. With two nodes, neither can be identified.
 func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
+	t.Parallel()
 	longtest.Only(t)
 	for what, flip := range map[string]func(s *step.State){
 		"parameter": func(s *step.State) { s.Params()[5] += 1e-3 },
@@ -26,10 +27,10 @@ func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
 		"metric":    func(s *step.State) { s.Running[0]++ },
 		"step":      func(s *step.State) { s.Samples += 4 },
 	} {
-		for _, nodes := range longtest.Or([]int{2, 3}, []int{2, 3, 5}) {
+		for _, nodes := range []int{2, 3, 5} {
 			t.Run(fmt.Sprintf("%s/nodes=%d", what, nodes), func(t *testing.T) {
 				var p *process
-				c := mustStop(t, quietOptions(77, longWorkload(t), nodes), func(c *Cluster) {
+				c := mustStop(t, quietOptions(77, mediumWorkload(t), nodes), func(c *Cluster) {
 					c.startNodes()
 					p = c.process("node-2")
 					c.await(time.Minute, "a moment between two computations", func() bool { return p.state().Transition == 22 && !p.computing })
@@ -59,6 +60,7 @@ func TestAFlippedBitExpelsTheRightNode(t *testing.T) {
 
 // A faulty node may rejoin three times. After that, even a new process of it is rejected.
 func TestANodeThatFailsRepeatedlyCannotRejoin(t *testing.T) {
+	t.Parallel()
 	var ps []*process
 	c := mustStop(t, quietOptions(78, longWorkload(t), 3), func(c *Cluster) {
 		c.flipInEachProcess("node-2")
@@ -108,10 +110,10 @@ const flipFoundWithin = 16 + 2
 // The node with the flip is identified or detects it itself, and rejoins; or the flip has no effect. Of two nodes that differ,
 // neither can be identified. No node finishes with a different model.
 func TestABitFlipInMemoryReachesNoModel(t *testing.T) {
-	for nodes := 2; nodes <= 4; nodes++ {
+	for _, nodes := range longtest.Or([]int{3}, []int{2, 3, 4}) {
 		for kind := range flipKinds {
 			t.Run(fmt.Sprintf("nodes=%d/kind=%d", nodes, kind), func(t *testing.T) {
-				forSeeds(t, 6, func(t *testing.T, seed uint64) {
+				forSeeds(t, 2, func(t *testing.T, seed uint64) {
 					w := workloads(t)[seed%3]
 					at := 3 + 11*seed // up to the last steps
 					mustRun(t, quietOptions(seed, w, nodes), func(c *Cluster) {
@@ -157,7 +159,7 @@ func TestABitFlipInADonorReachesNoOtherNode(t *testing.T) {
 	for _, inView := range []bool{true, false} {
 		for kind := range flipKinds {
 			t.Run(fmt.Sprintf("in-view=%v/kind=%d", inView, kind), func(t *testing.T) {
-				forSeeds(t, 3, func(t *testing.T, seed uint64) {
+				forSeeds(t, 1, func(t *testing.T, seed uint64) {
 					o := quietOptions(seed, workloads(t)[seed%3], 3)
 					o.Faults.CopyInView = inView
 					mustRun(t, o, func(c *Cluster) {

@@ -77,9 +77,7 @@ func maxCrashDelay(t *testing.T, k crash, nodes int, seed *uint64) float64 {
 		*seed++
 		k.coordinator = i%2 == 0
 		k.phase = (float64(i/2) + newRand(*seed, 0xc4a5).Float64()) / float64(*crashMoments)
-		o := quietOptions(*seed, crashWorkload(t), nodes)
-		o.SegmentBytes = 4096
-		mustRun(t, o, func(c *Cluster) {
+		mustRun(t, quietOptions(*seed, crashWorkload(t), nodes), func(c *Cluster) {
 			delay, repeated := k.measure(c)
 			if repeated > 1 {
 				t.Errorf("seed %d, %d nodes, %+v: %d rounds are computed again, want at most 1", *seed, nodes, k, repeated)

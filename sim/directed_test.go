@@ -4,12 +4,14 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
@@ -22,11 +24,12 @@ import (
 
 var traceLines = flag.Int("lines", 60, "how many of the last events a failed directed schedule prints")
 
-// quietOptions describes a cluster whose only faults are those that the script injects.
+// quietOptions describes a cluster whose only faults are those that the script injects. Its segments are large, which
+// saves frames; the random schedules have small ones.
 func quietOptions(seed uint64, w *Workload, nodes int) Options {
 	return Options{
 		Seed: seed, Workload: w, Nodes: nodes, Compute: 20 * time.Millisecond, Faults: LatencyOnly(),
-		FormBound: time.Minute, EndBound: 2 * time.Minute,
+		SegmentBytes: 4096, FormBound: time.Minute, EndBound: 2 * time.Minute,
 	}
 }
 
@@ -59,13 +62,11 @@ func mustStop(t testing.TB, o Options, script func(*Cluster)) *Cluster {
 // errorTexts returns the distinct errors with which the nodes have exited. Every node must have one.
 func (c *Cluster) errorTexts(t testing.TB) (texts []string) {
 	t.Helper()
-	seen := map[string]bool{}
 	for _, p := range c.processes {
 		if p.exit == nil || p.exit.Err == nil {
 			t.Fatalf("%s exited without an error: %+v", p.name(), p.exit)
 		}
-		if text := p.exit.Err.Error(); !seen[text] {
-			seen[text] = true
+		if text := p.exit.Err.Error(); !slices.Contains(texts, text) {
 			texts = append(texts, text)
 		}
 	}
@@ -92,10 +93,11 @@ func count(trace []string, text string) (n int) {
 	return n
 }
 
-// forSeeds runs a test in parallel with a ninth of n seeds, or a third of them in long tests.
+// forSeeds runs a test in parallel with n seeds in long tests, and otherwise with a quarter of them.
 func forSeeds(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
 	t.Helper()
-	for s := range uint64(longtest.Or((n+8)/9, (n+2)/3)) {
+	t.Parallel()
+	for s := range uint64(longtest.Or((n+3)/4, n)) {
 		t.Run(fmt.Sprintf("seed=%d", s), func(t *testing.T) {
 			t.Parallel()
 			test(t, s)
@@ -105,14 +107,23 @@ func forSeeds(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
 
 // Workloads in addition to those of the random schedules.
 var (
-	shortWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs = "short", 2 })  // for hundreds of schedules
-	longWorkload  = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs = "long", 110 }) // for schedules of minutes
+	shortWorkload  = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs = "short", 2 }) // for hundreds of schedules
+	mediumWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs = "medium", 30 })
+	longWorkload   = sharedWorkload(plain, lasting("long", 550)) // for schedules of minutes
 	// wideWorkload has a state that is far larger than the headers of its log entries, as real models have.
-	wideWorkload = sharedWorkload(plain, func(j *job.Job) {
-		j.Name, j.Epochs = "wide", 120
+	wideWorkload = sharedWorkload(plain, lasting("wide", 300), func(j *job.Job) {
 		j.Model = []job.Section{nn.NewDense(200, "relu"), nn.NewDense(4, "softmax")}
 	})
 )
+
+// lasting gives a plain job a number of steps. It has few epochs and checkpoints, since each checkpoint encodes the history of all epochs.
+func lasting(name string, steps int) func(*job.Job) {
+	return func(j *job.Job) {
+		const perEpoch = 50
+		j.Name, j.Epochs, j.Checkpoint.EverySteps = name, steps/perEpoch, 20
+		j.Data.(*dataset.Synthetic).Samples = perEpoch * j.Batch.Global
+	}
+}
 
 // sharedWorkload returns a function that builds a workload once.
 func sharedWorkload(describe ...func(*job.Job)) func(testing.TB) *Workload {
@@ -231,11 +242,7 @@ func (g *group) pipeTo(p *process) *pipe {
 
 // isolate partitions the network between some nodes and the others.
 func (c *Cluster) isolate(side ...string) {
-	in := map[string]bool{}
-	for _, id := range side {
-		in[id] = true
-	}
-	c.cutFor(time.Hour, fmt.Sprintf("%v are cut off", side), func(src, dst string) bool { return in[src] != in[dst] })
+	c.cutFor(time.Hour, fmt.Sprintf("%v are cut off", side), func(src, dst string) bool { return slices.Contains(side, src) != slices.Contains(side, dst) })
 }
 
 // startAll starts every node that is not running.
@@ -257,10 +264,7 @@ func (c *Cluster) killAll(but *process) {
 }
 
 // inView reports whether a process is in a view.
-func (p *process) inView() bool {
-	v := p.view()
-	return v != nil
-}
+func (p *process) inView() bool { return p.view() != nil }
 
 // proposedView returns the view that a message proposes.
 func proposedView(m view.Msg) (generation uint64, name view.Name, ok bool) {

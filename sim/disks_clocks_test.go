@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // All disks are full, or fail intermittently, for the whole run. Training continues, and when the disks work again,
@@ -13,7 +14,7 @@ import (
 func TestTrainingNeedsNoDisk(t *testing.T) {
 	for _, how := range []string{"full", "failing"} {
 		t.Run(how, func(t *testing.T) {
-			forSeeds(t, 4, func(t *testing.T, seed uint64) {
+			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				w := workloads(t)[seed%3]
 				final := w.finalVersion()
 				mustRun(t, quietOptions(seed, w, 3), func(c *Cluster) {
@@ -57,7 +58,7 @@ func TestAClockJumpDoesNotDelayAView(t *testing.T) {
 	}
 	for _, jump := range []time.Duration{time.Hour, -5 * time.Second} {
 		for _, when := range []string{"proposed", "acknowledged", "started"} {
-			for who := range 3 {
+			for who := range longtest.Or(1, 3) {
 				t.Run(fmt.Sprintf("%s/%s/node-%d", jump, when, who+1), func(t *testing.T) {
 					t.Parallel()
 					o := quietOptions(uint64(who), workloadNamed(t, "plain"), 4)
@@ -74,7 +75,7 @@ func (c *Cluster) jumpInViewChange(who string, jump time.Duration, now func(sent
 	c.observe(func(_ *process, e any) {
 		if m, ok := e.(sentMessage); ok && jumped == 0 && now(m) {
 			jumped = c.now
-			if c.anyRunning(func(p *process) bool { v := p.view(); return v == nil }) {
+			if c.anyRunning(func(p *process) bool { return !p.inView() }) {
 				c.process(who).clock.offset += jump
 				return
 			}

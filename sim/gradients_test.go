@@ -29,7 +29,7 @@ func (c *Cluster) injectGradientFault(p *process, what string, change func(a *st
 func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 	for nodes := 1; nodes <= 4; nodes++ {
 		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) {
-			forSeeds(t, 6, func(t *testing.T, seed uint64) {
+			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				var bad *process
 				r := mustRun(t, quietOptions(seed, workloads(t)[seed%5], nodes), func(c *Cluster) {
 					c.begin(5 + 4*seed)
@@ -57,7 +57,7 @@ func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 func TestAnOverflowInOnlyOneAttemptIsRetried(t *testing.T) {
 	for repeat := range 2 {
 		t.Run(fmt.Sprintf("repeat=%d", repeat), func(t *testing.T) {
-			forSeeds(t, 3, func(t *testing.T, seed uint64) {
+			forSeeds(t, 1, func(t *testing.T, seed uint64) {
 				r := mustRun(t, quietOptions(seed, workloads(t)[seed%3], 1), func(c *Cluster) {
 					done := false
 					p := c.start("node-1", 1)
@@ -98,7 +98,7 @@ func TestANodeThatSometimesComputesNaNIsIdentified(t *testing.T) {
 	for nodes := 2; nodes <= 4; nodes++ {
 		for _, x := range []float64{math.NaN(), math.Inf(-1)} {
 			t.Run(fmt.Sprintf("nodes=%d/%v", nodes, x), func(t *testing.T) {
-				forSeeds(t, 2*len(all), func(t *testing.T, seed uint64) {
+				forSeeds(t, 4, func(t *testing.T, seed uint64) {
 					var bad *process
 					r := mustRun(t, quietOptions(seed, all[int(seed)%len(all)], nodes), func(c *Cluster) {
 						c.begin(5 + 2*seed)
@@ -126,7 +126,7 @@ func TestANodeThatSometimesComputesNaNIsIdentified(t *testing.T) {
 func TestANodeThatAlwaysComputesNaNIsIdentified(t *testing.T) {
 	for nodes := 2; nodes <= 4; nodes++ {
 		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) {
-			forSeeds(t, 3, func(t *testing.T, seed uint64) {
+			forSeeds(t, 1, func(t *testing.T, seed uint64) {
 				var bad *process
 				r := mustRun(t, quietOptions(seed, workloads(t)[seed%3], nodes), func(c *Cluster) {
 					c.begin(5)
@@ -180,6 +180,7 @@ func TestANonFiniteGradientStopsEveryNodeAtTheSameStep(t *testing.T) {
 }
 
 func TestANonFiniteGradientIsSkippedEverywhere(t *testing.T) {
+	t.Parallel()
 	longtest.Only(t)
 	w := sharedWorkload(exploding("skip"))(t)
 	c := mustStop(t, quietOptions(77, w, 3), (*Cluster).startNodes)

@@ -1,8 +1,12 @@
 package sim
 
 import (
+	"flag"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -12,6 +16,44 @@ import (
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 )
+
+var golden = flag.Bool("golden", false, "record the final states of the workloads; only after a change of the numerics version")
+
+// singleNode runs one node without faults.
+func singleNode(w *Workload) Options {
+	return Options{Workload: w, Nodes: 1, Compute: 2 * time.Millisecond, Faults: LatencyOnly(), FormBound: time.Minute, EndBound: 10 * time.Minute}
+}
+
+// All other tests compare with these states.
+func TestASingleNodeEndsWithTheRecordedState(t *testing.T) {
+	var lines []string
+	for _, w := range workloads(t) {
+		if *golden {
+			w.Want = [32]byte{} // turns the check of the final state off
+		}
+		c := mustStop(t, singleNode(w), (*Cluster).startNodes)
+		d := c.processes[0].host.Node().Digest()
+		s := c.processes[0].state()
+		t.Logf("%s: %d versions, %d steps, %d retries, %d parameters, early stop after epoch %d of %d, best %d",
+			w.Name, s.Transition, s.Step, s.Repeats, len(s.Params()), s.Stopping.Stopped, w.Task.Job.Epochs, s.Stopping.BestEpoch)
+		lines = append(lines, fmt.Sprintf("%s %d %x", w.Name, w.Task.Job.Numerics, d))
+		if !*golden && d != w.Want {
+			t.Errorf("%s ends with %x", w.Name, d)
+		}
+	}
+	if *golden {
+		writeFile(t, goldenFile, strings.Join(lines, "\n")+"\n")
+	}
+}
+
+func TestEveryWorldSizeGivesTheSameBits(t *testing.T) {
+	t.Parallel()
+	for i, w := range workloads(t) {
+		for _, n := range longtest.Or([]int{3 + i}, []int{2, 3, 4, 5, 6, 7}) {
+			finishesOn(t, w, n)
+		}
+	}
+}
 
 // workloadOfTestJob returns a workload with the final state that one process computes outside the simulator.
 func workloadOfTestJob(t *testing.T, f testjobs.File) *Workload {
@@ -43,6 +85,7 @@ func finishesOn(t *testing.T, w *Workload, n int) {
 // Package internal/engine/step compares the result of one process with recorded values, for each instruction set and number of
 // threads.
 func TestEveryTestJobEndsTheSameOnAnyNumberOfNodes(t *testing.T) {
+	t.Parallel()
 	longtest.Only(t)
 	for _, f := range testjobs.Layers() {
 		w := workloadOfTestJob(t, f)

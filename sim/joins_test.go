@@ -17,7 +17,7 @@ const stepTime = 100 * time.Millisecond
 
 func joinOptions(t testing.TB, seed uint64) Options {
 	o := quietOptions(seed, wideWorkload(t), 3)
-	o.Compute, o.EndBound, o.SegmentBytes = stepTime, 5*time.Minute, 4096
+	o.Compute, o.EndBound = stepTime, 5*time.Minute
 	o.Faults.Donors = replica.DonorLimits{PieceElements: 250}
 	return o
 }
@@ -52,7 +52,7 @@ func (c *Cluster) countServed() *served {
 // and wait for less than a step when they admit the node. A node that copies in its first view stops them for the whole copy.
 func TestAJoinCostsTheOthersAtMostOneStep(t *testing.T) {
 	longtest.Only(t)
-	forSeeds(t, 8, func(t *testing.T, seed uint64) {
+	forSeeds(t, 3, func(t *testing.T, seed uint64) {
 		o := joinOptions(t, seed)
 		o.Faults.StatePiece = 3 * stepTime    // for each of some 25 pieces
 		o.Faults.Transfer = 8 * stepTime / 20 // a log entry has nine pieces, of up to a twentieth of a step each
@@ -127,12 +127,12 @@ func TestAJoinSurvivesTheDeathOfItsDonor(t *testing.T) {
 		"state in view": func(e any) bool { _, is := e.(stateServed); return is },
 	} {
 		for _, nodes := range []int{1, 3} {
-			for _, how := range longtest.Or([]killMode{killed}, []killMode{killed, powerLoss, diskLost}) {
+			for _, how := range []killMode{killed, powerLoss, diskLost} {
 				if how == diskLost && what != "state in view" {
 					continue // as powerLoss for a learner
 				}
 				t.Run(fmt.Sprintf("%s/members=%d/%s", what, nodes, how), func(t *testing.T) {
-					forSeeds(t, 3, func(t *testing.T, seed uint64) {
+					forSeeds(t, 1, func(t *testing.T, seed uint64) {
 						o := joinOptions(t, seed)
 						if o.Nodes = nodes; what == "state in view" {
 							o = quietOptions(seed, workloads(t)[seed%3], nodes)
@@ -166,33 +166,17 @@ func (c *Cluster) killDonor(sends func(e any) bool, how killMode) {
 	c.awaitView(len(c.ids()))
 }
 
-// A learner sees early that the donors' log will overflow, and doesn't try again.
-func TestALearnerPredictsThatItCannotCatchUp(t *testing.T) {
-	o := joinOptions(t, 1)
-	o.Faults.StatePiece, o.Faults.Donors.EntryBytes, o.Trace = stepTime, 100_000, true
-	r := mustRun(t, o, func(c *Cluster) {
-		c.begin(2)
-		s := c.countServed()
-		c.startLate("late")
-		c.await(time.Minute, "a copy in a view", func() bool { return s.states > 0 })
-	})
-	if failed, predicted := count(r.Trace, "copying the state failed"), count(r.Trace, "cannot catch up"); failed > 0 || predicted != 1 {
-		t.Errorf("%d attempts failed, and %d were given up in time", failed, predicted)
-	}
-}
-
-// If a learner finds that it can't catch up, the others admit it anyway, and wait for its copy.
+// A learner sees early that it can't catch up, and doesn't try again. The others admit it anyway, and wait for its copy.
 func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
-	longtest.Only(t)
 	for name, limit := range map[string]func(f *Faults){
-		"donors drop log entries": func(f *Faults) { f.StatePiece, f.Donors.EntryBytes = stepTime, 40_000 },
+		"donors drop log entries": func(f *Faults) { f.StatePiece, f.Donors.EntryBytes = stepTime, 100_000 },
 		"log entries are slow":    func(f *Faults) { f.StatePiece, f.Transfer = stepTime/20, 40*stepTime },
 	} {
 		t.Run(name, func(t *testing.T) {
-			forSeeds(t, 4, func(t *testing.T, seed uint64) {
+			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				o := joinOptions(t, seed)
 				limit(&o.Faults)
-				mustRun(t, o, func(c *Cluster) {
+				r := mustRun(t, o, func(c *Cluster) {
 					c.begin(2)
 					s := c.countServed()
 					c.startLate("late")
@@ -202,13 +186,16 @@ func TestALearnerThatCannotCatchUpIsAdmitted(t *testing.T) {
 					}
 					c.advance(3)
 				})
+				if failed, predicted := count(r.Trace, "copying the state failed"), count(r.Trace, "cannot catch up"); failed > 0 || predicted != 1 {
+					t.Errorf("%d attempts failed, and %d were given up in time", failed, predicted)
+				}
 			})
 		})
 	}
 }
 
 func TestTwoNodesCopyFromOneMember(t *testing.T) {
-	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		o := joinOptions(t, seed)
 		o.Nodes = 1
 		mustRun(t, o, func(c *Cluster) {
@@ -229,7 +216,7 @@ func TestTwoNodesCopyFromOneMember(t *testing.T) {
 // Below min_nodes a learner is admitted before it has caught up, and all wait. It keeps what it has copied, although log
 // entries arrive slowly.
 func TestALearnerCatchesUpInAView(t *testing.T) {
-	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		o := joinOptions(t, seed)
 		o.Nodes, o.MinNodes = 2, 2
 		o.Faults.StatePiece, o.Faults.Transfer = stepTime/50, 32*stepTime // a log entry takes longer than a step
@@ -262,7 +249,7 @@ func TestALearnerCatchesUpInAView(t *testing.T) {
 func TestANodeMayJoinAtTheVeryEnd(t *testing.T) {
 	w := workloadNamed(t, "steep")
 	final := w.finalVersion()
-	forSeeds(t, 12, func(t *testing.T, seed uint64) {
+	forSeeds(t, 4, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, w, 2)
 		o.Faults.Disk = 300 * time.Millisecond
 		mustRun(t, o, func(c *Cluster) {

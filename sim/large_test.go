@@ -17,6 +17,7 @@ func largeOptions(t testing.TB, seed uint64, nodes int) Options {
 }
 
 func TestALargeStateIsNeverCopiedInMemory(t *testing.T) {
+	t.Parallel()
 	o := largeOptions(t, 1, 2)
 	o.Trace, o.Faults.Disk = true, 100*time.Millisecond // many steps
 	r := mustRun(t, o, func(c *Cluster) {
@@ -42,6 +43,7 @@ func TestALargeStateIsNeverCopiedInMemory(t *testing.T) {
 }
 
 func TestALargeStateRollsBackToACheckpoint(t *testing.T) {
+	t.Parallel()
 	mustRun(t, largeOptions(t, 1, 4), func(c *Cluster) {
 		c.begin(20)
 		first := c.process("node-1")

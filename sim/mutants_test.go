@@ -11,6 +11,7 @@ import (
 	"go/format"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,10 +31,12 @@ import (
 //
 //	FOUND seed=<n> checker=<check> <text>
 //
+// The seed that found the mutant last time, from testdata/mutants.txt, is tried before these; -rewrite updates that file.
+//
 // A panic or hang of the test binary does not count: a check must report what is wrong.
 
 var (
-	allMutants   = flag.Bool("mutants", false, "test that every bug of mutants.md is found; takes half an hour, so add -timeout 0")
+	allMutants   = flag.Bool("mutants", false, "test that every bug of mutants.md is found; takes minutes, so add -timeout 0")
 	oneMutant    = flag.String("mutant", "", "test only the bug of this name")
 	mutantsTable = flag.String("mutants-out", "", "write the results to this file")
 )
@@ -90,13 +93,10 @@ func (m mutant) source() ([]byte, error) {
 var mutantRow = regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|")
 
 func TestEveryMutantIsDocumented(t *testing.T) {
-	b, err := os.ReadFile("mutants.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := readFile(t, "mutants.md")
 	var listed, planted []string
-	for _, row := range mutantRow.FindAllSubmatch(b, -1) {
-		listed = append(listed, string(row[1]))
+	for _, row := range mutantRow.FindAllStringSubmatch(b, -1) {
+		listed = append(listed, row[1])
 	}
 	for _, m := range mutants {
 		planted = append(planted, m.name)
@@ -107,24 +107,29 @@ func TestEveryMutantIsDocumented(t *testing.T) {
 }
 
 func TestMutantsAreFound(t *testing.T) {
-	chosen := chooseMutants(t)
-	var table strings.Builder
-	table.WriteString("| mutant | seeds | check | failure |\n|---|---:|---|---|\n")
-	for _, m := range chosen {
+	seeds := readMutantSeeds(t)
+	table := "| mutant | seed | check | failure |\n|---|---:|---|---|\n"
+	for _, m := range chooseMutants(t) {
 		t.Run(m.name, func(t *testing.T) {
-			f, err := m.detect(t)
+			f, err := m.detect(t, seeds[m.name])
 			if err != nil {
-				t.Error(err)
-				f = finding{text: "**not found**"}
+				table += fmt.Sprintf("| `%s` | | | **not found** |\n", m.name)
+				t.Fatal(err)
 			}
-			table.WriteString(f.row(m))
+			seeds[m.name] = f.seed
+			table += fmt.Sprintf("| `%s` | %d | %s | %s |\n", m.name, f.seed, f.checker, strings.ReplaceAll(f.text, "|", `\|`))
 		})
 	}
-	fmt.Print("\n" + table.String())
+	fmt.Print("\n" + table)
 	if *mutantsTable != "" {
-		if err := os.WriteFile(*mutantsTable, []byte(table.String()), 0o644); err != nil {
-			t.Error(err)
+		writeFile(t, *mutantsTable, table)
+	}
+	if *rewrite {
+		lines := ""
+		for _, name := range slices.Sorted(maps.Keys(seeds)) {
+			lines += fmt.Sprintln(name, seeds[name])
 		}
+		writeFile(t, mutantSeedsFile, lines)
 	}
 }
 
@@ -139,7 +144,7 @@ func chooseMutants(t *testing.T) []mutant {
 		return mutants[i : i+1]
 	}
 	if !*allMutants {
-		t.Skip("takes half an hour: use -mutants -timeout 0, or -mutant NAME")
+		t.Skip("takes minutes: use -mutants -timeout 0, or -mutant NAME")
 	}
 	if _, limited := t.Deadline(); limited {
 		t.Fatalf("%d bugs may take longer than the time limit of the test: use -timeout 0", len(mutants))
@@ -149,58 +154,79 @@ func chooseMutants(t *testing.T) []mutant {
 
 // finding is the failure that the simulator reports.
 type finding struct {
-	seeds   int // run until then
+	seed    int
 	checker string
 	text    string
 }
 
-func (f finding) row(m mutant) string {
-	seeds := ""
-	if f.checker != "" {
-		seeds = strconv.Itoa(f.seeds)
+const mutantSeedsFile = "testdata/mutants.txt"
+
+// readMutantSeeds returns the seed that found each mutant last time.
+func readMutantSeeds(t *testing.T) map[string]int {
+	b := readFile(t, mutantSeedsFile)
+	seeds := map[string]int{}
+	for line := range strings.Lines(b) {
+		var name string
+		var seed int
+		if _, err := fmt.Sscan(line, &name, &seed); err != nil || seed >= mutantSeeds {
+			t.Fatalf("%s: %q is not a name and a seed below %d: %v", mutantSeedsFile, line, mutantSeeds, err)
+		}
+		seeds[name] = seed
 	}
-	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", m.name, seeds, f.checker, strings.ReplaceAll(f.text, "|", `\|`))
+	return seeds
 }
 
-// detect builds the simulator with the bug and runs it. The error says why the bug was not found.
-func (m mutant) detect(t *testing.T) (finding, error) {
+// detect builds the simulator with the bug, and runs it with the likely seed and then with all. The error says why the bug was not found.
+func (m mutant) detect(t *testing.T, likely int) (finding, error) {
 	bin, err := m.build(t)
 	if err != nil {
 		return finding{}, err
 	}
+	f, err := search(t, bin, likely, 1)
+	if err != nil {
+		f, err = search(t, bin, 0, mutantSeeds)
+	}
+	if err != nil {
+		return finding{}, err
+	}
+	return f, f.replays(t, bin)
+}
+
+// search runs n seeds of a simulator until a check fails.
+func search(t *testing.T, bin string, from, n int) (finding, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), mutantLimit)
 	defer cancel()
-	var stdout, stderr bytes.Buffer
-	c := exec.CommandContext(ctx, bin, "-test.run", "^TestSeeds$", "-test.timeout", "0", "-seeds", strconv.Itoa(mutantSeeds), "-stop")
-	c.Stdout, c.Stderr, c.WaitDelay = &stdout, &stderr, time.Second
-	ended := c.Run()
-	if f, ok := parseFinding(stdout.Bytes()); ok {
-		return f, f.replays(t, bin)
+	c := exec.CommandContext(ctx, bin, "-test.run", "^TestSeeds$", "-test.timeout", "0", "-from", strconv.Itoa(from), "-seeds", strconv.Itoa(n), "-stop")
+	c.WaitDelay = time.Second
+	out, ended := c.CombinedOutput()
+	if l := foundLine.FindSubmatch(out); l != nil {
+		seed, err := strconv.Atoi(string(l[1]))
+		return finding{seed, string(l[2]), string(l[3])}, err
 	}
-	output := lastLines(stdout.String() + stderr.String())
+	output := tail(strings.Split(string(out), "\n"), 40)
 	switch {
 	case ctx.Err() != nil:
 		return finding{}, fmt.Errorf("not found within %s\n%s", mutantLimit, output)
 	case ended != nil:
 		return finding{}, fmt.Errorf("the simulator exited with %v, but no check failed\n%s", ended, output)
 	}
-	return finding{}, fmt.Errorf("not found in %d seeds\n%s", mutantSeeds, output)
+	return finding{}, fmt.Errorf("not found in %d seeds\n%s", n, output)
 }
 
 // replays runs the seed three times and requires identical traces. For a single mutant, it prints the trace.
 func (f finding) replays(t *testing.T, bin string) error {
 	var first []byte
 	for i := range 3 {
-		out, err := exec.CommandContext(t.Context(), bin, "-test.run", "^TestSeeds$", "-seed", strconv.Itoa(f.seeds-1)).Output()
+		out, err := exec.CommandContext(t.Context(), bin, "-test.run", "^TestSeeds$", "-seed", strconv.Itoa(f.seed)).Output()
 		if ended := (*exec.ExitError)(nil); !errors.As(err, &ended) {
-			return fmt.Errorf("replaying seed %d: expected a failure, got %v", f.seeds-1, err)
+			return fmt.Errorf("replaying seed %d: expected a failure, got %v", f.seed, err)
 		}
 		played, _, _ := bytes.Cut(out, []byte("\ntrace: "))
 		switch {
 		case i == 0:
 			first = played
 		case !bytes.Equal(played, first):
-			return fmt.Errorf("replaying seed %d gives a different trace", f.seeds-1)
+			return fmt.Errorf("replaying seed %d gives a different trace", f.seed)
 		}
 	}
 	if *oneMutant != "" {
@@ -209,7 +235,7 @@ func (f finding) replays(t *testing.T, bin string) error {
 	return nil
 }
 
-// build compiles this package's tests with the bug.
+// build compiles TestSeeds with the bug.
 func (m mutant) build(t *testing.T) (bin string, err error) {
 	dir := t.TempDir()
 	bin = filepath.Join(dir, "sim.test")
@@ -217,14 +243,15 @@ func (m mutant) build(t *testing.T) (bin string, err error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", bin, ".").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", bin, ".").CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("the mutant does not compile: %w\n%s", err, lastLines(string(out)))
+		return "", fmt.Errorf("the mutant does not compile: %w\n%s", err, out)
 	}
 	return bin, nil
 }
 
-// overlay writes the edited file and the overlay file for the go command.
+// overlay writes the edited file and the overlay file for the go command. To save compile time, it hides all tests but those of
+// seeds_test.go.
 func (m mutant) overlay(dir string) (path string, err error) {
 	src, err := m.source()
 	if err != nil {
@@ -235,7 +262,17 @@ func (m mutant) overlay(dir string) (path string, err error) {
 		return "", err
 	}
 	edited, path := filepath.Join(dir, "edited.go"), filepath.Join(dir, "overlay.json")
-	b, err := json.Marshal(map[string]map[string]string{"Replace": {original: edited}})
+	tests, err := filepath.Glob("*_test.go")
+	if err != nil {
+		return "", err
+	}
+	replace := map[string]string{original: edited}
+	for _, name := range tests {
+		if name != "seeds_test.go" {
+			replace[name] = ""
+		}
+	}
+	b, err := json.Marshal(map[string]map[string]string{"Replace": replace})
 	if err != nil {
 		return "", err
 	}
@@ -244,32 +281,3 @@ func (m mutant) overlay(dir string) (path string, err error) {
 
 // foundLine is the line that TestSeeds prints with -stop.
 var foundLine = regexp.MustCompile(`(?m)^FOUND seed=(\d+) checker=(\S+) (.*?)\r?$`)
-
-func parseFinding(stdout []byte) (finding, bool) {
-	l := foundLine.FindSubmatch(stdout)
-	if l == nil {
-		return finding{}, false
-	}
-	seed, err := strconv.Atoi(string(l[1]))
-	return finding{seed + 1, string(l[2]), string(l[3])}, err == nil
-}
-
-// lastLines returns the end of a program's output.
-func lastLines(output string) string {
-	const lines = 40
-	all := strings.Split(strings.TrimSpace(output), "\n")
-	return strings.Join(all[max(0, len(all)-lines):], "\n")
-}
-
-func TestTheLineOfAFindingIsParsed(t *testing.T) {
-	for output, want := range map[string]finding{
-		"seed 3\nFOUND seed=16 checker=bits node-2 ends with other bits\nFAIL\n": {17, "bits", "node-2 ends with other bits"},
-		"FOUND seed=0 checker=hang nothing moved for 60 s":                       {1, "hang", "nothing moved for 60 s"},
-		"PASS\n":                         {},
-		"not FOUND seed=1 checker=x y\n": {},
-	} {
-		if got, ok := parseFinding([]byte(output)); got != want || ok != (want != finding{}) {
-			t.Errorf("%q is parsed as %+v, want %+v", output, got, want)
-		}
-	}
-}

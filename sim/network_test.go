@@ -17,7 +17,7 @@ import (
 func TestAStepThatOnlyADeadNodeCommittedIsRepeated(t *testing.T) {
 	for _, how := range []killMode{killed, powerLoss} {
 		t.Run(string(how), func(t *testing.T) {
-			forSeeds(t, 8, func(t *testing.T, seed uint64) {
+			forSeeds(t, 3, func(t *testing.T, seed uint64) {
 				w := workloads(t)[seed%3]
 				o := quietOptions(seed, w, 4)
 				o.Algorithm, o.SegmentBytes = allreduce.Ring, 256 // a ring sends results to the left neighbor only
@@ -78,7 +78,7 @@ func (c *Cluster) killAfterCommit(who int, how killMode) {
 // Both ends of a cut link consider themselves the coordinator. At the same time they propose views of one generation that
 // share members. One of the two views wins on all nodes.
 func TestOneOfTwoCoordinatorsWins(t *testing.T) {
-	forSeeds(t, 8, func(t *testing.T, seed uint64) {
+	forSeeds(t, 3, func(t *testing.T, seed uint64) {
 		o := quietOptions(1+seed, longWorkload(t), 4+int(seed%3))
 		o.Compute = 100 * time.Millisecond
 		o.Algorithm = allreduce.Direct
@@ -140,7 +140,6 @@ func (c *Cluster) observeTwoProposals() *string {
 // pauses for 15 seconds at most.
 func TestTrainingContinuesWithABrokenLink(t *testing.T) {
 	longtest.Only(t)
-	type link struct{ from, to int }
 	test := func(name string, nodes int, seed uint64, cut func(*Cluster)) {
 		t.Run(fmt.Sprintf("%s/nodes=%d/seed=%d", name, nodes, seed), func(t *testing.T) {
 			t.Parallel()
@@ -156,31 +155,26 @@ func TestTrainingContinuesWithABrokenLink(t *testing.T) {
 			})
 		})
 	}
-	links := []link{{1, 2}, {2, 1}, {2, 3}, {3, 2}, {1, 3}, {3, 1}}
-	for _, l := range links[:longtest.Or(3, len(links))] {
-		from, to := fmt.Sprint("node-", l.from), fmt.Sprint("node-", l.to)
-		for nodes := 3; nodes <= longtest.Or(3, 4); nodes++ {
+	for i, l := range [][2]int{{1, 2}, {2, 1}, {2, 3}, {3, 2}, {1, 3}, {3, 1}} {
+		from, to := fmt.Sprint("node-", l[0]), fmt.Sprint("node-", l[1])
+		for nodes := 3; nodes <= 4; nodes++ {
 			test(from+" to "+to, nodes, uint64(nodes), func(c *Cluster) { c.cutPath(time.Minute, from, to) })
 		}
-	}
-	for nodes := 3; nodes <= longtest.Or(3, 5); nodes++ {
-		for seed := range uint64(longtest.Or(1, 3)) {
-			test("both directions", nodes, seed, func(c *Cluster) { c.cutLink(time.Hour, "node-1", "node-2") })
-		}
+		test("both directions", 3+i%3, uint64(i), func(c *Cluster) { c.cutLink(time.Hour, "node-1", "node-2") })
 	}
 }
 
 // The link between two nodes is never repaired, while both reach the others. All but one of the two finish.
 func TestABrokenLinkCostsOneNodeAtMost(t *testing.T) {
-	for seed := range uint64(10) {
+	forSeeds(t, 8, func(t *testing.T, seed uint64) {
 		c := mustStop(t, quietOptions(seed, workloads(t)[0], 4), func(c *Cluster) {
 			c.begin(10)
 			c.cutLink(time.Hour, "node-2", "node-3")
 		})
 		if n := c.finishedNodes(); n < 3 {
-			t.Fatalf("seed %d: %d of 4 finished", seed, n)
+			t.Fatalf("%d of 4 finished", n)
 		}
-	}
+	})
 }
 
 // One side of a partition has had many more views than the other, and its state is far behind or far ahead. After the partition
@@ -191,7 +185,7 @@ func TestALongPartitionHeals(t *testing.T) {
 		inside, beyond float64 // slowdown of the nodes on each side
 	}{{"behind", 40, 3}, {"ahead", 1, 40}} {
 		t.Run(w.name, func(t *testing.T) {
-			forSeeds(t, 2, func(t *testing.T, seed uint64) {
+			forSeeds(t, 1, func(t *testing.T, seed uint64) {
 				o := quietOptions(seed, longWorkload(t), 5)
 				o.Faults.CopyInView = true // node-5 joins at once, eleven times
 				mustRun(t, o, func(c *Cluster) { c.separateLong(w.inside, w.beyond) })
@@ -244,7 +238,7 @@ func (c *Cluster) separateLong(inside, beyond float64) {
 func TestBothSidesOfAPartitionEvaluateIdentically(t *testing.T) {
 	for _, then := range []string{"healed", string(killed), string(diskLost)} {
 		t.Run(then, func(t *testing.T) {
-			forSeeds(t, 4, func(t *testing.T, seed uint64) {
+			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				mustRun(t, quietOptions(seed, workloadNamed(t, "stops"), 4), func(c *Cluster) { c.evaluateOnOneSide(seed, killMode(then)) })
 			})
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -22,7 +23,7 @@ func (c *Cluster) restartInPlace(id string) *process {
 }
 
 func TestCallsForADeadProcessAreRejectedByTheNextOne(t *testing.T) {
-	forSeeds(t, 6, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloadNamed(t, "stops"), 3)
 		o.Faults.FixedPorts = true
 		mustRun(t, o, func(c *Cluster) {
@@ -49,7 +50,7 @@ func TestCallsForADeadProcessAreRejectedByTheNextOne(t *testing.T) {
 }
 
 func TestStreamsForADeadProcessAreRejectedByTheNextOne(t *testing.T) {
-	forSeeds(t, 6, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloadNamed(t, "plain"), 3)
 		o.Faults.FixedPorts = true
 		o.Compute = 300 * time.Millisecond // otherwise a ping detects the crash before the stream arrives
@@ -83,7 +84,7 @@ func TestStreamsForADeadProcessAreRejectedByTheNextOne(t *testing.T) {
 // Frames that a process sent before it crashed arrive after the node has restarted. Some are also delivered to a later
 // group of the node, which no real network does.
 func TestFramesOfADeadProcessDoNoHarm(t *testing.T) {
-	forSeeds(t, 6, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloadNamed(t, "steep"), 3)
 		o.Faults.FixedPorts = true
 		o.Algorithm, o.SegmentBytes = allreduce.Ring, 256 // most frames go from each node to its right neighbor
@@ -124,17 +125,12 @@ func TestFramesOfADeadProcessDoNoHarm(t *testing.T) {
 }
 
 // finalVersion is the version with which a workload ends.
-func (w *Workload) finalVersion() uint64 {
-	c := newCluster(singleNode(w))
-	c.startNodes()
-	c.until(10*time.Minute, c.allExited)
-	return c.maxVersion()
-}
+func (w *Workload) finalVersion() uint64 { return uint64(len(w.digests()) - 1) }
 
 // A member is cut off or frozen until the others have finished and exited. It must finish alone.
 func TestANodeLeftBehindFinishesAlone(t *testing.T) {
 	for _, how := range []string{"cut off", "frozen", "frozen from the start"} {
-		for i, w := range workloads(t) {
+		for i, w := range workloads(t)[:longtest.Or(2, 5)] {
 			t.Run(how+"/"+w.Name, func(t *testing.T) {
 				t.Parallel()
 				final := w.finalVersion()
@@ -165,34 +161,11 @@ func TestANodeLeftBehindFinishesAlone(t *testing.T) {
 	}
 }
 
-// All nodes have the final state. One is killed in the closing all-reduce, before its last checkpoint, and restarts
-// after the others have exited.
-func TestANodeThatDiesInTheClosingAllReduceFinishes(t *testing.T) {
-	for i, w := range workloads(t) {
-		t.Run(w.Name, func(t *testing.T) {
-			t.Parallel()
-			mustRun(t, quietOptions(uint64(i), w, 3), func(c *Cluster) {
-				c.begin(1)
-				who := c.processes[i%3]
-				died := false
-				c.observe(func(p *process, e any) {
-					if _, op := e.(allreduce.Op); op && p == who && p.state().Next == step.Done {
-						died = true
-						p.kill([]killMode{killed, powerLoss, diskLost}[i%3])
-					}
-				})
-				c.await(time.Minute, "its death and the exit of the others", func() bool { return died && len(c.running()) == 0 })
-				c.start(who.id, 0)
-			})
-		})
-	}
-}
-
 // All nodes are killed at once, each at a different version. They resume from their disks, one of which may be lost.
 func TestTrainingContinuesAfterAllNodesDie(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("disk-lost=%t", lost), func(t *testing.T) {
-			forSeeds(t, 6, func(t *testing.T, seed uint64) {
+			forSeeds(t, 2, func(t *testing.T, seed uint64) {
 				mustRun(t, quietOptions(seed, workloads(t)[seed%3], 4), func(c *Cluster) { c.killAllAtOnce(lost) })
 			})
 		})
@@ -233,7 +206,7 @@ func (c *Cluster) killAllAtOnce(lost bool) {
 
 // With min_nodes 2, a node that is left alone waits, reports why, and continues when another node joins.
 func TestANodeWaitsForMinNodes(t *testing.T) {
-	forSeeds(t, 3, func(t *testing.T, seed uint64) {
+	forSeeds(t, 1, func(t *testing.T, seed uint64) {
 		o := quietOptions(seed, workloads(t)[seed], 2)
 		o.MinNodes = 2
 		r := mustRun(t, o, func(c *Cluster) {

@@ -17,7 +17,7 @@ func TestAFinishedRunResumesWithMoreEpochs(t *testing.T) {
 		})(t)
 	}
 	short, long := ending(9), ending(25)
-	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		ended := mustStop(t, quietOptions(seed, short, 2), func(c *Cluster) { c.startNodes() })
 		before := ended.processes[0].state()
 		if before.Stopping.BestEpoch == len(before.History) {

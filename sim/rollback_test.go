@@ -23,6 +23,7 @@ func (c *Cluster) startWrongGradients(p *process) {
 // inSomeSeed runs a schedule with several seeds, the last first. With at least one of them the situation must arise.
 func inSomeSeed(t *testing.T, seeds uint64, run func(seed uint64) (arose bool)) {
 	t.Helper()
+	t.Parallel()
 	some := false
 	for seed := seeds; seed > 0; seed-- {
 		if some = run(seed-1) || some; some && !longtest.Enabled() {
@@ -148,7 +149,7 @@ func TestADisputeSurvivesTheDeathOfANode(t *testing.T) {
 // Nodes that have started from a checkpoint roll back to its version, not to the start of the run.
 func TestARollbackAfterARestartEndsAtTheCheckpoint(t *testing.T) {
 	inSomeSeed(t, 3, func(seed uint64) bool {
-		o := quietOptions(seed, longWorkload(t), 3)
+		o := quietOptions(seed, mediumWorkload(t), 3)
 		from := uint64(0)
 		r := mustRun(t, o, func(c *Cluster) {
 			c.begin(60)
@@ -206,7 +207,7 @@ func TestAnOldRollbackIsNotRepeated(t *testing.T) {
 // A joining node that has copied a wrong state before the members roll back is not at fault.
 func TestAJoiningNodeIsNotAtFaultForACopiedState(t *testing.T) {
 	inSomeSeed(t, 20, func(seed uint64) bool {
-		o := quietOptions(seed, longWorkload(t), 4)
+		o := quietOptions(seed, mediumWorkload(t), 4)
 		o.Faults.Transfer = 150 * time.Millisecond
 		r := mustRun(t, o, func(c *Cluster) {
 			c.begin(10)
@@ -235,8 +236,7 @@ func TestACopyOfTheFinalStateIsEnoughToFinish(t *testing.T) {
 		o.Faults.Transfer = 300 * time.Millisecond
 		var b *process
 		mustRun(t, o, func(c *Cluster) {
-			c.startNodes()
-			c.awaitView(3)
+			c.begin(0)
 			var first *process
 			last := uint64(0)
 			c.observe(func(p *process, x any) {
@@ -264,10 +264,9 @@ func TestACopyOfTheFinalStateIsEnoughToFinish(t *testing.T) {
 // A node that rolls back from the final state reports that it has not finished.
 func TestARollbackFromTheFinalStateContinuesTheRun(t *testing.T) {
 	inSomeSeed(t, 6, func(seed uint64) bool {
-		o := quietOptions(seed, longWorkload(t), 4)
+		o := quietOptions(seed, mediumWorkload(t), 4)
 		r := mustRun(t, o, func(c *Cluster) {
-			c.startNodes()
-			c.awaitView(4)
+			c.begin(0)
 			bad := c.process("node-4")
 			c.observe(func(p *process, x any) {
 				if k, is := x.(replica.Committed); is && k.Kind == step.Finish && c.checks.flipped == nil {

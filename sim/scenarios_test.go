@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -18,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the transcripts in testdata/scenarios")
+var rewrite = flag.Bool("rewrite", false, "update the transcripts in testdata/scenarios, or the seeds in testdata/mutants.txt")
 
 // TestScenarios runs the files in testdata/scenarios on a simulated cluster. A file consists of blocks separated by blank lines:
 //
@@ -49,18 +48,15 @@ func TestScenarios(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			b, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			b := readFile(t, file)
 			o := quietOptions(1, workloadNamed(t, "plain"), 0)
-			o.Algorithm, o.SegmentBytes = allreduce.Direct, 4096 // otherwise they are derived from the hash of the view
+			o.Algorithm = allreduce.Direct // otherwise it is derived from the hash of the view
 			o.Faults.MinDelay, o.Faults.MaxDelay = time.Millisecond, time.Millisecond
 			o.Faults.StatePiece = 500 * time.Millisecond
 			var blocks []string
 			mustStop(t, o, func(c *Cluster) {
 				s := newScenario(c)
-				for block := range strings.SplitSeq(strings.TrimSpace(string(b)), "\n\n") {
+				for block := range strings.SplitSeq(strings.TrimSpace(b), "\n\n") {
 					if head, want, ok := strings.Cut(block+"\n", "\n----\n"); ok {
 						command := head[strings.LastIndex(head, "\n")+1:]
 						got := s.execute(command)
@@ -73,9 +69,7 @@ func TestScenarios(t *testing.T) {
 				}
 			})
 			if *rewrite {
-				if err := os.WriteFile(file, []byte(strings.Join(blocks, "\n\n")+"\n"), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				writeFile(t, file, strings.Join(blocks, "\n\n")+"\n")
 			}
 		})
 	}

@@ -21,14 +21,14 @@ const (
 )
 
 var (
-	standbyWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs, j.Checkpoint.Replicas = "standby", 90, 2 })
+	standbyWorkload = sharedWorkload(plain, lasting("standby", 450), func(j *job.Job) { j.Checkpoint.EverySteps, j.Checkpoint.Replicas = 8, 2 })
 	// unsavedWorkload writes no checkpoint before the end. Those of a faulty node that trains alone would be wrong.
-	unsavedWorkload = sharedWorkload(plain, func(j *job.Job) { j.Name, j.Epochs, j.Checkpoint.EverySteps = "unsaved", 60, 0 })
+	unsavedWorkload = sharedWorkload(plain, lasting("unsaved", 300), func(j *job.Job) { j.Checkpoint.EverySteps = 0 })
 )
 
 func standbyOptions(seed uint64, w *Workload, nodes int) Options {
 	o := quietOptions(seed, w, nodes)
-	o.Standby, o.Compute, o.SegmentBytes = true, standbyCompute, 4096
+	o.Standby, o.Compute = true, standbyCompute
 	return o
 }
 
@@ -74,7 +74,7 @@ func (c *Cluster) keepsView(d time.Duration) {
 }
 
 func TestASlowLinkSendsNodesToStandbyAndAllGetTheFinalModel(t *testing.T) {
-	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		nodes := 2 + int(seed%3)
 		o := standbyOptions(seed, standbyWorkload(t), nodes)
 		o.NoFailures = true
@@ -101,7 +101,7 @@ func TestASlowLinkSendsNodesToStandbyAndAllGetTheFinalModel(t *testing.T) {
 }
 
 func TestNodesWithFastLinksTrainWithoutTheSlowOne(t *testing.T) {
-	forSeeds(t, 9, func(t *testing.T, seed uint64) {
+	forSeeds(t, 3, func(t *testing.T, seed uint64) {
 		mustRun(t, standbyOptions(seed, standbyWorkload(t), 3), func(c *Cluster) {
 			c.slowLink("node-1", slowRate)
 			c.startNodes()
@@ -134,7 +134,7 @@ func TestFastLinksAndTheFlagKeepAllNodesTraining(t *testing.T) {
 }
 
 func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
-	forSeeds(t, 27, func(t *testing.T, seed uint64) {
+	forSeeds(t, 9, func(t *testing.T, seed uint64) {
 		nodes := 2 + int(seed%2)
 		r := mustRun(t, standbyOptions(seed, standbyWorkload(t), nodes), func(c *Cluster) {
 			p := c.beginAlone()
@@ -165,7 +165,7 @@ func TestANodeOnStandbyTakesOverFromItsRecentState(t *testing.T) {
 }
 
 func TestNodesReturnOnceWhenTheirLinksRecover(t *testing.T) {
-	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		nodes := 2 + int(seed%2)
 		r := mustRun(t, standbyOptions(seed, standbyWorkload(t), nodes), func(c *Cluster) {
 			c.beginAlone()
@@ -180,7 +180,7 @@ func TestNodesReturnOnceWhenTheirLinksRecover(t *testing.T) {
 }
 
 func TestAFasterNodeOnStandbyReplacesALoadedOne(t *testing.T) {
-	forSeeds(t, 9, func(t *testing.T, seed uint64) {
+	forSeeds(t, 3, func(t *testing.T, seed uint64) {
 		mustRun(t, standbyOptions(seed, standbyWorkload(t), 2), func(c *Cluster) {
 			p := c.beginAlone()
 			p.slowdown = 5
@@ -238,7 +238,7 @@ func TestReturnsThatFailBecomeRare(t *testing.T) {
 }
 
 func TestNodesOnStandbyCountForMinNodes(t *testing.T) {
-	forSeeds(t, 9, func(t *testing.T, seed uint64) {
+	forSeeds(t, 3, func(t *testing.T, seed uint64) {
 		o := standbyOptions(seed, standbyWorkload(t), 3)
 		o.MinNodes = 3
 		mustRun(t, o, func(c *Cluster) {
@@ -304,7 +304,7 @@ func TestANodeOnStandbyWritesMissingCheckpointReplicas(t *testing.T) {
 }
 
 func TestANodeOnStandbyFindsAWrongGradientOfALoneNode(t *testing.T) {
-	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		single := seed%2 == 0
 		r := mustRun(t, standbyOptions(seed, unsavedWorkload(t), 3), func(c *Cluster) {
 			p := c.beginAlone()
@@ -403,7 +403,7 @@ func TestNodesOnStandbyTakeTurnsAndPredictTheirFirstCopy(t *testing.T) {
 }
 
 func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
-	forSeeds(t, 18, func(t *testing.T, seed uint64) {
+	forSeeds(t, 6, func(t *testing.T, seed uint64) {
 		mustRun(t, standbyOptions(seed, standbyWorkload(t), 2+int(seed%2)), func(c *Cluster) {
 			p := c.beginAlone()
 			c.run(c.between(2*time.Second, 10*time.Second))

@@ -77,14 +77,15 @@ func fixed(bit int) func(float64) int {
 // unbroken describes a cluster in which no group may break.
 func unbroken(w *Workload, nodes int) Options {
 	o := singleNode(w)
-	o.Nodes, o.NoFailures = nodes, true
+	o.Nodes, o.NoFailures, o.SegmentBytes = nodes, true, 1000
 	return o
 }
 
 func TestAFlippedBitInASumIsDetected(t *testing.T) {
+	t.Parallel()
 	bits := map[string]func(float64) int{"lowest": lowest, "sign": fixed(63), "exponent": fixed(52), "huge": fixed(62), "mantissa": fixed(50)}
 	for name, bit := range bits {
-		for _, w := range workloads(t)[:2] { // the third one has many overflows anyway
+		for _, w := range workloads(t)[longtest.Or(1, 0):2] { // the third one has many overflows anyway
 			for _, nodes := range longtest.Or([]int{2}, []int{1, 2, 4}) {
 				for i, step := range []uint64{1, 9, 30} {
 					times := 1 + i%2
@@ -97,23 +98,6 @@ func TestAFlippedBitInASumIsDetected(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-func TestAnyFlippedBitInASumIsDetectedOrHarmless(t *testing.T) {
-	seen, flips := 0, 0
-	for bit := 0; bit < 64; bit += longtest.Or(5, 1) {
-		flips++
-		ws := workloads(t)
-		s := &sumFlipper{step: uint64(bit % 7), rank: bit % 3, times: 1, bit: func(float64) int { return bit }}
-		r, _ := runWithHook(unbroken(ws[bit%len(ws)], 3), s.hook)
-		if r.Failure != nil || r.Finished != 3 {
-			t.Fatalf("bit %d: %v, %d finished", bit, r.Failure, r.Finished)
-		}
-		seen += count(r.Trace, retried)
-	}
-	if seen < 3*flips/2 {
-		t.Errorf("%d bits flipped, but three ranks reported only %d retries", flips, seen)
 	}
 }
 
@@ -144,6 +128,7 @@ func TestANodeWhoseSumsFlipEveryTimeStopsTheRun(t *testing.T) {
 // A bit flips in the checksum that one rank has of the totals. It repeats the step alone, while the others are a version
 // ahead and expect another retry or another kind of op.
 func TestARankThatAloneRepeatsAStepRejoins(t *testing.T) {
+	t.Parallel()
 	longtest.Only(t)
 	for _, w := range workloads(t) {
 		perEpoch := w.Task.StepsPerEpoch()

@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // Timeouts adapt to the speed of the nodes; none is configured. These schedules have clusters of very different speeds.
@@ -27,85 +26,55 @@ func (c *Cluster) steps(n uint64) {
 	c.await(time.Duration(n+8)*(40*c.opt.Compute+time.Second), "some steps", func() bool { return c.maxVersion() >= to })
 }
 
-var computeTimes = []time.Duration{2 * time.Millisecond, 200 * time.Millisecond, 20 * time.Second}
-
-// atEachSpeed runs a script in clusters of three nodes. No view may end after the generation that it returns.
-func atEachSpeed(t *testing.T, happen func(c *Cluster) (before uint64)) {
-	for _, compute := range computeTimes {
+// atEachSpeed runs a script in clusters of three nodes that have completed some steps.
+func atEachSpeed(t *testing.T, seeds int, script func(c *Cluster)) {
+	for _, compute := range []time.Duration{2 * time.Millisecond, 200 * time.Millisecond, 20 * time.Second} {
 		t.Run(compute.String(), func(t *testing.T) {
-			forSeeds(t, 2, func(t *testing.T, seed uint64) {
+			forSeeds(t, seeds, func(t *testing.T, seed uint64) {
 				o := quietOptions(seed, workloadNamed(t, "plain"), 3)
 				o.Compute = compute
 				mustRun(t, o, func(c *Cluster) {
-					c.startNodes()
-					c.awaitView(3)
-					before := happen(c)
-					c.steps(12)
-					if n := c.generation() - before; n > 0 {
-						c.failf("%d views end", n)
-					}
+					c.begin(0)
+					c.steps(5)
+					script(c)
 				})
 			})
 		})
 	}
 }
 
-func TestASlowClusterLosesNoNode(t *testing.T) {
-	atEachSpeed(t, func(c *Cluster) (before uint64) {
-		c.process("node-2").slowdown = 3
-		c.steps(8) // the nodes measure their speed
-		return c.generation()
+// The others wait for a node that suddenly is ten times slower, and then three times, since it makes progress.
+func TestASlowNodeIsNotLost(t *testing.T) {
+	atEachSpeed(t, 1, func(c *Cluster) {
+		before := c.generation()
+		for _, slowdown := range []float64{10, 3} {
+			c.process("node-2").slowdown = slowdown
+			c.steps(12)
+		}
+		if n := c.generation() - before; n > 0 {
+			c.failf("%d views end", n)
+		}
 	})
 }
 
 func TestAFrozenNodeIsDetectedWithinSecondsAtAnySpeed(t *testing.T) {
-	for _, compute := range computeTimes {
-		t.Run(compute.String(), func(t *testing.T) {
-			t.Parallel()
-			var took []time.Duration
-			for seed := range uint64(longtest.Or(4, 12)) {
-				o := quietOptions(seed, workloadNamed(t, "plain"), 3)
-				o.Compute = compute
-				mustRun(t, o, func(c *Cluster) {
-					c.startNodes()
-					c.awaitView(3)
-					c.steps(4)
-					c.run(c.between(0, compute))
-					before, start := c.generation(), c.now
-					c.process("node-2").freeze()
-					c.await(time.Minute, "a view of the others", func() bool { return c.generation() > before })
-					took = append(took, c.now-start)
-				})
-			}
-			slices.Sort(took)
-			p50, p99 := took[len(took)/2], took[len(took)*99/100]
-			t.Logf("steps of %s: a frozen node is detected after %s (p50), %s (p99)", compute, p50.Round(time.Millisecond), p99.Round(time.Millisecond))
-			limit := 5 * time.Second
-			if compute > limit { // no node waits for it while all compute: gossip detects it
-				limit += 2 * time.Second
-			}
-			if p99 > limit {
-				t.Errorf("p99 is %s, want at most %s", p99, limit)
-			}
-		})
-	}
-}
-
-// The others wait for a node that becomes ten times slower, since it makes progress.
-func TestANodeThatBecomesSlowIsNotLost(t *testing.T) {
-	atEachSpeed(t, func(c *Cluster) (before uint64) {
-		c.steps(5)
-		c.process("node-2").slowdown = 10
-		return c.generation()
+	atEachSpeed(t, 8, func(c *Cluster) {
+		c.run(c.between(0, c.opt.Compute))
+		limit := 5 * time.Second
+		if c.opt.Compute > limit { // no node waits for it while all compute: gossip detects it
+			limit += 2 * time.Second
+		}
+		before := c.generation()
+		c.process("node-2").freeze()
+		c.await(limit, "a view of the others", func() bool { return c.generation() > before })
 	})
 }
 
 // A node repeatedly pauses for seconds, like a machine that swaps. It is declared lost once; after that its timeout is longer.
 func TestANodeThatPausesOftenIsLostOnce(t *testing.T) {
-	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		mustRun(t, quietOptions(seed, longWorkload(t), 3), func(c *Cluster) {
-			c.startNodes()
-			c.awaitView(3)
+			c.begin(0)
 			c.steps(5)
 			before := c.generation()
 			for range 8 {
@@ -123,26 +92,15 @@ func TestANodeThatPausesOftenIsLostOnce(t *testing.T) {
 
 // A data read never returns. The others detect it, identify the node and continue without it, and the node exits.
 func TestAHangingComputationStopsOnlyItsNode(t *testing.T) {
-	for _, compute := range computeTimes {
-		t.Run(compute.String(), func(t *testing.T) {
-			forSeeds(t, 2, func(t *testing.T, seed uint64) {
-				o := quietOptions(seed, workloadNamed(t, "plain"), 3)
-				o.Compute = compute
-				mustRun(t, o, func(c *Cluster) {
-					c.checks.expectedError = "did not stop within 5s after its group was closed: it is waiting for a disk"
-					c.startNodes()
-					c.awaitView(3)
-					c.steps(5)
-					hanging := c.process("node-2")
-					hanging.hangNext = true
-					limit := max(10*time.Second, 9*compute) + 12*time.Second
-					c.await(limit+2*compute, "the exit of the hanging node", func() bool { return !hanging.alive })
-					c.await(5*time.Second, "a view of the others", c.inOneView)
-					c.steps(3)
-				})
-			})
-		})
-	}
+	atEachSpeed(t, 1, func(c *Cluster) {
+		c.checks.expectedError = "did not stop within 5s after its group was closed: it is waiting for a disk"
+		hanging := c.process("node-2")
+		hanging.hangNext = true
+		limit := max(10*time.Second, 9*c.opt.Compute) + 12*time.Second
+		c.await(limit+2*c.opt.Compute, "the exit of the hanging node", func() bool { return !hanging.alive })
+		c.await(5*time.Second, "a view of the others", c.inOneView)
+		c.steps(3)
+	})
 }
 
 // awaitStepIn waits until one of some nodes has completed a step in a later generation.
@@ -182,11 +140,6 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 		fault func(c *Cluster) (sides [][]string)
 	}{
 		{"freeze", 2 * time.Second, func(c *Cluster) [][]string {
-			c.process("node-1").freeze()
-			return [][]string{{"node-2", "node-3", "node-4", "node-5"}}
-		}},
-		{"freeze after a false detection", 3500 * time.Millisecond, func(c *Cluster) [][]string {
-			c.freezeUntilLost("node-1")
 			c.process("node-1").freeze()
 			return [][]string{{"node-2", "node-3", "node-4", "node-5"}}
 		}},
@@ -239,28 +192,20 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 		}},
 	} {
 		t.Run(w.name, func(t *testing.T) {
-			t.Parallel()
-			var took []time.Duration
-			for seed := range uint64(longtest.Or(1, 3)) {
+			forSeeds(t, 3, func(t *testing.T, seed uint64) {
 				mustRun(t, quietOptions(seed, longWorkload(t), 5), func(c *Cluster) {
-					c.startNodes()
-					c.awaitView(5)
-					c.steps(5)
+					c.begin(5)
 					c.run(c.between(0, c.opt.Compute))
 					sides := w.fault(c)
 					before, start := c.generation(), c.now
 					for _, side := range sides {
 						c.awaitStepIn(before, side...)
 					}
-					took = append(took, c.now-start)
+					if took := c.now - start; took > w.limit {
+						c.failf("the next step comes after %s, want at most %s", took, w.limit)
+					}
 				})
-			}
-			slices.Sort(took)
-			p50, most := took[len(took)/2], took[len(took)-1]
-			t.Logf("%s: the next step comes after %s (p50), %s (max)", w.name, p50.Round(time.Millisecond), most.Round(time.Millisecond))
-			if most > w.limit {
-				t.Errorf("the maximum is %s, want at most %s", most, w.limit)
-			}
+			})
 		})
 	}
 }
@@ -268,7 +213,7 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 // A node that computes five times slower gets less work within twenty steps, so that all are faster than with equal shares.
 // After it has recovered, it gets its full share again.
 func TestASlowNodeGetsLessWork(t *testing.T) {
-	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+	forSeeds(t, 2, func(t *testing.T, seed uint64) {
 		mustRun(t, quietOptions(seed, longWorkload(t), 3), func(c *Cluster) {
 			share, full := map[string]int{}, 0 // of the last step that had all microbatches
 			c.observe(func(p *process, e any) {

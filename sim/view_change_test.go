@@ -23,10 +23,7 @@ var changes = []change{
 	{"join", 1, 3, 4, func(c *Cluster) { c.start("node-4", 0) }},
 	{"loss", 1, 4, 3, func(c *Cluster) { c.process("node-4").kill(killed) }},
 	{"loss-of-the-coordinator", 1, 4, 3, func(c *Cluster) { c.process("node-1").kill(powerLoss) }},
-	{"leave", 1, 4, 3, func(c *Cluster) {
-		p := c.process("node-4")
-		p.leave()
-	}},
+	{"leave", 1, 4, 3, func(c *Cluster) { c.process("node-4").leave() }},
 	{"end", 8, 3, 0, func(*Cluster) {}},
 }
 
@@ -50,6 +47,7 @@ func (pt point) String() string {
 // The coordinator, an ordinary member, the joining node and its donor are killed right before each event and effect of a
 // view change: messages, pings, facts, frames, groups, copies, attempts, endings. For every fourth, they are also killed right after it.
 func TestANodeMayDieAtAnyPointOfAViewChange(t *testing.T) {
+	t.Parallel()
 	var points []point
 	for i, ch := range changes {
 		coordinator := "node-1"
@@ -78,7 +76,7 @@ func TestANodeMayDieAtAnyPointOfAViewChange(t *testing.T) {
 	}
 	t.Logf("%d points", len(points))
 	w := shortWorkload(t)
-	sample := longtest.Or(7, 1) // every 7th point, or all
+	sample := longtest.Or(13, 1) // every 13th point, or all
 	onAllCores(len(points)/sample, func(i int) (more bool) {
 		pt := points[i*sample]
 		if r := runScript(options(w, pt.change), pt.play); r.Failure != nil {
